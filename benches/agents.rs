@@ -16,10 +16,10 @@ fn main() -> ExitCode {
         command.current_dir(root);
         command
     };
-    let brought = cargo()
+    let download = cargo()
         .args(["run", "--quiet", "--package", "xtask", "--", "debian", "victoria-metrics", "prometheus"])
         .status();
-    if !brought.is_ok_and(|status| status.success()) {
+    if !download.is_ok_and(|status| status.success()) {
         eprintln!("failed to download the Debian packages victoria-metrics and prometheus");
         return ExitCode::FAILURE;
     }

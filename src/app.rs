@@ -6,12 +6,12 @@
 
 mod admission;
 pub mod clustering;
-mod delivered;
+mod credentials;
 mod discovery;
 mod expiry;
 mod files;
-mod narrate;
-mod trust;
+mod first_delivery;
+mod join_progress;
 
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
@@ -24,15 +24,15 @@ use bytes::Bytes;
 use component::Services;
 use component::exporter::SelfMetrics;
 use runtime::{Controller, Source};
-use scrape::TargetBoard;
+use scrape::TargetRegistry;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
 
-use crate::cli::{RunFlags, colour, tell};
+use crate::cli::{RunFlags, print_stderr, use_color};
 use crate::registry;
 use crate::release::{COMMIT, DATE, VERSION};
-use crate::shutdown::{Signals, Wish};
-use admin::{Api, Door, Flows, Listener, Metrics, Phase, Places, Rates, Reloads};
+use crate::shutdown::{SignalAction, Signals};
+use admin::{AccessControl, Api, ConnectionLimiter, Flows, Listener, Metrics, Phase, Rates, Reloader};
 use self_telemetry::logging::Logging;
 use self_telemetry::scale::{LoadMetric, Node};
 use self_telemetry::spans::Spans;
@@ -52,7 +52,7 @@ pub struct Options {
     /// The configuration file or directory.
     pub config: PathBuf,
     /// Whether to print the progress of joining to stderr.
-    pub narrate: bool,
+    pub print_join_progress: bool,
 }
 
 /// Runs the collector until it receives an exit signal.
@@ -63,7 +63,7 @@ pub fn run(options: Options) -> Result<ExitCode> {
     let source = Source::read(&options.config)?;
     let findings = runtime::validate(&source, registry::families(), options.flags.stability_level, VERSION);
     if findings.diagnostics.has_errors() {
-        return Ok(refused(&findings.render(colour())));
+        return Ok(report_load_failure(&findings.render(use_color())));
     }
     let spans = Spans::new()?;
     let logging = Logging::install(spans.clone());
@@ -81,9 +81,9 @@ pub fn run(options: Options) -> Result<ExitCode> {
 }
 
 /// Prints all configuration errors, and returns the failure exit code.
-fn refused(findings: &str) -> ExitCode {
-    tell(findings);
-    tell("Error: could not perform the initial load successfully");
+fn report_load_failure(findings: &str) -> ExitCode {
+    print_stderr(findings);
+    print_stderr("Error: could not perform the initial load successfully");
     ExitCode::FAILURE
 }
 
@@ -109,27 +109,27 @@ struct App {
 
 impl App {
     async fn run(self, source: Source, socket: std::net::TcpListener) -> Result<ExitCode> {
-        tokio::spawn(self.logging.clone().release_in_time());
+        tokio::spawn(self.logging.clone().release_after_timeout());
         let mut signals = Signals::listen()?;
         let address = socket.local_addr()?;
         let metrics = Arc::new(Metrics::new(VERSION, COMMIT, DATE)?);
         tokio::spawn(cluster::ClockMonitor::register(cluster::Clock::system(), metrics.registry())?.run());
         let clustering = clustering::start(&self.options, address, metrics.registry())?;
         let cluster = clustering.as_ref().map(|clustering| clustering.cluster.clone());
-        let targets = TargetBoard::default();
+        let targets = TargetRegistry::default();
         let gate = admin::gate::Gate::with_prefix(&self.options.flags.ui_path_prefix);
-        let door = Door { gate, ..Door::default() };
-        let controller = self.controller(address, cluster.clone(), &metrics, &targets, &door)?;
+        let listener_hooks = AccessControl { gate, ..AccessControl::default() };
+        let controller = self.controller(address, cluster.clone(), &metrics, &targets, &listener_hooks)?;
         let flags = &self.options.flags;
         let node = Node::new(targets.clone(), cluster.is_some(), flags.scale_series, flags.scale_samples);
         metrics.registry().register(Box::new(LoadMetric::new(node.clone())?))?;
         let phase = Phase::default();
-        let reloads = Reloads::new(controller.clone(), &self.options.config);
+        let reloader = Reloader::new(controller.clone(), &self.options.config);
         let api = Api {
             controller: controller.clone(),
             registrations: registry::all().into(),
             name: clustering::node_name(&self.options.flags.cluster).into(),
-            reloads: reloads.clone(),
+            reloader: reloader.clone(),
             logging: self.logging.clone(),
             cluster: cluster.clone(),
             targets,
@@ -139,8 +139,8 @@ impl App {
             metrics,
             phase: phase.clone(),
             is_private: address.ip().is_loopback(),
-            patience: admin::PATIENCE,
-            has_support: !flags.disable_support_bundle,
+            peer_timeout: admin::PEER_QUERY_TIMEOUT,
+            support_bundle_enabled: !flags.disable_support_bundle,
             data: self.data.clone(),
         };
         self.data.spawn(api.rates.clone().run(controller.clone()));
@@ -150,41 +150,43 @@ impl App {
         self.logging.register(api.metrics.registry())?;
         self.data.spawn(self.logging.clone().forward());
         if let Some(cluster) = &cluster {
-            admin::answer_peers(&api, cluster);
+            admin::register_peer_handlers(&api, cluster);
         }
         let (stop, stopped) = watch::channel(false);
-        let places = Places::new(net::server::admin_connection_limit(), api.metrics.registry())?;
-        let gate = door.gate.clone();
+        let limiter = ConnectionLimiter::new(net::server::admin_connection_limit(), api.metrics.registry())?;
+        let gate = listener_hooks.gate.clone();
         let listener = Listener::new(
             admin::routes(api.clone(), &self.options.flags.ui_path_prefix, self.options.flags.enable_pprof),
             clustering,
-            places,
-            door,
+            limiter,
+            listener_hooks,
         );
-        let serving = tokio::spawn(listener.serve(socket, stopped));
+        let server = tokio::spawn(listener.serve(socket, stopped));
         tracing::info!(address = %address, version = VERSION, "listening");
 
         let code = match self.load(&controller, &source).await {
             Err(code) => code,
             Ok(()) => {
-                gate.settle(&controller);
-                self.data.spawn(gate.follow(controller.clone()));
+                gate.sync_with_config(&controller);
+                self.data.spawn(gate.watch_config(controller.clone()));
                 self.admit(&api);
                 phase.ready();
-                let telling = self.data.spawn(delivered::tell(controller.clone(), api.targets.clone()));
-                let code = self.until_exit(&controller, &source, &reloads, &mut signals).await;
-                telling.abort();
+                let delivery_logger = self
+                    .data
+                    .spawn(first_delivery::log_first_delivery(controller.clone(), api.targets.clone()));
+                let code = self.until_exit(&controller, &source, &reloader, &mut signals).await;
+                delivery_logger.abort();
                 code
             }
         };
         phase.leaving();
         tokio::select! {
-            () = self.end(&controller, cluster.as_ref()) => {}
+            () = self.shut_down(&controller, cluster.as_ref()) => {}
             // Unsent data is on disk, except for the last half second.
             () = signals.second_exit() => tracing::warn!("received a second exit signal; stopping immediately"),
         }
         stop.send_replace(true);
-        serving.await.context("the listener stopped unexpectedly")??;
+        server.await.context("the listener stopped unexpectedly")??;
         Ok(code)
     }
 
@@ -193,21 +195,21 @@ impl App {
         match controller.load(source.clone()).await {
             Ok(report) => {
                 if !report.warnings.diagnostics.is_empty() {
-                    tell(report.warnings.render(colour()));
+                    print_stderr(report.warnings.render(use_color()));
                 }
                 Ok(())
             }
             Err(error) => {
                 self.logging.release();
-                Err(refused(&error.render(colour())))
+                Err(report_load_failure(&error.render(use_color())))
             }
         }
     }
 
     fn admit(&self, api: &Api) {
         let Api { controller, cluster: Some(cluster), targets, phase, .. } = api else { return };
-        if self.options.narrate {
-            tokio::spawn(narrate::tell(cluster.clone(), targets.clone()));
+        if self.options.print_join_progress {
+            tokio::spawn(join_progress::print_progress(cluster.clone(), targets.clone()));
         }
         cluster.set_config_hash(controller.config_hash().unwrap_or_default());
         Admission {
@@ -232,26 +234,26 @@ impl App {
         &self,
         controller: &Controller,
         source: &Source,
-        reloads: &Reloads,
+        reloader: &Reloader,
         signals: &mut Signals,
     ) -> ExitCode {
-        let watching = runtime::watch(controller, source);
+        let watcher = runtime::watch(controller, source);
         loop {
             match signals.next().await {
-                Wish::Exit => break,
-                Wish::Reload => {
-                    let reloads = reloads.clone();
-                    self.data.spawn(async move { reloads.reload("SIGHUP").await });
+                SignalAction::Exit => break,
+                SignalAction::Reload => {
+                    let reloader = reloader.clone();
+                    self.data.spawn(async move { reloader.reload("SIGHUP").await });
                 }
             }
         }
-        watching.abort();
+        watcher.abort();
         ExitCode::SUCCESS
     }
 
     /// Hands targets over while the components still run, then flushes the components. The node leaves the
     /// cluster last: it transfers unsent data to peers, which hold back newer samples until it has left.
-    async fn end(&self, controller: &Controller, cluster: Option<&cluster::Cluster>) {
+    async fn shut_down(&self, controller: &Controller, cluster: Option<&cluster::Cluster>) {
         if let Some(cluster) = cluster {
             tracing::info!("leaving the cluster");
             let report = cluster.drain(HANDOVER_DEADLINE).await;
@@ -262,15 +264,15 @@ impl App {
                 );
             }
         }
-        self.spans.hand_on();
-        self.logging.hand_on();
+        self.spans.flush();
+        self.logging.flush_forwarded();
         let deadline = FLUSH_DEADLINE.min(self.options.flags.component_shutdown_deadline);
         let unfinished = controller.shutdown(deadline).await;
         if !unfinished.is_empty() {
             tracing::warn!(components = unfinished.join(", "), "components did not stop before the deadline");
         }
         if let Some(cluster) = cluster {
-            cluster.farewell().await;
+            cluster.announce_leave().await;
         }
         tracing::info!("stopped");
     }
@@ -280,20 +282,20 @@ impl App {
         address: std::net::SocketAddr,
         cluster: Option<cluster::Cluster>,
         metrics: &Arc<Metrics>,
-        targets: &TargetBoard,
-        door: &Door,
+        targets: &TargetRegistry,
+        listener_hooks: &AccessControl,
     ) -> Result<Controller> {
         let flags = &self.options.flags;
-        let own = metrics.clone();
-        let late = Arc::new(std::sync::OnceLock::<Controller>::new());
-        let for_self = late.clone();
+        let own_metrics = metrics.clone();
+        let controller_cell = Arc::new(std::sync::OnceLock::<Controller>::new());
+        let for_self = controller_cell.clone();
         let exposition = Arc::new(move || match for_self.get() {
-            Some(controller) => admin::exposition_of(controller, &own),
+            Some(controller) => admin::exposition_of(controller, &own_metrics),
             None => Bytes::new(),
         });
-        let (for_components, data) = (late.clone(), self.data.clone());
-        let answers = net::OwnAnswers::new(move |request| {
-            admin::answered_by_component(for_components.get()?, &data, request)
+        let (for_components, data) = (controller_cell.clone(), self.data.clone());
+        let local_handler = net::InternalHandler::new(move |request| {
+            admin::call_component(for_components.get()?, &data, request)
         });
         let mut services = Services::default()
             .with(SelfMetrics { exposition, memory_addr: flags.memory_addr.as_str().into() })
@@ -301,10 +303,10 @@ impl App {
             .with(net::InternalAddress {
                 name: flags.memory_addr.clone(),
                 dial: loopback_of(address),
-                own: door.own.clone(),
-                answers,
+                connections: listener_hooks.own.clone(),
+                handler: local_handler,
             })
-            .with(door.gate.clone())
+            .with(listener_hooks.gate.clone())
             .with(scrape::ScrapeLimits { max_body_size: flags.scrape_max_body_size });
         if let Some(cluster) = cluster {
             let wait = prometheus_components::remote_write::BacklogWait(flags.cluster.backlog_wait);
@@ -326,7 +328,7 @@ impl App {
             data: self.data.clone(),
             on_logging: Arc::new(move |config| logging.apply(&config)),
         })?;
-        let _ = late.set(controller.clone()); // only set here
+        let _ = controller_cell.set(controller.clone()); // only set here
         Ok(controller)
     }
 }

@@ -21,11 +21,11 @@ pub const COMMIT: &str = SOURCES.0;
 pub const DATE: &str = SOURCES.1;
 
 /// What `--version` prints after the program's name.
-pub static LINE: LazyLock<String> = LazyLock::new(|| line(COMMIT, DATE));
+pub static VERSION_LINE: LazyLock<String> = LazyLock::new(|| line(COMMIT, DATE));
 
 fn line(commit: &str, date: &str) -> String {
-    let known: Vec<&str> = [commit, date].into_iter().filter(|part| !part.is_empty()).collect();
-    if known.is_empty() { VERSION.to_owned() } else { format!("{VERSION} ({})", known.join(" ")) }
+    let parts: Vec<&str> = [commit, date].into_iter().filter(|part| !part.is_empty()).collect();
+    if parts.is_empty() { VERSION.to_owned() } else { format!("{VERSION} ({})", parts.join(" ")) }
 }
 
 #[cfg(test)]

@@ -7,11 +7,11 @@ use tokio::time::Instant;
 
 /// Exit signals within this time of the first are duplicates: `timeout` and shells signal both a process and
 /// its group.
-const SAME_WISH: Duration = Duration::from_millis(500);
+const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(500);
 
 /// The action that a signal requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wish {
+pub enum SignalAction {
     /// SIGHUP: read the configuration again.
     Reload,
     /// SIGINT or SIGTERM: hand over, flush, exit.
@@ -39,18 +39,18 @@ impl Signals {
     }
 
     /// Waits for the next signal.
-    pub async fn next(&mut self) -> Wish {
+    pub async fn next(&mut self) -> SignalAction {
         tokio::select! {
-            _ = self.hangup.recv() => Wish::Reload,
-            _ = self.interrupt.recv() => Wish::Exit,
-            _ = self.terminate.recv() => Wish::Exit,
+            _ = self.hangup.recv() => SignalAction::Reload,
+            _ = self.interrupt.recv() => SignalAction::Exit,
+            _ = self.terminate.recv() => SignalAction::Exit,
         }
     }
 
     /// Waits for a second exit signal that is not a duplicate of the first.
     pub async fn second_exit(&mut self) {
         let first = Instant::now();
-        while !(self.next().await == Wish::Exit && first.elapsed() >= SAME_WISH) {}
+        while !(self.next().await == SignalAction::Exit && first.elapsed() >= DUPLICATE_SIGNAL_WINDOW) {}
     }
 }
 
@@ -65,20 +65,20 @@ mod tests {
         let mut signals = Signals::listen().unwrap();
         let send = |signal| kill_process(getpid(), signal).unwrap();
         send(Number::INT);
-        assert_eq!(signals.next().await, Wish::Exit);
+        assert_eq!(signals.next().await, SignalAction::Exit);
         tokio::time::pause();
         let second = signals.second_exit();
         tokio::pin!(second);
         // The duplicate sent to the group, and a different exit signal.
-        for again in [Number::INT, Number::TERM] {
-            send(again);
+        for duplicate in [Number::INT, Number::TERM] {
+            send(duplicate);
             tokio::select! {
                 biased;
                 () = &mut second => panic!("a duplicate was treated as a second exit signal"),
                 () = tokio::time::sleep(Duration::from_millis(200)) => {}
             }
         }
-        tokio::time::advance(SAME_WISH).await;
+        tokio::time::advance(DUPLICATE_SIGNAL_WINDOW).await;
         send(Number::INT);
         second.await;
     }

@@ -25,20 +25,21 @@ use std::{
 
 use cluster::{Cluster, Config, DEFAULT_GOSSIP_INTERVAL, State};
 use harness::{
-    CERTIFIED_HOST, Node, bind_at, key, metric,
-    papers::{Authority, Papers},
+    CERTIFIED_HOST, Node, bind_at,
+    certificates::{Authority, Certificates},
+    key, metric,
 };
 use prometheus::Registry;
 use tokio::net::TcpListener;
 
 /// The warm-up time for gossip's failure detectors and the streams.
-const SETTLING: Duration = Duration::from_secs(15);
+const WARM_UP: Duration = Duration::from_secs(15);
 
 /// Ticks of `/proc/self/stat` in a second; the same on all architectures of Linux that matter here.
-const TICKS: f64 = 100.0;
+const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The maximum number of nodes that start at once and in one process.
-const AT_ONCE: u64 = 80;
+const MAX_NODES_PER_PROCESS: u64 = 80;
 
 fn main() {
     if let half @ 1.. = option("--half", 0) {
@@ -48,16 +49,16 @@ fn main() {
     let seconds = option("--seconds", 60);
     let starts = option("--starts", 0);
     if starts > 0 {
-        return (0..starts).for_each(|_| cold_starts(nodes));
+        return (0..starts).for_each(|_| measure_cold_starts(nodes));
     }
     println!("idle cluster for {seconds} s, gossip every {DEFAULT_GOSSIP_INTERVAL:?}, with a key; per node:");
-    over_streams(nodes, seconds, (option("--tls", 0) > 0).then(papers));
+    measure_idle_cost(nodes, seconds, (option("--tls", 0) > 0).then(certificates));
 }
 
 /// Runs half of the nodes until standard input ends, and prints their join address.
 fn run_half(count: u64) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    let nodes = runtime.block_on(one_by_one(0..count, None));
+    let nodes = runtime.block_on(start_sequentially(0..count, None));
     println!("{}", nodes[0].addr);
     std::io::stdin().lines().for_each(drop);
 }
@@ -70,25 +71,25 @@ fn spawn_half(count: u64) -> (Child, SocketAddr) {
     (child, line.parse().unwrap())
 }
 
-async fn one_by_one(numbers: std::ops::Range<u64>, mut peer: Option<SocketAddr>) -> Vec<Node> {
+async fn start_sequentially(numbers: std::ops::Range<u64>, mut peer: Option<SocketAddr>) -> Vec<Node> {
     let mut nodes = Vec::new();
     for number in numbers.map(|number| number as usize) {
         let listener = bind_at(CERTIFIED_HOST).await.0;
         let peer = *peer.get_or_insert(listener.local_addr().unwrap());
         nodes.push(start(listener, &name(number), &[peer], None));
-        until(&nodes, |cluster| sees(cluster, number + 1)).await;
+        wait_until(&nodes, |cluster| has_participants(cluster, number + 1)).await;
     }
     nodes
 }
 
 /// Measures only cold starts, without and with TLS.
-fn cold_starts(count: u64) {
-    for papers in [None, Some(papers())] {
+fn measure_cold_starts(count: u64) {
+    for certificates in [None, Some(certificates())] {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let before = cpu_seconds();
-        print!("{:8}", if papers.is_some() { "TLS" } else { "plain" });
-        let nodes = runtime.block_on(started(count, papers.as_ref()));
+        print!("{:8}", if certificates.is_some() { "TLS" } else { "plain" });
+        let nodes = runtime.block_on(start_all(count, certificates.as_ref()));
         println!("              CPU {:.1} s", cpu_seconds() - before);
         drop(nodes);
         runtime.shutdown_timeout(Duration::from_secs(5));
@@ -157,44 +158,44 @@ impl Readings {
 }
 
 /// Returns one certificate for all nodes, since they have the same address.
-fn papers() -> Arc<Papers> {
+fn certificates() -> Arc<Certificates> {
     let authority = Authority::new();
-    Papers::new(&authority.sign("127.0.0.1"), &[&authority])
+    Certificates::new(&authority.sign("127.0.0.1"), &[&authority])
 }
 
-fn over_streams(count: u64, seconds: u64, papers: Option<Arc<Papers>>) {
+fn measure_idle_cost(count: u64, seconds: u64, certificates: Option<Arc<Certificates>>) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     assert!(
-        count <= AT_ONCE || papers.is_none(),
+        count <= MAX_NODES_PER_PROCESS || certificates.is_none(),
         "--tls is not supported with two processes because they do not share a CA"
     );
-    let half = (count > AT_ONCE).then(|| spawn_half(count / 2));
+    let half = (count > MAX_NODES_PER_PROCESS).then(|| spawn_half(count / 2));
     let memory = resident_bytes();
     let descriptors = open_files();
     let (cost, nodes) = runtime.block_on(async {
-        let papers = papers.as_ref();
+        let certificates = certificates.as_ref();
         let mut nodes = match &half {
-            Some((_, peer)) => one_by_one(count / 2..count, Some(*peer)).await,
-            None => started(count, papers).await,
+            Some((_, peer)) => start_sequentially(count / 2..count, Some(*peer)).await,
+            None => start_all(count, certificates).await,
         };
-        changes(&mut nodes, count as usize, papers).await;
-        tokio::time::sleep(SETTLING).await;
+        measure_join_and_leave(&mut nodes, count as usize, certificates).await;
+        tokio::time::sleep(WARM_UP).await;
         let registries: Vec<_> = nodes.iter().map(|node| node.registry.clone()).collect();
         let before = Readings::take(&registries);
         tokio::time::sleep(Duration::from_secs(seconds)).await;
         let after = Readings::take(&registries);
         let time = (after.at - before.at).as_secs_f64();
-        let each = nodes.len() as f64;
-        let rate = |of: fn(&Readings) -> f64| (of(&after) - of(&before)) / time / each;
+        let local_nodes = nodes.len() as f64;
+        let rate = |counter: fn(&Readings) -> f64| (counter(&after) - counter(&before)) / time / local_nodes;
         let cost = Cost {
             nodes: count as f64,
             sent: rate(|readings| readings.sent),
             received: rate(|readings| readings.received),
             gossip: rate(|readings| readings.gossip),
-            loopback: rate(|readings| readings.loopback) * each / count as f64,
+            loopback: rate(|readings| readings.loopback) * local_nodes / count as f64,
             cpu: 100.0 * rate(|readings| readings.cpu),
-            memory: (resident_bytes() - memory) / each,
-            descriptors: (open_files() - descriptors) / each,
+            memory: (resident_bytes() - memory) / local_nodes,
+            descriptors: (open_files() - descriptors) / local_nodes,
         };
         (cost, nodes)
     });
@@ -204,58 +205,67 @@ fn over_streams(count: u64, seconds: u64, papers: Option<Arc<Papers>>) {
 }
 
 /// Starts all nodes at once.
-async fn started(count: u64, papers: Option<&Arc<Papers>>) -> Vec<Node> {
+async fn start_all(count: u64, certificates: Option<&Arc<Certificates>>) -> Vec<Node> {
     let mut listeners = Vec::new();
     for _ in 0..count {
         listeners.push(bind_at(CERTIFIED_HOST).await.0);
     }
     let peers: Vec<SocketAddr> = listeners.iter().map(|listener| listener.local_addr().unwrap()).collect();
-    let began = Instant::now();
+    let start_time = Instant::now();
     let starting = listeners.into_iter().enumerate();
     let nodes: Vec<_> =
-        starting.map(|(index, listener)| start(listener, &name(index), &peers, papers)).collect();
-    until(&nodes, |cluster| sees(cluster, count as usize)).await;
-    println!("  {count:4} nodes: cold start converged after {:.1?}", began.elapsed());
+        starting.map(|(index, listener)| start(listener, &name(index), &peers, certificates)).collect();
+    wait_until(&nodes, |cluster| has_participants(cluster, count as usize)).await;
+    println!("  {count:4} nodes: cold start converged after {:.1?}", start_time.elapsed());
     nodes
 }
 
-fn start(listener: TcpListener, name: &str, peers: &[SocketAddr], papers: Option<&Arc<Papers>>) -> Node {
-    match papers {
-        Some(papers) => Node::start_tls_on(listener, name, peers, papers, as_in_production),
-        None => Node::start_on(listener, name, peers, as_in_production),
+fn start(
+    listener: TcpListener,
+    name: &str,
+    peers: &[SocketAddr],
+    certificates: Option<&Arc<Certificates>>,
+) -> Node {
+    match certificates {
+        Some(certificates) => Node::start_tls_on(listener, name, peers, certificates, production_config),
+        None => Node::start_on(listener, name, peers, production_config),
     }
 }
 
 /// Measures a join and a leave.
-async fn changes(nodes: &mut Vec<Node>, count: usize, papers: Option<&Arc<Papers>>) {
-    tokio::time::sleep(SETTLING / 3).await;
+async fn measure_join_and_leave(
+    nodes: &mut Vec<Node>,
+    count: usize,
+    certificates: Option<&Arc<Certificates>>,
+) {
+    tokio::time::sleep(WARM_UP / 3).await;
     let peers: Vec<_> = nodes.iter().take(3).map(|node| node.addr).collect();
     let listener = bind_at(CERTIFIED_HOST).await.0;
-    let began = Instant::now();
-    nodes.push(start(listener, "newcomer", &peers, papers));
-    until(nodes, |cluster| sees(cluster, count + 1)).await;
-    let joined = began.elapsed();
-    tokio::time::sleep(SETTLING / 3).await;
+    let start_time = Instant::now();
+    nodes.push(start(listener, "newcomer", &peers, certificates));
+    wait_until(nodes, |cluster| has_participants(cluster, count + 1)).await;
+    let joined = start_time.elapsed();
+    tokio::time::sleep(WARM_UP / 3).await;
     let Some(leaver) = nodes.pop() else { return };
-    let began = Instant::now();
+    let start_time = Instant::now();
     let leaving = tokio::spawn(async move { leaver.cluster.leave(Duration::from_secs(10)).await });
-    until(nodes, |cluster| sees(cluster, count)).await;
-    println!("              join converged after {joined:.0?}, leave after {:.0?}", began.elapsed());
+    wait_until(nodes, |cluster| has_participants(cluster, count)).await;
+    println!("              join converged after {joined:.0?}, leave after {:.0?}", start_time.elapsed());
     leaving.await.unwrap();
 }
 
-async fn until(nodes: &[Node], holds: impl Fn(&Cluster) -> bool) {
-    while !nodes.iter().all(|node| holds(&node.cluster)) {
+async fn wait_until(nodes: &[Node], condition: impl Fn(&Cluster) -> bool) {
+    while !nodes.iter().all(|node| condition(&node.cluster)) {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
-fn as_in_production(config: &mut Config) {
+fn production_config(config: &mut Config) {
     config.gossip_interval = DEFAULT_GOSSIP_INTERVAL;
     config.key = key("a key as long as one should be..");
 }
 
-fn sees(cluster: &Cluster, participants: usize) -> bool {
+fn has_participants(cluster: &Cluster, participants: usize) -> bool {
     let peers = cluster.peers();
     peers.len() == participants && peers.iter().all(|peer| peer.state == State::Participant && peer.ready)
 }
@@ -270,7 +280,7 @@ fn cpu_seconds() -> f64 {
     // The second field is an arbitrary name in parentheses. User and system time are fields 14 and 15.
     let (_, fields) = stat.rsplit_once(')').unwrap();
     fields.split_whitespace().skip(11).take(2).filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>()
-        / TICKS
+        / TICKS_PER_SECOND
 }
 
 fn resident_bytes() -> f64 {

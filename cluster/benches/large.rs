@@ -16,7 +16,7 @@ use harness::{MemoryNode, clock, key};
 use tokio::time::{Instant, sleep};
 
 /// The idle measurement period, a multiple of every heartbeat interval.
-const AT_REST: Duration = Duration::from_secs(12);
+const IDLE_PERIOD: Duration = Duration::from_secs(12);
 
 const JOINS: u16 = 3;
 
@@ -27,13 +27,13 @@ async fn main() {
     let clock = clock();
     network.delay(Duration::from_millis(1));
     let mut nodes: Vec<_> = (0..count).map(|index| start(&network, &clock, index)).collect();
-    watch(&nodes, &format!("cold start of {count}")).await;
-    sleep(AT_REST / 2).await;
+    measure_convergence(&nodes, &format!("cold start of {count}")).await;
+    sleep(IDLE_PERIOD / 2).await;
 
     let sent = || mean(&nodes, "collector_cluster_wire_sent_bytes_total");
     let before = sent();
-    sleep(AT_REST).await;
-    let rate = (sent() - before) / AT_REST.as_secs_f64() / 1e3;
+    sleep(IDLE_PERIOD).await;
+    let rate = (sent() - before) / IDLE_PERIOD.as_secs_f64() / 1e3;
     println!(
         "idle: {rate:.1} KB/s in frames and {:.0} connections per node",
         mean(&nodes, "collector_cluster_connections")
@@ -41,15 +41,15 @@ async fn main() {
 
     for index in count..count + JOINS {
         nodes.push(start(&network, &clock, index));
-        watch(&nodes, "join").await;
+        measure_convergence(&nodes, "join").await;
     }
     let leaver = nodes.remove(7);
-    tokio::join!(leaver.cluster.leave(AT_REST), watch(&nodes, "leave"));
+    tokio::join!(leaver.cluster.leave(IDLE_PERIOD), measure_convergence(&nodes, "leave"));
     nodes.remove(7).crash();
-    watch(&nodes, "crash").await;
+    measure_convergence(&nodes, "crash").await;
     let silent = nodes.remove(7);
     network.stall(silent.addr);
-    watch(&nodes, "silent failure").await;
+    measure_convergence(&nodes, "silent failure").await;
     println!("lost members per node: {}", mean(&nodes, "collector_cluster_members_lost_total"));
     // Half a million connections take long to close one by one.
     std::process::exit(0);
@@ -64,25 +64,27 @@ fn start(network: &Network, clock: &Clock, index: u16) -> MemoryNode {
 }
 
 /// Prints how long the nodes take until their views contain exactly each other as participants.
-async fn watch(nodes: &[MemoryNode], what: &str) {
-    let sees_all = |node: &Cluster| {
+async fn measure_convergence(nodes: &[MemoryNode], label: &str) {
+    let has_converged = |node: &Cluster| {
         let peers = node.peers();
         peers.len() == nodes.len() && peers.iter().all(|peer| peer.state == State::Participant)
     };
-    let began = Instant::now();
+    let start_time = Instant::now();
     let mut waiting: Vec<_> = nodes.iter().collect();
     let mut times = Vec::new();
     while !waiting.is_empty() {
         assert!(
-            began.elapsed() < Duration::from_secs(60),
-            "{what}: {} nodes did not converge",
+            start_time.elapsed() < Duration::from_secs(60),
+            "{label}: {} nodes did not converge",
             waiting.len()
         );
         sleep(Duration::from_millis(10)).await;
-        times.extend(waiting.extract_if(.., |node| sees_all(&node.cluster)).map(|_| began.elapsed()));
+        times.extend(
+            waiting.extract_if(.., |node| has_converged(&node.cluster)).map(|_| start_time.elapsed()),
+        );
     }
-    let [half, most, all] = [50, 99, 100].map(|percent| times[(times.len() * percent).div_ceil(100) - 1]);
-    println!("{what}: p50 {half:.2?}, p99 {most:.2?}, max {all:.2?}");
+    let [p50, p99, max] = [50, 99, 100].map(|percent| times[(times.len() * percent).div_ceil(100) - 1]);
+    println!("{label}: p50 {p50:.2?}, p99 {p99:.2?}, max {max:.2?}");
 }
 
 fn mean(nodes: &[MemoryNode], metric: &str) -> f64 {

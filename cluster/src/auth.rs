@@ -68,17 +68,17 @@ pub enum KeyError {
 #[derive(Clone)]
 pub struct Key {
     mac: Hmac<Sha256>,
-    other: Option<Hmac<Sha256>>,
+    secondary: Option<Hmac<Sha256>>,
     /// The key as earlier releases read the file, if it differs.
-    earlier: Option<Arc<Earlier>>,
+    legacy: Option<Arc<LegacyKey>>,
 }
 
 /// A key file as earlier releases read it.
-struct Earlier {
+struct LegacyKey {
     key: Key,
     /// Whether a node of an earlier release rejected this form, which means that its file has no byte-order
     /// mark.
-    refused: AtomicBool,
+    rejected: AtomicBool,
 }
 
 impl Key {
@@ -93,59 +93,59 @@ impl Key {
             .filter(|secret| !secret.is_empty())
             .collect();
         // A key need not be text.
-        let Ok(text) = syntax::decode_text(content) else { return Self::of(&bytes) };
+        let Ok(text) = syntax::decode_text(content) else { return Self::from_secrets(&bytes) };
         let is_blank = |character: char| character.is_whitespace() || character == '\u{feff}';
         let lines = text.split(['\n', '\r']).map(|line| line.trim_matches(is_blank).as_bytes());
         let lines: Vec<&[u8]> = lines.filter(|secret| !secret.is_empty()).collect();
         if lines == bytes {
-            return Self::of(&lines);
+            return Self::from_secrets(&lines);
         }
-        match (Self::of(&lines), Self::of(&bytes)) {
-            (Ok(key), Ok(earlier)) => Ok(Self {
-                earlier: Some(Arc::new(Earlier { key: earlier, refused: AtomicBool::new(false) })),
+        match (Self::from_secrets(&lines), Self::from_secrets(&bytes)) {
+            (Ok(key), Ok(legacy)) => Ok(Self {
+                legacy: Some(Arc::new(LegacyKey { key: legacy, rejected: AtomicBool::new(false) })),
                 ..key
             }),
             // Keep accepting files that earlier releases accepted.
-            (Err(_), Ok(earlier)) => Ok(earlier),
+            (Err(_), Ok(legacy)) => Ok(legacy),
             (key, Err(_)) => key,
         }
     }
 
-    fn of(secrets: &[&[u8]]) -> Result<Self, KeyError> {
+    fn from_secrets(secrets: &[&[u8]]) -> Result<Self, KeyError> {
         let mac = secret(secrets.first().copied().unwrap_or_default())?;
-        let other = secrets.get(1).copied().map(secret).transpose()?;
+        let secondary = secrets.get(1).copied().map(secret).transpose()?;
         if secrets.len() > MAX_KEYS {
             Err(KeyError::TooMany(secrets.len()))
         } else {
-            Ok(Self { mac, other, earlier: None })
+            Ok(Self { mac, secondary, legacy: None })
         }
     }
 
     /// Returns the key with which the opener computed `proof`, if this node has it.
-    pub(crate) fn proven(&self, transcript: &Tag, proof: &[u8]) -> Option<Self> {
-        let earlier = self.earlier.iter().flat_map(|earlier| earlier.key.macs());
+    pub(crate) fn verify_proof(&self, transcript: &Tag, proof: &[u8]) -> Option<Self> {
+        let legacy = self.legacy.iter().flat_map(|legacy| legacy.key.macs());
         let keys =
-            self.macs().chain(earlier).map(|mac| Self { mac: mac.clone(), other: None, earlier: None });
-        keys.into_iter().find(|key| same(&key.opener_proof(transcript), proof))
+            self.macs().chain(legacy).map(|mac| Self { mac: mac.clone(), secondary: None, legacy: None });
+        keys.into_iter().find(|key| constant_time_eq(&key.opener_proof(transcript), proof))
     }
 
     fn macs(&self) -> impl Iterator<Item = &Hmac<Sha256>> {
-        std::iter::once(&self.mac).chain(&self.other)
+        std::iter::once(&self.mac).chain(&self.secondary)
     }
 
     /// Returns the key to present to a node of an earlier release, and whether it is the raw-bytes form.
-    pub(crate) fn for_earlier(&self) -> (&Self, bool) {
-        match &self.earlier {
-            Some(earlier) if !earlier.refused.load(Ordering::Relaxed) => (&earlier.key, true),
+    pub(crate) fn legacy_key(&self) -> (&Self, bool) {
+        match &self.legacy {
+            Some(legacy) if !legacy.rejected.load(Ordering::Relaxed) => (&legacy.key, true),
             _ => (self, false),
         }
     }
 
-    /// Records that a node of an earlier release rejected the key from [`Self::for_earlier`]. The next
+    /// Records that a node of an earlier release rejected the key from [`Self::legacy_key`]. The next
     /// attempt uses the other form.
-    pub(crate) fn refused_by_earlier(&self, as_it_reads: bool) {
-        if let Some(earlier) = &self.earlier {
-            earlier.refused.store(as_it_reads, Ordering::Relaxed);
+    pub(crate) fn record_legacy_rejection(&self, is_raw_form: bool) {
+        if let Some(legacy) = &self.legacy {
+            legacy.rejected.store(is_raw_form, Ordering::Relaxed);
         }
     }
 
@@ -174,9 +174,12 @@ impl Key {
     /// Returns the seals for the stream's two directions: opener to accepter, and accepter to opener. The
     /// transcript contains both nonces, so frames from another stream or the other direction fail
     /// verification.
-    pub(crate) fn seals(&self, transcript: &Tag) -> (Seal, Seal) {
-        let seal = |label| Seal::new(&self.derive(label, &[transcript]));
-        (seal("collector cluster frames of the opener"), seal("collector cluster frames of the accepter"))
+    pub(crate) fn frame_macs(&self, transcript: &Tag) -> (FrameMac, FrameMac) {
+        let frame_mac = |label| FrameMac::new(&self.derive(label, &[transcript]));
+        (
+            frame_mac("collector cluster frames of the opener"),
+            frame_mac("collector cluster frames of the accepter"),
+        )
     }
 }
 
@@ -208,22 +211,22 @@ pub(crate) fn transcript(hello: &[u8], challenge: &[u8]) -> Tag {
 }
 
 /// Compares two tags in constant time.
-pub(crate) fn same(expected: &Tag, got: &[u8]) -> bool {
-    if got.len() != expected.len() {
+pub(crate) fn constant_time_eq(expected: &Tag, actual: &[u8]) -> bool {
+    if actual.len() != expected.len() {
         return false;
     }
-    let difference = expected.iter().zip(got).fold(0u8, |sum, (a, b)| sum | (a ^ b));
+    let difference = expected.iter().zip(actual).fold(0u8, |sum, (a, b)| sum | (a ^ b));
     std::hint::black_box(difference) == 0
 }
 
 /// Computes the MACs for one direction of a stream. Each MAC covers an implicit sequence number, so dropped,
 /// replayed or reordered frames fail verification.
-pub(crate) struct Seal {
+pub(crate) struct FrameMac {
     mac: Hmac<Sha256>,
     sequence: u64,
 }
 
-impl Seal {
+impl FrameMac {
     fn new(key: &Tag) -> Self {
         // `Hmac::new` takes a whole block; the derived key is shorter, and zero padding is what HMAC itself
         // does.
@@ -245,7 +248,7 @@ impl Seal {
     /// Returns whether `tag` is the MAC of the next frame. On `false`, the caller must close the stream.
     pub(crate) fn check(&mut self, header: &[u8], payload: &[u8], tag: &[u8]) -> bool {
         let expected = self.next(header, payload);
-        same(&expected, tag)
+        constant_time_eq(&expected, tag)
     }
 }
 
@@ -268,18 +271,21 @@ mod tests {
     fn second_key_is_accepted_but_never_presented() {
         let transcript = transcript(b"a", b"b");
         let (old, new) = (key("0123456789abcdef"), key("fedcba9876543210"));
-        let changing = key("0123456789abcdef\r\n\nfedcba9876543210\n");
-        assert_eq!(changing.opener_proof(&transcript), old.opener_proof(&transcript));
+        let rotating = key("0123456789abcdef\r\n\nfedcba9876543210\n");
+        assert_eq!(rotating.opener_proof(&transcript), old.opener_proof(&transcript));
         for known in [&old, &new] {
-            let proven = changing.proven(&transcript, &known.opener_proof(&transcript)).unwrap();
-            assert_eq!(proven.accepter_proof(&transcript, b"x"), known.accepter_proof(&transcript, b"x"));
+            let verify_proof = rotating.verify_proof(&transcript, &known.opener_proof(&transcript)).unwrap();
+            assert_eq!(
+                verify_proof.accepter_proof(&transcript, b"x"),
+                known.accepter_proof(&transcript, b"x")
+            );
         }
         assert!(
-            changing
-                .proven(&transcript, &key("another key, long enough").opener_proof(&transcript))
+            rotating
+                .verify_proof(&transcript, &key("another key, long enough").opener_proof(&transcript))
                 .is_none()
         );
-        assert!(old.proven(&transcript, &new.opener_proof(&transcript)).is_none());
+        assert!(old.verify_proof(&transcript, &new.opener_proof(&transcript)).is_none());
         let three = Key::new(b"0123456789abcdef\nfedcba9876543210\n0000000000000000");
         assert_eq!(three.unwrap_err(), KeyError::TooMany(3));
         assert_eq!(Key::new(b"0123456789abcdef\nshort").unwrap_err(), KeyError::TooShort(5));
@@ -311,13 +317,13 @@ mod tests {
         ] {
             let saved = Key::new(&file).unwrap();
             assert_eq!(saved.opener_proof(&transcript), plain.opener_proof(&transcript), "{file:x?}");
-            assert!(plain.proven(&transcript, &saved.opener_proof(&transcript)).is_some());
+            assert!(plain.verify_proof(&transcript, &saved.opener_proof(&transcript)).is_some());
         }
         let both =
             Key::new(format!("{marked}{marked}").replace("f\r\n\u{feff}0", "f\r\n\u{feff}1").as_bytes())
                 .unwrap();
         assert!(
-            both.proven(&transcript, &key("1123456789abcdef").opener_proof(&transcript)).is_some(),
+            both.verify_proof(&transcript, &key("1123456789abcdef").opener_proof(&transcript)).is_some(),
             "a byte-order mark on the second line must be ignored"
         );
     }
@@ -328,22 +334,22 @@ mod tests {
         for file in
             ["\u{feff}0123456789abcdef\n".as_bytes().to_vec(), utf16("0123456789abcdef", u16::to_le_bytes)]
         {
-            let (now, before) = (Key::new(&file).unwrap(), Key::of(&[file.trim_ascii()]).unwrap());
+            let (now, before) = (Key::new(&file).unwrap(), Key::from_secrets(&[file.trim_ascii()]).unwrap());
             let proof = before.opener_proof(&transcript);
             assert_eq!(
-                now.proven(&transcript, &proof).unwrap().accepter_proof(&transcript, b"x"),
+                now.verify_proof(&transcript, &proof).unwrap().accepter_proof(&transcript, b"x"),
                 before.accepter_proof(&transcript, b"x")
             );
-            let (shown, as_it_reads) = now.for_earlier();
-            assert_eq!((shown.opener_proof(&transcript), as_it_reads), (proof, true));
-            now.refused_by_earlier(true);
-            let (shown, as_it_reads) = now.for_earlier();
+            let (presented, is_raw_form) = now.legacy_key();
+            assert_eq!((presented.opener_proof(&transcript), is_raw_form), (proof, true));
+            now.record_legacy_rejection(true);
+            let (presented, is_raw_form) = now.legacy_key();
             assert_eq!(
-                (shown.opener_proof(&transcript), as_it_reads),
+                (presented.opener_proof(&transcript), is_raw_form),
                 (key("0123456789abcdef").opener_proof(&transcript), false)
             );
-            now.refused_by_earlier(false);
-            assert!(now.for_earlier().1);
+            now.record_legacy_rejection(false);
+            assert!(now.legacy_key().1);
         }
     }
 
@@ -351,7 +357,7 @@ mod tests {
     fn binary_key_is_used_unchanged() {
         let transcript = transcript(b"a", b"b");
         let bytes = [&[0xfe; 8][..], b"\x00abc\xff\r", &[0x80; 8]].concat();
-        let expected = Key::of(&[&bytes]).unwrap().opener_proof(&transcript);
+        let expected = Key::from_secrets(&[&bytes]).unwrap().opener_proof(&transcript);
         assert_eq!(Key::new(&bytes).unwrap().opener_proof(&transcript), expected);
         // Ten characters are too few, but earlier releases counted 22 bytes.
         assert!(Key::new(&utf16("0123456789", u16::to_le_bytes)).is_ok());
@@ -359,8 +365,8 @@ mod tests {
 
     #[test]
     fn debug_output_hides_key() {
-        let shown = format!("{:?}", key("canary-canary-canary"));
-        assert_eq!(shown, "Key(<secret>)");
+        let presented = format!("{:?}", key("canary-canary-canary"));
+        assert_eq!(presented, "Key(<secret>)");
     }
 
     #[test]
@@ -384,18 +390,18 @@ mod tests {
     #[test]
     fn frame_mac_rejects_replay_reorder_and_tampering() {
         let transcript = transcript(b"hello", b"challenge");
-        let (mut out, mut back) = key("0123456789abcdef").seals(&transcript);
-        let (mut expects, _) = key("0123456789abcdef").seals(&transcript);
+        let (mut out, mut back) = key("0123456789abcdef").frame_macs(&transcript);
+        let (mut expects, _) = key("0123456789abcdef").frame_macs(&transcript);
         let first = out.next(b"h", b"one");
         let second = out.next(b"h", b"two");
         assert!(expects.check(b"h", b"one", &first));
         assert!(!expects.check(b"h", b"one", &first), "a repeated frame must not verify");
         assert!(!back.check(b"h", b"one", &first), "the other direction must not verify it");
-        let mut fresh = key("0123456789abcdef").seals(&transcript).0;
+        let mut fresh = key("0123456789abcdef").frame_macs(&transcript).0;
         assert!(!fresh.check(b"h", b"two", &second), "a frame out of order must not verify");
-        let (mut fresh, _) = key("0123456789abcdef").seals(&transcript);
+        let (mut fresh, _) = key("0123456789abcdef").frame_macs(&transcript);
         assert!(!fresh.check(b"h", b"onf", &first), "a changed frame must not verify");
-        let (mut fresh, _) = key("0123456789abcdef").seals(&transcript);
+        let (mut fresh, _) = key("0123456789abcdef").frame_macs(&transcript);
         assert!(!fresh.check(b"h", b"one", &first[..31]), "a short MAC must not verify");
     }
 }

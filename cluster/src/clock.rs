@@ -26,7 +26,7 @@ pub struct Clock {
 struct Shared {
     origin: Instant,
     /// With virtual time: the wall time at the origin.
-    fixed: Option<Duration>,
+    virtual_start: Option<Duration>,
     /// With virtual time: the sum of all steps, in milliseconds.
     stepped_ms: AtomicI64,
     steady: Mutex<SteadyClock>,
@@ -47,12 +47,18 @@ impl Clock {
         Self::new(Some(start))
     }
 
-    fn new(fixed: Option<Duration>) -> Self {
-        let wall = fixed.unwrap_or_else(wall);
+    fn new(virtual_start: Option<Duration>) -> Self {
+        let wall = virtual_start.unwrap_or_else(wall);
         let steady = Mutex::new(SteadyClock::new(Duration::ZERO, wall));
         let (stepped_ms, has_jumped_back) = Default::default();
         Self {
-            shared: Arc::new(Shared { origin: Instant::now(), fixed, stepped_ms, steady, has_jumped_back }),
+            shared: Arc::new(Shared {
+                origin: Instant::now(),
+                virtual_start,
+                stepped_ms,
+                steady,
+                has_jumped_back,
+            }),
         }
     }
 
@@ -82,7 +88,7 @@ impl Clock {
             let step = Duration::from_millis(stepped_ms.unsigned_abs());
             if stepped_ms < 0 { (start + mono).saturating_sub(step) } else { start + mono + step }
         };
-        let reading = steady.read(mono, self.shared.fixed.map_or_else(wall, virtual_wall));
+        let reading = steady.read(mono, self.shared.virtual_start.map_or_else(wall, virtual_wall));
         if reading.jumped_ms < 0 {
             self.shared.has_jumped_back.store(true, Ordering::Release);
         }

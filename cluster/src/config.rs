@@ -8,7 +8,7 @@ use crate::{
     discovery::{PeerDiscovery, ServiceEndpoints},
     membership::MAX_NAME_BYTES,
     quorum::PartitionPolicy,
-    resolve::{JoinAddress, JoinAddressError, Source},
+    resolve::{JoinAddress, JoinAddressError, PeerSource},
     transport::{PeerTls, protocol::Protocols},
 };
 
@@ -71,7 +71,7 @@ pub struct Config {
     /// Whether one connection may serve both directions. Upgrade tests disable this to mimic earlier
     /// releases.
     pub duplex: bool,
-    /// The supported peer protocol versions, normally [`Protocols::SPOKEN`]. Upgrade tests use other values.
+    /// The supported peer protocol versions, normally [`Protocols::SUPPORTED`]. Upgrade tests use other values.
     pub protocols: Protocols,
     /// This program's version, for the list of peers.
     pub version: String,
@@ -132,7 +132,7 @@ impl Config {
             gossip_interval: DEFAULT_GOSSIP_INTERVAL,
             max_gossip_nodes: DEFAULT_MAX_GOSSIP_NODES,
             duplex: true,
-            protocols: Protocols::SPOKEN,
+            protocols: Protocols::SUPPORTED,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             partition_policy: PartitionPolicy::default(),
             forget_after: DEFAULT_FORGET_AFTER,
@@ -152,16 +152,16 @@ impl Config {
     }
 
     /// Where to look for peers.
-    pub(crate) fn sources(&self) -> Vec<Source> {
-        let addresses = self.join_addresses.iter().cloned().map(Source::Address);
-        addresses.chain(self.discovery.clone().map(Source::Discovery)).collect()
+    pub(crate) fn sources(&self) -> Vec<PeerSource> {
+        let addresses = self.join_addresses.iter().cloned().map(PeerSource::Address);
+        addresses.chain(self.discovery.clone().map(PeerSource::Discovery)).collect()
     }
 
     /// Validates the configuration.
     ///
     /// # Errors
     /// Returns the error for the first invalid field.
-    pub fn check(&self) -> Result<(), ConfigError> {
+    pub fn validate(&self) -> Result<(), ConfigError> {
         let printable = |text: &str| text.len() <= MAX_NAME_BYTES && !text.contains(char::is_control);
         if self.node_name.is_empty() || !printable(&self.node_name) {
             return Err(ConfigError::NodeName(self.node_name.len()));
@@ -192,15 +192,15 @@ mod tests {
 
     #[test]
     fn default_config_is_valid() {
-        assert_eq!(config().check(), Ok(()));
+        assert_eq!(config().validate(), Ok(()));
         assert_eq!(config().joining(["dns+peers", "10.0.0.2:99"]).unwrap().join_addresses.len(), 2);
         assert!(config().joining(["ok", "not ok"]).is_err());
     }
 
     #[test]
     fn invalid_config_error_names_the_flag() {
-        type Spoil = fn(&mut Config);
-        let cases: [(Spoil, &str); 6] = [
+        type Modifier = fn(&mut Config);
+        let cases: [(Modifier, &str); 6] = [
             (|config| config.node_name.clear(), "--cluster.node-name"),
             (|config| config.node_name = "x".repeat(MAX_NAME_BYTES + 1), "--cluster.node-name"),
             (|config| config.cluster_name = "a\nb".into(), "--cluster.name"),
@@ -208,11 +208,11 @@ mod tests {
             (|config| config.advertise_addr.set_port(0), "--cluster.advertise-address"),
             (|config| config.gossip_interval = Duration::from_secs(60), "gossip interval"),
         ];
-        for (spoil, part) in cases {
+        for (modify, expected) in cases {
             let mut config = config();
-            spoil(&mut config);
-            let error = config.check().unwrap_err().to_string();
-            assert!(error.contains(part), "{error}");
+            modify(&mut config);
+            let error = config.validate().unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

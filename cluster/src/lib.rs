@@ -14,7 +14,7 @@
 //! # use std::{sync::Arc, time::Duration};
 //! # use cluster::{ClaimEvent, Cluster, Config, Key, ownership::KeySpec};
 //! # async fn start(
-//! #     control: tokio::runtime::Handle,
+//! #     control: tokio::runtime::ThrottleHandle,
 //! #     registry: prometheus::Registry,
 //! #     request: http::Request<hyper::body::Incoming>,
 //! # ) -> Result<(), Box<dyn std::error::Error>> {
@@ -38,7 +38,7 @@
 //!         // true immediately before.
 //!         ClaimEvent::Start(start) => drop((start.key, start.first_slot, start.lease, start.state)),
 //!         ClaimEvent::Stop(stop) => {
-//!             // End the loop. On a handover, pass the state once the last scrape has finished.
+//!             // EndReason the loop. On a handover, pass the state once the last scrape has finished.
 //!             if let Some(handover) = stop.handover {
 //!                 handover.with_state(b"layouts".as_slice().into());
 //!             }
@@ -83,7 +83,7 @@
 //!     KeySpec { key: xxhash_rust::xxh3::xxh3_64(address.as_bytes()), interval_ms: INTERVAL_MS }
 //! }
 //!
-//! /// Queries one database in each slot that the lease permits. Returns the last row read.
+//! /// CustomQueries one database in each slot that the lease permits. Returns the last row read.
 //! async fn poll_database(
 //!     (lease, clock, slots): (Lease, Clock, SlotClock), first_slot: u64, mut last_row: u64,
 //!     mut stop: watch::Receiver<bool>, rows: mpsc::Sender<u64>,
@@ -167,7 +167,7 @@ use sharding::{placement, quorum};
 
 pub use auth::{Key, KeyError, MAX_KEY_BYTES, MAX_KEYS, MIN_KEY_BYTES};
 pub use claims::{
-    ClaimEvent, Claims, HANDOVER_TIMEOUT, Handover, KeySetter, Lease, StartEvent, StopEvent, Stopping,
+    ClaimEvent, Claims, HANDOVER_TIMEOUT, Handover, KeySetter, Lease, StartEvent, StopCause, StopEvent,
 };
 pub use clock::Clock;
 pub use clock_monitor::ClockMonitor;
@@ -179,7 +179,7 @@ pub use discovery::{DiscoveryError, PeerDiscovery, ServiceEndpoints};
 pub use membership::{MAX_NAME_BYTES, State};
 pub use node::{
     Cluster, Connectivity, DiscoveryStatus, ForecastError, IncompleteDiscovery, JoinEvent, Leadership,
-    LeaveReport, LostNode, MoveLog, Moved, MovedWay, NextOwner, Peer, StartError, StatusReader,
+    LeaveReport, LostNode, MoveEntry, MoveLog, MovedWay, NextOwner, Peer, StartError, StatusReader,
 };
 pub use placement::{
     Basis, Forecast, MAX_RANKS, Move as PlannedMove, Version as PlacementVersion, domain_of_rank,
@@ -190,8 +190,7 @@ pub use sharding::{ownership, ring, slots};
 pub use transport::{
     Channel, PeerTls, STREAM_PATH, Step, StreamBody,
     frame::MAX_BODY_BYTES,
-    memory,
+    is_cluster_path, memory,
     protocol::Protocols,
     rpc::{REQUEST_TIMEOUT, RequestError},
-    takes,
 };

@@ -15,7 +15,7 @@ use prometheus::{
 use crate::{
     membership::State,
     ownership::{Counters, GAP_BOUNDS, LATENCY_BOUNDS_MS},
-    transport::{Reason, Step, frame::Kind, protocol::Protocols},
+    transport::{RejectReason, Step, frame::FrameKind, protocol::Protocols},
 };
 
 /// All metrics of one node's cluster.
@@ -29,10 +29,10 @@ pub(crate) struct Metrics {
     messages_received: IntCounter,
     message_bytes_sent: IntCounter,
     message_bytes_received: IntCounter,
-    packets_unsent: IntCounter,
-    packets_unread: IntCounter,
-    messages_unsent: IntCounter,
-    messages_unread: IntCounter,
+    packet_send_failures: IntCounter,
+    packet_receive_failures: IntCounter,
+    message_send_failures: IntCounter,
+    message_receive_failures: IntCounter,
     streams: IntGauge,
     /// Gossip messages waiting to be read.
     pub(crate) rx_queue_length: IntGauge,
@@ -89,7 +89,7 @@ pub(crate) struct Metrics {
     /// Keys held here.
     pub(crate) held_keys: IntGauge,
     /// Slots rejected because this node had stalled or no longer held the key.
-    pub(crate) slots_refused: IntCounter,
+    pub(crate) slots_rejected: IntCounter,
     /// Offset of the wall clock from the clock that slots follow, in seconds.
     pub(crate) clock_offset: Gauge,
     /// The epoch of the placement table in use.
@@ -103,8 +103,8 @@ pub(crate) struct Metrics {
     /// The busiest node's load over the mean of all.
     pub(crate) load_ratio: Gauge,
     clock_skew: GaugeVec,
-    skews_shown: Mutex<BTreeSet<Arc<str>>>,
-    ownership: Ownership,
+    skew_peers: Mutex<BTreeSet<Arc<str>>>,
+    ownership: OwnershipCollector,
 }
 
 /// An open connection, for the gauges.
@@ -126,195 +126,200 @@ impl Metrics {
     /// # Errors
     /// A name is already registered. Two clusters cannot share a registry.
     pub(crate) fn new(cluster: &str, registry: &Registry) -> Result<Self, prometheus::Error> {
-        let new = Maker { cluster, registry };
+        let factory = MetricFactory { cluster, registry };
         Self {
-            packets_sent: new.counter("cluster_transport_tx_packets_total", "Gossip messages sent")?,
-            packets_received: new
+            packets_sent: factory.counter("cluster_transport_tx_packets_total", "Gossip messages sent")?,
+            packets_received: factory
                 .counter("cluster_transport_rx_packets_total", "Gossip messages received")?,
-            packet_bytes_sent: new
+            packet_bytes_sent: factory
                 .counter("cluster_transport_tx_bytes_total", "Bytes of gossip sent, before compression")?,
-            packet_bytes_received: new.counter(
+            packet_bytes_received: factory.counter(
                 "cluster_transport_rx_bytes_total",
                 "Bytes of gossip received, after decompression",
             )?,
-            messages_sent: new
+            messages_sent: factory
                 .counter("cluster_transport_stream_tx_packets_total", "Messages other than gossip sent")?,
-            messages_received: new.counter(
+            messages_received: factory.counter(
                 "cluster_transport_stream_rx_packets_total",
                 "Messages other than gossip received",
             )?,
-            message_bytes_sent: new.counter(
+            message_bytes_sent: factory.counter(
                 "cluster_transport_stream_tx_bytes_total",
                 "Bytes of messages other than gossip sent",
             )?,
-            message_bytes_received: new.counter(
+            message_bytes_received: factory.counter(
                 "cluster_transport_stream_rx_bytes_total",
                 "Bytes of messages other than gossip received",
             )?,
-            packets_unsent: new.counter(
+            packet_send_failures: factory.counter(
                 "cluster_transport_tx_packets_failed_total",
                 "Gossip messages not sent because the stream was missing, full or broken",
             )?,
-            packets_unread: new.counter(
+            packet_receive_failures: factory.counter(
                 "cluster_transport_rx_packets_failed_total",
                 "Received gossip messages dropped because they were invalid or arrived too fast",
             )?,
-            messages_unsent: new.counter(
+            message_send_failures: factory.counter(
                 "cluster_transport_stream_tx_packets_failed_total",
                 "Messages other than gossip not sent because the stream was missing, full or broken",
             )?,
-            messages_unread: new.counter(
+            message_receive_failures: factory.counter(
                 "cluster_transport_stream_rx_packets_failed_total",
                 "Invalid messages other than gossip received",
             )?,
-            streams: new.gauge("cluster_transport_streams", "Open streams, both directions")?,
-            rx_queue_length: new.gauge(
+            streams: factory.gauge("cluster_transport_streams", "Open streams, both directions")?,
+            rx_queue_length: factory.gauge(
                 "cluster_transport_rx_packet_queue_length",
                 "Received gossip messages waiting to be processed",
             )?,
-            tx_queue_length: new.gauge(
+            tx_queue_length: factory.gauge(
                 "cluster_transport_tx_packet_queue_length",
                 "Messages waiting to be sent, across all peers",
             )?,
-            wire_sent: new.counter(
+            wire_sent: factory.counter(
                 "collector_cluster_wire_sent_bytes_total",
                 "Bytes sent to peers, after compression, before HTTP/2 and TLS",
             )?,
-            wire_received: new.counter(
+            wire_received: factory.counter(
                 "collector_cluster_wire_received_bytes_total",
                 "Bytes received from peers, before decompression, after HTTP/2 and TLS",
             )?,
-            info: new.gauges("cluster_node_info", "The node's state, as a label", "state")?,
-            peers: new.gauges("cluster_node_peers", "Live nodes by state, this node included", "state")?,
-            lamport_time: new.gauge(
+            info: factory.gauges("cluster_node_info", "The node's state, as a label", "state")?,
+            peers: factory.gauges(
+                "cluster_node_peers",
+                "Live nodes by state, this node included",
+                "state",
+            )?,
+            lamport_time: factory.gauge(
                 "cluster_node_lamport_time",
                 "Lamport time, which increases with each change of any node",
             )?,
-            gossip_events: new.counters(
+            gossip_events: factory.counters(
                 "cluster_node_gossip_received_events_total",
                 "Node updates received",
                 "event",
             )?,
-            gossip_broadcasts: new.counters(
+            gossip_broadcasts: factory.counters(
                 "cluster_node_gossip_broadcasts_total",
                 "Updates of this node broadcast to all peers",
                 "event",
             )?,
-            observers: new
+            observers: factory
                 .gauge("cluster_node_update_observers", "Components that receive ownership changes")?,
-            updating: new.gauge(
+            updating: factory.gauge(
                 "cluster_node_updating",
                 "1 while a membership change is waiting to be applied to ownership",
             )?,
-            health_score: new.gauge(
+            health_score: factory.gauge(
                 "cluster_node_gossip_health_score",
                 "Health score, 0 if healthy: the number of peers without a stream, plus 1 if this node \
                  stalled in the last minute",
             )?,
-            update_duration: new.histogram(
+            update_duration: factory.histogram(
                 "cluster_node_update_duration_seconds",
                 "Time taken to apply a membership change to ownership",
             )?,
-            alive_peers: new.gauge("cluster_node_gossip_alive_peers", "Live nodes, this node included")?,
-            ready: new
+            alive_peers: factory
+                .gauge("cluster_node_gossip_alive_peers", "Live nodes, this node included")?,
+            ready: factory
                 .gauge("cluster_ready_for_traffic", "1 once the cluster has reached its minimum size")?,
-            minimum_size: new.gauge(
+            minimum_size: factory.gauge(
                 "cluster_minimum_size",
                 "Minimum size that a new cluster waits for before it starts work",
             )?,
-            rejected: new.counters(
+            rejected: factory.counters(
                 "collector_cluster_rejected_peers_total",
                 "Rejected peer streams, by the check that failed",
                 "reason",
             )?,
-            join_failures: new.counters(
+            join_failures: factory.counters(
                 "collector_cluster_join_failures_total",
                 "Failed attempts to reach a peer, by the step that failed",
                 "step",
             )?,
-            connections: new
+            connections: factory
                 .gauge("collector_cluster_connections", "Persistent connections to other nodes")?,
-            gossip_running: new.gauge(
+            gossip_running: factory.gauge(
                 "collector_cluster_gossip_running",
                 "1 while gossip is running; it is disabled in large clusters",
             )?,
-            probes: new.counter(
+            probes: factory.counter(
                 "collector_cluster_probes_total",
                 "Indirect probes of silent nodes sent to other nodes",
             )?,
-            gossip_dropped: new.counter(
+            gossip_dropped: factory.counter(
                 "collector_cluster_gossip_dropped_total",
                 "Gossip messages dropped because the receive queue was full",
             )?,
-            nodes_lost: new.counter(
+            nodes_lost: factory.counter(
                 "collector_cluster_members_lost_total",
                 "Nodes declared lost without leaving gracefully",
             )?,
-            name_conflict: new
+            name_conflict: factory
                 .gauge("collector_cluster_name_conflict", "1 while another process has this node's name")?,
-            target_set_mismatch: new.gauge(
+            target_set_mismatch: factory.gauge(
                 "collector_cluster_target_set_mismatch",
                 "Nodes with the same configuration whose discovered targets have differed from this \
                  node's for 2 minutes",
             )?,
-            quorum: new.gauge(
+            quorum: factory.gauge(
                 "collector_cluster_quorum",
                 "1 while this node has a quorum; always 1 under the partition policy both",
             )?,
-            electors: new.gauge(
+            electors: factory.gauge(
                 "collector_cluster_electors",
                 "Number of voters for the quorum; 0 under the partition policy both",
             )?,
-            policy_mixed: new
+            policy_mixed: factory
                 .gauge("collector_cluster_policy_mixed", "1 while nodes have different partition policies")?,
-            late_messages: new.counter(
+            late_messages: factory.counter(
                 "collector_cluster_late_messages_total",
                 "Ownership messages dropped because they were too old",
             )?,
-            held_keys: new.gauge("collector_cluster_held_keys", "Keys held by this node")?,
-            slots_refused: new.counter(
+            held_keys: factory.gauge("collector_cluster_held_keys", "Keys held by this node")?,
+            slots_rejected: factory.counter(
                 "collector_cluster_slots_refused_total",
                 "Slots not started because this node had stalled or the key had moved",
             )?,
-            clock_offset: new.register(Gauge::with_opts(new.opts(
+            clock_offset: factory.register(Gauge::with_opts(factory.opts(
                 "collector_cluster_clock_offset_seconds",
                 "Offset of the wall clock from the clock that slots follow",
             ))?)?,
-            placement_epoch: new
+            placement_epoch: factory
                 .gauge("collector_cluster_placement_epoch", "Epoch of the placement table in use")?,
-            placement_keys: new
+            placement_keys: factory
                 .gauge("collector_cluster_placement_keys", "Keys listed in the placement table")?,
-            placement_moves: new.counter(
+            placement_moves: factory.counter(
                 "collector_cluster_placement_moves_total",
                 "Keys moved by placement tables that this node wrote",
             )?,
-            load: new.gauge(
+            load: factory.gauge(
                 "collector_cluster_load",
                 "Work per minute of the keys held by this node (samples, for scrapes)",
             )?,
-            load_ratio: new.register(Gauge::with_opts(new.opts(
+            load_ratio: factory.register(Gauge::with_opts(factory.opts(
                 "collector_cluster_load_ratio",
                 "Ratio of the busiest node's load to the mean load, as seen by this node",
             ))?)?,
-            clock_skew: new.register(GaugeVec::new(
-                new.opts(
+            clock_skew: factory.register(GaugeVec::new(
+                factory.opts(
                     "collector_cluster_clock_skew_seconds",
                     "How far a live peer's clock is ahead of this node's",
                 ),
                 &["peer"],
             )?)?,
-            skews_shown: Mutex::default(),
-            ownership: new.register(Ownership::new(cluster)?)?,
+            skew_peers: Mutex::default(),
+            ownership: factory.register(OwnershipCollector::new(cluster)?)?,
         }
-        .with_constants(&new)
+        .with_constants(&factory)
     }
 
-    fn with_constants(self, new: &Maker<'_>) -> Result<Self, prometheus::Error> {
-        let version = new.gauge("cluster_node_gossip_proto_version", "Version of the peer protocol")?;
-        version.set(i64::from(Protocols::SPOKEN.newest()));
+    fn with_constants(self, factory: &MetricFactory<'_>) -> Result<Self, prometheus::Error> {
+        let version = factory.gauge("cluster_node_gossip_proto_version", "Version of the peer protocol")?;
+        version.set(i64::from(Protocols::SUPPORTED.newest()));
         // Alloy's name conflict alert uses a rate, so the series must exist before the first conflict.
         self.gossip_events.with_label_values(&["node_conflict"]);
-        for reason in Reason::ALL {
+        for reason in RejectReason::ALL {
             self.rejected.with_label_values(&[reason.as_str()]);
         }
         for step in Step::ALL {
@@ -336,33 +341,33 @@ impl Metrics {
         OpenConnection { metrics: self, directions }
     }
 
-    pub(crate) fn sent(&self, kind: Kind) -> &IntCounter {
-        if kind == Kind::Gossip { &self.packets_sent } else { &self.messages_sent }
+    pub(crate) fn sent(&self, kind: FrameKind) -> &IntCounter {
+        if kind == FrameKind::Gossip { &self.packets_sent } else { &self.messages_sent }
     }
 
-    pub(crate) fn sent_bytes(&self, kind: Kind) -> &IntCounter {
-        if kind == Kind::Gossip { &self.packet_bytes_sent } else { &self.message_bytes_sent }
+    pub(crate) fn sent_bytes(&self, kind: FrameKind) -> &IntCounter {
+        if kind == FrameKind::Gossip { &self.packet_bytes_sent } else { &self.message_bytes_sent }
     }
 
-    pub(crate) fn received(&self, kind: Kind) -> &IntCounter {
-        if kind == Kind::Gossip { &self.packets_received } else { &self.messages_received }
+    pub(crate) fn received(&self, kind: FrameKind) -> &IntCounter {
+        if kind == FrameKind::Gossip { &self.packets_received } else { &self.messages_received }
     }
 
-    pub(crate) fn received_bytes(&self, kind: Kind) -> &IntCounter {
-        if kind == Kind::Gossip { &self.packet_bytes_received } else { &self.message_bytes_received }
+    pub(crate) fn received_bytes(&self, kind: FrameKind) -> &IntCounter {
+        if kind == FrameKind::Gossip { &self.packet_bytes_received } else { &self.message_bytes_received }
     }
 
     /// Returns the counter for messages that had no stream, met a full queue or were lost with their stream.
-    pub(crate) fn unsent(&self, kind: Kind) -> &IntCounter {
-        if kind == Kind::Gossip { &self.packets_unsent } else { &self.messages_unsent }
+    pub(crate) fn send_failures(&self, kind: FrameKind) -> &IntCounter {
+        if kind == FrameKind::Gossip { &self.packet_send_failures } else { &self.message_send_failures }
     }
 
     /// Returns the counter for received messages that were invalid or, for gossip, arrived too fast.
-    pub(crate) fn unread(&self, kind: Kind) -> &IntCounter {
-        if kind == Kind::Gossip { &self.packets_unread } else { &self.messages_unread }
+    pub(crate) fn receive_failures(&self, kind: FrameKind) -> &IntCounter {
+        if kind == FrameKind::Gossip { &self.packet_receive_failures } else { &self.message_receive_failures }
     }
 
-    pub(crate) fn rejected(&self, reason: Reason) -> IntCounter {
+    pub(crate) fn rejected(&self, reason: RejectReason) -> IntCounter {
         self.rejected.with_label_values(&[reason.as_str()])
     }
 
@@ -382,7 +387,7 @@ impl Metrics {
     }
 
     /// Sets this node's state and the node counts. `others` counts the live peers in a state.
-    pub(crate) fn nodes(&self, own: State, others: impl Fn(State) -> usize) {
+    pub(crate) fn set_nodes(&self, own: State, others: impl Fn(State) -> usize) {
         let mut total = 0;
         for state in State::ALL {
             let count = others(state) + usize::from(state == own);
@@ -395,13 +400,13 @@ impl Metrics {
     }
 
     /// Sets each live peer's clock skew, given in milliseconds, and removes the series of all other peers.
-    pub(crate) fn clock_skews(&self, skews: impl Iterator<Item = (Arc<str>, i64)>) {
-        let mut shown = self.skews_shown.lock();
-        let mut gone = std::mem::take(&mut *shown);
+    pub(crate) fn set_clock_skews(&self, skews: impl Iterator<Item = (Arc<str>, i64)>) {
+        let mut exported = self.skew_peers.lock();
+        let mut gone = std::mem::take(&mut *exported);
         for (peer, ahead_ms) in skews {
             self.clock_skew.with_label_values(&[&*peer]).set(ahead_ms as f64 / 1000.0);
             gone.remove(&peer);
-            shown.insert(peer);
+            exported.insert(peer);
         }
         for peer in gone {
             // The series was set earlier, so removing it cannot fail.
@@ -416,12 +421,12 @@ impl Metrics {
 }
 
 /// Makes and registers metrics that carry the cluster's name.
-struct Maker<'a> {
+struct MetricFactory<'a> {
     cluster: &'a str,
     registry: &'a Registry,
 }
 
-impl Maker<'_> {
+impl MetricFactory<'_> {
     fn opts(&self, name: &str, help: &str) -> Opts {
         let opts = Opts::new(name, help);
         // Alloy's transport metrics carry no cluster name.
@@ -512,13 +517,13 @@ const GAP: (&str, &str) = (
 );
 
 #[derive(Clone)]
-struct Ownership {
+struct OwnershipCollector {
     counters: Arc<Mutex<Counters>>,
     cluster: String,
     descs: Arc<Vec<Desc>>,
 }
 
-impl Ownership {
+impl OwnershipCollector {
     fn new(cluster: &str) -> Result<Self, prometheus::Error> {
         let names = TOTALS.iter().map(|(name, help, _)| (*name, *help)).chain([HANDOVER, GAP]);
         let labels = std::collections::HashMap::from([("cluster_name".to_owned(), cluster.to_owned())]);
@@ -586,7 +591,7 @@ impl Ownership {
     }
 }
 
-impl Collector for Ownership {
+impl Collector for OwnershipCollector {
     fn desc(&self) -> Vec<&Desc> {
         self.descs.iter().collect()
     }
@@ -616,8 +621,8 @@ mod tests {
     fn metrics_use_alloy_cluster_name_and_state_labels() {
         let registry = Registry::new();
         let metrics = Metrics::new("blue", &registry).unwrap();
-        metrics.nodes(State::Participant, |state| if state == State::Participant { 2 } else { 0 });
-        metrics.nodes(State::Terminating, |state| if state == State::Participant { 2 } else { 0 });
+        metrics.set_nodes(State::Participant, |state| if state == State::Participant { 2 } else { 0 });
+        metrics.set_nodes(State::Terminating, |state| if state == State::Participant { 2 } else { 0 });
         let text = text(&registry);
         for line in [
             "cluster_node_info{cluster_name=\"blue\",state=\"terminating\"} 1",
@@ -666,15 +671,15 @@ mod tests {
     fn clock_skew_is_exported_only_for_live_peers() {
         let registry = Registry::new();
         let metrics = Metrics::new("blue", &registry).unwrap();
-        metrics.clock_skews([("a".into(), -1_500), ("b".into(), 3)].into_iter());
-        metrics.clock_skews([("b".into(), 4), ("c".into(), 0)].into_iter());
+        metrics.set_clock_skews([("a".into(), -1_500), ("b".into(), 3)].into_iter());
+        metrics.set_clock_skews([("b".into(), 4), ("c".into(), 0)].into_iter());
         let text = text(&registry);
-        let shown: Vec<_> =
+        let exported: Vec<_> =
             text.lines().filter(|line| line.starts_with("collector_cluster_clock_skew_seconds")).collect();
         let series = |peer, value| {
             format!("collector_cluster_clock_skew_seconds{{cluster_name=\"blue\",peer=\"{peer}\"}} {value}")
         };
-        assert_eq!(shown, [series("b", "0.004"), series("c", "0")]);
+        assert_eq!(exported, [series("b", "0.004"), series("c", "0")]);
     }
 
     #[test]

@@ -36,7 +36,7 @@ const MAX_ADDRESSES: usize = 1024;
 
 /// The lookup type of an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Lookup {
+enum LookupType {
     /// IP, else A/AAAA, else SRV.
     Any,
     /// `dns+`: A/AAAA.
@@ -50,7 +50,7 @@ enum Lookup {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinAddress {
     text: String,
-    lookup: Lookup,
+    lookup: LookupType,
     host: String,
     port: Option<u16>,
 }
@@ -94,19 +94,19 @@ impl fmt::Display for JoinAddress {
 
 /// Where a node looks for peers.
 #[derive(Debug, Clone)]
-pub(crate) enum Source {
+pub(crate) enum PeerSource {
     Address(JoinAddress),
     Discovery(Arc<dyn PeerDiscovery>),
 }
 
-impl Source {
+impl PeerSource {
     /// Whether the source is resolved through DNS.
     pub(crate) fn is_dns_name(&self) -> bool {
         matches!(self, Self::Address(address) if address.host.parse::<IpAddr>().is_err())
     }
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for PeerSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Address(address) => address.fmt(f),
@@ -115,13 +115,13 @@ impl fmt::Display for Source {
     }
 }
 
-fn prefix(text: &str) -> (Lookup, &str) {
-    const PREFIXES: [(&str, Lookup); 3] =
-        [("dns+", Lookup::Ip), ("dnssrv+", Lookup::Srv), ("dnssrvnoa+", Lookup::Srv)];
+fn prefix(text: &str) -> (LookupType, &str) {
+    const PREFIXES: [(&str, LookupType); 3] =
+        [("dns+", LookupType::Ip), ("dnssrv+", LookupType::Srv), ("dnssrvnoa+", LookupType::Srv)];
     PREFIXES
         .into_iter()
         .find_map(|(prefix, lookup)| text.strip_prefix(prefix).map(|rest| (lookup, rest)))
-        .unwrap_or((Lookup::Any, text))
+        .unwrap_or((LookupType::Any, text))
 }
 
 fn host_and_port(text: &str) -> Result<(&str, Option<u16>), &'static str> {
@@ -148,7 +148,7 @@ fn host_and_port(text: &str) -> Result<(&str, Option<u16>), &'static str> {
 #[error("{cause}")]
 pub struct ResolveError {
     /// Whether DNS responded that no records exist, so that no peer can be there.
-    pub absent: bool,
+    pub no_records: bool,
     /// The attempted lookups and their results.
     pub cause: String,
     /// `dns`, or `discovery`.
@@ -157,18 +157,18 @@ pub struct ResolveError {
 }
 
 impl ResolveError {
-    pub(crate) fn dns(absent: bool, cause: String) -> Self {
-        let remedy = if absent {
+    pub(crate) fn dns(no_records: bool, cause: String) -> Self {
+        let remedy = if no_records {
             "check the name; for a Kubernetes headless service set publishNotReadyAddresses so that starting pods are found"
         } else {
             "check the name servers in /etc/resolv.conf and that this host can reach them"
         };
-        Self { absent, cause, step: Step::Dns, remedy: remedy.into() }
+        Self { no_records, cause, step: Step::Dns, remedy: remedy.into() }
     }
 
     /// Converts a discovery error. It is never `absent`, because peers may exist.
     fn discovery(error: DiscoveryError) -> Self {
-        Self { absent: false, cause: error.cause, step: Step::Discovery, remedy: error.remedy }
+        Self { no_records: false, cause: error.cause, step: Step::Discovery, remedy: error.remedy }
     }
 
     /// The suggested remedy.
@@ -195,11 +195,11 @@ impl Resolver {
     /// DNS.
     pub(crate) async fn find(
         &self,
-        source: &Source,
+        source: &PeerSource,
         endpoints: Option<&dyn ServiceEndpoints>,
     ) -> Result<Vec<SocketAddr>, ResolveError> {
         match source {
-            Source::Address(address) => {
+            PeerSource::Address(address) => {
                 let current = match endpoints.filter(|_| source.is_dns_name()) {
                     Some(endpoints) => endpoints.addresses(&address.host).await,
                     None => Vec::new(),
@@ -209,7 +209,7 @@ impl Resolver {
                 }
                 Ok(self.addrs(current.into_iter().map(|ip| (ip, address.port))))
             }
-            Source::Discovery(discovery) => Ok(self.addrs(discovered(&**discovery).await?)),
+            PeerSource::Discovery(discovery) => Ok(self.addrs(discover(&**discovery).await?)),
         }
     }
 
@@ -244,15 +244,15 @@ impl Resolver {
             return Ok(vec![ip]);
         }
         match address.lookup {
-            Lookup::Ip => self.ip_records(host).await,
-            Lookup::Srv => self.srv_records(host).await,
-            Lookup::Any => {
+            LookupType::Ip => self.ip_records(host).await,
+            LookupType::Srv => self.srv_records(host).await,
+            LookupType::Any => {
                 let first = match self.ip_records(host).await {
                     Ok(ips) => return Ok(ips),
                     Err(error) => error,
                 };
                 self.srv_records(host).await.map_err(|second| {
-                    ResolveError::dns(first.absent && second.absent, format!("{first}; {second}"))
+                    ResolveError::dns(first.no_records && second.no_records, format!("{first}; {second}"))
                 })
             }
         }
@@ -285,13 +285,13 @@ impl Resolver {
 
 /// Queries the discovery. A working one finds at least this node, so an empty result is treated as a
 /// configuration error rather than as the absence of peers.
-async fn discovered(discovery: &dyn PeerDiscovery) -> Result<Vec<(IpAddr, Option<u16>)>, ResolveError> {
+async fn discover(discovery: &dyn PeerDiscovery) -> Result<Vec<(IpAddr, Option<u16>)>, ResolveError> {
     let found = timeout(DISCOVERY_TIMEOUT, discovery.peers()).await.unwrap_or_else(|_| {
         let cause = format!("timed out after {} s", DISCOVERY_TIMEOUT.as_secs());
         Err(DiscoveryError { cause, remedy: "check that this host can reach the source".into() })
     });
     match found.map_err(ResolveError::discovery)? {
-        nobody if nobody.is_empty() => Err(ResolveError::discovery(DiscoveryError {
+        peers if peers.is_empty() => Err(ResolveError::discovery(DiscoveryError {
             cause: "found no peers, not even this node".to_owned(),
             remedy: "check its namespace, selectors or filters".into(),
         })),
@@ -302,10 +302,10 @@ async fn discovered(discovery: &dyn PeerDiscovery) -> Result<Vec<(IpAddr, Option
 fn found<T>(records: &str, name: &str, result: Result<Vec<T>, LookupError>) -> Result<Vec<T>, ResolveError> {
     let error = match result {
         Ok(found) if !found.is_empty() => return Ok(found),
-        Ok(_) => LookupError::Absent,
+        Ok(_) => LookupError::NoRecords,
         Err(error) => error,
     };
-    Err(ResolveError::dns(error == LookupError::Absent, format!("{records} lookup of {name}: {error}")))
+    Err(ResolveError::dns(error == LookupError::NoRecords, format!("{records} lookup of {name}: {error}")))
 }
 
 #[cfg(test)]

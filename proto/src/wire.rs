@@ -187,9 +187,9 @@ impl<'a> Reader<'a> {
 
     #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
-        let (taken, rest) = self.rest.split_first_chunk().ok_or(Malformed("a field is truncated"))?;
+        let (head, rest) = self.rest.split_first_chunk().ok_or(Malformed("a field is truncated"))?;
         self.rest = rest;
-        Ok(*taken)
+        Ok(*head)
     }
 }
 

@@ -56,7 +56,7 @@ pub fn bytes(field: u32, value: &[u8], out: &mut Vec<u8>) {
 
 /// Writes a message field whose content `write` appends.
 pub fn message<T>(field: u32, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
-    let open = Open::new(field, 1, out);
+    let open = OpenMessage::new(field, 1, out);
     let written = write(out);
     open.close(out);
     written
@@ -64,7 +64,7 @@ pub fn message<T>(field: u32, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>
 
 /// A message whose length is not known yet.
 #[derive(Clone, Copy, Debug)]
-pub struct Open {
+pub struct OpenMessage {
     /// The offset of the field's tag.
     field_at: usize,
     /// The offset of the length. `width` bytes are reserved for it.
@@ -72,25 +72,25 @@ pub struct Open {
     width: usize,
 }
 
-impl Open {
+impl OpenMessage {
     /// Begins a message and reserves an estimated `width` bytes for its length.
     pub fn new(field: u32, width: usize, out: &mut Vec<u8>) -> Self {
-        let field_at = out.len();
+        let field_offset = out.len();
         varint(u64::from(field) << 3 | BYTES, out);
-        let length_at = out.len();
-        out.resize(length_at + width, 0);
-        Self { field_at, length_at, width }
+        let length_offset = out.len();
+        out.resize(length_offset + width, 0);
+        Self { field_at: field_offset, length_at: length_offset, width }
     }
 
     /// Returns the offset of the message's content.
     #[must_use]
-    pub fn content_at(&self) -> usize {
+    pub fn content_offset(&self) -> usize {
         self.length_at + self.width
     }
 
     /// Writes the length of the appended content. Moves the content if the estimated width was wrong.
     pub fn close(self, out: &mut Vec<u8>) {
-        let (from, end) = (self.content_at(), out.len());
+        let (from, end) = (self.content_offset(), out.len());
         let mut length = (end - from) as u64;
         let width = varint_len(length);
         if width != self.width {
@@ -99,8 +99,8 @@ impl Open {
             out.copy_within(from..end, to);
             out.truncate(to + end - from);
         }
-        for (at, byte) in out[self.length_at..self.length_at + width].iter_mut().enumerate() {
-            *byte = length as u8 & 0x7f | if at + 1 < width { 0x80 } else { 0 };
+        for (index, byte) in out[self.length_at..self.length_at + width].iter_mut().enumerate() {
+            *byte = length as u8 & 0x7f | if index + 1 < width { 0x80 } else { 0 };
             length >>= 7;
         }
     }
@@ -138,7 +138,7 @@ mod tests {
             bytes(5, &vec![9; len], &mut expected);
             for width in 1..5 {
                 let mut out = Vec::new();
-                let open = Open::new(5, width, &mut out);
+                let open = OpenMessage::new(5, width, &mut out);
                 out.resize(out.len() + len, 9);
                 open.close(&mut out);
                 assert_eq!(out, expected, "{len} bytes, {width} reserved");

@@ -31,7 +31,7 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(2);
 const COMPARED_PEERS: usize = 3;
 /// How long discovered targets may take to reach their consumers. Exports that change constantly never
 /// settle.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// A discovery that is merely slow is logged after this time.
 const LOG_AFTER: Duration = Duration::from_secs(2);
 /// The cause while a first refresh is running.
@@ -75,10 +75,10 @@ pub struct Admission {
 impl Admission {
     /// Starts the search for the cluster, and admits the node in the background.
     pub fn start(self) {
-        let this = self.clone();
+        let admission = self.clone();
         self.cluster.on_request(REQUEST, move |_| {
-            let this = this.clone();
-            let report = this.data.clone().spawn(async move { this.report() });
+            let admission = admission.clone();
+            let report = admission.data.clone().spawn(async move { admission.report() });
             async move {
                 let report = report.await.map_err(|error| error.to_string())?;
                 serde_json::to_vec(&report).map(Into::into).map_err(|error| error.to_string())
@@ -96,18 +96,19 @@ impl Admission {
     /// Returns when the node has no reason to stay a viewer, or has stopped being one.
     async fn wait(&self) {
         let started = Instant::now();
-        let (mut next_comparison, mut unsettled_since) = (started, None);
+        let (mut next_comparison, mut propagating_since) = (started, None);
         // The component that was logged last, and whether it had failed.
         let mut logged = None;
         while self.cluster.peers().iter().any(|peer| peer.is_self && peer.state == State::Viewer) {
             // Checked before and after: a result must have reached its consumers, and can create further
             // discovery components.
             let is_complete = self.incomplete().is_empty();
-            let is_settled = is_complete && self.controller.is_settled().await;
+            let is_settled = is_complete && self.controller.is_converged().await;
             let incomplete = self.incomplete();
             let failed = incomplete.iter().find(|discovery| discovery.cause != NO_RESULT);
             let Some(IncompleteDiscovery { component, cause, .. }) = failed.or(incomplete.first()) else {
-                if is_settled || unsettled_since.get_or_insert_with(Instant::now).elapsed() >= SETTLE_TIMEOUT
+                if is_settled
+                    || propagating_since.get_or_insert_with(Instant::now).elapsed() >= PROPAGATION_TIMEOUT
                 {
                     if logged.is_some() {
                         tracing::info!("discovery is complete; joining the cluster as a participant");
@@ -117,7 +118,7 @@ impl Admission {
                 sleep(POLL_INTERVAL / 10).await;
                 continue;
             };
-            unsettled_since = None;
+            propagating_since = None;
             if !self.timeout.is_zero() && started.elapsed() >= self.timeout {
                 tracing::warn!(
                     component_id = component,
@@ -157,7 +158,8 @@ impl Admission {
     }
 
     fn report(&self) -> Report {
-        let incomplete = self.incomplete().into_iter().map(|found| (found.component, found.targets));
+        let incomplete =
+            self.incomplete().into_iter().map(|discovery| (discovery.component, discovery.targets));
         Report { idle: !is_admitting(&self.cluster), incomplete: incomplete.collect() }
     }
 
@@ -168,18 +170,18 @@ impl Admission {
             HealthState::Unknown | HealthState::Healthy => NO_RESULT.to_owned(),
         };
         // A module or a secret that has not loaded yet can hide discovery components.
-        let awaited = self.controller.awaited().map(|(id, health)| (id, health, 0));
+        let awaited = self.controller.readiness_blocker().map(|(id, health)| (id, health, 0));
         let pending = self.controller.pending_discoveries().into_iter();
-        let components =
-            awaited.into_iter().chain(pending.map(|found| (found.id, found.health, found.targets)));
+        let components = awaited
+            .into_iter()
+            .chain(pending.map(|discovery| (discovery.id, discovery.health, discovery.targets)));
         let components = components.map(|(component, health, targets)| IncompleteDiscovery {
             component,
             cause: cause(health),
             targets,
         });
-        let reported = self.cluster.incomplete_discoveries().into_iter().map(|found| IncompleteDiscovery {
-            cause: syntax::redact_urls(&found.cause).into_owned(),
-            ..found
+        let reported = self.cluster.incomplete_discoveries().into_iter().map(|discovery| {
+            IncompleteDiscovery { cause: syntax::redact_urls(&discovery.cause).into_owned(), ..discovery }
         });
         components.chain(reported).collect()
     }
@@ -202,7 +204,7 @@ impl Admission {
                 serde_json::from_slice::<Report>(&body).map_or(true, |report| report.is_ahead_of(own))
             }
             // Earlier releases reject the request by name, but publish the number of their keys.
-            Err(RequestError::Failed(why)) if why.contains(REQUEST) => peer.keys > own_keys,
+            Err(RequestError::Failed(reason)) if reason.contains(REQUEST) => peer.keys > own_keys,
             Err(_) => true,
         })
     }

@@ -9,7 +9,7 @@ use cluster::{Cluster, Config};
 use prometheus::Registry;
 use tokio::runtime::Handle;
 
-use super::trust::Trust;
+use super::credentials::ClusterCredentials;
 use super::{Options, discovery};
 use crate::cli::{ClusterFlags, VERSION};
 
@@ -24,8 +24,8 @@ pub fn start(options: &Options, listening: SocketAddr, registry: &Registry) -> R
         return Ok(None);
     }
     let name = node_name(flags);
-    let advertised = advertised(flags, listening)?;
-    let mut trust = Trust::new(flags)?;
+    let advertise_address = advertise_address(flags, listening)?;
+    let mut trust = ClusterCredentials::new(flags)?;
     let config = Config {
         cluster_name: flags.name.clone(),
         zone: flags.zone.clone(),
@@ -36,13 +36,13 @@ pub fn start(options: &Options, listening: SocketAddr, registry: &Registry) -> R
         wait_timeout: flags.wait_timeout,
         key: trust.key()?,
         tls: trust.peers(),
-        discovery: discovery::of(&flags.discover_peers)?,
+        discovery: discovery::from_flag(&flags.discover_peers)?,
         dns_is_cached: discovery::is_in_pod(),
-        service_endpoints: discovery::service_endpoints(advertised.ip()),
+        service_endpoints: discovery::service_endpoints(advertise_address.ip()),
         version: VERSION.to_owned(),
         partition_policy: flags.partition_policy,
         forget_after: flags.forget_after,
-        ..Config::new(name, advertised)
+        ..Config::new(name, advertise_address)
     };
     let config = config
         .joining(flags.join_addresses.iter().map(String::as_str))
@@ -67,12 +67,13 @@ fn hostname() -> String {
 }
 
 /// Returns the address to advertise to peers: the flag, else the listener's address, else an interface's.
-fn advertised(flags: &ClusterFlags, listening: SocketAddr) -> Result<SocketAddr> {
-    if let Some(given) = &flags.advertise_address {
-        let parsed =
-            given.parse().or_else(|_| given.parse().map(|ip: IpAddr| SocketAddr::new(ip, listening.port())));
+fn advertise_address(flags: &ClusterFlags, listening: SocketAddr) -> Result<SocketAddr> {
+    if let Some(configured) = &flags.advertise_address {
+        let parsed = configured
+            .parse()
+            .or_else(|_| configured.parse().map(|ip: IpAddr| SocketAddr::new(ip, listening.port())));
         return parsed.with_context(|| {
-            format!("--cluster.advertise-address={given} is not an IP address with an optional port")
+            format!("--cluster.advertise-address={configured} is not an IP address with an optional port")
         });
     }
     if !listening.ip().is_unspecified() {
@@ -80,17 +81,17 @@ fn advertised(flags: &ClusterFlags, listening: SocketAddr) -> Result<SocketAddr>
     }
     let interfaces = if_addrs::get_if_addrs()
         .context("failed to list network interfaces; set --cluster.advertise-address")?;
-    let named = choose(&interfaces, &flags.advertise_interfaces);
-    let routed = || {
-        let ip = routed()?;
-        let wanted = flags.advertise_interfaces.join(", ");
-        tracing::warn!(%ip, interfaces = %wanted, "no configured interface has an address; advertising the source address of the default route");
+    let named = choose_interface_address(&interfaces, &flags.advertise_interfaces);
+    let default_route_address = || {
+        let ip = default_route_address()?;
+        let interface_names = flags.advertise_interfaces.join(", ");
+        tracing::warn!(%ip, interfaces = %interface_names, "no configured interface has an address; advertising the source address of the default route");
         Some(ip)
     };
-    match named.or_else(routed) {
+    match named.or_else(default_route_address) {
         Some(ip) => Ok(SocketAddr::new(ip, listening.port())),
         None => {
-            let found: Vec<&str> = interfaces
+            let available: Vec<&str> = interfaces
                 .iter()
                 .filter(|interface| !interface.is_loopback())
                 .map(|interface| &*interface.name)
@@ -99,7 +100,7 @@ fn advertised(flags: &ClusterFlags, listening: SocketAddr) -> Result<SocketAddr>
                 "none of the interfaces {} has an address to advertise (available: {}); set \
                  --cluster.advertise-interfaces or --cluster.advertise-address",
                 flags.advertise_interfaces.join(", "),
-                if found.is_empty() { "none".to_owned() } else { found.join(", ") }
+                if available.is_empty() { "none".to_owned() } else { available.join(", ") }
             )
         }
     }
@@ -107,23 +108,26 @@ fn advertised(flags: &ClusterFlags, listening: SocketAddr) -> Result<SocketAddr>
 
 /// Returns the source address of the default route. It connects a UDP socket to a documentation address (RFC
 /// 5737 and 3849), which sends no packets.
-fn routed() -> Option<IpAddr> {
-    let from = |own: &str, other: &str| {
-        let socket = UdpSocket::bind((own, 0)).ok()?;
-        socket.connect((other, 9)).ok()?;
+fn default_route_address() -> Option<IpAddr> {
+    let source_address = |local: &str, remote: &str| {
+        let socket = UdpSocket::bind((local, 0)).ok()?;
+        socket.connect((remote, 9)).ok()?;
         Some(socket.local_addr().ok()?.ip()).filter(|ip| !ip.is_loopback() && !ip.is_unspecified())
     };
-    from("0.0.0.0", "192.0.2.1").or_else(|| from("::", "2001:db8::1"))
+    source_address("0.0.0.0", "192.0.2.1").or_else(|| source_address("::", "2001:db8::1"))
 }
 
-/// Returns an address of the first interface in `wanted` that has one; `all` matches any interface. IPv4 is
+/// Returns an address of the first interface in `interface_names` that has one; `all` matches any interface. IPv4 is
 /// preferred. Loopback addresses are skipped, as are link-local ones, which need a zone.
-fn choose(interfaces: &[if_addrs::Interface], wanted: &[String]) -> Option<IpAddr> {
+fn choose_interface_address(
+    interfaces: &[if_addrs::Interface],
+    interface_names: &[String],
+) -> Option<IpAddr> {
     let usable = |interface: &&if_addrs::Interface| match interface.ip() {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
         IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
     };
-    wanted.iter().find_map(|name| {
+    interface_names.iter().find_map(|name| {
         let named = |interface: &&if_addrs::Interface| name == "all" || interface.name == *name;
         interfaces
             .iter()

@@ -10,12 +10,12 @@ use rustls::pki_types::UnixTime;
 
 const DAY: u64 = 24 * 60 * 60;
 /// How often the validity is checked.
-const LOOK: Duration = Duration::from_secs(60);
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How many seconds before expiry the warnings start.
-const NOTICE: u64 = 14 * DAY;
+const WARNING_PERIOD: u64 = 14 * DAY;
 /// For a short-lived certificate, warnings start only in the last third of its lifetime, since cert-manager
 /// renews after two thirds (cert-manager.io/docs/usage/certificate, `renewBefore`).
-const LAST_PART: u64 = 3;
+const LIFETIME_DIVISOR: u64 = 3;
 
 /// Registers the metrics and starts the periodic check.
 ///
@@ -47,7 +47,7 @@ pub fn watch(tls: Arc<MutualTls>, registry: &Registry) -> Result<(), prometheus:
                     "node certificate expires soon or has expired; peers reject expired certificates"
                 );
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     });
     Ok(())
@@ -65,9 +65,10 @@ impl Reminder {
     /// Whether a renewal warning is due. `now` is in seconds since the epoch.
     fn is_due(&mut self, validity: Validity, now: u64) -> bool {
         let (begin, end) = (validity.begin.as_secs(), validity.end.as_secs());
-        let notice = NOTICE.min(end.saturating_sub(begin) / LAST_PART);
-        let told = self.0.is_some_and(|(of, at)| of == validity && now < at + DAY);
-        if now < end.saturating_sub(notice) || told {
+        let warning_period = WARNING_PERIOD.min(end.saturating_sub(begin) / LIFETIME_DIVISOR);
+        let already_warned =
+            self.0.is_some_and(|(warned_validity, at)| warned_validity == validity && now < at + DAY);
+        if now < end.saturating_sub(warning_period) || already_warned {
             return false;
         }
         self.0 = Some((validity, now));

@@ -50,10 +50,10 @@ impl Convert {
                 return Ok(ExitCode::FAILURE);
             }
         };
-        let told: String = report.lines().iter().map(|line| format!("{line}\n")).collect();
+        let report_text: String = report.lines().iter().map(|line| format!("{line}\n")).collect();
         match &self.report {
-            Some(file) => std::fs::write(file, &told).with_context(|| file.display().to_string())?,
-            None => eprint!("{told}"),
+            Some(file) => std::fs::write(file, &report_text).with_context(|| file.display().to_string())?,
+            None => eprint!("{report_text}"),
         }
         if report.has_errors() && !self.bypass_errors {
             eprintln!(

@@ -10,7 +10,7 @@ use loadtest::load::Load;
 use loadtest::scenario::Scenario;
 
 use super::flags::go_duration;
-use super::play::{engine_options, play};
+use super::scenario::{engine_options, run_scenario};
 
 #[derive(Args)]
 pub struct Demo {
@@ -38,9 +38,12 @@ impl Demo {
     pub fn execute(self) -> Result<ExitCode> {
         let (targets, series, interval) = (Some(self.targets), Some(self.series), Some(self.interval));
         let load = Load { targets, series, interval, ..Load::default() };
-        let scenario =
-            Scenario { name: "demo".to_owned(), load, ..Scenario::story(self.nodes, Some(self.for_)) };
-        play(
+        let scenario = Scenario {
+            name: "demo".to_owned(),
+            load,
+            ..Scenario::join_leave_kill(self.nodes, Some(self.for_))
+        };
+        run_scenario(
             EngineOptions { cluster_name: "demo".to_owned(), plain: self.plain, ..engine_options()? },
             scenario,
         )

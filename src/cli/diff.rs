@@ -14,18 +14,18 @@ pub fn unified([before, after]: [&str; 2], old: &str, new: &str) -> String {
     diff.postprocess_lines(&input);
     let hunks: Vec<Hunk> = diff.hunks().collect();
     let near = |hunk: &Hunk, next: &Hunk| next.before.start - hunk.before.end <= 2 * CONTEXT;
-    let groups = hunks.chunk_by(near).map(|group| shown(group, &input));
+    let groups = hunks.chunk_by(near).map(|group| format_hunk(group, &input));
     format!("--- {before}\n+++ {after}\n{}", groups.collect::<String>())
 }
 
 /// Formats nearby changes as one hunk.
-fn shown(hunks: &[Hunk], input: &InternedInput<&str>) -> String {
+fn format_hunk(hunks: &[Hunk], input: &InternedInput<&str>) -> String {
     let (Some(first), Some(last)) = (hunks.first(), hunks.last()) else { return String::new() };
     let lead = first.before.start.min(CONTEXT);
     let tail = (input.before.len() as u32 - last.before.end).min(CONTEXT);
     let old = first.before.start - lead..last.before.end + tail;
     let new = first.after.start - lead..last.after.end + tail;
-    let mut text = format!("@@ -{} +{} @@\n", counted(&old), counted(&new));
+    let mut text = format!("@@ -{} +{} @@\n", format_range(&old), format_range(&new));
     let mut print = |mark: char, tokens: &[Token], lines: Range<u32>| {
         for token in &tokens[lines.start as usize..lines.end as usize] {
             let line = input.interner[*token];
@@ -33,19 +33,19 @@ fn shown(hunks: &[Hunk], input: &InternedInput<&str>) -> String {
             text += &format!("{mark}{line}{end}");
         }
     };
-    let mut at = old.start;
+    let mut cursor = old.start;
     for hunk in hunks {
-        print(' ', &input.before, at..hunk.before.start);
+        print(' ', &input.before, cursor..hunk.before.start);
         print('-', &input.before, hunk.before.clone());
         print('+', &input.after, hunk.after.clone());
-        at = hunk.before.end;
+        cursor = hunk.before.end;
     }
-    print(' ', &input.before, at..old.end);
+    print(' ', &input.before, cursor..old.end);
     text
 }
 
 /// Formats a hunk range. Lines are 1-based, and an empty range uses the preceding line.
-fn counted(lines: &Range<u32>) -> String {
+fn format_range(lines: &Range<u32>) -> String {
     match lines.end - lines.start {
         0 => format!("{},0", lines.start),
         1 => (lines.start + 1).to_string(),
@@ -72,8 +72,8 @@ mod tests {
         let old: String = (1..=20).map(|line| format!("{line}\n")).collect();
         let difference =
             unified(["a", "b"], &old, &old.replace("2\n3\n", "2\n").replace("15\n", "15\nnew\n"));
-        let heads: Vec<_> = difference.lines().filter(|line| line.starts_with("@@")).collect();
-        assert_eq!(heads, ["@@ -1,6 +1,5 @@", "@@ -13,6 +12,7 @@"]);
+        let headers: Vec<_> = difference.lines().filter(|line| line.starts_with("@@")).collect();
+        assert_eq!(headers, ["@@ -1,6 +1,5 @@", "@@ -13,6 +12,7 @@"]);
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub fn page(mut command: Command) -> String {
 fn commands(page: &mut String, command: &Command, path: &str) {
     for sub in command.get_subcommands().filter(|sub| !sub.is_hide_set() && sub.get_name() != "help") {
         let path = format!("{path} {}", sub.get_name());
-        let flags: Vec<&Arg> = sub.get_arguments().filter(|flag| is_shown(flag)).collect();
+        let flags: Vec<&Arg> = sub.get_arguments().filter(|flag| is_visible(flag)).collect();
         let about = sub.get_about().map(ToString::to_string).unwrap_or_default();
         let _ = write!(page, "\n## {path}\n\n{about}.\n"); // writing to a string cannot fail
         if !flags.is_empty() {
@@ -28,7 +28,7 @@ fn commands(page: &mut String, command: &Command, path: &str) {
     }
 }
 
-fn is_shown(flag: &Arg) -> bool {
+fn is_visible(flag: &Arg) -> bool {
     flag.get_long().is_some_and(|name| !["help", "version"].contains(&name)) && !flag.is_hide_set()
 }
 

@@ -1,7 +1,7 @@
 //! The flags of `run`, `join` and `validate`. Alloy's flags keep their names, and each flag has a
 //! `COLLECTOR_*` environment variable.
 
-mod foreign;
+mod unsupported;
 mod values;
 
 use std::net::SocketAddr;
@@ -11,8 +11,8 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use clap::{ArgAction, Args};
 
-use foreign::ForeignFlags;
 pub use syntax::go_duration;
+use unsupported::UnsupportedFlags;
 pub use values::{byte_size, go_bool};
 
 /// Flags of a running collector.
@@ -80,7 +80,7 @@ pub struct RunFlags {
     #[command(flatten)]
     pub cluster: ClusterFlags,
     #[command(flatten)]
-    foreign: ForeignFlags,
+    foreign: UnsupportedFlags,
 }
 
 /// Flags of clustering.
@@ -196,7 +196,7 @@ impl RunFlags {
     ///
     /// # Errors
     /// A flag is invalid. The message has the flag, the reason and a remedy.
-    pub fn checked(mut self) -> Result<Self> {
+    pub fn validated(mut self) -> Result<Self> {
         self.cluster.drop_empty();
         self.check().map(|()| self)
     }
@@ -205,8 +205,8 @@ impl RunFlags {
         self.foreign.check()?;
         self.cluster.check()?;
         let cluster = &self.cluster;
-        let guarded = cluster.key_file.is_some() || cluster.tls() || cluster.insecure;
-        if cluster.enabled && !guarded && !binds_loopback(&self.listen_addr) {
+        let is_secured = cluster.key_file.is_some() || cluster.tls() || cluster.insecure;
+        if cluster.enabled && !is_secured && !binds_loopback(&self.listen_addr) {
             bail!(
                 "clustering on the non-loopback address {} would let any host join: set \
                  --cluster.key-file=FILE (a key shared by all nodes), or --cluster.enable-tls with \
@@ -262,11 +262,11 @@ impl ClusterFlags {
                 bail!("--cluster.enable-tls also requires {}", missing.join(", "));
             }
         }
-        let given = files
+        let provided = files
             .into_iter()
             .chain([("--cluster.tls-server-name", &self.tls_server_name)])
             .find(|(_, value)| value.is_some());
-        match given {
+        match provided {
             // An explicit `--cluster.enable-tls=false` allows the other TLS flags to stay.
             Some((flag, _)) if self.enable_tls.is_none() => {
                 bail!(
@@ -325,11 +325,11 @@ mod tests {
         assert!(booleans.len() > 10, "{booleans:?}");
         for flag in booleans {
             for value in ["", "=1", "=t", "=TRUE", "=True", "=0", "=f", "=F", "=FALSE", "=False"] {
-                let given = Flags::try_parse_from(["x", &format!("--{flag}{value}")]);
-                assert!(given.is_ok(), "--{flag}{value}: {}", given.err().unwrap());
+                let provided = Flags::try_parse_from(["x", &format!("--{flag}{value}")]);
+                assert!(provided.is_ok(), "--{flag}{value}: {}", provided.err().unwrap());
             }
         }
-        for (text, meant) in [
+        for (text, expected) in [
             ("", true),
             ("=1", true),
             ("=T", true),
@@ -338,12 +338,12 @@ mod tests {
             ("=False", false),
             ("=0", false),
         ] {
-            assert_eq!(parse(&[&format!("--cluster.enabled{text}")]).cluster.enabled, meant, "{text}");
+            assert_eq!(parse(&[&format!("--cluster.enabled{text}")]).cluster.enabled, expected, "{text}");
         }
     }
 
     /// The flags that `alloy run` has today (internal/alloycli/cmd_run.go of grafana/alloy at 66ebea8).
-    const ALLOYS: [&str; 32] = [
+    const ALLOY_FLAGS: [&str; 32] = [
         "server.http.listen-addr",
         "server.http.memory-addr",
         "server.http.ui-path-prefix",
@@ -387,7 +387,7 @@ mod tests {
             "cluster.use-discovery-v1",
             "feature.prometheus.metric-validation-scheme",
         ];
-        for flag in ALLOYS.into_iter().chain(others) {
+        for flag in ALLOY_FLAGS.into_iter().chain(others) {
             assert!(known.contains(&flag), "{flag}");
         }
     }
@@ -404,25 +404,26 @@ mod tests {
             "tls-key-path",
         ];
         let flags: Vec<String> = empty.iter().map(|flag| format!("--cluster.{flag}=")).collect();
-        let cluster = parse(&flags.iter().map(String::as_str).collect::<Vec<_>>()).checked().unwrap().cluster;
+        let cluster =
+            parse(&flags.iter().map(String::as_str).collect::<Vec<_>>()).validated().unwrap().cluster;
         assert_eq!((cluster.node_name, cluster.advertise_address, cluster.tls_ca_path), (None, None, None));
         assert!(cluster.join_addresses.is_empty());
         assert_eq!(
-            parse(&["--cluster.join-addresses=a,b,"]).checked().unwrap().cluster.join_addresses,
+            parse(&["--cluster.join-addresses=a,b,"]).validated().unwrap().cluster.join_addresses,
             ["a", "b"]
         );
     }
 
     #[test]
     fn unsupported_flag_is_rejected_with_an_alternative() {
-        for (flag, instead) in [
+        for (flag, alternative) in [
             ("--server.http.enable-graphql", "/api/v0/web/components"),
             ("--server.http.enable-graphql-playground", "remove it"),
             ("--config.format=static", "collector convert --source-format=static"),
             ("--config.format=promtail", "collector convert --source-format=promtail"),
         ] {
             let error = parse(&[flag]).check().unwrap_err().to_string();
-            assert!(error.contains("not supported yet") && error.contains(instead), "{error}");
+            assert!(error.contains("not supported yet") && error.contains(alternative), "{error}");
             assert!(error.starts_with(flag), "{error}");
         }
         assert!(
@@ -483,17 +484,18 @@ mod tests {
         assert!(parse(&TLS).cluster.tls());
         parse(&TLS).check().unwrap();
         for missing in &TLS[1..] {
-            let given: Vec<&str> = TLS.into_iter().filter(|flag| flag != missing).collect();
-            let error = parse(&given).check().unwrap_err().to_string();
+            let provided: Vec<&str> = TLS.into_iter().filter(|flag| flag != missing).collect();
+            let error = parse(&provided).check().unwrap_err().to_string();
             assert!(error.contains(missing.split('=').next().unwrap()), "{error}");
         }
-        for alone in [TLS[1], TLS[2], TLS[3], "--cluster.tls-server-name=n"] {
-            let error = parse(&[alone]).check().unwrap_err().to_string();
+        for lone_flag in [TLS[1], TLS[2], TLS[3], "--cluster.tls-server-name=n"] {
+            let error = parse(&[lone_flag]).check().unwrap_err().to_string();
             assert!(
-                error.contains(alone.split('=').next().unwrap()) && error.contains("--cluster.enable-tls"),
+                error.contains(lone_flag.split('=').next().unwrap())
+                    && error.contains("--cluster.enable-tls"),
                 "{error}"
             );
-            parse(&[alone, "--cluster.enable-tls=false"]).check().unwrap();
+            parse(&[lone_flag, "--cluster.enable-tls=false"]).check().unwrap();
         }
     }
 

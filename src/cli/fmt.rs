@@ -41,19 +41,19 @@ struct Input {
 impl Fmt {
     pub fn execute(self) -> Result<ExitCode> {
         let files = if self.files.is_empty() { vec![PathBuf::from("-")] } else { self.files.clone() };
-        let mut all_good = true;
+        let mut all_ok = true;
         for input in files.iter().flat_map(|file| inputs(file).unwrap_or_else(|error| vec![Err(error)])) {
             // One bad file does not keep the others from being formatted.
-            all_good &= input.and_then(|input| self.one(&input)).unwrap_or_else(|error| {
+            all_ok &= input.and_then(|input| self.format_input(&input)).unwrap_or_else(|error| {
                 eprintln!("Error: {error:#}");
                 false
             });
         }
-        Ok(if all_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        Ok(if all_ok { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
     /// Formats one input, and returns whether it succeeded.
-    fn one(&self, input: &Input) -> Result<bool> {
+    fn format_input(&self, input: &Input) -> Result<bool> {
         if self.write && input.file.is_none() {
             bail!("-w requires a file; it cannot be used with standard input");
         }
@@ -87,13 +87,13 @@ impl Fmt {
 }
 
 /// Resolves an argument to standard input, a file, or the files of a directory that `run` would read.
-fn inputs(named: &Path) -> Result<Vec<Result<Input>>> {
-    if named.as_os_str() == "-" {
+fn inputs(path: &Path) -> Result<Vec<Result<Input>>> {
+    if path.as_os_str() == "-" {
         let mut bytes = Vec::new();
         std::io::stdin().read_to_end(&mut bytes).context("failed to read standard input")?;
         return Ok(vec![input(None, STDIN.to_owned(), &bytes)]);
     }
-    let files = if named.is_dir() { configurations(named)? } else { vec![named.to_owned()] };
+    let files = if path.is_dir() { config_files(path)? } else { vec![path.to_owned()] };
     let read = |file: PathBuf| {
         let bytes = std::fs::read(&file).with_context(|| format!("failed to read {}", file.display()))?;
         let name = file.display().to_string();
@@ -109,8 +109,8 @@ fn input(file: Option<PathBuf>, name: String, bytes: &[u8]) -> Result<Input> {
 }
 
 /// The files that `run` would read.
-fn configurations(folder: &Path) -> Result<Vec<PathBuf>> {
-    let runtime::Listed { files, skipped } = runtime::files_of(folder)?;
+fn config_files(dir: &Path) -> Result<Vec<PathBuf>> {
+    let runtime::DirectoryListing { files, skipped } = runtime::list_files(dir)?;
     for file in skipped {
         eprintln!(
             "Warning: skipping {}: only files with the lowercase extension .alloy are read",
@@ -122,26 +122,26 @@ fn configurations(folder: &Path) -> Result<Vec<PathBuf>> {
 
 /// Replaces a file atomically, so that a full disk leaves the old content. Symbolic links are preserved.
 fn replace(file: &Path, text: &str) -> Result<()> {
-    let changed = || -> std::io::Result<()> {
+    let write_atomically = || -> std::io::Result<()> {
         let file = file.canonicalize()?;
-        let mut beside = file.clone().into_os_string();
-        beside.push(".tmp");
+        let mut temp_path = file.clone().into_os_string();
+        temp_path.push(".tmp");
         let permissions = std::fs::metadata(&file)?.permissions();
-        let written = std::fs::write(&beside, text)
-            .and_then(|()| std::fs::set_permissions(&beside, permissions))
-            .and_then(|()| std::fs::rename(&beside, &file));
+        let written = std::fs::write(&temp_path, text)
+            .and_then(|()| std::fs::set_permissions(&temp_path, permissions))
+            .and_then(|()| std::fs::rename(&temp_path, &file));
         if written.is_err() {
-            let _ = std::fs::remove_file(&beside); // it may not even exist
+            let _ = std::fs::remove_file(&temp_path); // it may not even exist
         }
         written
     };
-    changed().with_context(|| format!("failed to write {}", file.display()))
+    write_atomically().with_context(|| format!("failed to write {}", file.display()))
 }
 
 fn report(diagnostics: &Diagnostics, input: &Input) {
     let mut sources = Sources::new();
     sources.insert(input.name.as_str(), input.text.as_str());
-    eprintln!("{}", diagnostics.render(&sources, super::run::colour()));
+    eprintln!("{}", diagnostics.render(&sources, super::run::use_color()));
 }
 
 #[cfg(test)]
@@ -160,8 +160,8 @@ mod tests {
     #[test]
     fn replace_preserves_symlinks_and_permissions() {
         use std::os::unix::fs::{PermissionsExt as _, symlink};
-        let folder = tempfile::tempdir().unwrap();
-        let (file, link) = (folder.path().join("real.alloy"), folder.path().join("link.alloy"));
+        let dir = tempfile::tempdir().unwrap();
+        let (file, link) = (dir.path().join("real.alloy"), dir.path().join("link.alloy"));
         std::fs::write(&file, "a").unwrap();
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o640)).unwrap();
         symlink("real.alloy", &link).unwrap();
@@ -169,6 +169,6 @@ mod tests {
         assert!(link.is_symlink());
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "b");
         assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o640);
-        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 2);
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 2);
     }
 }

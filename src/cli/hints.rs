@@ -8,7 +8,7 @@ use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use clap::{Arg, Command};
 
 /// Flags of other collectors and common guesses, without dashes, each with a hint.
-const FLAGS: &[(&[&str], &str)] = &[
+const FLAG_HINTS: &[(&[&str], &str)] = &[
     (
         &[
             "log.level",
@@ -75,7 +75,7 @@ const FLAGS: &[(&[&str], &str)] = &[
 ];
 
 /// Commands of other collectors and common guesses, each with a hint.
-const COMMANDS: &[(&[&str], &str)] = &[
+const COMMAND_HINTS: &[(&[&str], &str)] = &[
     (&["start", "serve", "server", "agent", "daemon", "up"], "to run a configuration: `collector run FILE`"),
     (&["lint", "verify", "test", "dry-run"], "to check a configuration: `collector validate FILE`"),
     (
@@ -100,7 +100,7 @@ const COMMANDS: &[(&[&str], &str)] = &[
 ];
 
 /// Replaces clap's suggestions in an error with hints. `command` must have been built.
-pub fn better(mut error: Error, arguments: &[OsString], command: &Command) -> Error {
+pub fn with_hints(mut error: Error, arguments: &[OsString], command: &Command) -> Error {
     let hints = match error.kind() {
         ErrorKind::UnknownArgument => unknown_argument(&error, arguments, command),
         ErrorKind::InvalidSubcommand => unknown_command(&error, arguments, command),
@@ -113,15 +113,17 @@ pub fn better(mut error: Error, arguments: &[OsString], command: &Command) -> Er
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
     }
     // clap's usage line would include the flag that it guessed.
-    error
-        .insert(ContextKind::Usage, ContextValue::StyledStr(used(arguments, command).clone().render_usage()));
+    error.insert(
+        ContextKind::Usage,
+        ContextValue::StyledStr(active_command(arguments, command).clone().render_usage()),
+    );
     error
 }
 
 /// Returns the innermost valid subcommand in the arguments.
-fn used<'a>(arguments: &[OsString], command: &'a Command) -> &'a Command {
+fn active_command<'a>(arguments: &[OsString], command: &'a Command) -> &'a Command {
     let names = arguments.iter().skip(1).filter_map(|argument| argument.to_str());
-    names.fold(command, |used, name| used.find_subcommand(name).unwrap_or(used))
+    names.fold(command, |active_command, name| active_command.find_subcommand(name).unwrap_or(active_command))
 }
 
 fn text(error: &Error, kind: ContextKind) -> Option<&str> {
@@ -131,15 +133,15 @@ fn text(error: &Error, kind: ContextKind) -> Option<&str> {
     }
 }
 
-fn listed(list: &[(&[&str], &str)], name: &str) -> Option<String> {
-    list.iter().find(|(names, _)| names.contains(&name)).map(|(_, instead)| (*instead).to_owned())
+fn find_hint(list: &[(&[&str], &str)], name: &str) -> Option<String> {
+    list.iter().find(|(names, _)| names.contains(&name)).map(|(_, hint)| (*hint).to_owned())
 }
 
 fn unknown_argument(error: &Error, arguments: &[OsString], command: &Command) -> Option<String> {
-    let wrong = text(error, ContextKind::InvalidArg)?;
-    let used = used(arguments, command);
-    if !wrong.starts_with('-') {
-        return (used.get_name() == "run" || used.get_name() == "join").then(|| {
+    let invalid = text(error, ContextKind::InvalidArg)?;
+    let active_command = active_command(arguments, command);
+    if !invalid.starts_with('-') {
+        return (active_command.get_name() == "run" || active_command.get_name() == "join").then(|| {
             "only one file or directory can be run; put multiple files in a directory and pass its path"
                 .to_owned()
         });
@@ -148,53 +150,56 @@ fn unknown_argument(error: &Error, arguments: &[OsString], command: &Command) ->
     let typed = arguments
         .iter()
         .filter_map(|argument| argument.to_str())
-        .find(|typed| is_typed_for(typed, wrong))
-        .unwrap_or(wrong);
+        .find(|typed| is_typed_for(typed, invalid))
+        .unwrap_or(invalid);
     let name = typed.trim_start_matches('-');
     let name = name.split_once('=').map_or(name, |(name, _)| name);
     // `validate` accepts the flags of `run` without listing them.
-    let of_run = || {
+    let run_flags = || {
         command
             .find_subcommand("run")
             .into_iter()
             .flat_map(Command::get_arguments)
             .filter(|arg| !arg.is_hide_set())
     };
-    let is_shown =
-        |arg: &&Arg| !arg.is_hide_set() || of_run().any(|shown| shown.get_long() == arg.get_long());
-    let longs = || used.get_arguments().filter(is_shown).filter_map(Arg::get_long);
+    let is_visible =
+        |arg: &&Arg| !arg.is_hide_set() || run_flags().any(|visible| visible.get_long() == arg.get_long());
+    let longs = || active_command.get_arguments().filter(is_visible).filter_map(Arg::get_long);
     if let Some(known) = syntax::nearest(longs().map(|long| (name, long))) {
         return Some(known.replace("mean `", "mean `--"));
     }
-    if used.get_name() != "run" && of_run().any(|arg| arg.get_long() == Some(name)) {
+    if active_command.get_name() != "run" && run_flags().any(|arg| arg.get_long() == Some(name)) {
         return Some(format!("`--{name}` is a flag of `collector run`"));
     }
-    listed(FLAGS, name)
+    find_hint(FLAG_HINTS, name)
 }
 
-fn is_typed_for(typed: &str, wrong: &str) -> bool {
-    let is_cluster =
-        wrong.len() == 2 && !typed.starts_with("--") && typed.starts_with('-') && typed.contains(&wrong[1..]);
-    typed == wrong || is_cluster || typed.split_once('=').is_some_and(|(name, _)| name == wrong)
+fn is_typed_for(typed: &str, invalid: &str) -> bool {
+    let is_short_group = invalid.len() == 2
+        && !typed.starts_with("--")
+        && typed.starts_with('-')
+        && typed.contains(&invalid[1..]);
+    typed == invalid || is_short_group || typed.split_once('=').is_some_and(|(name, _)| name == invalid)
 }
 
 fn unknown_command(error: &Error, arguments: &[OsString], command: &Command) -> Option<String> {
-    let wrong = text(error, ContextKind::InvalidSubcommand)?;
-    let after: Vec<&OsString> = arguments.iter().skip_while(|argument| *argument != wrong).skip(1).collect();
-    let top = arguments.get(1).is_some_and(|first| first == wrong);
+    let invalid = text(error, ContextKind::InvalidSubcommand)?;
+    let after: Vec<&OsString> =
+        arguments.iter().skip_while(|argument| *argument != invalid).skip(1).collect();
+    let top = arguments.get(1).is_some_and(|first| first == invalid);
     if !top {
         let inner = arguments.get(1).and_then(|name| command.find_subcommand(name))?;
-        return syntax::nearest(inner.get_subcommands().map(|known| (wrong, known.get_name())));
+        return syntax::nearest(inner.get_subcommands().map(|known| (invalid, known.get_name())));
     }
-    let path = Path::new(wrong);
-    if path.extension().is_some_and(|ending| ending == "alloy") || path.exists() {
-        return Some(format!("did you mean `collector run {wrong}`?"));
+    let path = Path::new(invalid);
+    if path.extension().is_some_and(|extension| extension == "alloy") || path.exists() {
+        return Some(format!("did you mean `collector run {invalid}`?"));
     }
     let names = command.get_subcommands().filter(|known| !known.is_hide_set()).flat_map(|known| {
-        let aliases = known.get_all_aliases().map(|alias| (wrong, alias));
-        std::iter::once((wrong, known.get_name())).chain(aliases)
+        let aliases = known.get_all_aliases().map(|alias| (invalid, alias));
+        std::iter::once((invalid, known.get_name())).chain(aliases)
     });
-    let Some(known) = syntax::nearest(names) else { return listed(COMMANDS, wrong) };
+    let Some(known) = syntax::nearest(names) else { return find_hint(COMMAND_HINTS, invalid) };
     // Omit flags, which may contain secrets.
     let has_flags = after.iter().any(|argument| argument.as_encoded_bytes().starts_with(b"-"));
     let rest = if has_flags {
@@ -210,7 +215,7 @@ mod tests {
     use super::*;
     use crate::cli::{Cli, parse};
 
-    fn answer(line: &str) -> String {
+    fn error_text(line: &str) -> String {
         parse(line.split(' ').map(OsString::from).collect()).map(|_: Cli| ()).unwrap_err().to_string()
     }
 
@@ -227,10 +232,12 @@ mod tests {
             ("collector cluster node", "tip: did you mean `nodes`?"),
             ("collector start one.alloy", "`collector run FILE`"),
         ] {
-            let answer = answer(line);
+            let error_text = error_text(line);
             assert!(
-                answer.contains(hint) && answer.matches("tip:").count() == 1 && !answer.contains("hunter2"),
-                "{line}\n{answer}"
+                error_text.contains(hint)
+                    && error_text.matches("tip:").count() == 1
+                    && !error_text.contains("hunter2"),
+                "{line}\n{error_text}"
             );
         }
     }
@@ -254,15 +261,18 @@ mod tests {
             ),
             ("collector run a.alloy b.alloy", "put multiple files in a directory"),
         ] {
-            let answer = answer(line);
-            assert!(answer.contains(hint) && answer.matches("tip:").count() == 1, "{line}\n{answer}");
-            let usage = answer.split("Usage: ").nth(1).unwrap();
-            assert!(!usage.starts_with("collector run --"), "usage contains a guessed flag: {answer}");
+            let error_text = error_text(line);
+            assert!(
+                error_text.contains(hint) && error_text.matches("tip:").count() == 1,
+                "{line}\n{error_text}"
+            );
+            let usage = error_text.split("Usage: ").nth(1).unwrap();
+            assert!(!usage.starts_with("collector run --"), "usage contains a guessed flag: {error_text}");
         }
         for line in
             ["collector run --colour x.alloy", "collector run --what.ever x.alloy", "collector nonsense"]
         {
-            assert!(!answer(line).contains("tip:"), "{}", answer(line));
+            assert!(!error_text(line).contains("tip:"), "{}", error_text(line));
         }
     }
 }

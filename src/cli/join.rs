@@ -21,6 +21,6 @@ impl Join {
         let cluster = &mut self.run.flags.cluster;
         cluster.enabled = true;
         cluster.join_addresses.splice(0..0, self.peers);
-        self.run.narrate().execute()
+        self.run.print_join_progress().execute()
     }
 }

@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Args, Subcommand, ValueEnum};
-use loadtest::alone::{self, JudgeAlone};
 use loadtest::engine::EngineOptions;
 use loadtest::load::Load;
 use loadtest::logs::{self, LogLines};
-use loadtest::scenario::{self, Action, BASIS, NODES, Scenario};
+use loadtest::scenario::{self, Action, DEFAULT_LOAD, NODES, Scenario};
+use loadtest::standalone::{self, StandaloneOptions};
 
 use super::flags::go_duration;
-use super::play::{code, engine_options, play, runtime, usage};
+use super::scenario::{engine_options, exit_code, run_scenario, runtime, usage_error};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -35,7 +35,7 @@ Exit codes: 0 all guarantees held, 1 a guarantee was violated or the run failed,
 #[command(args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
 pub struct Loadtest {
     #[command(subcommand)]
-    alone: Option<Alone>,
+    alone: Option<LoadtestCommand>,
     #[command(flatten)]
     options: Options,
 }
@@ -61,7 +61,7 @@ pub struct Options {
     #[arg(long = "node-arg", value_name = "ARGUMENT", allow_hyphen_values = true)]
     node_args: Vec<String>,
     /// Additional environment variable for every node; may be repeated
-    #[arg(long = "node-env", value_name = "NAME=VALUE", value_parser = variable)]
+    #[arg(long = "node-env", value_name = "NAME=VALUE", value_parser = parse_env_var)]
     node_env: Vec<(String, String)>,
     /// Keep configurations, logs and storage in this directory
     #[arg(long, value_name = "DIR")]
@@ -70,7 +70,7 @@ pub struct Options {
     #[arg(long, value_name = "PATH", value_parser = absolute)]
     alloy: Option<PathBuf>,
     /// Binary of another version, which the initial nodes run until a step restarts them
-    #[arg(long, value_name = "PATH", value_parser = program)]
+    #[arg(long, value_name = "PATH", value_parser = existing_binary)]
     upgrade_from: Option<PathBuf>,
     /// Output format
     #[arg(long, short, value_enum, default_value_t = Output::Table)]
@@ -89,7 +89,7 @@ enum Output {
 }
 
 #[derive(Subcommand)]
-enum Alone {
+enum LoadtestCommand {
     /// Serve only the targets, listed for HTTP service discovery at /sd
     Targets {
         /// Address to listen on
@@ -167,7 +167,7 @@ struct Endurance {
 impl Endurance {
     fn execute(self) -> Result<ExitCode> {
         if !(10 * 60..=12 * 3600).contains(&self.for_.as_secs()) {
-            return Ok(usage(
+            return Ok(usage_error(
                 &"--for must be between 10m, which the steps need, and 12h, which is the verifier's \
                      history limit",
             ));
@@ -178,7 +178,7 @@ impl Endurance {
             json: self.output == Output::Json,
             ..engine_options()?
         };
-        play(options, Scenario::endurance(self.for_, &self.load, self.rate))
+        run_scenario(options, Scenario::endurance(self.for_, &self.load, self.rate))
     }
 }
 
@@ -186,18 +186,24 @@ impl Loadtest {
     pub fn execute(self) -> Result<ExitCode> {
         match self.alone {
             None => self.options.execute(),
-            Some(Alone::Targets { listen, advertise, load }) => {
-                runtime()?.block_on(alone::targets(load.targets(BASIS), listen, advertise))?;
+            Some(LoadtestCommand::Targets { listen, advertise, load }) => {
+                runtime()?.block_on(standalone::targets(load.targets(DEFAULT_LOAD), listen, advertise))?;
                 Ok(ExitCode::SUCCESS)
             }
-            Some(Alone::Endurance(endurance)) => endurance.execute(),
-            Some(Alone::Chaos(chaos)) => chaos.execute(),
-            Some(Alone::Logs { lines, dir, alloy, output }) => read_logs(&lines, dir, alloy, output),
-            Some(Alone::Receiver { listen, interval, job, expect, for_, output }) => {
-                let options =
-                    JudgeAlone { listen, interval, job, expect, length: for_, json: output == Output::Json };
-                let judged = runtime()?.block_on(alone::judge(options))?;
-                Ok(code(judged.interrupted, judged.passed))
+            Some(LoadtestCommand::Endurance(endurance)) => endurance.execute(),
+            Some(LoadtestCommand::Chaos(chaos)) => chaos.execute(),
+            Some(LoadtestCommand::Logs { lines, dir, alloy, output }) => run_logs(&lines, dir, alloy, output),
+            Some(LoadtestCommand::Receiver { listen, interval, job, expect, for_, output }) => {
+                let options = StandaloneOptions {
+                    listen,
+                    interval,
+                    job,
+                    expect,
+                    length: for_,
+                    json: output == Output::Json,
+                };
+                let outcome = runtime()?.block_on(standalone::verify(options))?;
+                Ok(exit_code(outcome.interrupted, outcome.passed))
             }
         }
     }
@@ -213,12 +219,15 @@ impl Options {
         };
         match self.scenario() {
             Ok(scenario) if upgrade_from.is_some() && !scenario.steps.iter().any(upgrades) => {
-                Ok(usage(&"--upgrade-from: no step starts a node of this version; add a `restart` or `join`"))
+                Ok(usage_error(
+                    &"--upgrade-from: no step starts a node of this version; add a `restart` or `join`",
+                ))
             }
-            Ok(scenario) => {
-                play(EngineOptions { dir, alloy, upgrade_from, plain, json, ..engine_options()? }, scenario)
-            }
-            Err(error) => Ok(usage(&error)),
+            Ok(scenario) => run_scenario(
+                EngineOptions { dir, alloy, upgrade_from, plain, json, ..engine_options()? },
+                scenario,
+            ),
+            Err(error) => Ok(usage_error(&error)),
         }
     }
 
@@ -226,9 +235,9 @@ impl Options {
     fn scenario(self) -> Result<Scenario, scenario::ScenarioError> {
         let mut scenario = match &self.scenario {
             Some(file) => scenario::read(file)?,
-            None => Scenario::story(self.nodes.unwrap_or(NODES), self.for_),
+            None => Scenario::join_leave_kill(self.nodes.unwrap_or(NODES), self.for_),
         };
-        scenario.load = self.load.over(&scenario.load);
+        scenario.load = self.load.with_fallback(&scenario.load);
         scenario.length = self.for_.or(scenario.length);
         scenario.cluster.nodes = self.nodes.or(scenario.cluster.nodes);
         scenario.cluster.config = self.config.or(scenario.cluster.config);
@@ -240,22 +249,22 @@ impl Options {
 
 /// Runs the log test, and repeats it with Alloy if its binary was given. The exit code reflects only the
 /// collector's run.
-fn read_logs(
+fn run_logs(
     lines: &LogLines,
     dir: Option<PathBuf>,
     alloy: Option<PathBuf>,
     output: Output,
 ) -> Result<ExitCode> {
     if let Err(error) = lines.check() {
-        return Ok(usage(&error));
+        return Ok(usage_error(&error));
     }
     let options = EngineOptions { dir, alloy, ..engine_options()? };
-    let theirs = match options.for_alloy() {
-        Ok(theirs) => theirs,
-        Err(error) => return Ok(usage(&error)),
+    let alloy_options = match options.for_alloy() {
+        Ok(alloy_options) => alloy_options,
+        Err(error) => return Ok(usage_error(&error)),
     };
     let mut reports = Vec::new();
-    for options in [Some(options), theirs].into_iter().flatten() {
+    for options in [Some(options), alloy_options].into_iter().flatten() {
         let report = runtime()?.block_on(logs::run(&options, lines))?;
         match output {
             Output::Table => println!("\n{report}"),
@@ -263,11 +272,11 @@ fn read_logs(
         }
         reports.push(report);
     }
-    let ours = &reports[0];
-    Ok(code(ours.interrupted, ours.passed))
+    let collector_report = &reports[0];
+    Ok(exit_code(collector_report.interrupted, collector_report.passed))
 }
 
-fn variable(text: &str) -> Result<(String, String), String> {
+fn parse_env_var(text: &str) -> Result<(String, String), String> {
     let (name, value) = text
         .split_once('=')
         .filter(|(name, _)| !name.is_empty())
@@ -280,7 +289,7 @@ fn absolute(text: &str) -> std::io::Result<PathBuf> {
     std::path::absolute(text)
 }
 
-fn program(text: &str) -> Result<PathBuf, &'static str> {
+fn existing_binary(text: &str) -> Result<PathBuf, &'static str> {
     absolute(text)
         .ok()
         .filter(|path| path.is_file())

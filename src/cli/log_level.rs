@@ -12,11 +12,11 @@ use serde_json::Value;
 use super::flags::go_duration;
 
 /// The response size limit. The response is a single line.
-const MAX_ANSWER: usize = 64 << 10;
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 /// The request timeout.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default port.
-const PORT: u16 = 12345;
+const DEFAULT_PORT: u16 = 12345;
 
 #[derive(Args)]
 pub struct LogLevel {
@@ -44,12 +44,15 @@ enum Level {
 impl LogLevel {
     pub fn execute(self) -> Result<ExitCode> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let now = runtime.block_on(self.ask())?;
-        println!("{}", sentence(&now["data"]).context("--server is not a collector: unexpected response")?);
+        let current = runtime.block_on(self.send_request())?;
+        println!(
+            "{}",
+            describe(&current["data"]).context("--server is not a collector: unexpected response")?
+        );
         Ok(ExitCode::SUCCESS)
     }
 
-    async fn ask(&self) -> Result<Value> {
+    async fn send_request(&self) -> Result<Value> {
         let request =
             match self.level.and_then(|level| Some(level.to_possible_value()?.get_name().to_owned())) {
                 None => http::Request::get(url(&self.server, "")),
@@ -59,12 +62,12 @@ impl LogLevel {
                 }
             };
         let request = request.body(Bytes::new().into()).context("--server must be HOST:PORT or a URL")?;
-        let options = ClientOptions { timeout: Some(PATIENCE), ..ClientOptions::default() };
-        let answer = Client::new(&HttpClientConfig::default(), options)?.send(request).await;
-        let answer =
-            answer.map_err(|error| anyhow!("{error}; check that a collector is running at --server"))?;
-        let status = answer.status();
-        let body = read_body(answer, MAX_ANSWER).await?;
+        let options = ClientOptions { timeout: Some(REQUEST_TIMEOUT), ..ClientOptions::default() };
+        let response = Client::new(&HttpClientConfig::default(), options)?.send(request).await;
+        let response =
+            response.map_err(|error| anyhow!("{error}; check that a collector is running at --server"))?;
+        let status = response.status();
+        let body = read_body(response, MAX_RESPONSE_BYTES).await?;
         let body: Option<Value> = serde_json::from_slice(&body).ok();
         match body {
             Some(body) if status.is_success() => Ok(body),
@@ -85,21 +88,26 @@ impl LogLevel {
 fn url(server: &str, query: &str) -> String {
     let base = match server {
         url if url.contains("://") => url.trim_end_matches('/').to_owned(),
-        address if address.parse::<std::net::Ipv6Addr>().is_ok() => format!("http://[{address}]:{PORT}"),
+        address if address.parse::<std::net::Ipv6Addr>().is_ok() => {
+            format!("http://[{address}]:{DEFAULT_PORT}")
+        }
         // An IPv6 address in brackets has colons of its own.
         address if address.rsplit(']').next().is_some_and(|rest| rest.contains(':')) => {
             format!("http://{address}")
         }
-        host => format!("http://{host}:{PORT}"),
+        host => format!("http://{host}:{DEFAULT_PORT}"),
     };
     format!("{base}/-/log-level{query}")
 }
 
-fn sentence(now: &Value) -> Option<String> {
-    let (level, configured) = (now["level"].as_str()?, now["configured"].as_str()?);
-    Some(match now["secondsLeft"].as_u64() {
-        Some(left) => {
-            format!("{level} for {}, then {configured}", syntax::format_duration(Duration::from_secs(left)))
+fn describe(current: &Value) -> Option<String> {
+    let (level, configured) = (current["level"].as_str()?, current["configured"].as_str()?);
+    Some(match current["secondsLeft"].as_u64() {
+        Some(seconds_left) => {
+            format!(
+                "{level} for {}, then {configured}",
+                syntax::format_duration(Duration::from_secs(seconds_left))
+            )
         }
         None if level == configured => level.to_owned(),
         None => format!("{level} until the next restart, then {configured}"),

@@ -35,16 +35,17 @@ impl Completion {
 
 impl Man {
     pub fn execute(self, mut command: Command) -> Result<ExitCode> {
-        if let Some(folder) = self.folder {
-            std::fs::create_dir_all(&folder)
-                .and_then(|()| clap_mangen::generate_to(command, &folder))
-                .with_context(|| format!("failed to write to {}", folder.display()))?;
+        if let Some(dir) = self.folder {
+            std::fs::create_dir_all(&dir)
+                .and_then(|()| clap_mangen::generate_to(command, &dir))
+                .with_context(|| format!("failed to write to {}", dir.display()))?;
             return Ok(ExitCode::SUCCESS);
         }
         command.build();
         if let Some(name) = self.command {
-            let known = command.find_subcommand(&name).cloned();
-            command = known.with_context(|| format!("unknown command {name:?}; see `collector --help`"))?;
+            let subcommand = command.find_subcommand(&name).cloned();
+            command =
+                subcommand.with_context(|| format!("unknown command {name:?}; see `collector --help`"))?;
         }
         let mut page = Vec::new();
         clap_mangen::Man::new(command).render(&mut page)?;

@@ -8,18 +8,18 @@ mod diff;
 mod flag_page;
 mod flags;
 mod fmt;
+mod go_flags;
 mod hints;
 mod join;
 mod loadtest;
 mod log_level;
 mod manual;
-mod play;
 #[cfg(all(feature = "loki", feature = "otelcol", feature = "pyroscope"))]
 mod queue;
 mod rbac;
 mod repeated;
 mod run;
-mod spelling;
+mod scenario;
 mod test;
 mod tools;
 mod validate;
@@ -32,7 +32,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 pub use crate::release::VERSION;
 pub use flags::{ClusterFlags, RunFlags};
-pub use run::colour;
+pub use run::use_color;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -45,7 +45,7 @@ Examples:
 Every flag can be set with an environment variable: --server.http.listen-addr is COLLECTOR_SERVER_HTTP_LISTEN_ADDR.";
 
 #[derive(Parser)]
-#[command(name = "collector", version = crate::release::LINE.as_str(), about = "A telemetry collector: a drop-in replacement for Grafana Alloy with clustered scraping")]
+#[command(name = "collector", version = crate::release::VERSION_LINE.as_str(), about = "A telemetry collector: a drop-in replacement for Grafana Alloy with clustered scraping")]
 #[command(after_help = EXAMPLES, max_term_width = 110, arg_required_else_help = true)]
 // As with Go's flags, the last occurrence wins, so appended flags override earlier ones.
 #[command(args_override_self = true)]
@@ -100,22 +100,22 @@ enum Command {
 
 /// Parses the command line, which starts with the program's name.
 fn parse(arguments: Vec<OsString>) -> Result<Cli, clap::Error> {
-    let unbuilt = spelling::without_empty_variables(Cli::command());
+    let unbuilt = go_flags::without_empty_variables(Cli::command());
     let mut command = unbuilt.clone();
     command.build();
-    let arguments = spelling::unified(arguments, &command);
+    let arguments = go_flags::normalize(arguments, &command);
     let matches = command
         .try_get_matches_from_mut(&arguments)
-        .map_err(|error| hints::better(error, &arguments, &command))?;
+        .map_err(|error| hints::with_hints(error, &arguments, &command))?;
     Ok(Cli { warnings: repeated::warnings(unbuilt, &arguments), ..Cli::from_arg_matches(&matches)? })
 }
 
 /// The exit code of a process killed by SIGPIPE (128 + 13). Rust ignores that signal.
-const NOBODY_READS: i32 = 141;
+const BROKEN_PIPE_EXIT_CODE: i32 = 141;
 
 /// Handles output errors like other command-line tools: a closed pipe, as in `collector cluster targets |
 /// head`, causes a silent exit.
-fn end_with_the_reader() {
+fn exit_on_broken_pipe() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         // The panic message of `print` and `eprint`.
@@ -124,24 +124,24 @@ fn end_with_the_reader() {
             return report(panic);
         };
         if failure.contains("Broken pipe") {
-            std::process::exit(NOBODY_READS);
+            std::process::exit(BROKEN_PIPE_EXIT_CODE);
         }
-        tell(format_args!("Error: {failure}"));
+        print_stderr(format_args!("Error: {failure}"));
         std::process::exit(1);
     }));
 }
 
 /// Writes a line to stderr without panicking if stderr is closed.
-pub fn tell(line: impl Display) {
+pub fn print_stderr(line: impl Display) {
     self_telemetry::logging::stderr::write(format!("{line}\n"));
 }
 
 /// Runs the command line.
 pub fn main() -> ExitCode {
     let Cli { command, warnings } = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
-    warnings.iter().for_each(|warning| tell(format_args!("Warning: {warning}")));
+    warnings.iter().for_each(|warning| print_stderr(format_args!("Warning: {warning}")));
     if !matches!(command, Command::Run(_) | Command::Join(_)) {
-        end_with_the_reader();
+        exit_on_broken_pipe();
     }
     let outcome = match command {
         Command::Run(run) => run.execute(),
@@ -160,13 +160,13 @@ pub fn main() -> ExitCode {
         Command::Completion(completion) => completion.execute(Cli::command()),
         Command::Man(man) => man.execute(Cli::command()),
         Command::Version => {
-            println!("collector {}", *crate::release::LINE);
+            println!("collector {}", *crate::release::VERSION_LINE);
             Ok(ExitCode::SUCCESS)
         }
         Command::Tools(tools) => tools.execute(Cli::command()),
     };
     let code = outcome.unwrap_or_else(|error| {
-        tell(format_args!("Error: {}", with_causes(&error)));
+        print_stderr(format_args!("Error: {}", with_causes(&error)));
         ExitCode::FAILURE
     });
     self_telemetry::logging::stderr::flush();
@@ -175,10 +175,10 @@ pub fn main() -> ExitCode {
 
 /// Formats an error with its causes, omitting those that its message already includes.
 fn with_causes(error: &anyhow::Error) -> String {
-    error.chain().map(ToString::to_string).fold(String::new(), |told, cause| match told.as_str() {
+    error.chain().map(ToString::to_string).fold(String::new(), |message, cause| match message.as_str() {
         "" => cause,
-        told if told.ends_with(&cause) => told.to_owned(),
-        told => format!("{told}: {cause}"),
+        message if message.ends_with(&cause) => message.to_owned(),
+        message => format!("{message}: {cause}"),
     })
 }
 
@@ -195,7 +195,7 @@ mod tests {
     fn error_cause_is_printed_once() {
         let cause = || std::io::Error::other("disk full");
         let what = "cannot write to x".to_owned();
-        let named = ::loadtest::local_cluster::ClusterError::System { what, source: cause() };
+        let named = ::loadtest::local_cluster::ClusterError::System { operation: what, source: cause() };
         assert_eq!(with_causes(&named.into()), "cluster: cannot write to x: disk full");
         let wrapped = anyhow::Error::new(cause()).context("cannot write");
         assert_eq!(with_causes(&wrapped), "cannot write: disk full");

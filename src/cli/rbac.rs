@@ -7,12 +7,12 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Args;
-use component::{Permission, Place};
-use runtime::Needs;
+use component::{Permission, PermissionScope};
+use runtime::ComponentPermissions;
 use serde_json::json;
 use syntax::Stability;
 
-use super::run::colour;
+use super::run::use_color;
 use crate::registry;
 
 #[derive(Args)]
@@ -42,13 +42,13 @@ impl Rbac {
             runtime::permissions(&source, registry::families(), Stability::Experimental, super::VERSION);
         let needed = match needed {
             Ok(needed) => needed,
-            Err(wrong) => {
-                eprintln!("{}", wrong.render(colour()));
+            Err(diagnostics) => {
+                eprintln!("{}", diagnostics.render(use_color()));
                 return Ok(ExitCode::FAILURE);
             }
         };
         let mut roles: BTreeMap<Option<String>, Rules> = BTreeMap::new();
-        for Needs { id, permissions, is_exact } in needed {
+        for ComponentPermissions { id, permissions, is_exact } in needed {
             let component = if is_exact || permissions.is_empty() {
                 id.to_string()
             } else {
@@ -58,11 +58,11 @@ impl Rbac {
                 );
                 format!("{id} (exact permissions are known only at run time)")
             };
-            for Permission { group, resource, verbs, place, names, note } in permissions {
-                let namespace = match place {
-                    Place::Everywhere => None,
-                    Place::Own => Some(self.namespace.clone()),
-                    Place::Namespace(name) => Some(name),
+            for Permission { group, resource, verbs, scope, names, note } in permissions {
+                let namespace = match scope {
+                    PermissionScope::Cluster => None,
+                    PermissionScope::OwnNamespace => Some(self.namespace.clone()),
+                    PermissionScope::Namespace(name) => Some(name),
                 };
                 let rule = roles.entry(namespace).or_default().entry((group, verbs, names)).or_default();
                 rule.0.insert(resource);
@@ -81,20 +81,21 @@ impl Rbac {
 
     /// A role and its binding.
     fn role(&self, namespace: Option<&str>, rules: &Rules) -> String {
-        let Self { namespace: home, service_account, .. } = self;
+        let Self { namespace: own_namespace, service_account, .. } = self;
         let (kind, name) = match namespace {
-            None => ("ClusterRole", format!("{home}-{service_account}")),
+            None => ("ClusterRole", format!("{own_namespace}-{service_account}")),
             Some(_) => ("Role", service_account.clone()),
         };
         // JSON strings are valid YAML.
-        let place = namespace.map(|name| format!("\n  namespace: {}", json!(name))).unwrap_or_default();
-        let head = |kind: &str| {
+        let namespace_line =
+            namespace.map(|name| format!("\n  namespace: {}", json!(name))).unwrap_or_default();
+        let header = |kind: &str| {
             let name = json!(name);
             format!(
-                "apiVersion: rbac.authorization.k8s.io/v1\nkind: {kind}\nmetadata:\n  name: {name}{place}\n"
+                "apiVersion: rbac.authorization.k8s.io/v1\nkind: {kind}\nmetadata:\n  name: {name}{namespace_line}\n"
             )
         };
-        let mut text = head(kind);
+        let mut text = header(kind);
         text.push_str("rules:\n");
         for ((group, verbs, names), (resources, components)) in rules {
             let components: Vec<&str> = components.iter().map(String::as_str).collect();
@@ -105,11 +106,11 @@ impl Rbac {
             }
             let _ = writeln!(text, "    verbs: {}", json!(verbs));
         }
-        let _ = writeln!(text, "---\n{}roleRef:", head(&format!("{kind}Binding")));
+        let _ = writeln!(text, "---\n{}roleRef:", header(&format!("{kind}Binding")));
         let _ =
             writeln!(text, "  apiGroup: rbac.authorization.k8s.io\n  kind: {kind}\n  name: {}", json!(name));
         let _ = writeln!(text, "subjects:\n  - kind: ServiceAccount\n    name: {}", json!(service_account));
-        let _ = writeln!(text, "    namespace: {}", json!(home));
+        let _ = writeln!(text, "    namespace: {}", json!(own_namespace));
         text
     }
 }

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
     use crate::cli::Cli;
 
-    fn warned(line: &str) -> Vec<String> {
+    fn warnings_for(line: &str) -> Vec<String> {
         warnings(Cli::command(), &line.split(' ').map(OsString::from).collect::<Vec<_>>())
     }
 
@@ -55,7 +55,10 @@ mod tests {
             ("collector cluster targets -o json --output table", "--output"),
             ("collector rbac --namespace a --namespace b c.alloy", "--namespace"),
         ] {
-            assert_eq!(warned(line), [format!("{flag} was given 2 times; only the last value is used")]);
+            assert_eq!(
+                warnings_for(line),
+                [format!("{flag} was given 2 times; only the last value is used")]
+            );
         }
     }
 
@@ -71,7 +74,7 @@ mod tests {
             "collector convert --extra-args=-a --extra-args=-b",
         ] {
             assert!(crate::cli::parse(line.split(' ').map(OsString::from).collect()).is_ok(), "{line}");
-            assert_eq!(warned(line), [""; 0], "{line}");
+            assert_eq!(warnings_for(line), [""; 0], "{line}");
         }
     }
 }

@@ -24,17 +24,17 @@ pub struct Run {
 
 impl Run {
     /// Enables printing the join progress.
-    pub fn narrate(self) -> Self {
+    pub fn print_join_progress(self) -> Self {
         Self { narrate: true, ..self }
     }
 
     pub fn execute(self) -> Result<ExitCode> {
-        let flags = self.flags.checked()?;
-        app::run(app::Options { flags, config: self.config, narrate: self.narrate })
+        let flags = self.flags.validated()?;
+        app::run(app::Options { flags, config: self.config, print_join_progress: self.narrate })
     }
 }
 
 /// Whether diagnostics on stderr may use colour.
-pub fn colour() -> bool {
+pub fn use_color() -> bool {
     std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none()
 }

@@ -36,16 +36,16 @@ enum Tool {
 impl Tools {
     pub fn execute(self, command: clap::Command) -> Result<ExitCode> {
         match self.tool {
-            Tool::Reference { folder } => reference(&folder, command),
+            Tool::Reference { folder: dir } => reference(&dir, command),
             Tool::WithParent { parent, program } => with_parent(parent, program),
         }
     }
 }
 
-fn reference(folder: &Path, command: clap::Command) -> Result<ExitCode> {
+fn reference(dir: &Path, command: clap::Command) -> Result<ExitCode> {
     // Examples and notes are read from the working directory, which must be the repository root.
-    registry::reference::write(Path::new("."), folder)?;
-    std::fs::write(folder.join("flags.md"), super::flag_page::page(command))?;
+    registry::reference::write(Path::new("."), dir)?;
+    std::fs::write(dir.join("flags.md"), super::flag_page::page(command))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use syntax::{Diagnostic, Severity, Stability};
 
 use super::RunFlags;
-use super::run::colour;
+use super::run::use_color;
 use crate::registry;
 
 #[derive(Args)]
 #[command(
-    mut_args(only_what_matters),
+    mut_args(hide_irrelevant_flags),
     after_help = "All other flags of `run` are also accepted and validated."
 )]
 pub struct Validate {
@@ -39,24 +39,24 @@ enum Output {
 }
 
 /// Hides the flags of `run` that do not affect validation.
-fn only_what_matters(arg: Arg) -> Arg {
+fn hide_irrelevant_flags(arg: Arg) -> Arg {
     let hidden = arg.get_long().is_some_and(|name| !["stability.level", "output"].contains(&name));
     arg.hide(hidden)
 }
 
 impl Validate {
     pub fn execute(self) -> Result<ExitCode> {
-        let stability = self.flags.checked()?.stability_level;
-        let found: Vec<Findings> = self.configs.iter().map(|config| findings(config, stability)).collect();
-        let valid = found.iter().all(|found| !found.diagnostics.has_errors());
+        let stability = self.flags.validated()?.stability_level;
+        let results: Vec<Findings> = self.configs.iter().map(|config| findings(config, stability)).collect();
+        let valid = results.iter().all(|results| !results.diagnostics.has_errors());
         match self.output {
             Output::Json => println!(
                 "{:#}",
-                Value::from_iter(found.iter().flat_map(|found| found.diagnostics.iter().map(as_json)))
+                Value::from_iter(results.iter().flat_map(|results| results.diagnostics.iter().map(as_json)))
             ),
             Output::Text => {
-                for found in found.iter().filter(|found| !found.diagnostics.is_empty()) {
-                    eprintln!("{}", found.render(colour()));
+                for results in results.iter().filter(|results| !results.diagnostics.is_empty()) {
+                    eprintln!("{}", results.render(use_color()));
                 }
                 if !valid {
                     eprintln!("Error: validation failed");
@@ -97,15 +97,16 @@ mod tests {
     use clap::{CommandFactory as _, Parser};
 
     #[derive(Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         validate: Validate,
     }
 
     #[test]
     fn accepts_and_validates_the_flags_of_run() {
-        let given = |flag: &str| {
-            Line::try_parse_from(["x", flag, "c.alloy"]).map(|line| line.validate.flags.checked().map(drop))
+        let parse = |flag: &str| {
+            TestCli::try_parse_from(["x", flag, "c.alloy"])
+                .map(|line| line.validate.flags.validated().map(drop))
         };
         for flag in [
             "--config.format=alloy",
@@ -115,24 +116,24 @@ mod tests {
             "--config.bypass-conversion-errors",
             "--config.extra-args=-a",
         ] {
-            assert!(matches!(given(flag), Ok(Ok(_))), "{flag}");
+            assert!(matches!(parse(flag), Ok(Ok(_))), "{flag}");
         }
-        let refused = given("--config.format=prometheus").map(|checked| checked.is_err());
-        assert!(refused.unwrap_or(true));
+        let rejected = parse("--config.format=prometheus").map(|checked| checked.is_err());
+        assert!(rejected.unwrap_or(true));
     }
 
     #[test]
     fn json_diagnostics_have_locations() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("c.alloy");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("c.alloy");
         std::fs::write(&file, "prometheus.exporter.self \"a\" {\n\tnonsense = 1\n}\n").unwrap();
-        let found = findings(&file, Stability::GenerallyAvailable).diagnostics;
+        let results = findings(&file, Stability::GenerallyAvailable).diagnostics;
         let expected = json!({
             "severity": "error", "file": file.display().to_string(), "line": 2, "column": 2,
             "message": "unrecognized attribute name \"nonsense\"", "help": null,
         });
-        assert_eq!(found.iter().map(as_json).collect::<Vec<_>>(), [expected]);
-        let missing = findings(&folder.path().join("none.alloy"), Stability::GenerallyAvailable).diagnostics;
+        assert_eq!(results.iter().map(as_json).collect::<Vec<_>>(), [expected]);
+        let missing = findings(&dir.path().join("none.alloy"), Stability::GenerallyAvailable).diagnostics;
         assert!(
             missing.has_errors()
                 && as_json(missing.iter().next().unwrap())["message"]
@@ -149,13 +150,13 @@ mod tests {
                     prometheus.exporter.blackbox \"b\" {\n\
                     config = \"modules: {m: {prober: http}}\"\ntargets = discovery.file.f.targets\n}";
         let source = runtime::Source::text("c.alloy", text);
-        let found = runtime::validate(&source, registry::families(), Stability::GenerallyAvailable, "");
-        assert!(found.diagnostics.is_empty(), "{}", found.diagnostics);
+        let results = runtime::validate(&source, registry::families(), Stability::GenerallyAvailable, "");
+        assert!(results.diagnostics.is_empty(), "{}", results.diagnostics);
     }
 
     #[test]
     fn help_lists_only_relevant_flags() {
-        let help = Line::command().render_long_help().to_string();
+        let help = TestCli::command().render_long_help().to_string();
         assert!(help.contains("--stability.level") && !help.contains("--cluster.name"), "{help}");
     }
 }

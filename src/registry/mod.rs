@@ -66,8 +66,8 @@ mod tests {
         let own = net::InternalAddress {
             name: "alloy.internal:12345".to_owned(),
             dial: ([127, 0, 0, 1], 1).into(),
-            own: net::OwnConnections::default(),
-            answers: net::OwnAnswers::default(),
+            connections: net::InternalConnections::default(),
+            handler: net::InternalHandler::default(),
         };
         Services::default()
             .with(SelfMetrics { exposition, memory_addr: "alloy.internal:12345".into() })
@@ -80,25 +80,25 @@ mod tests {
         let read =
             |extension| reference::read_file(repository, &format!("examples/{}.{extension}", component.name));
         let Some(example) = read("alloy") else { return vec![format!("{} has no example", component.name)] };
-        let suite = Suite { families: families(), services, patience: Duration::from_secs(10) };
-        let found = suite.check(component, &example, read("broken").as_deref());
-        found.into_iter().map(|finding| format!("{}: {finding}", component.name)).collect()
+        let suite = Suite { families: families(), services, timeout: Duration::from_secs(10) };
+        let violations = suite.check(component, &example, read("broken").as_deref());
+        violations.into_iter().map(|finding| format!("{}: {finding}", component.name)).collect()
     }
 
     #[test]
     fn every_component_satisfies_the_contract() {
-        net::stay_here(); // Keeps the examples from querying cloud metadata services.
-        let found: Vec<String> = std::thread::scope(|scope| {
+        net::restrict_to_loopback(); // Keeps the examples from querying cloud metadata services.
+        let violations: Vec<String> = std::thread::scope(|scope| {
             let checks: Vec<_> =
                 all().into_iter().map(|component| scope.spawn(|| findings(component))).collect();
             checks.into_iter().flat_map(|check| check.join().unwrap()).collect()
         });
-        assert!(found.is_empty(), "{}", found.join("\n"));
+        assert!(violations.is_empty(), "{}", violations.join("\n"));
     }
 
     fn check_delivery(writer: Writer) {
         let failures =
-            Suite { families: families(), services, patience: testkit::PATIENCE }.check_delivery(writer);
+            Suite { families: families(), services, timeout: testkit::TEST_TIMEOUT }.check_delivery(writer);
         assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
     }
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use loadtest::process::Process;
-use testkit::kubernetes::{ApiServer, Refusal};
-use testkit::server::{Server, answer};
+use testkit::kubernetes::{ApiError, ApiServer};
+use testkit::server::{Server, build_response};
 
-use crate::support::node::{counter, node, node_of_folder, ready};
-use crate::support::{PATIENCE, get, until};
+use crate::support::node::{counter, node, node_in_dir, ready};
+use crate::support::{TIMEOUT, get, until};
 
 /// Discovery and relabelling in one module, and a clustered scrape in another.
 const MODULES: &str = r#"
@@ -39,7 +39,7 @@ async fn inventory(is_denied: bool) -> (Server, Arc<AtomicBool>) {
     let flag = denied.clone();
     let server = Server::start(move |_| {
         let status = if flag.load(Ordering::Relaxed) { 403 } else { 200 };
-        let mut response = answer(status, r#"[{"targets": ["127.0.0.1:1"]}]"#);
+        let mut response = build_response(status, r#"[{"targets": ["127.0.0.1:1"]}]"#);
         response.headers_mut().insert("content-type", "application/json".parse().unwrap());
         response
     });
@@ -53,16 +53,16 @@ fn directory(config: &str) -> tempfile::TempDir {
 }
 
 fn start(directory: &Path, name: &str, peer: Option<&str>, source: String) -> (Process, String) {
-    node_of_folder(directory, name, peer, &[], &[("SOURCE", source)])
+    node_in_dir(directory, name, peer, &[], &[("SOURCE", source)])
 }
 
-async fn until_ready(address: &str) {
-    until("the node is ready", PATIENCE, || async { ready(address).await.0 == 200 }).await;
+async fn wait_until_ready(address: &str) {
+    until("the node is ready", TIMEOUT, || async { ready(address).await.0 == 200 }).await;
 }
 
 /// Waits until the node reports the denied component, and checks that it is only a viewer.
-async fn until_held(process: &Process, address: &str, component: &str) {
-    until("the node reports its discovery", PATIENCE, || async {
+async fn wait_until_unready(process: &Process, address: &str, component: &str) {
+    until("the node reports its discovery", TIMEOUT, || async {
         let (status, body) = ready(address).await;
         assert_ne!(status, 200, "the node is ready without targets");
         let log = std::fs::read_to_string(process.log()).unwrap();
@@ -78,23 +78,23 @@ async fn node_is_ready_once_discovery_in_module_has_a_result() {
     let directory = directory(MODULES);
     let ((working, _), (broken, denied)) = (inventory(false).await, inventory(true).await);
     let (_first, seed) = start(directory.path(), "first", None, working.url("/"));
-    until("the first node has its target", PATIENCE, || async {
+    until("the first node has its target", TIMEOUT, || async {
         ready(&seed).await.0 == 200 && counter(&seed, "prometheus_scrape_targets_gauge|").await == 1.0
     })
     .await;
     let (second, address) = start(directory.path(), "second", Some(&seed), broken.url("/"));
-    until_held(&second, &address, "found.a/discovery.http.inventory").await;
+    wait_until_unready(&second, &address, "found.a/discovery.http.inventory").await;
 
     let environment = [("SOURCE", broken.url("/")), ("CLUSTERED", "no".to_owned())];
-    let (_third, unclustered) = node_of_folder(directory.path(), "third", Some(&seed), &[], &environment);
-    until_ready(&unclustered).await;
+    let (_third, unclustered) = node_in_dir(directory.path(), "third", Some(&seed), &[], &environment);
+    wait_until_ready(&unclustered).await;
 
     let environment = [("SOURCE", broken.url("/")), ("COLLECTOR_CLUSTER_DISCOVERY_TIMEOUT", "1s".to_owned())];
-    let (_fourth, limited) = node_of_folder(directory.path(), "fourth", Some(&seed), &[], &environment);
-    until_ready(&limited).await;
+    let (_fourth, limited) = node_in_dir(directory.path(), "fourth", Some(&seed), &[], &environment);
+    wait_until_ready(&limited).await;
 
     denied.store(false, Ordering::Relaxed);
-    until_ready(&address).await;
+    wait_until_ready(&address).await;
     let (_, targets) = get(&format!("http://{address}/api/v1/targets?scope=cluster")).await;
     assert!(targets.contains("127.0.0.1:1"), "{targets}");
 }
@@ -104,9 +104,9 @@ async fn discovery_failing_on_every_node_does_not_block_readiness() {
     let directory = directory(MODULES);
     let (broken, _) = inventory(true).await;
     let (_first, seed) = start(directory.path(), "first", None, broken.url("/"));
-    until_ready(&seed).await;
+    wait_until_ready(&seed).await;
     let (_second, address) = start(directory.path(), "second", Some(&seed), broken.url("/"));
-    until_ready(&address).await;
+    wait_until_ready(&address).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -114,17 +114,19 @@ async fn kubernetes_watching_components_delay_readiness() {
     for component in ["prometheus.operator.podmonitors", "loki.source.podlogs"] {
         let other = tempfile::tempdir().unwrap();
         let (_first, seed) = node(other.path(), "first", None, &[]);
-        until_ready(&seed).await;
+        wait_until_ready(&seed).await;
         let directory = directory(&format!(
             "{component} \"all\" {{\nforward_to = []\nclient {{ api_server = sys.env(\"SOURCE\") }}\n\
              clustering {{ enabled = true }}\n}}\n"
         ));
         let broken = ApiServer::start().await;
-        broken.faults(|faults| faults.refuse = Some((String::new(), Refusal::new(403, "Forbidden", "no"))));
+        broken.faults(|faults| {
+            faults.error_for_path = Some((String::new(), ApiError::new(403, "Forbidden", "no")))
+        });
         let (second, address) = start(directory.path(), "second", Some(&seed), broken.url());
-        until_held(&second, &address, component).await;
+        wait_until_unready(&second, &address, component).await;
         let working = ApiServer::start().await;
         let (_third, address) = start(directory.path(), "third", Some(&seed), working.url());
-        until_ready(&address).await;
+        wait_until_ready(&address).await;
     }
 }

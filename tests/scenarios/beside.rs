@@ -20,9 +20,9 @@ use bytes::Bytes;
 use loadtest::process::{Process, Signal};
 use tokio::process::Command;
 
-use crate::support::{PATIENCE, collector, debian_file, free_port, get, until};
+use crate::support::{TIMEOUT, collector, debian_file, free_port, get, until};
 
-const ITSELF: [&str; 3] = ["go_", "process_", "promhttp_"];
+const SELF_METRIC_PREFIXES: [&str; 3] = ["go_", "process_", "promhttp_"];
 /// A substring of every password.
 const SECRET: &str = "sesame";
 
@@ -58,54 +58,61 @@ async fn scrape(url: &str) -> Series {
 
 /// Returns the series that our exporter lacks, or reports with a different value while the reference value
 /// was stable. Other tests load the machine, so only persistent differences count. Series that match `except`
-/// by name or label are skipped, and at least `least` must be compared.
-async fn differences(theirs: &str, ours: &str, least: usize, except: &[&str]) -> String {
-    let counts = |name: &str| {
-        !ITSELF.iter().any(|start| name.starts_with(start))
-            && !except.iter().chain(&["_build_info"]).any(|part| name.contains(part))
+/// by name or label are skipped, and at least `min_count` must be compared.
+async fn differences(reference_url: &str, our_url: &str, min_count: usize, except: &[&str]) -> String {
+    let is_compared = |name: &str| {
+        !SELF_METRIC_PREFIXES.iter().any(|start| name.starts_with(start))
+            && !except.iter().chain(&["_build_info"]).any(|install_part| name.contains(install_part))
     };
     let mut differing: Option<BTreeMap<String, _>> = None;
     for _ in 0..8 {
-        let (before, own, after) = (scrape(theirs).await, scrape(ours).await, scrape(theirs).await);
-        let expected: Vec<_> = before.into_iter().filter(|(name, _)| counts(name)).collect();
+        let (before, actual, after) =
+            (scrape(reference_url).await, scrape(our_url).await, scrape(reference_url).await);
+        let expected: Vec<_> = before.into_iter().filter(|(name, _)| is_compared(name)).collect();
         let values = expected.iter().filter(|(name, _)| name.ends_with('}')).count();
-        assert!(values >= least, "{theirs} has only {values} series: {expected:?}");
-        let differs = |(name, value): &(String, f64)| match own.get(name) {
+        assert!(values >= min_count, "{reference_url} has only {values} series: {expected:?}");
+        let differs = |(name, value): &(String, f64)| match actual.get(name) {
             None => after.contains_key(name),
-            Some(own) => after.get(name) == Some(value) && (own - value).abs() > value.abs() * 1e-12,
+            Some(actual) => after.get(name) == Some(value) && (actual - value).abs() > value.abs() * 1e-12,
         };
-        let always = |(name, _): &(String, f64)| differing.as_ref().is_none_or(|all| all.contains_key(name));
-        let now = expected.into_iter().filter(differs).filter(always);
-        let now: BTreeMap<_, _> =
-            now.map(|(name, value)| (name.clone(), (value, own.get(&name).copied()))).collect();
-        if now.is_empty() {
+        let differed_before =
+            |(name, _): &(String, f64)| differing.as_ref().is_none_or(|all| all.contains_key(name));
+        let current = expected.into_iter().filter(differs).filter(differed_before);
+        let current: BTreeMap<_, _> =
+            current.map(|(name, value)| (name.clone(), (value, actual.get(&name).copied()))).collect();
+        if current.is_empty() {
             return String::new();
         }
-        differing = Some(now);
+        differing = Some(current);
     }
     let lines = differing.into_iter().flatten().map(|(name, values)| format!("{name} {values:?}\n"));
-    format!("{theirs} and {ours} differ in\n{}", lines.collect::<String>())
+    format!("{reference_url} and {our_url} differ in\n{}", lines.collect::<String>())
 }
 
 /// Asserts that there are no [`differences`].
-async fn assert_same(theirs: &str, ours: &str, least: usize, except: &[&str]) {
-    let found = differences(theirs, ours, least, except).await;
-    assert!(found.is_empty(), "{found}");
+async fn assert_same(reference_url: &str, our_url: &str, min_count: usize, except: &[&str]) {
+    let diff = differences(reference_url, our_url, min_count, except).await;
+    assert!(diff.is_empty(), "{diff}");
 }
 
 /// Asserts that there are no differences in either direction.
-async fn assert_equal(theirs: &str, ours: &str, least: usize, except: &[&str]) {
-    let found = differences(theirs, ours, least, except).await + &differences(ours, theirs, 0, except).await;
-    assert!(found.is_empty(), "{found}");
+async fn assert_equal(reference_url: &str, our_url: &str, min_count: usize, except: &[&str]) {
+    let diff = differences(reference_url, our_url, min_count, except).await
+        + &differences(our_url, reference_url, 0, except).await;
+    assert!(diff.is_empty(), "{diff}");
 }
 
 /// Returns the directory of a server or exporter that Debian lacks, installing it on first use.
-async fn part(name: &str) -> String {
-    let bring = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/beside/parts/bring");
+async fn install_part(name: &str) -> String {
+    let installer = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/beside/parts/bring");
     let parts = concat!(env!("CARGO_TARGET_TMPDIR"), "/parts");
-    let done = Command::new(bring).args([parts, name]).output().await.unwrap();
-    let said = [done.stdout, done.stderr].concat();
-    assert!(done.status.success(), "failed to install {name}: {}", String::from_utf8_lossy(&said));
+    let output = Command::new(installer).args([parts, name]).output().await.unwrap();
+    let combined_output = [output.stdout, output.stderr].concat();
+    assert!(
+        output.status.success(),
+        "failed to install {name}: {}",
+        String::from_utf8_lossy(&combined_output)
+    );
     format!("{parts}/{name}")
 }
 
@@ -114,28 +121,28 @@ async fn send(method: &str, url: &str, headers: &[(&str, &str)], body: impl ToSt
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let request = http::Request::builder().method(method).uri(url);
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-    let answer = client.send(request.body(Bytes::from(body.to_string()).into()).unwrap()).await.unwrap();
-    let status = answer.status();
-    let text = String::from_utf8_lossy(&net::read_body(answer, 1 << 20).await.unwrap()).into_owned();
+    let response = client.send(request.body(Bytes::from(body.to_string()).into()).unwrap()).await.unwrap();
+    let status = response.status();
+    let text = String::from_utf8_lossy(&net::read_body(response, 1 << 20).await.unwrap()).into_owned();
     assert!(status.is_success(), "{method} {url}: {status} {text}");
     text
 }
 
 /// The directory and processes of a test.
-struct Bench {
+struct TestEnv {
     processes: Vec<Process>,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     /// The collector's port.
     port: u16,
 }
 
-impl Bench {
+impl TestEnv {
     fn new() -> Self {
-        Self { processes: Vec::new(), folder: tempfile::tempdir().unwrap(), port: free_port() }
+        Self { processes: Vec::new(), dir: tempfile::tempdir().unwrap(), port: free_port() }
     }
 
     fn path(&self, name: &str) -> String {
-        self.folder.path().join(name).display().to_string()
+        self.dir.path().join(name).display().to_string()
     }
 
     /// Writes a file and returns its path.
@@ -156,13 +163,13 @@ impl Bench {
     fn program(&self, line: &str) -> Command {
         let mut words = line.split_whitespace();
         let mut command = Command::new(words.next().unwrap());
-        command.args(words).current_dir(self.folder.path());
+        command.args(words).current_dir(self.dir.path());
         command
     }
 
     /// Builds the command for a Debian program that refuses to run as root. It runs as `nobody`, with our
     /// read access.
-    fn command_of_nobody(&self, line: &str) -> Command {
+    fn unprivileged_command(&self, line: &str) -> Command {
         if !rustix::process::geteuid().is_root() {
             return self.command(line);
         }
@@ -173,10 +180,10 @@ impl Bench {
     }
 
     fn with_libraries<'a>(&self, mut command: Command, arguments: impl Iterator<Item = &'a str>) -> Command {
-        let own = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
-        let folders = [format!("usr/{own}"), format!("usr/{own}/systemd"), own];
-        let folders = std::env::join_paths(folders.map(|folder| debian_file("").join(folder))).unwrap();
-        command.args(arguments).env("LD_LIBRARY_PATH", folders).current_dir(self.folder.path());
+        let lib_dir = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
+        let dirs = [format!("usr/{lib_dir}"), format!("usr/{lib_dir}/systemd"), lib_dir];
+        let dirs = std::env::join_paths(dirs.map(|dir| debian_file("").join(dir))).unwrap();
+        command.args(arguments).env("LD_LIBRARY_PATH", dirs).current_dir(self.dir.path());
         command
     }
 
@@ -191,38 +198,48 @@ impl Bench {
         self.processes.iter().find(|process| process.name() == name).unwrap()
     }
 
-    /// Starts Debian's exporter of this kind and returns its metrics URL. `PORT` is a placeholder for its
+    /// Starts Debian's exporter of this kind and returns its metrics URL. `DEFAULT_PORT` is a placeholder for its
     /// port.
-    async fn reference(&mut self, kind: &str, arguments: &str, variable: Option<(&str, &str)>) -> String {
+    async fn start_reference(
+        &mut self,
+        kind: &str,
+        arguments: &str,
+        variable: Option<(&str, &str)>,
+    ) -> String {
         let port = free_port();
         let listen = if arguments.contains("PORT") { "" } else { "--web.listen-address=127.0.0.1:PORT" };
         let arguments = format!("{listen} {arguments}").replace("PORT", &port.to_string());
         let mut command = self.command(&format!("usr/bin/prometheus-{kind}-exporter {arguments}"));
         command.envs(variable);
         let url = format!("http://127.0.0.1:{port}/metrics");
-        self.start(kind, command).ready(&url, PATIENCE).await.unwrap();
+        self.start(kind, command).ready(&url, TIMEOUT).await.unwrap();
         url
     }
 
-    /// Starts an exporter that is a [`part`]. The arguments must contain `PORT`.
-    async fn brought(&mut self, name: &str, arguments: &str, variables: &[(&str, &str)]) -> String {
+    /// Starts an exporter that is a [`install_part`]. The arguments must contain `DEFAULT_PORT`.
+    async fn start_installed_reference(
+        &mut self,
+        name: &str,
+        arguments: &str,
+        variables: &[(&str, &str)],
+    ) -> String {
         let port = free_port();
         let arguments = arguments.replace("PORT", &port.to_string());
-        let mut command = self.program(&format!("{}/bin/{name} {arguments}", part(name).await));
+        let mut command = self.program(&format!("{}/bin/{name} {arguments}", install_part(name).await));
         command.envs(variables.iter().copied());
         let url = format!("http://127.0.0.1:{port}/metrics");
-        self.start(name, command).ready(&url, PATIENCE).await.unwrap();
+        self.start(name, command).ready(&url, TIMEOUT).await.unwrap();
         url
     }
 
-    async fn collector(&mut self, config: &str, variables: impl IntoIterator<Item = (&str, &str)>) {
+    async fn start_collector(&mut self, config: &str, variables: impl IntoIterator<Item = (&str, &str)>) {
         let mut command = Command::new(collector());
         command.arg("run").arg(format!("--server.http.listen-addr=127.0.0.1:{}", self.port)).envs(variables);
         command
             .arg(format!("--storage.path={}", self.path("data")))
             .arg(self.write("config/all.alloy", config));
         let ready = self.url("/-/ready");
-        self.start("collector", command).ready(&ready, PATIENCE).await.unwrap();
+        self.start("collector", command).ready(&ready, TIMEOUT).await.unwrap();
     }
 
     fn url(&self, path: &str) -> String {
@@ -230,52 +247,52 @@ impl Bench {
     }
 
     /// Returns the metrics URL of one of our exporters, such as `redis.a`.
-    fn ours(&self, exporter: &str) -> String {
+    fn exporter_url(&self, exporter: &str) -> String {
         self.url(&format!("/api/v0/component/prometheus.exporter.{exporter}/metrics"))
     }
 
     /// Waits until an exporter reports that its server is up.
-    async fn until_up(&self, server: &str, exporter: &str, up: &str) {
-        until(&format!("{server} is up"), PATIENCE, async || {
+    async fn wait_until_up(&self, server: &str, exporter: &str, up: &str) {
+        until(&format!("{server} is up"), TIMEOUT, async || {
             let process = self.process(server);
             assert!(process.exit_status().is_none(), "{server} has exited: {}", process.log_tail());
-            series(&get(&self.ours(exporter)).await.1).get(up) == Some(&1.0)
+            series(&get(&self.exporter_url(exporter)).await.1).get(up) == Some(&1.0)
         })
         .await;
     }
 
     /// Scrapes an exporter with a timeout of two seconds.
-    async fn hasty_scrape(&self, exporter: &str) -> Series {
+    async fn scrape_with_short_timeout(&self, exporter: &str) -> Series {
         let client =
             net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
-        let request =
-            http::Request::get(self.ours(exporter)).header("X-Prometheus-Scrape-Timeout-Seconds", "2");
-        let answer = client.send(request.body(Bytes::new().into()).unwrap()).await.unwrap();
-        assert_eq!(answer.status(), 200);
-        series(&String::from_utf8_lossy(&net::read_body(answer, 64 << 20).await.unwrap()))
+        let request = http::Request::get(self.exporter_url(exporter))
+            .header("X-Prometheus-Scrape-Timeout-Seconds", "2");
+        let response = client.send(request.body(Bytes::new().into()).unwrap()).await.unwrap();
+        assert_eq!(response.status(), 200);
+        series(&String::from_utf8_lossy(&net::read_body(response, 64 << 20).await.unwrap()))
     }
 
     /// Returns the health of an exporter from the web API.
     async fn health(&self, exporter: &str) -> String {
-        let (_, about) =
+        let (_, details) =
             get(&self.url(&format!("/api/v0/web/components/prometheus.exporter.{exporter}"))).await;
-        assert!(!about.contains(SECRET), "{about}");
-        serde_json::from_str::<serde_json::Value>(&about).unwrap()["health"]["message"].to_string()
+        assert!(!details.contains(SECRET), "{details}");
+        serde_json::from_str::<serde_json::Value>(&details).unwrap()["health"]["message"].to_string()
     }
 
     /// Suspends, resumes and stops the server, and asserts that the exporter responds with the correct state
     /// each time.
-    async fn assert_follows(&self, server: &str, exporter: &str, up: &str) {
+    async fn assert_tracks_server_state(&self, server: &str, exporter: &str, up: &str) {
         let process = self.process(server);
         process.signal(Signal::Pause);
-        until("a suspended server is reported as down", PATIENCE, async || {
-            self.hasty_scrape(exporter).await[up] == 0.0
+        until("a suspended server is reported as down", TIMEOUT, async || {
+            self.scrape_with_short_timeout(exporter).await[up] == 0.0
         })
         .await;
         process.signal(Signal::Resume);
-        self.until_up(server, exporter, up).await;
-        process.stop(PATIENCE).await.unwrap();
-        assert_eq!(scrape(&self.ours(exporter)).await[up], 0.0);
+        self.wait_until_up(server, exporter, up).await;
+        process.stop(TIMEOUT).await.unwrap();
+        assert_eq!(scrape(&self.exporter_url(exporter)).await[up], 0.0);
         let health = self.health(exporter).await;
         assert!(health.to_lowercase().contains("refused"), "{health}");
         let log = std::fs::read_to_string(self.process("collector").log()).unwrap();

@@ -7,8 +7,8 @@ use loadtest::process::{Process, Signal};
 use serde_json::json;
 
 use crate::support::browser::Browser;
-use crate::support::node::node_of_folder;
-use crate::support::{PATIENCE, get, until};
+use crate::support::node::node_in_dir;
+use crate::support::{TIMEOUT, get, until};
 
 /// One target that is up and one that is down, a relabel rule, and labels that are awkward to display.
 const CONFIG: &str = r#"
@@ -59,9 +59,9 @@ prometheus.scrape "dead" {
 "#;
 
 /// A collector with [`CONFIG`], once its targets are up and down.
-async fn collector(folder: &Path) -> (Process, String) {
-    std::fs::write(folder.join("config.alloy"), CONFIG).unwrap();
-    let (process, address) = node_of_folder(folder, "n1", None, &[], &[]);
+async fn collector(dir: &Path) -> (Process, String) {
+    std::fs::write(dir.join("config.alloy"), CONFIG).unwrap();
+    let (process, address) = node_in_dir(dir, "n1", None, &[], &[]);
     let url = format!("http://{address}");
     until("one target is up and one down", Duration::from_secs(30), || async {
         let (_, targets) = get(&format!("{url}/targets")).await;
@@ -73,9 +73,9 @@ async fn collector(folder: &Path) -> (Process, String) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_page_fits_every_viewport_without_errors() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
-    let (_process, url) = collector(folder.path()).await;
+    let (_process, url) = collector(dir.path()).await;
     let (_, targets) = get(&format!("{url}/api/v1/targets?scope=node")).await;
     let key = targets.split("\"key\":\"").nth(1).unwrap().split('"').next().unwrap();
     let pool = if targets.find("scrape.dead").unwrap_or(0) < targets.find("scrape.own").unwrap_or(0) {
@@ -107,15 +107,15 @@ async fn every_page_fits_every_viewport_without_errors() {
         "/reference/prometheus.remote_write?block=endpoint/queue_config",
     ];
     for page in pages {
-        browser.fits(&url, page).await;
+        browser.assert_fits(&url, page).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn page_updates_live_and_reports_lost_connection() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
-    let (process, url) = collector(folder.path()).await;
+    let (process, url) = collector(dir.path()).await;
     browser.open(&format!("{url}/debug/prometheus.relabel.some?show=dropped")).await;
     browser
         .until(
@@ -125,7 +125,7 @@ async fn page_updates_live_and_reports_lost_connection() {
         .await;
     browser.open(&format!("{url}/targets")).await;
     let config = CONFIG.replace("targets = [{", "targets = [{ __address__ = \"127.0.0.1:2\" }, {");
-    std::fs::write(folder.path().join("config.alloy"), config).unwrap();
+    std::fs::write(dir.path().join("config.alloy"), config).unwrap();
     assert_eq!(get(&format!("{url}/-/reload")).await.0, 200);
     browser
         .until(
@@ -145,17 +145,16 @@ async fn page_updates_live_and_reports_lost_connection() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_problem_list_is_truncated_with_a_count() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let dead = |number| {
         format!(
             "prometheus.scrape \"s{number}\" {{\ntargets = [{{ __address__ = \"127.0.0.1:1\" }}]\n\
              forward_to = []\nscrape_interval = \"3s\"\nscrape_timeout = \"3s\"\n}}\n"
         )
     };
-    let (_process, address) =
-        crate::logs::start(folder.path(), "many", &(0..120).map(dead).collect::<String>());
+    let (_process, address) = crate::logs::start(dir.path(), "many", &(0..120).map(dead).collect::<String>());
     let page = async || get(&format!("http://{address}")).await.1;
-    until("all components are unhealthy", PATIENCE, async || {
+    until("all components are unhealthy", TIMEOUT, async || {
         page().await.starts_with("120 of 120 components are unhealthy")
     })
     .await;
@@ -165,10 +164,10 @@ async fn long_problem_list_is_truncated_with_a_count() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ui_works_with_keyboard_only_and_without_scripts() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
-    let (_process, url) = collector(folder.path()).await;
-    browser.look(1440, "light").await;
+    let (_process, url) = collector(dir.path()).await;
+    browser.set_viewport(1440, "light").await;
     browser.open(&url).await;
     browser.press("Tab").await;
     browser.press("Enter").await;
@@ -177,7 +176,7 @@ async fn ui_works_with_keyboard_only_and_without_scripts() {
         .await;
 
     browser.open(&format!("{url}/graph")).await;
-    browser.run("document.querySelector('[data-id=\"prometheus.scrape.own\"]').focus()").await;
+    browser.evaluate("document.querySelector('[data-id=\"prometheus.scrape.own\"]').focus()").await;
     for (key, id) in [
         ("ArrowRight", "prometheus.relabel.some"),
         ("ArrowLeft", "prometheus.scrape.own"),
@@ -192,16 +191,14 @@ async fn ui_works_with_keyboard_only_and_without_scripts() {
         .await;
 
     browser.open(&format!("{url}/targets")).await;
-    browser.run("document.querySelector('[name=sort]').focus()").await;
+    browser.evaluate("document.querySelector('[name=sort]').focus()").await;
     browser.press("ArrowRight").await;
     browser.until("targets are sorted by duration", "location.search === '?sort=duration'").await;
 
-    browser.ask("Emulation.setScriptExecutionDisabled", json!({ "value": true })).await;
+    browser.call("Emulation.setScriptExecutionDisabled", json!({ "value": true })).await;
     browser.open(&format!("{url}/targets")).await;
-    browser.run("document.querySelector('[name=q]').focus()").await;
-    browser.write("nothing is like this").await;
+    browser.evaluate("document.querySelector('[name=q]').focus()").await;
+    browser.type_text("nothing is like this").await;
     browser.press("Enter").await;
-    browser
-        .until("the filter works", "document.querySelector('h1').innerText === 'No targets match'")
-        .await;
+    browser.until("the filter works", "document.querySelector('h1').innerText === 'No targets match'").await;
 }

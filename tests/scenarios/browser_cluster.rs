@@ -9,11 +9,11 @@ use bytes::Bytes;
 use loadtest::process::{Process, Signal};
 use loadtest::targets::{TargetOptions, Targets};
 use serde_json::json;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
 use crate::support::browser::Browser;
-use crate::support::node::node_of_folder;
-use crate::support::{PATIENCE, free_port, get, pause, until};
+use crate::support::node::node_in_dir;
+use crate::support::{TIMEOUT, free_port, get, sleep_secs, until};
 
 const CONFIG: &str = r#"
 discovery.http "shop" { url = sys.env("TARGETS") }
@@ -73,11 +73,11 @@ async fn application(log: std::path::PathBuf, otlp: String) {
 }
 
 /// Starts three nodes. Also returns the URL of the first, to which the application sends.
-fn cluster(folder: &Path, targets: &Targets, backend: &Server) -> (Vec<Process>, String) {
-    std::fs::write(folder.join("config.alloy"), CONFIG).unwrap();
+fn cluster(dir: &Path, targets: &Targets, backend: &Server) -> (Vec<Process>, String) {
+    std::fs::write(dir.join("config.alloy"), CONFIG).unwrap();
     let (mut nodes, mut first) = (Vec::new(), None::<String>);
     for name in ["node-1", "node-2", "node-3"] {
-        let (otlp, log) = (format!("127.0.0.1:{}", free_port()), folder.join(format!("shop-{name}.log")));
+        let (otlp, log) = (format!("127.0.0.1:{}", free_port()), dir.join(format!("shop-{name}.log")));
         std::fs::write(&log, "").unwrap();
         let environment = [
             ("TARGETS", targets.sd_url()),
@@ -85,7 +85,7 @@ fn cluster(folder: &Path, targets: &Targets, backend: &Server) -> (Vec<Process>,
             ("LOG", log.display().to_string()),
             ("OTLP", otlp.clone()),
         ];
-        let (node, address) = node_of_folder(folder, name, first.as_deref(), &[], &environment);
+        let (node, address) = node_in_dir(dir, name, first.as_deref(), &[], &environment);
         if first.is_none() {
             tokio::spawn(application(log, otlp));
             first = Some(address);
@@ -97,39 +97,39 @@ fn cluster(folder: &Path, targets: &Targets, backend: &Server) -> (Vec<Process>,
 
 #[tokio::test(flavor = "multi_thread")]
 async fn any_node_shows_whole_cluster_and_names_missing_nodes() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
     let options = TargetOptions { targets: 24, series: 100, ..TargetOptions::default() };
     let targets = Targets::start(options).await.unwrap();
-    let backend = Server::start(|_| answer(200, "")).await;
-    let (nodes, url) = cluster(folder.path(), &targets, &backend);
+    let backend = Server::start(|_| build_response(200, "")).await;
+    let (nodes, url) = cluster(dir.path(), &targets, &backend);
     let page = async |path: &str| get(&format!("{url}{path}")).await.1;
-    until("all nodes are participants", PATIENCE, async || {
+    until("all nodes are participants", TIMEOUT, async || {
         page("/clustering").await.starts_with("3 nodes share 24")
     })
     .await;
 
     browser.open(&url).await;
-    let says = |text: &str| format!("document.querySelector('main').innerText.includes('{text}')");
+    let page_contains = |text: &str| format!("document.querySelector('main').innerText.includes('{text}')");
     for text in ["All components are healthy", "samples/s", "log entries/s", "spans/s"] {
-        browser.until(text, &says(text)).await;
+        browser.until(text, &page_contains(text)).await;
     }
     targets.set_down(7, true);
-    browser.until("the targets of all nodes are counted", &says("1 of 24 targets is down")).await;
-    if let Some(folder) = std::env::var_os("DOCS_PICTURES") {
-        pause(150).await; // throughput is sampled every 30 s
-        browser.look(1200, "light").await;
+    browser.until("the targets of all nodes are counted", &page_contains("1 of 24 targets is down")).await;
+    if let Some(dir) = std::env::var_os("DOCS_PICTURES") {
+        sleep_secs(150).await; // throughput is sampled every 30 s
+        browser.set_viewport(1200, "light").await;
         for (page, name) in [("/", "ui-overview.png"), ("/clustering?add=1", "ui-clustering.png")] {
             browser.open(&format!("{url}{page}")).await;
-            browser.picture(&Path::new(&folder).join(name)).await;
+            browser.screenshot(&Path::new(&dir).join(name)).await;
         }
     }
     for page in ["/", "/clustering?add=1", "/targets", "/component/prometheus.scrape.shop"] {
-        browser.fits(&url, page).await;
+        browser.assert_fits(&url, page).await;
     }
 
     browser.open(&format!("{url}/debug/otelcol.receiver.otlp.shop")).await;
-    browser.until("spans are shown", &says("GET /cart")).await;
+    browser.until("spans are shown", &page_contains("GET /cart")).await;
     browser.open(&format!("{url}/graph")).await;
     browser
         .until(
@@ -142,7 +142,8 @@ async fn any_node_shows_whole_cluster_and_names_missing_nodes() {
 
     browser.open(&format!("{url}/clustering")).await;
     nodes[2].signal(Signal::Pause);
-    let is_named = format!("{} || {}", says("node-3 did not report"), says("node-3 was lost"));
+    let is_named =
+        format!("{} || {}", page_contains("node-3 did not report"), page_contains("node-3 was lost"));
     browser.until("the unresponsive node is named", &is_named).await;
     assert!(!page("/clustering").await.starts_with("3 nodes share"));
 }

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use bytes::Bytes;
 
 use crate::logs::start;
-use crate::support::{PATIENCE, get, until};
+use crate::support::{TIMEOUT, get, until};
 
 const SECRET: &str = "marked-secret-77f2";
 
@@ -44,9 +44,9 @@ prometheus.exporter.snmp "s" {{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn support_bundle_has_diagnostics_and_no_secrets() {
-    let folder = tempfile::tempdir().unwrap();
-    let (program, api) = start(folder.path(), "helping", &config());
-    until("the collector is ready", PATIENCE, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
+    let dir = tempfile::tempdir().unwrap();
+    let (program, api) = start(dir.path(), "helping", &config());
+    until("the collector is ready", TIMEOUT, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
         .await;
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let request = http::Request::get(format!("http://{api}/-/support?duration=1")).body(Bytes::new().into());
@@ -65,17 +65,22 @@ async fn support_bundle_has_diagnostics_and_no_secrets() {
         assert!(!text.contains(SECRET), "{name}: {text}");
         names.push((name, text));
     }
-    let has =
+    let has_file_with =
         |end: &str, part: &str| names.iter().any(|(name, text)| name.ends_with(end) && text.contains(part));
-    assert!(has("alloy-metrics-sample-end.txt", "alloy_config_hash"), "{names:?}");
-    assert!(has("alloy-components.json", "outer.x") && has("alloy-logs.txt", "msg=listening"));
-    assert!(has("collector-component-details.json", "outer.x/inner.a/prometheus.remote_write.out"));
-    assert!(has("helping.alloy", "declare \"outer\"") && has("import.string.lib", "declare \"y\""));
+    assert!(has_file_with("alloy-metrics-sample-end.txt", "alloy_config_hash"), "{names:?}");
+    assert!(
+        has_file_with("alloy-components.json", "outer.x") && has_file_with("alloy-logs.txt", "msg=listening")
+    );
+    assert!(has_file_with("collector-component-details.json", "outer.x/inner.a/prometheus.remote_write.out"));
+    assert!(
+        has_file_with("helping.alloy", "declare \"outer\"")
+            && has_file_with("import.string.lib", "declare \"y\"")
+    );
     for page in ["components/outer.x", "components/outer.x/inner.a"] {
         let (status, text) = get(&format!("http://{api}/api/v0/web/{page}")).await;
         assert!(status == 200 && text.contains("(secret)") && !text.contains(SECRET), "{text}");
     }
     assert_eq!(get(&format!("http://{api}/-/support?duration=31")).await.0, 400);
-    program.stop(PATIENCE).await.unwrap();
-    assert!(!std::fs::read_to_string(folder.path().join("helping.log")).unwrap().contains(SECRET));
+    program.stop(TIMEOUT).await.unwrap();
+    assert!(!std::fs::read_to_string(dir.path().join("helping.log")).unwrap().contains(SECRET));
 }

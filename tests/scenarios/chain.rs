@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::support::{collector, free_port, get, until};
-use loadtest::judge::{Judge, JudgeOptions, Totals};
 use loadtest::local_cluster::metric_sum;
 use loadtest::process::{Process, Signal};
 use loadtest::receiver::Receiver;
 use loadtest::targets::{TargetOptions, Targets};
+use loadtest::verifier::{Totals, Verifier, VerifierOptions};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::process::Command;
@@ -24,7 +24,7 @@ const SERIES: usize = 300;
 const ROUND: u64 = TARGETS as u64 * (SERIES as u64 + 5);
 const PUSH: &str = "/api/v1/metrics/write";
 /// A timeout that is generous enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Requests of 500 samples split the 300 series of a target at a different point each time.
 const QUEUE: &str =
@@ -36,9 +36,9 @@ const V2_ZSTD: &str = "protobuf_message = \"io.prometheus.write.v2.Request\"\nco
 
 /// Targets, the two collectors, and the judge.
 struct Chain {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     targets: Targets,
-    judge: Arc<Judge>,
+    verifier: Arc<Verifier>,
     _receiver: Receiver,
     first: Process,
     first_api: String,
@@ -52,13 +52,14 @@ impl Chain {
     /// Starts the chain and waits for samples from all targets. `http` is inserted into the server block of
     /// the second collector.
     async fn start(strict: bool, wire: &str, http: &str) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let targets =
             Targets::start(TargetOptions { targets: TARGETS, series: SERIES, ..TargetOptions::default() })
                 .await
                 .unwrap();
-        let judge = Judge::new(JudgeOptions { strict, ..JudgeOptions::new(Duration::from_secs(1)) });
-        let receiver = Receiver::start(judge.clone()).await.unwrap();
+        let verifier =
+            Verifier::new(VerifierOptions { strict, ..VerifierOptions::new(Duration::from_secs(1)) });
+        let receiver = Receiver::start(verifier.clone()).await.unwrap();
         let [push, first_api, second_api] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
         let second = format!(
             "prometheus.receive_http \"in\" {{\nhttp {{\nlisten_address = \"127.0.0.1\"\nlisten_port = {}\n{http}\n}}\n\
@@ -75,14 +76,14 @@ impl Chain {
              prometheus.remote_write \"out\" {{\nendpoint {{\nurl = \"http://{push}{PUSH}\"\n{wire}\n{QUEUE}\n}}\n}}\n",
             targets.sd_url()
         );
-        std::fs::write(folder.path().join("second.alloy"), second).unwrap();
-        std::fs::write(folder.path().join("first.alloy"), first).unwrap();
-        let second = run(folder.path(), "second", &second_api).await;
-        let first = run(folder.path(), "first", &first_api).await;
+        std::fs::write(dir.path().join("second.alloy"), second).unwrap();
+        std::fs::write(dir.path().join("first.alloy"), first).unwrap();
+        let second = run(dir.path(), "second", &second_api).await;
+        let first = run(dir.path(), "first", &first_api).await;
         let chain = Self {
-            folder,
+            dir,
             targets,
-            judge,
+            verifier,
             _receiver: receiver,
             first,
             first_api,
@@ -90,7 +91,8 @@ impl Chain {
             push,
             second_api,
         };
-        until("all targets are received", PATIENCE, || async { chain.judge.targets_seen() == TARGETS }).await;
+        until("all targets are received", TIMEOUT, || async { chain.verifier.targets_seen() == TARGETS })
+            .await;
         chain
     }
 
@@ -105,28 +107,29 @@ impl Chain {
     }
 
     /// Waits until `rounds` more rounds of scrapes have been made.
-    async fn scrape(&self, rounds: u64) {
-        let enough = self.scraped().await + rounds * ROUND;
-        until("more samples are scraped", PATIENCE, || async { self.scraped().await >= enough }).await;
+    async fn wait_for_rounds(&self, rounds: u64) {
+        let target_count = self.scraped().await + rounds * ROUND;
+        until("more samples are scraped", TIMEOUT, || async { self.scraped().await >= target_count }).await;
     }
 
     /// Removes the targets, so that all series end, and waits until nothing is in flight. Returns the number
     /// of scraped samples and the judge's totals.
-    async fn end(&self) -> (u64, Totals) {
+    async fn finish(&self) -> (u64, Totals) {
         self.targets.announce(0);
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         let mut before = None;
         loop {
             tokio::time::sleep(Duration::from_secs(2)).await;
-            let now = (self.scraped().await, self.judge.totals().samples);
+            let now = (self.scraped().await, self.verifier.totals().samples);
             let pending = "prometheus_remote_storage_samples_pending";
-            let waits = metric(&self.first_api, pending, "").await + self.second_metric(pending, "").await;
-            if before == Some(now) && waits == 0.0 {
-                return (now.0, self.judge.totals());
+            let pending_samples =
+                metric(&self.first_api, pending, "").await + self.second_metric(pending, "").await;
+            if before == Some(now) && pending_samples == 0.0 {
+                return (now.0, self.verifier.totals());
             }
             assert!(
                 tokio::time::Instant::now() < deadline,
-                "{waits} samples are still pending: {}",
+                "{pending_samples} samples are still pending: {}",
                 self.logs()
             );
             before = Some(now);
@@ -146,41 +149,41 @@ async fn metric(api: &str, name: &str, label: &str) -> f64 {
     metric_sum(&lines.join("\n"), name).unwrap_or_default()
 }
 
-async fn run(folder: &Path, name: &str, api: &str) -> Process {
+async fn run(dir: &Path, name: &str, api: &str) -> Process {
     let mut command = Command::new(collector());
     command.args(["run", "--stability.level=experimental"]).arg(format!("--server.http.listen-addr={api}"));
     command
-        .arg(format!("--storage.path={}", folder.join(name).display()))
-        .arg(folder.join(format!("{name}.alloy")));
-    let process = Process::spawn(name, command, &folder.join(format!("{name}.log"))).unwrap();
-    process.ready(&format!("http://{api}/-/ready"), PATIENCE).await.unwrap();
+        .arg(format!("--storage.path={}", dir.join(name).display()))
+        .arg(dir.join(format!("{name}.alloy")));
+    let process = Process::spawn(name, command, &dir.join(format!("{name}.log"))).unwrap();
+    process.ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
     process
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn samples_arrive_once_and_end_with_staleness_markers() {
     let chain = Chain::start(true, V1, "").await;
-    chain.scrape(4).await;
+    chain.wait_for_rounds(4).await;
     chain.targets.announce(TARGETS - 1);
-    until("the last target's series end", PATIENCE, || async {
-        chain.judge.totals().markers >= SERIES as u64
+    until("the last target's series end", TIMEOUT, || async {
+        chain.verifier.totals().markers >= SERIES as u64
     })
     .await;
-    let (scraped, totals) = chain.end().await;
-    let shown = || format!("{totals:?}\n{}", chain.logs());
-    assert_eq!(totals.samples, scraped, "{}", shown());
-    assert!(totals.markers >= totals.series, "each series ends: {}", shown());
-    assert_eq!((totals.resends, totals.disorders, totals.conflicts), (0, 0, 0), "{}", shown());
-    assert_eq!((totals.bad_labels, totals.refused_requests, totals.foreign), (0, 0, 0), "{}", shown());
+    let (scraped, totals) = chain.finish().await;
+    let diagnostics = || format!("{totals:?}\n{}", chain.logs());
+    assert_eq!(totals.samples, scraped, "{}", diagnostics());
+    assert!(totals.markers >= totals.series, "each series ends: {}", diagnostics());
+    assert_eq!((totals.resends, totals.disorders, totals.conflicts), (0, 0, 0), "{}", diagnostics());
+    assert_eq!((totals.bad_labels, totals.refused_requests, totals.foreign), (0, 0, 0), "{}", diagnostics());
     let known = chain.second_metric("collector_receive_http_series_total", "known=\"true\"").await;
     println!("{scraped} samples, {:.0} % of series known", 100.0 * known / scraped as f64);
-    assert!(known > 0.0, "{}", shown());
+    assert!(known > 0.0, "{}", diagnostics());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_receiver_loses_only_acknowledged_unwritten_samples() {
     let mut chain = Chain::start(false, V2_ZSTD, "").await;
-    chain.scrape(3).await;
+    chain.wait_for_rounds(3).await;
     assert_eq!(
         chain.second_metric("collector_receive_http_rejected_requests_total", "").await,
         0.0,
@@ -188,27 +191,27 @@ async fn killed_receiver_loses_only_acknowledged_unwritten_samples() {
     );
     let second = chain.second.take().unwrap();
     second.signal(Signal::Kill);
-    second.ended().await;
-    chain.scrape(6).await;
-    chain.second = Some(run(chain.folder.path(), "second", &chain.second_api).await);
-    chain.scrape(3).await;
-    let (scraped, totals) = chain.end().await;
-    let shown = || format!("{totals:?}\n{}", chain.logs());
+    second.exited().await;
+    chain.wait_for_rounds(6).await;
+    chain.second = Some(run(chain.dir.path(), "second", &chain.second_api).await);
+    chain.wait_for_rounds(3).await;
+    let (scraped, totals) = chain.finish().await;
+    let diagnostics = || format!("{totals:?}\n{}", chain.logs());
     let lost = scraped.saturating_sub(totals.samples);
     println!("{scraped} samples, {lost} lost, {} sent again", totals.resends);
     // Acknowledged samples reach the disk within half a second. The first collector buffered the six rounds
     // that were scraped while the second was down.
-    assert!(lost <= 3 * ROUND, "{lost} lost: {}", shown());
-    assert_eq!((totals.conflicts, totals.bad_labels, totals.foreign), (0, 0, 0), "{}", shown());
+    assert!(lost <= 3 * ROUND, "{lost} lost: {}", diagnostics());
+    assert_eq!((totals.conflicts, totals.bad_labels, totals.foreign), (0, 0, 0), "{}", diagnostics());
 }
 
 /// Sends raw bytes and returns the response, which is empty if the server only closes the connection.
 async fn raw(address: &str, request: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let _ = stream.write_all(request).await; // the server may close the connection early
-    let mut answer = Vec::new();
-    let _ = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut answer)).await;
-    String::from_utf8_lossy(&answer).into_owned()
+    let mut response = Vec::new();
+    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut response)).await;
+    String::from_utf8_lossy(&response).into_owned()
 }
 
 fn post(body: &[u8]) -> Vec<u8> {
@@ -234,7 +237,7 @@ fn bomb(first: u8, len: usize) -> Vec<u8> {
 }
 
 /// Resident memory of a process, in bytes.
-fn resident(pid: u32) -> u64 {
+fn resident_bytes(pid: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() << 10
@@ -244,7 +247,7 @@ fn resident(pid: u32) -> u64 {
 async fn invalid_pushes_are_rejected_without_affecting_other_clients() {
     let chain = Chain::start(true, V1, "conn_limit = 40\nserver_read_timeout = \"20s\"").await;
     let pid = chain.second.as_ref().unwrap().pid();
-    let before = resident(pid);
+    let before = resident_bytes(pid);
     let head = |line: &str| format!("{line}\r\nhost: x\r\nconnection: close\r\n\r\n");
     let (small, huge) = (bomb(0, 64 * 16 + 1), bomb(0x0a, (32 << 20) + 65));
     for (request, status) in [
@@ -258,61 +261,66 @@ async fn invalid_pushes_are_rejected_without_affecting_other_clients() {
         (head("POST /api/v1/write HTTP/1.1").into_bytes(), "404"),
         (head(&format!("POST {PUSH} HTTP/1.1\r\ncontent-type: text/plain")).into_bytes(), "415"),
     ] {
-        let answer = raw(&chain.push, &request).await;
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{status}: {answer}");
+        let response = raw(&chain.push, &request).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{status}: {response}");
     }
     push_bombs(&chain).await;
-    let turned_away = crowd(&chain).await;
-    assert!(turned_away >= 15, "{turned_away}");
+    let rejected = exceed_connection_limit(&chain).await;
+    assert!(rejected >= 15, "{rejected}");
     let broken =
         |reason: &'static str| chain.second_metric("collector_server_broken_connections_total", reason);
-    until("slow connections are closed", PATIENCE, || async { broken("reason=\"timeout\"").await >= 30.0 })
+    until("slow connections are closed", TIMEOUT, || async { broken("reason=\"timeout\"").await >= 30.0 })
         .await;
     assert!(broken("reason=\"limit\"").await >= 15.0);
     assert!(chain.second_metric("collector_receive_http_rejected_requests_total", "").await >= 20.0);
-    let grown = resident(pid).saturating_sub(before) >> 20;
-    chain.scrape(1).await;
-    let (scraped, totals) = chain.end().await;
-    let shown = || format!("{totals:?}\n{}", chain.logs());
-    println!("{scraped} samples, memory grew by {grown} MiB");
-    assert_eq!((totals.samples, totals.resends, totals.refused_requests), (scraped, 0, 0), "{}", shown());
-    assert!(grown <= 2 * 32, "memory grew by {grown} MiB: {}", shown());
+    let growth = resident_bytes(pid).saturating_sub(before) >> 20;
+    chain.wait_for_rounds(1).await;
+    let (scraped, totals) = chain.finish().await;
+    let diagnostics = || format!("{totals:?}\n{}", chain.logs());
+    println!("{scraped} samples, memory grew by {growth} MiB");
+    assert_eq!(
+        (totals.samples, totals.resends, totals.refused_requests),
+        (scraped, 0, 0),
+        "{}",
+        diagnostics()
+    );
+    assert!(growth <= 2 * 32, "memory grew by {growth} MiB: {}", diagnostics());
 }
 
 /// Repeatedly sends the largest accepted blocks, several at a time.
 async fn push_bombs(chain: &Chain) {
     let full = Arc::new(post(&bomb(0x0a, (32 << 20) - 63)));
     for _ in 0..4 {
-        let at_once = (0..4).map(|_| {
+        let requests = (0..4).map(|_| {
             let push = chain.push.clone();
             let full = full.clone();
             tokio::spawn(async move { raw(&push, &full).await })
         });
-        for answer in at_once.collect::<Vec<_>>() {
-            let answer = answer.await.unwrap();
-            assert!(answer.starts_with("HTTP/1.1 400"), "{answer:?}");
+        for response in requests.collect::<Vec<_>>() {
+            let response = response.await.unwrap();
+            assert!(response.starts_with("HTTP/1.1 400"), "{response:?}");
         }
     }
 }
 
 /// Opens more connections than the limit, each with an incomplete request. Returns how many get a 503.
-async fn crowd(chain: &Chain) -> usize {
+async fn exceed_connection_limit(chain: &Chain) -> usize {
     let mut all = Vec::new();
     for _ in 0..60 {
         let mut stream = TcpStream::connect(&chain.push).await.unwrap();
         let _ = stream.write_all(format!("POST {PUSH} HTTP/1.1\r\nhost: ").as_bytes()).await; // may be closed
         all.push(stream);
     }
-    let answers = all.into_iter().map(|mut stream| {
+    let responses = all.into_iter().map(|mut stream| {
         tokio::spawn(async move {
-            let mut answer = String::new();
-            let _ = tokio::time::timeout(PATIENCE, stream.read_to_string(&mut answer)).await;
-            answer
+            let mut response = String::new();
+            let _ = tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut response)).await;
+            response
         })
     });
-    let mut turned_away = 0;
-    for answer in answers.collect::<Vec<_>>() {
-        turned_away += usize::from(answer.await.unwrap().starts_with("HTTP/1.1 503"));
+    let mut rejected = 0;
+    for response in responses.collect::<Vec<_>>() {
+        rejected += usize::from(response.await.unwrap().starts_with("HTTP/1.1 503"));
     }
-    turned_away
+    rejected
 }

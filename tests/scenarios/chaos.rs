@@ -5,8 +5,8 @@ use std::process::Output;
 use serde_json::Value;
 use tokio::process::Command;
 
-use crate::support::calm::calmly;
 use crate::support::collector;
+use crate::support::cpu_starvation::retry_if_starved;
 
 /// The command bounds each of its waits, so it needs no timeout here.
 async fn chaos(arguments: &[&str]) -> Output {
@@ -18,8 +18,8 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-async fn passes(seed: &str) {
-    calmly(async || {
+async fn assert_seed_passes(seed: &str) {
+    retry_if_starved(async || {
         let output = chaos(&["--seed", seed, "--output", "json"]).await;
         assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
         let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -32,17 +32,17 @@ async fn passes(seed: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_targets_and_discovery_survive_restarts_during_outage() {
-    passes("29").await;
+    assert_seed_passes("29").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kills_and_component_rename_during_outage_stay_within_loss_bound() {
-    passes("44").await;
+    assert_seed_passes("44").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_survive_kills_and_a_rollout_of_new_params() {
-    passes("57").await;
+    assert_seed_passes("57").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -61,9 +61,9 @@ async fn failure_prints_seed_schedule_and_logs() {
     }
     assert!(dir.path().join("seed-5/node-1/log").is_file());
 
-    let again = chaos(&arguments).await;
-    assert_eq!(again.status.code(), Some(2));
-    assert!(text(&again.stderr).contains("seed-4 exists from an earlier run"), "{again:?}");
+    let rerun = chaos(&arguments).await;
+    assert_eq!(rerun.status.code(), Some(2));
+    assert!(text(&rerun.stderr).contains("seed-4 exists from an earlier run"), "{rerun:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

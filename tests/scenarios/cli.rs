@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use crate::support::{PATIENCE, collector, free_port, get, get_as, until};
+use crate::support::{TIMEOUT, collector, free_port, get, get_as, until};
 use loadtest::process::Process;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
@@ -25,25 +25,25 @@ fn stderr(output: &Output) -> String {
 }
 
 /// A collector that runs `config` until it is dropped.
-struct Running {
+struct RunningCollector {
     process: Process,
     address: String,
     config: std::path::PathBuf,
 }
 
-impl Running {
-    async fn start(folder: &Path, config: &str) -> Self {
-        Self::with(folder, config, &[]).await
+impl RunningCollector {
+    async fn start(dir: &Path, config: &str) -> Self {
+        Self::start_with_flags(dir, config, &[]).await
     }
 
-    async fn with(folder: &Path, config: &str, flags: &[&str]) -> Self {
-        let path = folder.join("config.alloy");
+    async fn start_with_flags(dir: &Path, config: &str, flags: &[&str]) -> Self {
+        let path = dir.join("config.alloy");
         std::fs::write(&path, config).unwrap();
         let address = format!("127.0.0.1:{}", free_port());
         let mut command = Command::new(collector());
         command.arg("run").arg(format!("--server.http.listen-addr={address}"));
-        command.arg(format!("--storage.path={}", folder.join("data").display())).args(flags).arg(&path);
-        let process = Process::spawn("collector", command, &folder.join("log")).unwrap();
+        command.arg(format!("--storage.path={}", dir.join("data").display())).args(flags).arg(&path);
+        let process = Process::spawn("collector", command, &dir.join("log")).unwrap();
         process.ready(&format!("http://{address}/-/ready"), Duration::from_secs(20)).await.unwrap();
         Self { process, address, config: path }
     }
@@ -63,8 +63,8 @@ impl Running {
     }
 
     /// Sends SIGTERM repeatedly until the process exits.
-    async fn ended_in_a_hurry(&self) {
-        until("the process exits", PATIENCE, || async {
+    async fn force_shutdown(&self) {
+        until("the process exits", TIMEOUT, || async {
             self.signal(Signal::TERM);
             self.process.exit_status().is_some()
         })
@@ -78,8 +78,8 @@ impl Running {
 
 #[tokio::test]
 async fn invalid_file_reports_all_errors_with_positions_and_suggestions() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("broken.alloy");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("broken.alloy");
     let source = "prometheus.relable \"a\" { forward_to = [] }\nprometheus.scrape \"b\" {\n\ttargets = []\n\tforward_to = []\n\t\
                   scrape_intervall = \"5s\"\n}\nprometheus.relabel \"c\" { forward_to = [prometheus.remote_write.nope.receiver] }\n";
     std::fs::write(&file, source).unwrap();
@@ -104,8 +104,8 @@ async fn invalid_file_reports_all_errors_with_positions_and_suggestions() {
 
 #[tokio::test]
 async fn invalid_values_are_all_reported_before_startup() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("broken.alloy");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("broken.alloy");
     let source = "prometheus.scrape \"slow\" {\n\ttargets = discovery.file.f.targets\n\tforward_to = [prometheus.remote_write.w.receiver]\n\t\
                   scrape_interval = \"5s\"\n\tscrape_timeout = \"9s\"\n}\n\
                   prometheus.relabel \"r\" {\n\tforward_to = [prometheus.remote_write.w.reciever]\n\trule {\n\t\tregex = \"(\"\n\t}\n}\n\
@@ -144,8 +144,8 @@ async fn invalid_values_are_all_reported_before_startup() {
 
 #[tokio::test]
 async fn configuration_with_only_warnings_is_valid() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("seed.alloy");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("seed.alloy");
     std::fs::write(&file, "logging {\n\tlevel = 'info' # as loud as usual\n}\n").unwrap();
     let output = run(&["validate", file.to_str().unwrap()]).await;
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
@@ -176,8 +176,8 @@ async fn invalid_usage_exits_with_2_and_suggests_nearest_flag() {
 
 #[tokio::test]
 async fn unsupported_peer_provider_error_omits_its_arguments() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("empty.alloy");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("empty.alloy");
     std::fs::write(&file, "").unwrap();
     let pairs = "--cluster.discover-peers=provider=aws tag_value=hunter2";
     let output = run(&[
@@ -198,8 +198,8 @@ async fn unsupported_peer_provider_error_omits_its_arguments() {
 
 #[tokio::test]
 async fn closed_output_pipe_prints_no_error() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("broken.alloy");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("broken.alloy");
     std::fs::write(&file, "nonsense \"x\" { }\n").unwrap();
     let file = file.to_str().unwrap();
     let run = ["run", "--server.http.listen-addr=127.0.0.1:0", file];
@@ -210,9 +210,9 @@ async fn closed_output_pipe_prints_no_error() {
         let closed = || std::io::pipe().unwrap().1;
         command.args(arguments).stdout(closed()).kill_on_drop(true);
         // Errors of these two go to standard error.
-        let told = arguments.last() == Some(&file);
-        command.stderr(if told { closed().into() } else { std::process::Stdio::piped() });
-        let output = tokio::time::timeout(PATIENCE, command.spawn().unwrap().wait_with_output())
+        let logged = arguments.last() == Some(&file);
+        command.stderr(if logged { closed().into() } else { std::process::Stdio::piped() });
+        let output = tokio::time::timeout(TIMEOUT, command.spawn().unwrap().wait_with_output())
             .await
             .unwrap()
             .unwrap();
@@ -231,8 +231,8 @@ async fn closed_output_pipe_prints_no_error() {
 
 #[tokio::test]
 async fn fmt_prints_checks_and_writes_formatted_files() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("a.alloy");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("a.alloy");
     std::fs::write(&file, "logging{\nlevel='info' # why\n}\n").unwrap();
     let name = file.to_str().unwrap();
     let formatted = "logging {\n\tlevel = \"info\" // why\n}\n";
@@ -244,18 +244,20 @@ async fn fmt_prints_checks_and_writes_formatted_files() {
     assert_eq!(run(&["fmt", "-w", "-"]).await.status.code(), Some(1));
 
     // Several files, a directory and an invalid file.
-    std::fs::write(folder.path().join("b.alloy"), "logging{}").unwrap();
-    std::fs::write(folder.path().join("c.alloy"), "logging{").unwrap();
-    std::fs::write(folder.path().join("notes.txt"), "logging{").unwrap();
-    let all = folder.path().to_str().unwrap();
+    std::fs::write(dir.path().join("b.alloy"), "logging{}").unwrap();
+    std::fs::write(dir.path().join("c.alloy"), "logging{").unwrap();
+    std::fs::write(dir.path().join("notes.txt"), "logging{").unwrap();
+    let all = dir.path().to_str().unwrap();
     let tested = run(&["fmt", "-t", all]).await;
-    let told = stderr(&tested);
+    let logged = stderr(&tested);
     assert_eq!(tested.status.code(), Some(1));
     assert!(
-        told.contains("b.alloy is not formatted") && told.contains("c.alloy:1") && !told.contains("a.alloy"),
-        "{told}"
+        logged.contains("b.alloy is not formatted")
+            && logged.contains("c.alloy:1")
+            && !logged.contains("a.alloy"),
+        "{logged}"
     );
-    let different = run(&["fmt", "--diff", name, folder.path().join("b.alloy").to_str().unwrap()]).await;
+    let different = run(&["fmt", "--diff", name, dir.path().join("b.alloy").to_str().unwrap()]).await;
     assert_eq!(different.status.code(), Some(0));
     let difference = String::from_utf8(different.stdout).unwrap();
     assert!(
@@ -266,7 +268,7 @@ async fn fmt_prints_checks_and_writes_formatted_files() {
     );
     assert_eq!(run(&["fmt", "-w", all]).await.status.code(), Some(1), "one file is invalid");
     assert_eq!(
-        std::fs::read_to_string(folder.path().join("b.alloy")).unwrap(),
+        std::fs::read_to_string(dir.path().join("b.alloy")).unwrap(),
         "logging { }\n",
         "the others are formatted"
     );
@@ -287,17 +289,17 @@ async fn version_completion_and_man_commands_produce_output() {
     }
     let script = String::from_utf8(run(&["completion", "bash"]).await.stdout).unwrap();
     assert!(script.contains("--server.http.listen-addr") && script.contains("log-level"), "{script}");
-    let folder = tempfile::tempdir().unwrap();
-    assert_eq!(run(&["man", "--folder", folder.path().to_str().unwrap()]).await.status.code(), Some(0));
-    let page = std::fs::read_to_string(folder.path().join("collector-run.1")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(run(&["man", "--folder", dir.path().to_str().unwrap()]).await.status.code(), Some(0));
+    let page = std::fs::read_to_string(dir.path().join("collector-run.1")).unwrap();
     assert!(page.contains("storage.path"), "{page}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_reload_keeps_old_graph_and_valid_reload_applies() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let echo = |label: &str| format!("prometheus.relabel \"{label}\" {{\n\tforward_to = []\n}}\n");
-    let running = Running::start(folder.path(), &echo("one")).await;
+    let running = RunningCollector::start(dir.path(), &echo("one")).await;
     let has = |label: &'static str| {
         let running = &running;
         async move {
@@ -318,19 +320,19 @@ async fn invalid_reload_keeps_old_graph_and_valid_reload_applies() {
     let (status, text) = running.page("/-/reload?back").await;
     assert!(status == 400 && text.contains("config.alloy:"), "the reload button gets the same error: {text}");
     assert!(has("one").await, "the old graph keeps running");
-    let told = |who: &str| {
+    let logged = |trigger: &str| {
         let log = running.log();
         log.lines()
-            .filter(|line| line.contains(&format!("asked_by={who} ")))
+            .filter(|line| line.contains(&format!("asked_by={trigger} ")))
             .map(str::to_owned)
             .collect::<Vec<_>>()
     };
-    let line = told("/-/reload").pop().unwrap();
+    let line = logged("/-/reload").pop().unwrap();
     assert!(line.contains("level=error") && line.contains("config.alloy:"), "{line}");
     running.signal(Signal::HUP);
-    until("the reload triggered by SIGHUP is logged", PATIENCE, || async { !told("SIGHUP").is_empty() })
+    until("the reload triggered by SIGHUP is logged", TIMEOUT, || async { !logged("SIGHUP").is_empty() })
         .await;
-    assert!(told("SIGHUP")[0].contains("config.alloy:"), "{:?}", told("SIGHUP"));
+    assert!(logged("SIGHUP")[0].contains("config.alloy:"), "{:?}", logged("SIGHUP"));
 
     std::fs::write(&running.config, echo("two").replace("forward_to", "max_cache_size = 0\n\tforward_to"))
         .unwrap();
@@ -352,12 +354,12 @@ async fn invalid_reload_keeps_old_graph_and_valid_reload_applies() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unreachable_endpoints_are_reported_in_health_and_metrics() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let config = "prometheus.scrape \"dead\" {\n\ttargets = [{\"__address__\" = \"127.0.0.1:1\"}]\n\tforward_to = [prometheus.remote_write.dead.receiver]\n\t\
                   scrape_interval = \"200ms\"\n\tscrape_timeout = \"200ms\"\n}\n\
                   prometheus.remote_write \"dead\" {\n\tendpoint {\n\t\turl = \"http://127.0.0.1:1/write\"\n\t\tqueue_config {\n\t\t\tbatch_send_deadline = \"100ms\"\n\t\t}\n\t}\n}\n\
                   prometheus.exporter.self \"alive\" { }\n";
-    let running = Running::start(folder.path(), config).await;
+    let running = RunningCollector::start(dir.path(), config).await;
     until("both components are unhealthy", Duration::from_secs(20), || async {
         let (status, text) = running.get("/-/healthy").await;
         status == 500
@@ -380,9 +382,11 @@ async fn unreachable_endpoints_are_reported_in_health_and_metrics() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ui_and_its_links_use_the_path_prefix() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let config = "prometheus.exporter.self \"own\" { }\n";
-    let running = Running::with(folder.path(), config, &["--server.http.ui-path-prefix=/telemetry"]).await;
+    let running =
+        RunningCollector::start_with_flags(dir.path(), config, &["--server.http.ui-path-prefix=/telemetry"])
+            .await;
     for path in ["/telemetry", "/telemetry/"] {
         let (status, page) = running.page(path).await;
         assert_eq!(status, 200, "{path}: {page}");
@@ -401,12 +405,12 @@ async fn ui_and_its_links_use_the_path_prefix() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_page_is_served_as_html_and_text() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let config = "prometheus.scrape \"dead\" {\n\ttargets = [{\"__address__\" = \"127.0.0.1:1\"}]\n\tforward_to = []\n\t\
                   scrape_interval = \"200ms\"\n\tscrape_timeout = \"200ms\"\n}\n";
     let many: String = (0..20).map(|host| format!("{{\"__address__\" = \"h{host}\"}}, ")).collect();
     let config = format!("{config}discovery.relabel \"many\" {{\n\ttargets = [{many}]\n}}\n");
-    let running = Running::start(folder.path(), &config).await;
+    let running = RunningCollector::start(dir.path(), &config).await;
     until("the target is down", Duration::from_secs(20), || async {
         running.get("/").await.1.starts_with("1 of 2 components is unhealthy")
     })
@@ -436,10 +440,10 @@ async fn every_page_is_served_as_html_and_text() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn live_debugging_streams_data_only_while_enabled() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let scrape = "prometheus.exporter.self \"own\" { }\nprometheus.scrape \"own\" {\n\ttargets = prometheus.exporter.self.own.targets\n\t\
                   forward_to = []\n\tscrape_interval = \"200ms\"\n\tscrape_timeout = \"200ms\"\n}\n";
-    let running = Running::start(folder.path(), scrape).await;
+    let running = RunningCollector::start(dir.path(), scrape).await;
     let mut watched = TcpStream::connect(&running.address).await.unwrap();
     let request = "GET /api/v1/debug/prometheus.scrape.own?q=up HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n";
     watched.write_all(request.as_bytes()).await.unwrap();
@@ -452,7 +456,7 @@ async fn live_debugging_streams_data_only_while_enabled() {
             }
         }
     };
-    let line = tokio::time::timeout(PATIENCE, first).await.unwrap();
+    let line = tokio::time::timeout(TIMEOUT, first).await.unwrap();
     assert!(line.contains("up") && line.contains("\"what\":\"sent\""), "{line}");
 
     let path = "/debug/prometheus.scrape.own";
@@ -465,24 +469,24 @@ async fn live_debugging_streams_data_only_while_enabled() {
     // Existing streams are closed.
     let last_chunk = Some("0".to_owned());
     let ended = async { while lines.next_line().await.unwrap() != last_chunk {} };
-    tokio::time::timeout(PATIENCE, ended).await.unwrap();
+    tokio::time::timeout(TIMEOUT, ended).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn secrets_never_appear_in_logs_or_responses() {
     const CANARIES: [&str; 5] =
         ["canary-password", "canary-token", "canary-userinfo", "canary-header", "canary-key"];
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let config = "prometheus.scrape \"s\" {\n\ttargets = [{\"__address__\" = \"127.0.0.1:1\"}]\n\tforward_to = [prometheus.remote_write.w.receiver]\n\t\
                   scrape_interval = \"200ms\"\n\tscrape_timeout = \"200ms\"\n\tbasic_auth {\n\t\tusername = \"u\"\n\t\tpassword = \"canary-password\"\n\t}\n}\n\
                   prometheus.remote_write \"w\" {\n\tendpoint {\n\t\turl = \"http://u:canary-userinfo@127.0.0.1:1/write\"\n\t\tbearer_token = \"canary-token\"\n\t\t\
                   http_headers = { \"X-Key\" = [\"canary-header\"] }\n\t\theaders = { \"X-Api-Key\" = \"canary-key\" }\n\t\tqueue_config {\n\t\t\tbatch_send_deadline = \"100ms\"\n\t\t}\n\t}\n}\n";
-    let running = Running::start(folder.path(), config).await;
+    let running = RunningCollector::start(dir.path(), config).await;
     until("both components fail", Duration::from_secs(20), || async {
         running.get("/-/healthy").await.1.contains("prometheus.remote_write.w")
     })
     .await;
-    let mut seen = running.log();
+    let mut all_output = running.log();
     for path in [
         "/metrics",
         "/-/healthy",
@@ -496,31 +500,31 @@ async fn secrets_never_appear_in_logs_or_responses() {
         "/component/prometheus.scrape.s",
         "/component/prometheus.remote_write.w",
     ] {
-        seen.push_str(&running.get(path).await.1);
-        seen.push_str(&running.page(path).await.1);
+        all_output.push_str(&running.get(path).await.1);
+        all_output.push_str(&running.page(path).await.1);
     }
     std::fs::write(&running.config, config.replace("scrape_timeout", "scrape_timeoutt")).unwrap();
-    seen.push_str(&running.get("/-/reload").await.1);
-    running.ended_in_a_hurry().await;
-    seen.push_str(&running.log());
+    all_output.push_str(&running.get("/-/reload").await.1);
+    running.force_shutdown().await;
+    all_output.push_str(&running.log());
     for canary in CANARIES {
         assert!(
-            !seen.contains(canary),
+            !all_output.contains(canary),
             "{canary} in {}",
-            seen.lines().find(|line| line.contains(canary)).unwrap_or_default()
+            all_output.lines().find(|line| line.contains(canary)).unwrap_or_default()
         );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn second_signal_exits_without_waiting_for_hung_receiver() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     // This receiver accepts connections but never responds.
     let receiver = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let running = Running::start(folder.path(), &self_scrape(receiver.local_addr().unwrap(), "")).await;
+    let running = RunningCollector::start(dir.path(), &self_scrape(receiver.local_addr().unwrap(), "")).await;
     let _request =
-        tokio::time::timeout(PATIENCE, receiver.accept()).await.expect("a request is sent").unwrap();
-    running.ended_in_a_hurry().await;
+        tokio::time::timeout(TIMEOUT, receiver.accept()).await.expect("a request is sent").unwrap();
+    running.force_shutdown().await;
     assert!(running.log().contains("received a second exit signal"), "{}", running.log());
 }
 
@@ -535,49 +539,49 @@ fn self_scrape(receiver: std::net::SocketAddr, logging: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn logs_use_configured_format_and_report_first_delivery() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let receiver = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = receiver.local_addr().unwrap();
-    let taking = axum::Router::new().fallback(|| async { http::StatusCode::NO_CONTENT });
-    tokio::spawn(async move { axum::serve(receiver, taking).await });
-    let running = Running::start(folder.path(), &self_scrape(address, "format = \"json\"")).await;
-    let flows = format!("scraping 1 target, sending to {address}");
-    until("the first delivery is logged", PATIENCE, || async { running.log().contains(&flows) }).await;
+    let accepting = axum::Router::new().fallback(|| async { http::StatusCode::NO_CONTENT });
+    tokio::spawn(async move { axum::serve(receiver, accepting).await });
+    let running = RunningCollector::start(dir.path(), &self_scrape(address, "format = \"json\"")).await;
+    let flow_message = format!("scraping 1 target, sending to {address}");
+    until("the first delivery is logged", TIMEOUT, || async { running.log().contains(&flow_message) }).await;
     let lines: Vec<serde_json::Value> =
         running.log().lines().map(|line| serde_json::from_str(line).expect(line)).collect();
     assert_eq!(lines[0]["msg"], "listening", "{lines:?}");
-    assert_eq!(lines.iter().filter(|line| line["msg"] == flows.as_str()).count(), 1);
+    assert_eq!(lines.iter().filter(|line| line["msg"] == flow_message.as_str()).count(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tracing_block_exports_internal_traces_until_shutdown() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let config = "tracing {\n\tsampling_fraction = 1\n\twrite_to = [otelcol.exporter.debug.d.input]\n}\n\
                   otelcol.exporter.debug \"d\" {\n\tverbosity = \"detailed\"\n\tsampling_initial = 1000\n}\n";
-    let running = Running::start(folder.path(), config).await;
-    let has = |what: &[&str]| {
+    let running = RunningCollector::start(dir.path(), config).await;
+    let has = |parts: &[&str]| {
         let log = running.log();
-        what.iter().all(|what| log.contains(what))
+        parts.iter().all(|parts| log.contains(parts))
     };
     let evaluation = ["GraphEvaluate", "EvaluateNode", "parentSpanId", "GET /-/reload"];
-    until("an evaluation trace is exported", PATIENCE, || async {
+    until("an evaluation trace is exported", TIMEOUT, || async {
         running.get("/-/reload").await;
         has(&evaluation)
     })
     .await;
     running.get("/-/healthy").await;
     running.signal(Signal::TERM);
-    until("the process exits", PATIENCE, || async { running.process.exit_status().is_some() }).await;
+    until("the process exits", TIMEOUT, || async { running.process.exit_status().is_some() }).await;
     assert!(has(&["GET /-/healthy"]), "{}", running.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn buffered_logs_are_flushed_when_initial_load_fails() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("c.alloy");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("c.alloy");
     // The configuration is valid. The missing file is detected when the component is built.
     std::fs::write(&file, "logging {\n\tformat = \"json\"\n}\nlocal.file \"gone\" {\n\tfilename = \"/nowhere/to/be/found\"\n}\n").unwrap();
-    let storage = format!("--storage.path={}", folder.path().join("data").display());
+    let storage = format!("--storage.path={}", dir.path().join("data").display());
     let output =
         run(&["run", "--server.http.listen-addr=127.0.0.1:0", &storage, file.to_str().unwrap()]).await;
     let text = stderr(&output);
@@ -587,28 +591,32 @@ async fn buffered_logs_are_flushed_when_initial_load_fails() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn log_level_can_be_changed_temporarily_without_reload() {
-    let folder = tempfile::tempdir().unwrap();
-    let running = Running::start(folder.path(), "logging {\n\tlevel = \"warn\"\n}\n").await;
+    let dir = tempfile::tempdir().unwrap();
+    let running = RunningCollector::start(dir.path(), "logging {\n\tlevel = \"warn\"\n}\n").await;
     let hash = |metrics: String| {
         metrics.lines().find(|line| line.starts_with("alloy_config_hash{")).map(str::to_owned).unwrap()
     };
     let before = hash(running.get("/metrics").await.1);
-    let ask = async |arguments: &[&str]| {
+    let log_level = async |arguments: &[&str]| {
         let output = run(&[&["log-level", "--server", &running.address], arguments].concat()).await;
         assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
         String::from_utf8(output.stdout).unwrap()
     };
-    assert_eq!(ask(&[]).await, "warn\n");
-    let set = ask(&["debug", "--for", "1h"]).await;
+    assert_eq!(log_level(&[]).await, "warn\n");
+    let set = log_level(&["debug", "--for", "1h"]).await;
     assert!(set.starts_with("debug for ") && set.ends_with(", then warn\n"), "{set}");
     // At level `warn`, a successful reload is not logged.
     assert_eq!(running.get("/-/reload").await.0, 200);
     assert!(running.log().contains("configuration reloaded"), "{}", running.log());
     assert_eq!(hash(running.get("/metrics").await.1), before);
-    assert_eq!(ask(&["info", "--for", "0"]).await, "info until the next restart, then warn\n");
-    assert_eq!(ask(&["configured"]).await, "warn\n");
-    let refused = run(&["log-level", "--server", &running.address, "loud"]).await;
-    assert!(refused.status.code() == Some(2) && stderr(&refused).contains("debug"), "{}", stderr(&refused));
+    assert_eq!(log_level(&["info", "--for", "0"]).await, "info until the next restart, then warn\n");
+    assert_eq!(log_level(&["configured"]).await, "warn\n");
+    let rejected = run(&["log-level", "--server", &running.address, "loud"]).await;
+    assert!(
+        rejected.status.code() == Some(2) && stderr(&rejected).contains("debug"),
+        "{}",
+        stderr(&rejected)
+    );
     assert!(
         running.page("/").await.1.contains("\"/-/reload?back\""),
         "the reload button requests a redirect back"

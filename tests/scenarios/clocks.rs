@@ -3,14 +3,14 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::support::calm::calmly;
+use crate::support::cpu_starvation::retry_if_starved;
 use crate::support::{collector, debian_file};
 use loadtest::engine::{EngineOptions, run};
 use loadtest::report::{Report, table};
 use loadtest::scenario::parse;
 
 /// Writes a wrapper that starts the collector with the clock offset for its node number, counted from 1.
-fn with_clocks(folder: &Path, offsets: &[&str]) -> PathBuf {
+fn with_clocks(dir: &Path, offsets: &[&str]) -> PathBuf {
     let library =
         debian_file(&format!("usr/lib/{}-linux-gnu/faketime/libfaketime.so.1", std::env::consts::ARCH));
     let case = |(number, offset): (usize, &&str)| {
@@ -23,25 +23,25 @@ fn with_clocks(folder: &Path, offsets: &[&str]) -> PathBuf {
         library.display(),
         collector().display()
     );
-    let path = folder.join("collector");
+    let path = dir.join("collector");
     std::fs::write(&path, script).unwrap();
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
     path
 }
 
-async fn play(offsets: &[&str], steps: &str) -> Report {
-    let folder = tempfile::tempdir().unwrap();
+async fn run_scenario(offsets: &[&str], steps: &str) -> Report {
+    let dir = tempfile::tempdir().unwrap();
     let head = "cluster: {nodes: 3}\ntargets: {count: 24, series: 20, interval: 1s, churn: 10%, shuffle: true}\nsteps:\n";
     let scenario = parse("clocks.yaml", &format!("{head}{steps}")).unwrap();
-    let options = EngineOptions { plain: true, ..EngineOptions::new(with_clocks(folder.path(), offsets)) };
+    let options = EngineOptions { plain: true, ..EngineOptions::new(with_clocks(dir.path(), offsets)) };
     run(options, scenario).await.unwrap().report.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn targets_move_without_loss_or_reordering_under_clock_skew() {
-    calmly(async || {
+    retry_if_starved(async || {
         let steps = "- {at: 4s, join: 1}\n- {at: 10s, leave: oldest}\n- {at: 16s, restart: {node: 2}}\n";
-        let report = play(&["+0.5s", "-0.5s", "+0s", "-0.4s"], steps).await;
+        let report = run_scenario(&["+0.5s", "-0.5s", "+0s", "-0.4s"], steps).await;
         let total = &report.total;
         assert!(total.moved > 5 && report.error.is_none(), "{}", table(&report));
         // Like Prometheus, the judge rejects out-of-order samples and conflicting timestamps.

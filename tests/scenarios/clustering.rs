@@ -2,32 +2,37 @@
 
 use std::time::Duration;
 
-use crate::support::node::{CONFIG, SHARED_URL, counter, node, node_with, refused};
-use crate::support::{PATIENCE, collector, debian_file, get, pause, until};
+use crate::support::node::{CONFIG, SHARED_URL, assert_join_rejected, counter, node, node_with};
+use crate::support::{TIMEOUT, collector, debian_file, get, sleep_secs, until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster};
 use serde_json::Value;
 use tokio::process::Command;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_name_mismatch_is_rejected_and_logged_on_both_sides() {
-    refused(vec!["--cluster.name=blue".to_owned()], vec!["--cluster.name=green".to_owned()], "name").await;
+    assert_join_rejected(
+        vec!["--cluster.name=blue".to_owned()],
+        vec!["--cluster.name=green".to_owned()],
+        "name",
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_key_mismatch_is_rejected_and_logged_on_both_sides() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let flag = |name: &str| {
-        let file = folder.path().join(name);
+        let file = dir.path().join(name);
         std::fs::write(&file, format!("{name}-0123456789abcdef\n")).unwrap();
         vec![format!("--cluster.key-file={}", file.display())]
     };
-    refused(flag("ours"), flag("theirs"), "key").await;
+    assert_join_rejected(flag("ours"), flag("theirs"), "key").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clock_skew_is_exposed_and_logged_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let (first, address) = node(folder.path(), "first", None, &[]);
+    let dir = tempfile::tempdir().unwrap();
+    let (first, address) = node(dir.path(), "first", None, &[]);
     first.ready(&format!("http://{address}/-/ready"), Duration::from_secs(20)).await.unwrap();
     let library = format!("usr/lib/{}-linux-gnu/faketime/libfaketime.so.1", std::env::consts::ARCH);
     let ahead = [
@@ -36,10 +41,11 @@ async fn clock_skew_is_exposed_and_logged_once() {
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
         ("DONT_FAKE_MONOTONIC", "1".to_owned()),
     ];
-    let (_second, other) = node_with(folder.path(), "second", Some(&address), &[], &ahead);
-    for (asked, peer, sign) in [(&address, "second", 1.0), (&other, "first", -1.0)] {
+    let (_second, other) = node_with(dir.path(), "second", Some(&address), &[], &ahead);
+    for (queried, peer, sign) in [(&address, "second", 1.0), (&other, "first", -1.0)] {
         until("both nodes measure the skew", Duration::from_secs(20), || async {
-            let skew = counter(asked, &format!("collector_cluster_clock_skew_seconds|peer=\"{peer}\"")).await;
+            let skew =
+                counter(queried, &format!("collector_cluster_clock_skew_seconds|peer=\"{peer}\"")).await;
             (skew * sign - 3.0).abs() < 0.5
         })
         .await;
@@ -49,16 +55,19 @@ async fn clock_skew_is_exposed_and_logged_once() {
     let skews: Vec<_> =
         peers.as_array().unwrap().iter().map(|peer| peer["clockSkewSeconds"].as_f64()).collect();
     assert!(matches!(skews[..], [None, Some(2.5..3.5)]), "{peers}");
-    pause(4).await;
+    sleep_secs(4).await;
     let log = std::fs::read_to_string(first.log()).unwrap();
-    let told: Vec<_> = log.lines().filter(|line| line.contains("clock is skewed")).collect();
-    assert!(told.len() == 1 && told[0].contains("peer=second") && told[0].contains("NTP"), "{told:#?}");
+    let cli_output: Vec<_> = log.lines().filter(|line| line.contains("clock is skewed")).collect();
+    assert!(
+        cli_output.len() == 1 && cli_output[0].contains("peer=second") && cli_output[0].contains("NTP"),
+        "{cli_output:#?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
     let cluster = LocalCluster::start(ClusterOptions::new(collector(), CONFIG.to_owned())).await.unwrap();
-    let ask = || async {
+    let query_targets = || async {
         let (status, text) = get(&cluster.node(0).unwrap().url("/api/v1/targets?scope=cluster")).await;
         assert_eq!(status, 200, "{text}");
         serde_json::from_str::<Value>(&text).unwrap()
@@ -67,8 +76,8 @@ async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
         "four targets have owners, and targets with the same URL share one",
         Duration::from_secs(20),
         || async {
-            let answer = ask().await;
-            let targets = answer["data"]["activeTargets"].as_array().unwrap();
+            let response = query_targets().await;
+            let targets = response["data"]["activeTargets"].as_array().unwrap();
             let owner = |target: &Value| target["owner"].as_str().unwrap_or_default().to_owned();
             let owners: Vec<String> = targets.iter().map(owner).collect();
             let shared: Vec<String> =
@@ -80,16 +89,16 @@ async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
         },
     )
     .await;
-    until("all nodes respond", PATIENCE, || async { ask().await["warnings"].is_null() }).await;
-    let told = |question: &'static str, output: &'static str| {
+    until("all nodes respond", TIMEOUT, || async { query_targets().await["warnings"].is_null() }).await;
+    let cli_output = |subcommand: &'static str, output: &'static str| {
         let mut command = Command::new(collector());
         command
-            .args(["cluster", question, "--output", output])
+            .args(["cluster", subcommand, "--output", output])
             .arg(format!("--server={}", cluster.node(0).unwrap().url("/")));
         async move { command.output().await.unwrap() }
     };
     until("the queried node lists all nodes", Duration::from_secs(20), || async {
-        let nodes: Vec<Value> = serde_json::from_slice(&told("nodes", "json").await.stdout).unwrap();
+        let nodes: Vec<Value> = serde_json::from_slice(&cli_output("nodes", "json").await.stdout).unwrap();
         let targets: u64 = nodes.iter().map(|node| node["targets"].as_u64().unwrap()).sum();
         nodes.len() == 3
             && targets == 4
@@ -99,26 +108,26 @@ async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
     })
     .await;
     let by_labels = "{instance=\"127.0.0.1:3\", job=\"prometheus.scrape.dead\", shard=\"2\"}  prometheus.scrape.dead  node-";
-    until("the table has all targets", PATIENCE, || async {
-        let table = String::from_utf8(told("targets", "table").await.stdout).unwrap();
+    until("the table has all targets", TIMEOUT, || async {
+        let table = String::from_utf8(cli_output("targets", "table").await.stdout).unwrap();
         table.starts_with("TARGET")
             && table.contains("http://127.0.0.1:1/metrics ")
             && table.contains(&format!("{SHARED_URL} {by_labels}"))
     })
     .await;
     cluster.node(2).unwrap().pause();
-    let partial = ask().await;
+    let partial = query_targets().await;
     let warnings = partial["warnings"].to_string();
     assert!(
         warnings.contains("partial response") && warnings.contains(cluster.node(2).unwrap().name()),
         "{partial}"
     );
     cluster.node(2).unwrap().resume();
-    until("all nodes respond again", PATIENCE, || async { ask().await["warnings"].is_null() }).await;
+    until("all nodes respond again", TIMEOUT, || async { query_targets().await["warnings"].is_null() }).await;
     // Suspend the node again. After a long pause it is removed from the cluster and no longer reported as
     // missing.
     cluster.node(2).unwrap().pause();
-    let told = String::from_utf8(told("nodes", "table").await.stderr).unwrap();
-    assert!(told.starts_with("Warning: partial response"), "{told}");
+    let cli_output = String::from_utf8(cli_output("nodes", "table").await.stderr).unwrap();
+    assert!(cli_output.starts_with("Warning: partial response"), "{cli_output}");
     cluster.node(2).unwrap().resume();
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::support::{PATIENCE, debian, free_port, get, until};
+use crate::support::{TIMEOUT, debian, free_port, get, until};
 use loadtest::process::Process;
 use serde_json::Value;
 use tokio::process::Command;
@@ -43,7 +43,7 @@ fn services() -> Vec<Service> {
 struct Network(BTreeMap<String, u16>);
 
 impl Network {
-    fn of(services: &[Service]) -> Self {
+    fn from_services(services: &[Service]) -> Self {
         let port = |name: &str| match name {
             name if name.starts_with("collector") => 12345,
             name if name.starts_with("node-exporter") => 9100,
@@ -67,9 +67,9 @@ impl Network {
         for (name, port) in &self.0 {
             text = text.replace(name, &format!("127.0.0.1:{port}"));
         }
-        let own = self.address(service);
+        let service_address = self.address(service);
         for any in ["=0.0.0.0:12345", "=:9100", "=:9090"] {
-            text = text.replace(any, &format!("={own}"));
+            text = text.replace(any, &format!("={service_address}"));
         }
         text
     }
@@ -83,29 +83,29 @@ fn program(service: &str) -> PathBuf {
     }
 }
 
-/// Starts a service with its own command; its files are copied below `folder` with host names translated.
-fn start(service: &Service, network: &Network, folder: &Path) -> Process {
-    let own = folder.join(&service.name);
-    let data = own.join("data");
+/// Starts a service with its own command; its files are copied below `dir` with host names translated.
+fn start(service: &Service, network: &Network, dir: &Path) -> Process {
+    let service_dir = dir.join(&service.name);
+    let data = service_dir.join("data");
     std::fs::create_dir_all(&data).unwrap();
     let mut command = Command::new(program(&service.name));
     for argument in &service.command {
         let mut argument = network.translate(&service.name, argument);
-        for (host, inside) in &service.volumes {
-            if argument.contains(inside) {
+        for (host, container_path) in &service.volumes {
+            if argument.contains(container_path) {
                 let source =
                     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(host)).unwrap();
-                let copy = own.join(Path::new(inside).file_name().unwrap());
+                let copy = service_dir.join(Path::new(container_path).file_name().unwrap());
                 std::fs::write(&copy, network.translate(&service.name, &source)).unwrap();
-                argument = argument.replace(inside, copy.to_str().unwrap());
+                argument = argument.replace(container_path, copy.to_str().unwrap());
             }
         }
-        for inside in ["/var/lib/collector", "/prometheus"] {
-            argument = argument.replace(&format!("={inside}"), &format!("={}", data.display()));
+        for container_path in ["/var/lib/collector", "/prometheus"] {
+            argument = argument.replace(&format!("={container_path}"), &format!("={}", data.display()));
         }
         command.arg(argument);
     }
-    Process::spawn(&service.name, command, &folder.join(format!("{}.log", service.name))).unwrap()
+    Process::spawn(&service.name, command, &dir.join(format!("{}.log", service.name))).unwrap()
 }
 
 async fn count(prometheus: &str, query: &str) -> usize {
@@ -117,12 +117,12 @@ async fn count(prometheus: &str, query: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn compose_cluster_scrapes_every_exporter_into_prometheus() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let services = services();
     assert_eq!(services.len(), 7, "three collectors, three exporters, one Prometheus");
-    let network = Network::of(&services);
+    let network = Network::from_services(&services);
     let processes: Vec<Process> =
-        services.iter().map(|service| start(service, &network, folder.path())).collect();
+        services.iter().map(|service| start(service, &network, dir.path())).collect();
     for (service, process) in
         services.iter().zip(&processes).filter(|(service, _)| service.name.starts_with("collector"))
     {
@@ -149,7 +149,7 @@ async fn compose_cluster_scrapes_every_exporter_into_prometheus() {
     let peers: Value = serde_json::from_str(&peers).unwrap();
     assert_eq!(peers.as_array().unwrap().len(), 3, "{peers}");
     for process in &processes[..3] {
-        let stopped = process.stop(PATIENCE).await.unwrap();
+        let stopped = process.stop(TIMEOUT).await.unwrap();
         assert!(
             stopped.status.success() && stopped.took < Duration::from_secs(25),
             "{:?}: {}",

@@ -2,25 +2,25 @@
 
 use bytes::Bytes;
 use loadtest::process::Process;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
 use crate::logs::{source, start};
-use crate::support::{PATIENCE, free_port, until};
+use crate::support::{TIMEOUT, free_port, until};
 
 /// Waits for a log line that contains all `parts`, and returns it.
-async fn logged(process: &Process, parts: &[&str]) -> String {
+async fn wait_for_log_line(process: &Process, parts: &[&str]) -> String {
     let find = || {
         let log = std::fs::read_to_string(process.log()).unwrap();
         log.lines().find(|line| parts.iter().all(|part| line.contains(part))).map(str::to_owned)
     };
-    until(&format!("a line with {parts:?} is logged"), PATIENCE, async || find().is_some()).await;
+    until(&format!("a line with {parts:?} is logged"), TIMEOUT, async || find().is_some()).await;
     find().unwrap()
 }
 
 /// Posts JSON until the listener accepts it.
 async fn post(port: u16, path: &str, json: &'static str) {
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
-    until("the request is accepted", PATIENCE, async || {
+    until("the request is accepted", TIMEOUT, async || {
         let request = http::Request::post(format!("http://127.0.0.1:{port}{path}"));
         let request = request.header("content-type", "application/json").body(Bytes::from(json).into());
         client.send(request.unwrap()).await.is_ok_and(|response| response.status().is_success())
@@ -31,7 +31,7 @@ async fn post(port: u16, path: &str, json: &'static str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn partial_success_warning_is_logged() {
     let warning = r#"{"partialSuccess": {"errorMessage": "attribute is deprecated"}}"#;
-    let backend = Server::start(move |_| answer(200, warning)).await;
+    let backend = Server::start(move |_| build_response(200, warning)).await;
     let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
     let config = format!(
         r#"otelcol.receiver.otlp "in" {{
@@ -45,12 +45,12 @@ async fn partial_success_warning_is_logged() {
     );
     let (process, _) = start(directory.path(), "collector", &config);
     post(port, "/v1/logs", r#"{"resourceLogs": [{"scopeLogs": [{"logRecords": [{}]}]}]}"#).await;
-    logged(&process, &["level=warn", "attribute is deprecated"]).await;
+    wait_for_log_line(&process, &["level=warn", "attribute is deprecated"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_tenant_name_is_not_attributed_to_receiver() {
-    let loki = Server::start(|_| answer(204, "")).await;
+    let loki = Server::start(|_| build_response(204, "")).await;
     let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
     let pipeline = format!(
         r#"loki.process "tenant" {{
@@ -65,7 +65,7 @@ async fn invalid_tenant_name_is_not_attributed_to_receiver() {
     let (process, _) =
         start(directory.path(), "collector", &(source(port, "loki.process.tenant.receiver") + &pipeline));
     post(port, "/loki/api/v1/push", r#"{"streams": [{"stream": {"a": "b"}, "values": [["1", "x"]]}]}"#).await;
-    let line = logged(&process, &["level=error", "not a valid HTTP header value", "lost=1"]).await;
+    let line = wait_for_log_line(&process, &["level=error", "not a valid HTTP header value", "lost=1"]).await;
     assert!(!line.contains("rejected") && loki.take().is_empty(), "{line}");
 }
 
@@ -73,12 +73,12 @@ async fn invalid_tenant_name_is_not_attributed_to_receiver() {
 async fn dropped_histograms_and_partial_rejections_are_logged() {
     let text = "# TYPE h histogram\nh_bucket{le=\"1\"} 1\nh_bucket{le=\"+Inf\"} 3\nh_sum 9\nh_count 3\n";
     let target = Server::start(move |_| {
-        let mut response = answer(200, text);
+        let mut response = build_response(200, text);
         response.headers_mut().insert("content-type", http::HeaderValue::from_static("text/plain"));
         response
     })
     .await;
-    let receiver = Server::start(|_| answer(409, "add 2 samples: out of order sample")).await;
+    let receiver = Server::start(|_| build_response(409, "add 2 samples: out of order sample")).await;
     let endpoint = |name: &str, histograms: bool| {
         format!(
             "endpoint {{\nname = \"{name}\"\nurl = \"{}\"\nsend_native_histograms = {histograms}\n\
@@ -104,7 +104,7 @@ async fn dropped_histograms_and_partial_rejections_are_logged() {
     );
     let directory = tempfile::tempdir().unwrap();
     let (process, _) = start(directory.path(), "collector", &config);
-    logged(&process, &["level=warn", "remote_name=with ", "custom buckets"]).await;
-    logged(&process, &["level=warn", "remote_name=without ", "send_native_histograms"]).await;
-    logged(&process, &["rejected part of a request", "lost=2 ", "unconfirmed="]).await;
+    wait_for_log_line(&process, &["level=warn", "remote_name=with ", "custom buckets"]).await;
+    wait_for_log_line(&process, &["level=warn", "remote_name=without ", "send_native_histograms"]).await;
+    wait_for_log_line(&process, &["rejected part of a request", "lost=2 ", "unconfirmed="]).await;
 }

@@ -9,7 +9,7 @@ use testkit::kubernetes::ApiServer;
 use crate::support::node::{counter, node, ready};
 use crate::support::until;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const SELECTOR: &str = "app in (collector, hunter2)";
 
 /// Starts an API server with one pod for a port. Listing pods is initially forbidden.
@@ -38,8 +38,8 @@ fn allow(server: &ApiServer) {
     }));
 }
 
-fn flag(folder: &Path, api: &str) -> Vec<String> {
-    let kubeconfig = folder.join("kubeconfig");
+fn flag(dir: &Path, api: &str) -> Vec<String> {
+    let kubeconfig = dir.join("kubeconfig");
     let text = format!(
         "current-context: c\ncontexts:\n- {{name: c, context: {{cluster: k, user: u}}}}\nclusters:\n- {{name: k, cluster: {{server: '{api}'}}}}\n\
          users:\n- {{name: u, user: {{token: hunter2}}}}\n"
@@ -54,12 +54,12 @@ fn flag(folder: &Path, api: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_joins_peers_once_listing_pods_is_allowed() {
-    let folder = tempfile::tempdir().unwrap();
-    let (first, address) = node(folder.path(), "first", None, &[]);
-    first.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let (first, address) = node(dir.path(), "first", None, &[]);
+    first.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
     let api = api(address.rsplit_once(':').unwrap().1).await;
-    let (second, other) = node(folder.path(), "second", None, &flag(folder.path(), &api.url()));
-    until("the node reports why it is not ready", PATIENCE, || async {
+    let (second, other) = node(dir.path(), "second", None, &flag(dir.path(), &api.url()));
+    until("the node reports why it is not ready", TIMEOUT, || async {
         let (status, text) = ready(&other).await;
         status == 503
             && ["step discovery", "403", "cannot list", "verbs: [\"list\"]"]
@@ -68,11 +68,11 @@ async fn node_joins_peers_once_listing_pods_is_allowed() {
     })
     .await;
     // Wait longer than a node would after a successful discovery with no peers.
-    crate::support::pause(6).await;
+    crate::support::sleep_secs(6).await;
     assert_eq!(ready(&other).await.0, 503);
     assert!(counter(&other, "collector_cluster_join_failures_total|step=\"discovery\"").await >= 1.0);
     allow(&api);
-    second.ready(&format!("http://{other}/-/ready"), PATIENCE).await.unwrap();
+    second.ready(&format!("http://{other}/-/ready"), TIMEOUT).await.unwrap();
     let (_, peers) = crate::support::get(&format!("http://{other}/api/v0/web/peers")).await;
     assert_eq!(peers.matches("\"participant\"").count(), 2, "{peers}");
     let log = std::fs::read_to_string(second.log()).unwrap();

@@ -1,29 +1,29 @@
 //! Runs the examples of the reference pages as a user would.
 
-use crate::support::{PATIENCE, collector, free_port, get, until};
+use crate::support::{TIMEOUT, collector, free_port, get, until};
 use loadtest::process::Process;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 fn examples() -> Vec<PathBuf> {
     let families = Path::new(env!("CARGO_MANIFEST_DIR")).join("components");
-    let folders = std::fs::read_dir(families).unwrap().map(|family| family.unwrap().path().join("examples"));
+    let dirs = std::fs::read_dir(families).unwrap().map(|family| family.unwrap().path().join("examples"));
     // Some crates implement part of a family and keep their examples with the rest of it.
-    let files = folders.filter(|folder| folder.exists()).flat_map(|folder| {
-        std::fs::read_dir(&folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display()))
-    });
+    let files = dirs
+        .filter(|dir| dir.exists())
+        .flat_map(|dir| std::fs::read_dir(&dir).unwrap_or_else(|e| panic!("{}: {e}", dir.display())));
     let all = files.map(|file| file.unwrap().path());
     all.filter(|path| path.extension().is_some_and(|end| end == "alloy")).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_example_is_formatted_and_runs() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut runs = tokio::task::JoinSet::new();
     let examples = examples();
     assert!(examples.len() >= 13, "{examples:?}");
     for example in examples {
-        let folder = folder.path().join(example.file_stem().unwrap());
+        let dir = dir.path().join(example.file_stem().unwrap());
         runs.spawn(async move {
             let name = example.display().to_string();
             let canonical =
@@ -31,19 +31,19 @@ async fn each_example_is_formatted_and_runs() {
             assert!(canonical.success(), "collector fmt -w {name}");
             // Several examples use the same ports, so assign each a free one.
             let text = std::fs::read_to_string(&example).unwrap();
-            let own = |line: &str| match line.split_once("listen_port") {
+            let with_free_port = |line: &str| match line.split_once("listen_port") {
                 Some((indent, _)) => format!("{indent}listen_port = {}\n", free_port()),
                 None => format!("{line}\n"),
             };
-            let text: String = text.lines().map(own).collect();
-            std::fs::create_dir(&folder).unwrap();
-            std::fs::write(folder.join("config.alloy"), text).unwrap();
+            let text: String = text.lines().map(with_free_port).collect();
+            std::fs::create_dir(&dir).unwrap();
+            std::fs::write(dir.join("config.alloy"), text).unwrap();
             let address = format!("127.0.0.1:{}", free_port());
             let mut command = Command::new(collector());
             command.args(["run", "--stability.level=experimental", "--storage.path=data", "config.alloy"]);
-            command.arg(format!("--server.http.listen-addr={address}")).current_dir(&folder);
-            let process = Process::spawn(&name, command, &folder.join("log")).unwrap();
-            until(&format!("{name} runs"), PATIENCE, || async {
+            command.arg(format!("--server.http.listen-addr={address}")).current_dir(&dir);
+            let process = Process::spawn(&name, command, &dir.join("log")).unwrap();
+            until(&format!("{name} runs"), TIMEOUT, || async {
                 assert!(
                     process.exit_status().is_none(),
                     "{name}: {}",
@@ -63,18 +63,18 @@ async fn each_example_is_formatted_and_runs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn committed_reference_matches_generated_reference() {
-    let folder = tempfile::tempdir().unwrap();
-    let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference");
-    let fresh = folder.path().join("reference");
+    let dir = tempfile::tempdir().unwrap();
+    let committed = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference");
+    let fresh = dir.path().join("reference");
     // Use a network namespace, because components bind their default ports, which another test may be using.
     let mut command = Command::new("unshare");
-    let alone = ["--map-root-user", "--net", "sh", "-c", "ip link set lo up && exec \"$@\"", "sh"];
-    command.args(alone).arg(collector()).args(["tools", "reference"]).arg(&fresh);
+    let isolated = ["--map-root-user", "--net", "sh", "-c", "ip link set lo up && exec \"$@\"", "sh"];
+    command.args(isolated).arg(collector()).args(["tools", "reference"]).arg(&fresh);
     command.current_dir(env!("CARGO_MANIFEST_DIR"));
     assert!(command.status().await.unwrap().success());
     let hand_written = ["--exclude=command-line.md", "--exclude=http-api.md"];
     let difference =
-        Command::new("diff").arg("-r").args(hand_written).args([&kept, &fresh]).output().await.unwrap();
+        Command::new("diff").arg("-r").args(hand_written).args([&committed, &fresh]).output().await.unwrap();
     let text = String::from_utf8_lossy(&difference.stdout);
     assert!(
         difference.status.success(),

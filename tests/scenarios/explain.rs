@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::support::node::node_of_folder;
-use crate::support::{PATIENCE, collector, get, until};
+use crate::support::node::node_in_dir;
+use crate::support::{TIMEOUT, collector, get, until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster};
 use loadtest::targets::{TargetOptions, Targets};
 use serde_json::Value;
@@ -23,11 +23,11 @@ fn config(sd_url: &str) -> String {
 }
 
 /// Runs a `cluster` subcommand. Returns its JSON output, or its standard error if it fails.
-async fn ask(cluster: &LocalCluster, question: &[&str]) -> Result<Value, String> {
+async fn query(cluster: &LocalCluster, arguments: &[&str]) -> Result<Value, String> {
     let mut command = Command::new(collector());
     command
         .arg("cluster")
-        .args(question)
+        .args(arguments)
         .args(["--output", "json"])
         .arg(format!("--server={}", cluster.node(0).unwrap().url("/")));
     let output = command.output().await.unwrap();
@@ -39,7 +39,7 @@ async fn ask(cluster: &LocalCluster, question: &[&str]) -> Result<Value, String>
 
 /// Returns the owner of each target by URL. The map is empty while any target is unowned or not yet scraped.
 async fn owners(cluster: &LocalCluster) -> BTreeMap<String, String> {
-    let targets = ask(cluster, &["targets"]).await.unwrap();
+    let targets = query(cluster, &["targets"]).await.unwrap();
     let owner = |target: &Value| {
         (target["scrapeUrl"].as_str().unwrap().to_owned(), target["owner"].as_str().unwrap().to_owned())
     };
@@ -49,10 +49,10 @@ async fn owners(cluster: &LocalCluster) -> BTreeMap<String, String> {
 }
 
 /// Returns the owners once they have been stable for several scrapes.
-async fn settled(cluster: &LocalCluster) -> BTreeMap<String, String> {
+async fn stable_owners(cluster: &LocalCluster) -> BTreeMap<String, String> {
     let mut before = owners(cluster).await;
-    for _ in 0..PATIENCE.as_secs() / 3 {
-        crate::support::pause(3).await;
+    for _ in 0..TIMEOUT.as_secs() / 3 {
+        crate::support::sleep_secs(3).await;
         let now = owners(cluster).await;
         if !now.is_empty() && now == before {
             return now;
@@ -74,21 +74,21 @@ async fn cluster_explains_targets_and_predicts_moves() {
         .unwrap();
     let cluster =
         LocalCluster::start(ClusterOptions::new(collector(), config(&targets.sd_url()))).await.unwrap();
-    until("all targets are scraped and a placement table is published", PATIENCE, || async {
+    until("all targets are scraped and a placement table is published", TIMEOUT, || async {
         !owners(&cluster).await.is_empty()
             && epoch(&cluster, 0).await >= 1.0
             && epoch(&cluster, 2).await >= 1.0
     })
     .await;
-    explains_each_target(&cluster).await;
-    searches(&cluster).await;
-    foretells_a_newcomer(&cluster).await;
-    for (question, part) in [
+    assert_explains_target(&cluster).await;
+    assert_searches_targets(&cluster).await;
+    assert_predicts_join(&cluster).await;
+    for (arguments, part) in [
         (&["explain", "http://nowhere"][..], "no target on this node matches"),
         (&["simulate", "--remove=stranger"], "stranger: it is not a participant"),
         (&["simulate"], "--add N"),
     ] {
-        let error = ask(&cluster, question).await.unwrap_err();
+        let error = query(&cluster, arguments).await.unwrap_err();
         assert!(error.contains(part), "{error}");
     }
 }
@@ -99,71 +99,79 @@ async fn target_dropped_by_one_job_and_scraped_by_another_reports_both() {
         Targets::start(TargetOptions { targets: 1, series: 1, ..TargetOptions::default() }).await.unwrap();
     let url = targets.sd_url();
     let target = url.split('/').nth(2).unwrap();
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let jobs = format!(
         "scrape_configs:\n- job_name: job-a\n  static_configs: [{{targets: ['{target}']}}]\n  \
          relabel_configs: [{{source_labels: [__address__], action: drop}}]\n\
          - job_name: job-b\n  static_configs: [{{targets: ['{target}']}}]"
     );
-    std::fs::write(folder.path().join("prometheus.yml"), jobs).unwrap();
+    std::fs::write(dir.path().join("prometheus.yml"), jobs).unwrap();
     let mut convert = Command::new(collector());
-    convert.args(["convert", "--clustering", "-o", "config.alloy", "prometheus.yml"]).current_dir(&folder);
+    convert.args(["convert", "--clustering", "-o", "config.alloy", "prometheus.yml"]).current_dir(&dir);
     assert!(convert.output().await.unwrap().status.success());
-    let (_node, address) = node_of_folder(folder.path(), "n", None, &[], &[]);
-    let ask = async |path: &str| {
+    let (_node, address) = node_in_dir(dir.path(), "n", None, &[], &[]);
+    let query = async |path: &str| {
         let (status, text) = get(&format!("http://{address}/api/v1/{path}")).await;
         (status, serde_json::from_str::<Value>(&text).unwrap_or_default())
     };
-    until("a job is found by its name", PATIENCE, async || {
-        ask("cluster/explain?target=job-b").await.0 == 200
+    until("a job is found by its name", TIMEOUT, async || {
+        query("cluster/explain?target=job-b").await.0 == 200
     })
     .await;
     let drops = format!("discovery.relabel.job_a drops {target}: rule 1");
-    let (_, both) = ask(&format!("cluster/explain?target={target}")).await;
+    let (_, both) = query(&format!("cluster/explain?target={target}")).await;
     assert!(both["data"]["found"] == 1 && both["data"]["dropped"][0].to_string().contains(&drops), "{both}");
-    let (status, none) = ask("cluster/explain?target=job-a").await;
+    let (status, none) = query("cluster/explain?target=job-a").await;
     assert!(status == 404 && none["error"].to_string().contains(&drops), "{none}");
-    let (_, listed) = ask("dropped").await;
+    let (_, listed) = query("dropped").await;
     assert_eq!(listed["data"]["dropped"][0]["scrapedElsewhere"], true, "{listed}");
-    for (path, wanted, kind, part) in [
+    for (path, expected_status, kind, part) in [
         ("targets?limit=-1", 400, "bad_data", "limit"),
         ("dropped?after=x", 400, "bad_data", "after"),
         ("cluster/explain", 400, "bad_data", "specify a target"),
         ("log/%ff", 400, "bad_data", "UTF-8"),
         ("debug/nothing", 404, "not_found", "component does not exist"),
     ] {
-        let (status, answer) = ask(path).await;
-        assert_eq!((status, answer["errorType"].as_str()), (wanted, Some(kind)), "{path}: {answer}");
-        assert!(answer["error"].to_string().contains(part), "{path}: {answer}");
+        let (status, response) = query(path).await;
+        assert_eq!(
+            (status, response["errorType"].as_str()),
+            (expected_status, Some(kind)),
+            "{path}: {response}"
+        );
+        assert!(response["error"].to_string().contains(part), "{path}: {response}");
     }
 }
 
-async fn explains_each_target(cluster: &LocalCluster) {
-    let (url, owner) = settled(cluster).await.into_iter().next().unwrap();
+async fn assert_explains_target(cluster: &LocalCluster) {
+    let (url, owner) = stable_owners(cluster).await.into_iter().next().unwrap();
     // A node that responds slowly is omitted.
     let all_views = async || {
-        let answer = ask(cluster, &["explain", &url]).await.ok()?;
-        (answer["targets"][0]["views"].as_array()?.len() == 3).then_some(answer)
+        let response = query(cluster, &["explain", &url]).await.ok()?;
+        (response["targets"][0]["views"].as_array()?.len() == 3).then_some(response)
     };
-    until("all three nodes report their view", PATIENCE, async || all_views().await.is_some()).await;
-    let answer = ask(cluster, &["explain", &url]).await.unwrap();
-    let target = &answer["targets"][0];
-    assert_eq!((answer["found"].as_u64(), target["owner"].as_str()), (Some(1), Some(&*owner)), "{answer:#}");
-    assert_eq!(target["candidates"][0]["node"], *owner);
-    let way = &target["way"];
+    until("all three nodes report their view", TIMEOUT, async || all_views().await.is_some()).await;
+    let response = query(cluster, &["explain", &url]).await.unwrap();
+    let target = &response["targets"][0];
     assert_eq!(
-        (&way[0]["component"], &way[1]["component"]),
+        (response["found"].as_u64(), target["owner"].as_str()),
+        (Some(1), Some(&*owner)),
+        "{response:#}"
+    );
+    assert_eq!(target["candidates"][0]["node"], *owner);
+    let pipeline = &target["way"];
+    assert_eq!(
+        (&pipeline[0]["component"], &pipeline[1]["component"]),
         (&"discovery.http.probes".into(), &"discovery.relabel.probes".into())
     );
-    assert_eq!(way[1]["rulesWithoutEffect"], serde_json::json!([1]));
-    let by_key = ask(cluster, &["explain", target["key"].as_str().unwrap()]).await.unwrap();
+    assert_eq!(pipeline[1]["rulesWithoutEffect"], serde_json::json!([1]));
+    let by_key = query(cluster, &["explain", target["key"].as_str().unwrap()]).await.unwrap();
     assert_eq!(by_key["targets"][0]["scrapeUrl"], *url);
-    let step = &way[1]["steps"][0];
+    let step = &pipeline[1]["steps"][0];
     assert_eq!(
         (&step["rule"], &step["changes"][0]["label"], &step["changes"][0]["after"]),
         (&2.into(), &"zone".into(), &"north".into())
     );
-    let listed = ask(cluster, &["targets"]).await.unwrap();
+    let listed = query(cluster, &["targets"]).await.unwrap();
     let listed =
         listed.as_array().unwrap().iter().find(|listed| listed["scrapeUrl"] == *url).unwrap().clone();
     assert!(
@@ -174,15 +182,15 @@ async fn explains_each_target(cluster: &LocalCluster) {
     );
 }
 
-async fn searches(cluster: &LocalCluster) {
+async fn assert_searches_targets(cluster: &LocalCluster) {
     let data = async |path: &str| {
         let (_, text) = get(&cluster.node(0).unwrap().url(&format!("/api/v1/{path}"))).await;
         serde_json::from_str::<Value>(&text).unwrap()["data"].take()
     };
-    let urls: Vec<String> = settled(cluster).await.into_keys().collect();
-    until("the third and fourth targets are listed", PATIENCE, async || {
+    let urls: Vec<String> = stable_owners(cluster).await.into_keys().collect();
+    until("the third and fourth targets are listed", TIMEOUT, async || {
         let found = data("targets?scope=cluster&q=NORTH&health=up&limit=2&after=2").await;
-        let listed = found["activeTargets"].as_array().unwrap().iter().map(|one| &one["scrapeUrl"]);
+        let listed = found["activeTargets"].as_array().unwrap().iter().map(|target| &target["scrapeUrl"]);
         found["count"] == TARGETS && listed.eq(&urls[2..4])
     })
     .await;
@@ -193,17 +201,17 @@ async fn searches(cluster: &LocalCluster) {
 }
 
 /// Asserts that `simulate --add` predicts the effect of a real join.
-async fn foretells_a_newcomer(cluster: &LocalCluster) {
-    let before = settled(cluster).await;
-    let told = ask(cluster, &["simulate", "--add", "1"]).await.unwrap();
-    let moves = told["moves"].as_array().unwrap();
+async fn assert_predicts_join(cluster: &LocalCluster) {
+    let before = stable_owners(cluster).await;
+    let prediction = query(cluster, &["simulate", "--add", "1"]).await.unwrap();
+    let moves = prediction["moves"].as_array().unwrap();
     let expected: BTreeMap<_, _> = moves
         .iter()
         .map(|step| (step["scrapeUrl"].as_str().unwrap().to_owned(), step["to"].as_str().unwrap().to_owned()))
         .collect();
-    assert!(!expected.is_empty(), "{told:#}");
+    assert!(!expected.is_empty(), "{prediction:#}");
     cluster.join().await.unwrap();
-    until("the moves match the prediction", PATIENCE, || async {
+    until("the moves match the prediction", TIMEOUT, || async {
         let moved: BTreeMap<_, _> =
             owners(cluster).await.into_iter().filter(|(url, owner)| before[url] != *owner).collect();
         moved == expected

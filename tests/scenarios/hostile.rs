@@ -1,31 +1,31 @@
 //! Misbehaving targets and receivers use bounded memory, are identified in health and metrics, and do not
 //! delay other targets or receivers.
 
-use crate::support::calm::calmly;
-use crate::support::hostile::{Hostile, Kind};
-use crate::support::pipe::Pipe;
-use crate::support::{PATIENCE, pause, until};
-use loadtest::judge::Report;
+use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::hostile::{HostileServer, Kind};
+use crate::support::pipe::TestPipeline;
+use crate::support::{TIMEOUT, sleep_secs, until};
 use loadtest::stats::ProcessStats;
+use loadtest::verifier::Report;
 
 /// The body size limit. Memory may grow by twice this for each target that reaches it (the one-gigabyte bomb
 /// and the endless body), plus the allocator's per-thread caches.
 const BODY_LIMIT: u64 = 4 << 20;
-const AT_IT: u64 = 2;
+const TARGETS_AT_LIMIT: u64 = 2;
 const NOISE: u64 = 32 << 20;
 
-fn rss(pipe: &Pipe) -> u64 {
+fn rss(pipe: &TestPipeline) -> u64 {
     ProcessStats::read(pipe.pid()).unwrap().peak_rss_bytes
 }
 
 /// A blocked target misses most of its slots, whereas a slow machine causes only a few gaps.
-fn went_on(report: &Report) {
+fn assert_scraping_continued(report: &Report) {
     assert!(report.filled > 20, "{report:#?}");
     assert!(report.gaps + report.unanswered <= report.expected / 4, "{report:#?}");
     assert_eq!((report.totals.disorders, report.totals.conflicts), (0, 0), "{report:#?}");
 }
 
-async fn target(pipe: &Pipe, hostile: &Hostile) -> serde_json::Value {
+async fn target(pipe: &TestPipeline, hostile: &HostileServer) -> serde_json::Value {
     let (_, body) = pipe.get("/api/v1/targets").await;
     let body: serde_json::Value = serde_json::from_str(&body).unwrap();
     let targets = body["data"]["activeTargets"].as_array().unwrap();
@@ -39,7 +39,7 @@ async fn target(pipe: &Pipe, hostile: &Hostile) -> serde_json::Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn misbehaving_targets_fail_in_isolation_with_bounded_memory() {
-    calmly(async || {
+    retry_if_starved(async || {
     let kinds = [
         (Kind::Bomb, "body size limit exceeded"),
         (Kind::Endless, "--scrape.max-body-size"),
@@ -47,26 +47,26 @@ async fn misbehaving_targets_fail_in_isolation_with_bounded_memory() {
         (Kind::Silent, "timed out"),
         (Kind::Garbage, ""),
         (Kind::Circle, "redirect"),
-        (Kind::Refusing, "400"),
+        (Kind::Rejecting, "400"),
     ];
     let mut hostile = Vec::new();
     for (kind, cause) in kinds {
-        hostile.push((Hostile::start(kind).await, kind, cause));
+        hostile.push((HostileServer::start(kind).await, kind, cause));
     }
-    let wide = Hostile::start(Kind::WideLabel).await;
+    let wide = HostileServer::start(Kind::WideLabel).await;
     let addresses =
         hostile.iter().map(|(server, ..)| server).chain([&wide]).map(|server| format!("{{\"__address__\" = \"{}\"}}", server.address));
     let scrape = format!(
         "prometheus.scrape \"hostile\" {{\n\ttargets = [{}]\n\tforward_to = []\n\tscrape_interval = \"3s\"\n\tscrape_timeout = \"3s\"\n}}\n",
         addresses.collect::<Vec<_>>().join(", ")
     );
-    let mut pipe = Pipe::beside("", &[format!("--scrape.max-body-size={BODY_LIMIT}")]).await;
-    pipe.flows().await;
-    pause(2).await;
+    let mut pipe = TestPipeline::with_endpoints("", &[format!("--scrape.max-body-size={BODY_LIMIT}")]).await;
+    pipe.wait_for_samples().await;
+    sleep_secs(2).await;
     let before = rss(&pipe);
     pipe.add_blocks(&scrape).await;
     for (server, kind, cause) in &hostile {
-        until(&format!("{kind:?} is reported as down"), PATIENCE, || async {
+        until(&format!("{kind:?} is reported as down"), TIMEOUT, || async {
             let target = target(&pipe, server).await;
             let error = target["lastError"].as_str().unwrap_or_default();
             // A slow machine may run out of time before it reaches the limit.
@@ -75,23 +75,23 @@ async fn misbehaving_targets_fail_in_isolation_with_bounded_memory() {
         })
         .await;
     }
-    until("the target with a long label is up", PATIENCE, || async { target(&pipe, &wide).await["health"] == "up" }).await;
-    pause(6).await;
-    let grown = rss(&pipe).saturating_sub(before);
-    assert!(grown <= 2 * BODY_LIMIT * AT_IT + NOISE, "grew by {} MiB", grown >> 20);
-    let report = pipe.end().await;
-    went_on(&report);
+    until("the target with a long label is up", TIMEOUT, || async { target(&pipe, &wide).await["health"] == "up" }).await;
+    sleep_secs(6).await;
+    let growth = rss(&pipe).saturating_sub(before);
+    assert!(growth <= 2 * BODY_LIMIT * TARGETS_AT_LIMIT + NOISE, "grew by {} MiB", growth >> 20);
+    let report = pipe.finish().await;
+    assert_scraping_continued(&report);
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn misbehaving_receivers_are_reported_and_block_no_other_endpoint() {
-    calmly(async || {
+    retry_if_starved(async || {
         let mut endpoints = String::new();
         let mut hostile = Vec::new();
-        for kind in [Kind::Silent, Kind::Garbage, Kind::Circle, Kind::Refusing, Kind::SlowLoris] {
-            let server = Hostile::start(kind).await;
+        for kind in [Kind::Silent, Kind::Garbage, Kind::Circle, Kind::Rejecting, Kind::SlowLoris] {
+            let server = HostileServer::start(kind).await;
             let name = format!("{kind:?}").to_lowercase();
             endpoints.push_str(&format!(
             "\tendpoint {{\n\t\tname = {name:?}\n\t\turl = \"http://{}/write\"\n\t\tremote_timeout = \"1s\"\n\t\tqueue_config {{\n\t\t\t\
@@ -100,10 +100,10 @@ async fn misbehaving_receivers_are_reported_and_block_no_other_endpoint() {
         ));
             hostile.push((server, name));
         }
-        let mut pipe = Pipe::beside(&endpoints, &[]).await;
-        pipe.flows().await;
+        let mut pipe = TestPipeline::with_endpoints(&endpoints, &[]).await;
+        pipe.wait_for_samples().await;
         for (server, name) in &hostile {
-            until(&format!("{name} is reported in health and metrics"), PATIENCE, || async {
+            until(&format!("{name} is reported in health and metrics"), TIMEOUT, || async {
                 let (status, health) = pipe.get("/-/healthy").await;
                 let metrics = pipe.metrics().await;
                 let counted = metrics.lines().any(|line| {
@@ -116,8 +116,8 @@ async fn misbehaving_receivers_are_reported_and_block_no_other_endpoint() {
             .await;
             assert!(pipe.log().contains(&server.address.to_string()), "{}", pipe.log());
         }
-        pause(3).await;
-        went_on(&pipe.end().await);
+        sleep_secs(3).await;
+        assert_scraping_continued(&pipe.finish().await);
     })
     .await;
 }

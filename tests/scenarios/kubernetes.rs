@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use testkit::kubernetes::ApiServer;
 use tokio::process::Command;
 
-use crate::support::node::node_of_folder;
-use crate::support::{PATIENCE, collector, free_port, get, until};
+use crate::support::node::node_in_dir;
+use crate::support::{TIMEOUT, collector, free_port, get, until};
 
 /// One component for each kind of API access. The receiver's name comes from a secret.
 fn configuration(api: &str) -> String {
@@ -35,8 +35,8 @@ async fn allow(server: &ApiServer, file: &std::path::Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn printed_rbac_rules_suffice_and_missing_objects_are_awaited() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("config.alloy");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("config.alloy");
     let server = ApiServer::start().await;
     std::fs::write(&file, configuration(&server.url())).unwrap();
     allow(&server, &file).await;
@@ -47,9 +47,9 @@ async fn printed_rbac_rules_suffice_and_missing_objects_are_awaited() {
     let api = format!("127.0.0.1:{}", free_port());
     let mut command = Command::new(collector());
     command.args(["run", &format!("--server.http.listen-addr={api}")]);
-    command.arg(format!("--storage.path={}", folder.path().join("data").display())).arg(&file);
-    let process = Process::spawn("collector", command, &folder.path().join("log")).unwrap();
-    until("the collector waits for the secret", PATIENCE, || async {
+    command.arg(format!("--storage.path={}", dir.path().join("data").display())).arg(&file);
+    let process = Process::spawn("collector", command, &dir.path().join("log")).unwrap();
+    until("the collector waits for the secret", TIMEOUT, || async {
         let (status, text) = get(&format!("http://{api}/-/ready")).await;
         status == 503
             && text.contains("remote.kubernetes.secret.receiver is not running yet")
@@ -60,8 +60,8 @@ async fn printed_rbac_rules_suffice_and_missing_objects_are_awaited() {
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "receiver", "namespace": "shop"},
         "data": {"path": "aHVudGVyMg=="},
     }));
-    process.ready(&format!("http://{api}/-/ready"), PATIENCE).await.unwrap();
-    until("the pod is scraped", PATIENCE, || async {
+    process.ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
+    until("the pod is scraped", TIMEOUT, || async {
         let (_, targets) = get(&format!("http://{api}/api/v1/targets")).await;
         targets.contains("http://127.0.0.1:9/metrics")
     })
@@ -69,7 +69,7 @@ async fn printed_rbac_rules_suffice_and_missing_objects_are_awaited() {
     let (_, components) = get(&format!("http://{api}/api/v0/web/components")).await;
     let components: Value = serde_json::from_str(&components).unwrap();
     let discoveries =
-        components.as_array().unwrap().iter().filter(|one| one["name"] == "discovery.kubernetes");
+        components.as_array().unwrap().iter().filter(|component| component["name"] == "discovery.kubernetes");
     for discovery in discoveries {
         assert_eq!(discovery["health"]["state"], "healthy", "{discovery}");
     }
@@ -111,27 +111,27 @@ async fn nodes_share_service_monitor_targets() {
         "apiVersion": "monitoring.coreos.com/v1", "kind": "ServiceMonitor", "metadata": {"name": "m", "namespace": "a"},
         "spec": {"selector": {"matchLabels": {"x": "y"}}, "endpoints": [{"port": "m", "interval": "1s"}]},
     }));
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let config = format!(
         "prometheus.operator.servicemonitors \"all\" {{\nforward_to = []\nclustering {{\nenabled = true\n}}\nclient {{\napi_server = \"{}\"\n}}\n}}",
         server.url()
     );
-    std::fs::write(folder.path().join("config.alloy"), config).unwrap();
-    let (first, address) = node_of_folder(folder.path(), "first", None, &[], &[]);
-    first.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
-    let (second, _) = node_of_folder(folder.path(), "second", Some(&address), &[], &[]);
+    std::fs::write(dir.path().join("config.alloy"), config).unwrap();
+    let (first, address) = node_in_dir(dir.path(), "first", None, &[], &[]);
+    first.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
+    let (second, _) = node_in_dir(dir.path(), "second", Some(&address), &[], &[]);
     let shared = |owners: &[(String, String)]| {
         let mut urls: Vec<&String> = owners.iter().map(|(url, _)| url).collect();
         urls.dedup();
-        let of_first = owners.iter().filter(|(_, owner)| owner == "first").count();
-        urls.len() == TARGETS && owners.len() == TARGETS && (1..TARGETS).contains(&of_first)
+        let owned_by_first = owners.iter().filter(|(_, owner)| owner == "first").count();
+        urls.len() == TARGETS && owners.len() == TARGETS && (1..TARGETS).contains(&owned_by_first)
     };
-    until("each target is owned by one of the two nodes", PATIENCE, || async {
+    until("each target is owned by one of the two nodes", TIMEOUT, || async {
         shared(&owners(&address).await)
     })
     .await;
-    second.stop(PATIENCE).await.unwrap();
-    until("the first node owns all targets", PATIENCE, || async {
+    second.stop(TIMEOUT).await.unwrap();
+    until("the first node owns all targets", TIMEOUT, || async {
         let owners = owners(&address).await;
         owners.len() == TARGETS && owners.iter().all(|(_, owner)| owner == "first")
     })

@@ -8,30 +8,30 @@ use serde_json::Value;
 use testkit::kubernetes::ApiServer;
 use tokio::process::Command;
 
-use crate::support::{PATIENCE, collector, free_port, get};
+use crate::support::{TIMEOUT, collector, free_port, get};
 
 /// Adapts an example to an external API server. Nothing is scraped, because first scrapes are spread over an
 /// hour.
 fn adapted(text: &str, api: &str) -> String {
     let line = |line: &str| {
-        let more = match line.split(' ').next() {
+        let extra = match line.split(' ').next() {
             Some("discovery.kubernetes") => format!("api_server = \"{api}\"\n"),
             Some("remote.kubernetes.secret") => format!("client {{\napi_server = \"{api}\"\n}}\n"),
             Some("prometheus.scrape") => "scrape_interval = \"1h\"\n".to_owned(),
             _ => String::new(),
         };
-        format!("{line}\n{more}")
+        format!("{line}\n{extra}")
     };
     text.lines().map(line).collect()
 }
 
 /// Targets as `(URL, labels)`.
 fn targets<'a>(list: &'a Value, url: &str) -> BTreeSet<(&'a str, String)> {
-    let one = |target: &'a Value| (target[url].as_str().unwrap(), target["labels"].to_string());
-    list.as_array().unwrap().iter().map(one).collect()
+    let entry = |target: &'a Value| (target[url].as_str().unwrap(), target["labels"].to_string());
+    list.as_array().unwrap().iter().map(entry).collect()
 }
 
-async fn check(example: PathBuf, folder: PathBuf) {
+async fn check(example: PathBuf, dir: PathBuf) {
     let name = example.file_stem().unwrap().to_str().unwrap().to_owned();
     let expected = example.parent().unwrap().join("expected").join(format!("{name}.json"));
     let expected: Value = serde_json::from_slice(&std::fs::read(&expected).unwrap()).unwrap();
@@ -40,15 +40,15 @@ async fn check(example: PathBuf, folder: PathBuf) {
         server.apply(object.clone());
     }
     let text = adapted(&std::fs::read_to_string(&example).unwrap(), &server.url());
-    std::fs::create_dir(&folder).unwrap();
-    std::fs::write(folder.join("config.alloy"), text).unwrap();
+    std::fs::create_dir(&dir).unwrap();
+    std::fs::write(dir.join("config.alloy"), text).unwrap();
     let address = format!("127.0.0.1:{}", free_port());
     let mut command = Command::new(collector());
-    command.args(["run", "--storage.path=data", "config.alloy"]).current_dir(&folder);
+    command.args(["run", "--storage.path=data", "config.alloy"]).current_dir(&dir);
     command.arg(format!("--server.http.listen-addr={address}"));
     command.env("HOSTNAME", "node-1").env("REMOTE_WRITE_URL", "http://127.0.0.1:9/write");
-    let process = Process::spawn(&name, command, &folder.join("log")).unwrap();
-    process.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
+    let process = Process::spawn(&name, command, &dir.join("log")).unwrap();
+    process.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
     let mut found = Value::Null;
     for _ in 0..600 {
         let (_, text) = get(&format!("http://{address}/api/v1/targets")).await;
@@ -63,13 +63,13 @@ async fn check(example: PathBuf, folder: PathBuf) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_example_finds_its_targets() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let examples = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples")).unwrap();
     let examples = examples.map(|file| file.unwrap().path());
     let mut checks = tokio::task::JoinSet::new();
     for example in examples.filter(|path| path.extension().is_some_and(|end| end == "alloy")) {
-        let folder = folder.path().join(example.file_stem().unwrap());
-        checks.spawn(check(example, folder));
+        let dir = dir.path().join(example.file_stem().unwrap());
+        checks.spawn(check(example, dir));
     }
     assert!(checks.len() >= 7, "{} examples", checks.len());
     while let Some(check) = checks.join_next().await {

@@ -4,8 +4,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::calm::calmly;
-use crate::support::scenario::{kept, loadtest, play};
+use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::scenario::{guarantee_results, loadtest, run_scenario};
 use crate::support::{collector, free_port, get, until};
 use loadtest::process::{Process, Signal};
 use loadtest::scenario;
@@ -16,9 +16,9 @@ const SMALL: &str = "cluster: {nodes: 3}\ntargets: {count: 18, series: 10, inter
 
 #[tokio::test(flavor = "multi_thread")]
 async fn planned_cluster_changes_meet_guarantees_and_exit_with_0() {
-    calmly(async || {
+    retry_if_starved(async || {
         let steps = "for: 10s\nsteps:\n- {at: 3s, join: 1}\n- {at: 6s, leave: oldest}\n";
-        let (code, report) = play(&format!("{SMALL}{steps}")).await;
+        let (code, report) = run_scenario(&format!("{SMALL}{steps}")).await;
         assert_eq!((code, &report["passed"]), (Some(0), &Value::Bool(true)), "{report:#}");
         assert!(report["total"]["slots"].as_u64() > Some(150) && report["total"]["gaps"] == 0, "{report:#}");
         assert_eq!(report["total"]["received_samples"], report["total"]["expected_samples"]);
@@ -29,17 +29,17 @@ async fn planned_cluster_changes_meet_guarantees_and_exit_with_0() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_node_resumes_reading_logs_at_its_position() {
-    calmly(async || {
+    retry_if_starved(async || {
         let head = "logs: {rate: 200, files: 9, rotate: 1m}\nsteady_after: 20s\nfor: 26s\nsteps:\n";
         let steps = "- {at: 2s, kill: 3}\n- {at: 9s, start_again: 3}\n- {at: 14s, targets: {replace: 4}}\n";
         // Other tests cover sample losses.
-        let (_, report) = play(&format!("{SMALL}{head}{steps}")).await;
+        let (_, report) = run_scenario(&format!("{SMALL}{head}{steps}")).await;
         assert!(
             report["logs"]["passed"] == true && report["logs"]["received"].as_u64() > Some(4_000),
             "{report:#}"
         );
         assert_eq!((&report["error"], &report["targets"]), (&Value::Null, &18.into()), "{report:#}");
-        assert!(!kept(&report, "start_again").contains(&("refused", false)), "{report:#}");
+        assert!(!guarantee_results(&report, "start_again").contains(&("refused", false)), "{report:#}");
         assert!(report["growth"][2]["after"]["descriptors"].as_u64() > Some(3), "{report:#}");
     })
     .await;
@@ -48,15 +48,15 @@ async fn killed_node_resumes_reading_logs_at_its_position() {
 #[tokio::test(flavor = "multi_thread")]
 async fn kill_with_zero_gap_allowance_fails_and_exits_with_1() {
     let steps = "steps:\n- {at: 2s, kill: any, detection: 2s, allow: {gaps: 0}}\nfor: 8s\n";
-    let (code, report) = play(&format!("{SMALL}{steps}")).await;
+    let (code, report) = run_scenario(&format!("{SMALL}{steps}")).await;
     assert_eq!((code, &report["passed"]), (Some(1), &Value::Bool(false)), "{report:#}");
-    assert!(kept(&report, "kill").contains(&("gaps", false)), "{report:#}");
+    assert!(guarantee_results(&report, "kill").contains(&("gaps", false)), "{report:#}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_usage_exits_with_2_before_startup() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("broken.yaml");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("broken.yaml");
     std::fs::write(&file, "steps:\n- at: 5s\n  kil: any\n").unwrap();
     let file = file.to_str().unwrap();
     for (arguments, expected) in [
@@ -86,9 +86,9 @@ async fn invalid_usage_exits_with_2_before_startup() {
 
 #[test]
 fn shipped_scenarios_are_valid() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/loadtest");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/loadtest");
     let mut names = Vec::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         let scenario = scenario::read(&path).unwrap_or_else(|e| panic!("{e}"));
         assert!(!scenario.steps.is_empty(), "{}", path.display());
@@ -112,15 +112,15 @@ async fn rotated_files_lose_no_lines_and_duplicate_only_after_kill() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn standalone_targets_and_receiver_serve_external_collector() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let spawn = |name: &str, arguments: &[&str]| {
         let mut command = Command::new(collector());
         command.args(arguments);
-        Process::spawn(name, command, &folder.path().join(format!("{name}.log"))).unwrap()
+        Process::spawn(name, command, &dir.path().join(format!("{name}.log"))).unwrap()
     };
-    let [targets, judge, own] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
+    let [targets, verifier, collector_address] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
     let sd = format!("http://{targets}/sd");
-    let serves = spawn(
+    let targets_process = spawn(
         "targets",
         &[
             "loadtest",
@@ -135,14 +135,14 @@ async fn standalone_targets_and_receiver_serve_external_collector() {
             "1s",
         ],
     );
-    serves.ready(&sd, Duration::from_secs(20)).await.unwrap();
-    let judges = spawn(
+    targets_process.ready(&sd, Duration::from_secs(20)).await.unwrap();
+    let verifier_process = spawn(
         "judge",
         &[
             "loadtest",
             "receiver",
             "--listen",
-            &judge,
+            &verifier,
             "--interval",
             "1s",
             "--expect",
@@ -151,31 +151,31 @@ async fn standalone_targets_and_receiver_serve_external_collector() {
             "json",
         ],
     );
-    judges.ready(&format!("http://{judge}/-/ready"), Duration::from_secs(20)).await.unwrap();
+    verifier_process.ready(&format!("http://{verifier}/-/ready"), Duration::from_secs(20)).await.unwrap();
     let pipeline =
-        loadtest::alloy::Pipeline::new(sd, format!("http://{judge}/api/v1/write"), Duration::from_secs(1));
+        loadtest::alloy::Pipeline::new(sd, format!("http://{verifier}/api/v1/write"), Duration::from_secs(1));
     let pipeline = loadtest::alloy::Pipeline {
         clustering: false,
         batch_deadline: Some(Duration::from_millis(500)),
         ..pipeline
     };
-    let config = folder.path().join("config.alloy");
+    let config = dir.path().join("config.alloy");
     std::fs::write(&config, pipeline.to_string()).unwrap();
     let (listen, storage) = (
-        format!("--server.http.listen-addr={own}"),
-        format!("--storage.path={}", folder.path().join("data").display()),
+        format!("--server.http.listen-addr={collector_address}"),
+        format!("--storage.path={}", dir.path().join("data").display()),
     );
-    let _scrapes = spawn("collector", &["run", &listen, &storage, config.to_str().unwrap()]);
+    let _collector = spawn("collector", &["run", &listen, &storage, config.to_str().unwrap()]);
     until("the receiver has seen all targets", Duration::from_secs(60), || async {
-        let (_, report) = get(&format!("http://{judge}/report")).await;
+        let (_, report) = get(&format!("http://{verifier}/report")).await;
         let report: Value = serde_json::from_str(&report).unwrap();
         report["targets"] == 5 && report["totals"]["series"].as_u64() >= Some(5 * 20)
     })
     .await;
-    let (_, wrong) = get(&format!("http://{judge}/report?last=soon")).await;
-    assert!(wrong.contains("is not a duration"), "{wrong}");
-    judges.signal(Signal::Terminate);
-    assert_eq!(judges.ended().await.code(), Some(130));
-    let log = std::fs::read_to_string(judges.log()).unwrap();
+    let (_, error) = get(&format!("http://{verifier}/report?last=soon")).await;
+    assert!(error.contains("is not a duration"), "{error}");
+    verifier_process.signal(Signal::Terminate);
+    assert_eq!(verifier_process.exited().await.code(), Some(130));
+    let log = std::fs::read_to_string(verifier_process.log()).unwrap();
     assert!(log.contains("\"targets\": 5"), "{log}");
 }

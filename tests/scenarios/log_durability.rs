@@ -9,12 +9,12 @@ use loadtest::local_cluster::metric_sum;
 use loadtest::process::{Process, Signal};
 use parking_lot::Mutex;
 use tempfile::TempDir;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpStream, UdpSocket};
 
 use crate::logs::{source, start};
-use crate::support::{PATIENCE, free_port, get, until};
+use crate::support::{TIMEOUT, free_port, get, until};
 
 /// What [`Fixture::push`] sends, one item per source.
 const PUSHED: [&str; 5] = ["from-api", "from-tcp", "from-udp", "from-gelf", "from-sdk"];
@@ -36,14 +36,16 @@ impl Fixture {
         let (up, bodies) = (is_up.clone(), accepted.clone());
         let receiver = Server::start(move |request| {
             if !up.load(Ordering::SeqCst) {
-                return answer(503, "");
+                return build_response(503, "");
             }
             let body = match request.uri().path() {
-                "/loki" => net::BodyEncoding::Snappy.unpack(request.body(), 1 << 20).unwrap().into_owned(),
+                "/loki" => {
+                    net::BodyEncoding::Snappy.decompress(request.body(), 1 << 20).unwrap().into_owned()
+                }
                 _ => request.body().to_vec(),
             };
             bodies.lock().push_str(&String::from_utf8_lossy(&body));
-            answer(200, "")
+            build_response(200, "")
         });
         let (directory, ports) = (tempfile::tempdir().unwrap(), [(); 4].map(|()| free_port()));
         Self { directory, ports, receiver: receiver.await, is_up, accepted }
@@ -92,7 +94,7 @@ impl Fixture {
                 "#
             );
         let (process, address) = start(self.directory.path(), "collector", &configuration);
-        process.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
+        process.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
         (process, address)
     }
 
@@ -128,13 +130,13 @@ impl Fixture {
         let _collector = self.start("").await;
         let count = |item: &&str| self.accepted.lock().matches(item).count();
         let all = [items, &["end-of-file"]].concat();
-        until("all items arrive", PATIENCE, async || all.iter().all(|item| count(item) > 0)).await;
+        until("all items arrive", TIMEOUT, async || all.iter().all(|item| count(item) > 0)).await;
         items.iter().map(count).collect()
     }
 }
 
-async fn reaches(address: &str, metric: &str, value: f64) {
-    until(metric, PATIENCE, async || {
+async fn wait_for_metric(address: &str, metric: &str, value: f64) {
+    until(metric, TIMEOUT, async || {
         let (_, metrics) = get(&format!("http://{address}/metrics")).await;
         metric_sum(&metrics, metric).is_some_and(|sum| sum >= value)
     })
@@ -146,14 +148,14 @@ async fn sigterm_during_outage_loses_and_duplicates_nothing() {
     let fixture = Fixture::new().await;
     fixture.append("first-line\nsecond-line\n2026-01-02T03:04:05Z stdout P partial-line\n");
     let (collector, address) = fixture.start(&format!("stage.cri {{}}\n{LIMIT}")).await;
-    reaches(&address, "collector_process_delayed_lines_total", 1.0).await;
+    wait_for_metric(&address, "collector_process_delayed_lines_total", 1.0).await;
     fixture.push().await;
     for (metric, value) in
         [("loki_source_syslog_entries_total", 2.0), ("loki_source_gelf_target_entries_total", 1.0)]
     {
-        reaches(&address, metric, value).await;
+        wait_for_metric(&address, metric, value).await;
     }
-    collector.stop(PATIENCE).await.unwrap();
+    collector.stop(TIMEOUT).await.unwrap();
     let items = [&PUSHED[..], &["first-line", "second-line", "partial-line"]].concat();
     assert_eq!(fixture.recover(&items).await, [1; 8], "{items:?}");
 }
@@ -165,9 +167,9 @@ async fn sigkill_loses_neither_file_lines_nor_spilled_pushes() {
     let stages = format!("stage.match {{\nselector = `{{job=\"file\"}}`\n{LIMIT}\n}}");
     let (collector, address) = fixture.start(&stages).await;
     fixture.push().await;
-    reaches(&address, "collector_queue_spilled_total", PUSHED.len() as f64 + 1.0).await;
+    wait_for_metric(&address, "collector_queue_spilled_total", PUSHED.len() as f64 + 1.0).await;
     collector.signal(Signal::Kill);
-    collector.ended().await;
+    collector.exited().await;
     let counts = fixture.recover(&[&PUSHED[..], &["delayed-line", "first-line"]].concat()).await;
     // `first-line` was on disk, but it is read again with the delayed line of the same read.
     assert_eq!(counts[..6], [1; 6]);

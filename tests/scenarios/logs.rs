@@ -7,17 +7,17 @@ use std::path::Path;
 use loadtest::process::Process;
 use tokio::process::Command;
 
-use crate::support::{PATIENCE, collector, free_port, get, until};
+use crate::support::{TIMEOUT, collector, free_port, get, until};
 
 /// Starts a collector with this configuration.
-pub fn start(folder: &Path, name: &str, configuration: &str) -> (Process, String) {
-    let file = folder.join(format!("{name}.alloy"));
+pub fn start(dir: &Path, name: &str, configuration: &str) -> (Process, String) {
+    let file = dir.join(format!("{name}.alloy"));
     std::fs::write(&file, configuration).unwrap();
     let api = format!("127.0.0.1:{}", free_port());
     let mut command = Command::new(collector());
     command.args(["run", "--stability.level=experimental", &format!("--server.http.listen-addr={api}")]);
-    command.arg(format!("--storage.path={}", folder.join(name).display())).arg(file);
-    (Process::spawn(name, command, &folder.join(format!("{name}.log"))).unwrap(), api)
+    command.arg(format!("--storage.path={}", dir.join(name).display())).arg(file);
+    (Process::spawn(name, command, &dir.join(format!("{name}.log"))).unwrap(), api)
 }
 
 /// Returns a `loki.source.api` block that listens on `port` and forwards to `to`.
@@ -35,36 +35,36 @@ async fn push(port: u16, from: usize, to: usize) -> bool {
     let request = http::Request::post(format!("http://127.0.0.1:{port}/loki/api/v1/push"));
     let request = request.header("content-type", "application/json").body(bytes::Bytes::from(body).into());
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
-    client.send(request.unwrap()).await.is_ok_and(|answer| answer.status() == 204)
+    client.send(request.unwrap()).await.is_ok_and(|response| response.status() == 204)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lines_survive_receiver_outage_and_restart() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let [pushed, received] = [free_port(), free_port()];
     let write = format!(
         "loki.write \"out\" {{\nendpoint {{\nurl = \"http://127.0.0.1:{received}/loki/api/v1/push\"\n\
          max_backoff_period = \"1s\"\n}}\n}}\n"
     );
     let gateway = source(pushed, "loki.write.out.receiver") + &write;
-    let (first, api) = start(folder.path(), "gateway", &gateway);
-    until("lines are accepted", PATIENCE, || push(pushed, 0, 50)).await;
+    let (first, api) = start(dir.path(), "gateway", &gateway);
+    until("lines are accepted", TIMEOUT, || push(pushed, 0, 50)).await;
     // Components listen before the API is open.
-    until("the collector is ready", PATIENCE, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
+    until("the collector is ready", TIMEOUT, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
         .await;
     let health = get(&format!("http://{api}/metrics")).await.1;
     assert!(health.contains("loki_source_api_entries_written"), "{health}");
-    first.stop(PATIENCE).await.unwrap();
-    let (_again, _) = start(folder.path(), "gateway", &gateway);
-    until("lines are accepted after the restart", PATIENCE, || push(pushed, 50, 100)).await;
+    first.stop(TIMEOUT).await.unwrap();
+    let (_restarted, _) = start(dir.path(), "gateway", &gateway);
+    until("lines are accepted after the restart", TIMEOUT, || push(pushed, 50, 100)).await;
     let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
-    let (receiver, _) = start(folder.path(), "receiver", &sink);
-    let arrived = || -> Vec<usize> {
+    let (receiver, _) = start(dir.path(), "receiver", &sink);
+    let received_lines = || -> Vec<usize> {
         let log = std::fs::read_to_string(receiver.log()).unwrap();
         let numbers = log.split("entry=\"line ").skip(1);
         numbers.filter_map(|rest| rest.split('.').next()?.parse().ok()).collect()
     };
-    until("all lines arrive", PATIENCE, || async { arrived().len() >= 100 }).await;
-    let all = arrived();
+    until("all lines arrive", TIMEOUT, || async { received_lines().len() >= 100 }).await;
+    let all = received_lines();
     assert_eq!((all.len(), all.iter().collect::<BTreeSet<_>>().len()), (100, 100), "each line arrives once");
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
 
+mod access_control;
 mod admission;
 mod beside;
 mod browser;
@@ -18,7 +19,7 @@ mod discover;
 mod durability;
 mod examples;
 mod explain;
-mod gate;
+mod guarantees;
 mod hostile;
 mod kubernetes;
 mod kubernetes_examples;
@@ -27,19 +28,18 @@ mod log_durability;
 mod logs;
 mod mixin;
 mod modules;
-mod moving;
 mod opentelemetry;
 mod partition;
 mod pod_logs;
-mod promises;
 mod pushed_metrics;
 mod queue;
-mod real_parts;
+mod real_services;
 mod released;
 mod reload;
 mod stderr;
-mod strangers;
 mod support;
+mod target_moves;
 mod trust;
+mod untrusted_peers;
 mod upgrade;
 mod zones;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use crate::support::{debian, promql, until};
 use loadtest::alloy::Pipeline;
-use loadtest::judge::{Judge, JudgeOptions};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster};
 use loadtest::receiver::Receiver;
 use loadtest::targets::{TargetOptions, Targets};
+use loadtest::verifier::{Verifier, VerifierOptions};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::process::Command;
@@ -19,7 +19,7 @@ use tokio::process::Command;
 const LOGS: &str = "only nodes with loki.write have log queues; its reference page lists the metric";
 
 /// Metrics that the mixin uses but a healthy cluster does not expose, each with the reason.
-const ONCE_IT_HAPPENS: [(&str, &str); 7] = [
+const CONDITIONAL_METRICS: [(&str, &str); 7] = [
     ("alloy_component_evaluation_slow_seconds", "an evaluation has to take longer than a minute"),
     (
         "collector_cluster_certificate_not_before_timestamp_seconds",
@@ -37,7 +37,7 @@ const ONCE_IT_HAPPENS: [(&str, &str); 7] = [
 
 /// Metrics used by the clustering and resource dashboards and the alerts of Alloy's mixin, plus Alloy's other
 /// cluster metrics.
-const ALLOYS: [&str; 40] = [
+const ALLOY_METRICS: [&str; 40] = [
     "alloy_build_info",
     "alloy_config_hash",
     "alloy_component_controller_running_components",
@@ -122,20 +122,20 @@ fn dashboards() -> Vec<(String, Value)> {
 }
 
 /// Returns the metrics that the mixin uses, each with its location.
-fn read_metrics() -> BTreeMap<String, String> {
-    let mut read = BTreeMap::new();
-    let mut note = |expression: &str, place: &str| {
+fn used_metrics() -> BTreeMap<String, String> {
+    let mut used = BTreeMap::new();
+    let mut record = |expression: &str, location: &str| {
         for name in promql::metrics(expression) {
-            read.insert(name, place.to_owned());
+            used.insert(name, location.to_owned());
         }
     };
     for rule in rules("alerts.yaml").into_iter().chain(rules("rules.yaml")) {
-        note(&rule.expr, &rule.alert.or(rule.record).unwrap());
+        record(&rule.expr, &rule.alert.or(rule.record).unwrap());
     }
     for (name, dashboard) in dashboards() {
         for panel in dashboard["panels"].as_array().unwrap() {
             for target in panel["targets"].as_array().into_iter().flatten() {
-                note(target["expr"].as_str().unwrap(), &format!("{name}: {}", panel["title"]));
+                record(target["expr"].as_str().unwrap(), &format!("{name}: {}", panel["title"]));
             }
         }
         for variable in dashboard["templating"]["list"]
@@ -146,20 +146,20 @@ fn read_metrics() -> BTreeMap<String, String> {
         {
             let query = variable["query"]["query"].as_str().unwrap();
             let (metric, _label) = query.strip_prefix("label_values(").unwrap().rsplit_once(',').unwrap();
-            note(metric, &format!("{name}: {}", variable["name"]));
+            record(metric, &format!("{name}: {}", variable["name"]));
         }
     }
-    read
+    used
 }
 
 /// Returns the metric names that the nodes of a running cluster expose.
-async fn shown_metrics() -> BTreeSet<String> {
+async fn exposed_metrics() -> BTreeSet<String> {
     let interval = Duration::from_secs(1);
     let targets =
         Targets::start(TargetOptions { targets: 6, series: 10, tick: interval, ..TargetOptions::default() })
             .await
             .unwrap();
-    let receiver = Receiver::start(Judge::new(JudgeOptions::new(interval))).await.unwrap();
+    let receiver = Receiver::start(Verifier::new(VerifierOptions::new(interval))).await.unwrap();
     let batch_deadline = Some(Duration::from_millis(200));
     let pipeline = Pipeline {
         relabel_rules: 2,
@@ -176,33 +176,33 @@ async fn shown_metrics() -> BTreeSet<String> {
         sent > 0.0 && text.contains("collector_cluster_clock_skew_seconds{")
     })
     .await;
-    let mut shown = BTreeSet::new();
+    let mut exposed = BTreeSet::new();
     for node in cluster.nodes() {
         let text = crate::support::metrics(&node).await;
         let names = text
             .lines()
             .filter(|line| !line.starts_with('#'))
             .filter_map(|line| line.split(['{', ' ']).next());
-        shown.extend(names.map(str::to_owned));
+        exposed.extend(names.map(str::to_owned));
     }
-    shown
+    exposed
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_exposes_every_metric_used_by_mixin_and_alloy_dashboards() {
-    let shown = shown_metrics().await;
+    let exposed = exposed_metrics().await;
     let recorded: BTreeSet<String> = rules("rules.yaml").into_iter().filter_map(|rule| rule.record).collect();
-    let excused = |name: &str| ONCE_IT_HAPPENS.iter().any(|(excused, _)| *excused == name);
-    let read = read_metrics();
+    let is_exempt = |name: &str| CONDITIONAL_METRICS.iter().any(|(is_exempt, _)| *is_exempt == name);
+    let read = used_metrics();
     let missing: Vec<_> = read
         .iter()
-        .filter(|(name, _)| !shown.contains(*name) && !recorded.contains(*name) && !excused(name))
+        .filter(|(name, _)| !exposed.contains(*name) && !recorded.contains(*name) && !is_exempt(name))
         .collect();
     assert!(missing.is_empty(), "the mixin uses metrics that no node exposes: {missing:#?}");
-    let alloys: Vec<_> = ALLOYS.iter().filter(|name| !shown.contains(**name)).collect();
-    assert!(alloys.is_empty(), "metrics for Alloy's dashboards are missing: {alloys:?}");
-    let idle: Vec<_> = ONCE_IT_HAPPENS.iter().filter(|(name, _)| !read.contains_key(*name)).collect();
-    assert!(idle.is_empty(), "the mixin does not use these exempted metrics: {idle:?}");
+    let missing_alloy: Vec<_> = ALLOY_METRICS.iter().filter(|name| !exposed.contains(**name)).collect();
+    assert!(missing_alloy.is_empty(), "metrics for Alloy's dashboards are missing: {missing_alloy:?}");
+    let unused: Vec<_> = CONDITIONAL_METRICS.iter().filter(|(name, _)| !read.contains_key(*name)).collect();
+    assert!(unused.is_empty(), "the mixin does not use these exempted metrics: {unused:?}");
 }
 
 #[tokio::test]
@@ -212,9 +212,9 @@ async fn alerts_pass_their_tests_in_promtool() {
     {
         let mut command = Command::new(debian("promtool"));
         let output = command.args(arguments).current_dir(file("deploy/mixin")).output().await.unwrap();
-        let said =
+        let combined_output =
             format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-        assert!(output.status.success(), "{said}");
+        assert!(output.status.success(), "{combined_output}");
     }
 }
 
@@ -241,7 +241,7 @@ fn every_alert_has_annotations_runbook_section_and_test() {
         assert!(sections.contains(&name), "docs/operate/alerts.md has no section {name}");
         assert!(tests.contains(&format!("  - name: {name}\n")), "alerts_test.yaml has no test for {name}");
     }
-    let named: Vec<_> = alerts.iter().filter_map(|rule| rule.alert.as_deref()).collect();
-    let stale: Vec<_> = sections.iter().filter(|section| !named.contains(*section)).collect();
+    let alert_names: Vec<_> = alerts.iter().filter_map(|rule| rule.alert.as_deref()).collect();
+    let stale: Vec<_> = sections.iter().filter(|section| !alert_names.contains(*section)).collect();
     assert!(stale.is_empty(), "docs/operate/alerts.md has sections for alerts that do not exist: {stale:?}");
 }

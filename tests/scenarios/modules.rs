@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use testkit::server::{Server, answer};
-use testkit::{Asked, ConfigServer};
+use testkit::server::{Server, build_response};
+use testkit::{ConfigRequest, ConfigServer};
 
 use crate::logs::start;
-use crate::support::{PATIENCE, get, until};
+use crate::support::{TIMEOUT, get, until};
 
 const LIBRARY: &str = "declare \"own\" {\n\targument \"url\" { }\n\n\tprometheus.exporter.self \"me\" { }\n\n\texport \"targets\" {\n\t\tvalue = \
                        prometheus.exporter.self.me.targets\n\t}\n}\n";
@@ -16,8 +16,8 @@ async fn components(api: &str, path: &str) -> Vec<(String, String)> {
     let (_, body) = get(&format!("http://{api}/api/v0/web/{path}")).await;
     let list: Value = serde_json::from_str(&body).unwrap_or_default();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let each = |one: &Value| (text(&one["localID"]), text(&one["health"]["state"]));
-    list.as_array().into_iter().flatten().map(each).collect()
+    let id_and_state = |component: &Value| (text(&component["localID"]), text(&component["health"]["state"]));
+    list.as_array().into_iter().flatten().map(id_and_state).collect()
 }
 
 async fn is_running(api: &str, path: &str, id: &str) -> bool {
@@ -26,65 +26,65 @@ async fn is_running(api: &str, path: &str, id: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn imported_module_survives_server_outage_and_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::start(|_| answer(200, LIBRARY)).await;
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(|_| build_response(200, LIBRARY)).await;
     let config = format!(
         "import.http \"lib\" {{\n\turl = {:?}\n}}\n\nlib.own \"a\" {{\n\turl = \"x\"\n}}\n",
         server.url("/lib.alloy")
     );
-    let (first, api) = start(folder.path(), "importing", &config);
-    until("the library is used", PATIENCE, || is_running(&api, "components", "lib.own.a")).await;
-    until("the collector is ready", PATIENCE, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
+    let (first, api) = start(dir.path(), "importing", &config);
+    until("the library is used", TIMEOUT, || is_running(&api, "components", "lib.own.a")).await;
+    until("the collector is ready", TIMEOUT, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
         .await;
-    first.stop(PATIENCE).await.unwrap();
+    first.stop(TIMEOUT).await.unwrap();
     drop(server);
-    let (_second, api) = start(folder.path(), "importing", &config);
-    until("the module runs without the server", PATIENCE, || is_running(&api, "components", "lib.own.a"))
+    let (_second, api) = start(dir.path(), "importing", &config);
+    until("the module runs without the server", TIMEOUT, || is_running(&api, "components", "lib.own.a"))
         .await;
     assert!(is_running(&api, "modules/lib.own.a/components", "prometheus.exporter.self.me").await);
     let page = async |path| get(&format!("http://{api}{path}")).await.1;
     let hash: String = Sha256::digest(LIBRARY).iter().map(|byte| format!("{byte:02x}")).collect();
-    let shown = page("/component/lib.own.a").await;
-    assert!(shown.contains("from import.http.lib") && shown.contains(&hash), "{shown}");
-    for (path, drawn) in [
+    let html = page("/component/lib.own.a").await;
+    assert!(html.contains("from import.http.lib") && html.contains(&hash), "{html}");
+    for (path, expected_prefix) in [
         ("/graph", "3 components"),
         ("/graph?open=none", "2 components"),
         ("/graph?open=none&focus=lib.own.a/prometheus.exporter.self.me", "3 components"),
     ] {
-        assert!(page(path).await.starts_with(drawn), "{path}");
+        assert!(page(path).await.starts_with(expected_prefix), "{path}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn remote_config_is_applied_and_invalid_update_is_rejected() {
-    let folder = tempfile::tempdir().unwrap();
-    let one = |name: &str| format!("prometheus.exporter.self {name:?} {{ }}\n");
-    let remote = ConfigServer::start(&one("a")).await;
+    let dir = tempfile::tempdir().unwrap();
+    let exporter_block = |name: &str| format!("prometheus.exporter.self {name:?} {{ }}\n");
+    let remote = ConfigServer::start(&exporter_block("a")).await;
     let config =
         format!("remotecfg {{\n\turl = {:?}\n\tpoll_frequency = \"10s\"\n}}\n", remote.server().url(""));
-    let (first, api) = start(folder.path(), "managed", &config);
-    let of_server = "remotecfg/components";
-    until("the remote configuration is running", PATIENCE, || {
-        is_running(&api, of_server, "prometheus.exporter.self.a")
+    let (first, api) = start(dir.path(), "managed", &config);
+    let remote_path = "remotecfg/components";
+    until("the remote configuration is running", TIMEOUT, || {
+        is_running(&api, remote_path, "prometheus.exporter.self.a")
     })
     .await;
-    remote.send(&(one("b") + "prometheus.scrap \"x\" { }"));
-    let is_refused = |asked: &Asked| match asked {
-        Asked::Config(request) => {
+    remote.set_content(&(exporter_block("b") + "prometheus.scrap \"x\" { }"));
+    let is_rejected = |call: &ConfigRequest| match call {
+        ConfigRequest::Config(request) => {
             let error = request.remote_config_status.as_ref().map_or("", |status| &status.error_message);
             error.contains("remotecfg:2:1: cannot find the definition of component name \"prometheus.scrap\"")
         }
         _ => false,
     };
-    until("the error is reported to the server", PATIENCE, async || remote.asked().iter().any(is_refused))
+    until("the error is reported to the server", TIMEOUT, async || remote.requests().iter().any(is_rejected))
         .await;
-    assert!(is_running(&api, of_server, "prometheus.exporter.self.a").await);
-    first.stop(PATIENCE).await.unwrap();
-    assert!(matches!(remote.asked().last(), Some(Asked::Unregister(_))));
+    assert!(is_running(&api, remote_path, "prometheus.exporter.self.a").await);
+    first.stop(TIMEOUT).await.unwrap();
+    assert!(matches!(remote.requests().last(), Some(ConfigRequest::Unregister(_))));
     drop(remote);
-    let (_second, api) = start(folder.path(), "managed", &config);
-    until("the remote configuration runs without the server", PATIENCE, || {
-        is_running(&api, of_server, "prometheus.exporter.self.a")
+    let (_second, api) = start(dir.path(), "managed", &config);
+    until("the remote configuration runs without the server", TIMEOUT, || {
+        is_running(&api, remote_path, "prometheus.exporter.self.a")
     })
     .await;
 }
@@ -95,22 +95,22 @@ async fn altered_module_cache_is_logged_and_not_run() {
     let library = "declare \"own\" {\n\texport \"word\" { value = \"original\" }\n}\n";
     let is_up = std::sync::atomic::AtomicBool::new(true);
     let server = Server::start(move |_| match is_up.swap(false, std::sync::atomic::Ordering::Relaxed) {
-        true => answer(200, library),
-        false => answer(503, ""),
+        true => build_response(200, library),
+        false => build_response(503, ""),
     })
     .await;
     let config =
         format!("import.http \"lib\" {{\n\turl = {:?}\n}}\n\nlib.own \"a\" {{ }}\n", server.url("/"));
     let (first, _) = start(directory.path(), "importing", &config);
     let cache = directory.path().join("importing/import.http.lib/definitions.json");
-    until("the module is cached", PATIENCE, async || cache.exists()).await;
-    first.stop(PATIENCE).await.unwrap();
+    until("the module is cached", TIMEOUT, async || cache.exists()).await;
+    first.stop(TIMEOUT).await.unwrap();
     std::fs::write(&cache, std::fs::read_to_string(&cache).unwrap().replace("original", "modified")).unwrap();
     let (second, api) = start(directory.path(), "importing", &config);
     let warnings =
         || std::fs::read_to_string(second.log()).unwrap().matches("cached configuration is corrupt").count();
-    until("the corruption is logged", PATIENCE, async || warnings() > 0).await;
-    until("the import is loaded", PATIENCE, async || !components(&api, "components").await.is_empty()).await;
+    until("the corruption is logged", TIMEOUT, async || warnings() > 0).await;
+    until("the import is loaded", TIMEOUT, async || !components(&api, "components").await.is_empty()).await;
     let (_, component) = get(&format!("http://{api}/api/v0/web/components/lib.own.a")).await;
     assert!(!component.contains("modified"), "{component}");
     assert_eq!(warnings(), 1);

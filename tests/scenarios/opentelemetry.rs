@@ -22,7 +22,7 @@ const PACKAGES: [&str; 5] = [
 ];
 const VICTORIA_LOGS: &str = "github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2";
 /// A script takes 90 seconds on its own, and shares two cores with other tests.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Returns a Python with the SDK, installed on first use, or `None` if the machine has no Python.
 async fn python() -> Option<PathBuf> {
@@ -31,13 +31,13 @@ async fn python() -> Option<PathBuf> {
 }
 
 async fn install_python() -> Option<PathBuf> {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("opentelemetry-sdk");
-    let (python, is_complete) = (folder.join("bin/python"), folder.join("complete"));
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("opentelemetry-sdk");
+    let (python, is_complete) = (dir.join("bin/python"), dir.join("complete"));
     if std::fs::read_to_string(&is_complete).is_ok_and(|installed| installed == PACKAGES.join(" ")) {
         return Some(python);
     }
-    let made = Command::new("python3").args(["-m", "venv"]).arg(&folder).output().await;
-    if !made.is_ok_and(|made| made.status.success()) {
+    let created = Command::new("python3").args(["-m", "venv"]).arg(&dir).output().await;
+    if !created.is_ok_and(|created| created.status.success()) {
         eprintln!("SKIPPED: Python with venv is not installed; install the Debian package python3-venv");
         return None;
     }
@@ -50,15 +50,15 @@ async fn install_python() -> Option<PathBuf> {
 
 /// Returns VictoriaLogs, built on first use, or `None` if the machine has no Go.
 async fn victoria_logs() -> Option<PathBuf> {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let program = folder.join("victoria-logs");
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let program = dir.join("victoria-logs");
     if program.exists() {
         return Some(program);
     }
     // The build takes a minute of CPU, so give other scenarios priority.
     let mut go = Command::new("nice");
     let built =
-        go.args(["-n", "19", "go", "install", VICTORIA_LOGS]).env("GOBIN", folder).output().await.unwrap();
+        go.args(["-n", "19", "go", "install", VICTORIA_LOGS]).env("GOBIN", dir).output().await.unwrap();
     if built.status.code() == Some(127) {
         eprintln!("SKIPPED: Go is not installed; it is required to build VictoriaLogs");
         return None;
@@ -72,37 +72,38 @@ fn script(name: &str) -> PathBuf {
 }
 
 /// Runs a script. On failure, prints its output and the end of `log`.
-async fn succeed(mut script: Command, log: &Path) {
+async fn run_script(mut script: Command, log: &Path) {
     let script = script.env("PYTHONDONTWRITEBYTECODE", "1").stdin(Stdio::null()).kill_on_drop(true).output();
-    let done = timeout(PATIENCE, script).await.expect("the script timed out").unwrap();
+    let output = timeout(TIMEOUT, script).await.expect("the script timed out").unwrap();
     let log = std::fs::read_to_string(log).unwrap_or_default();
     let log = &log[log.floor_char_boundary(log.len().saturating_sub(3000))..];
-    let said = [&done.stdout, &done.stderr].map(|text| String::from_utf8_lossy(text).into_owned()).concat();
-    assert!(done.status.success(), "{said}\n{log}");
+    let combined_output =
+        [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text).into_owned()).concat();
+    assert!(output.status.success(), "{combined_output}\n{log}");
 }
 
 #[tokio::test]
 async fn sdk_data_is_delivered_complete_and_unchanged() {
     let Some(python) = python().await else { return };
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(python);
-    command.arg(script("sdk.py")).arg(collector()).arg(folder.path());
+    command.arg(script("sdk.py")).arg(collector()).arg(dir.path());
     command.args([(); 6].map(|()| free_port().to_string()));
-    succeed(command, &folder.path().join("log")).await;
+    run_script(command, &dir.path().join("log")).await;
 }
 
 #[tokio::test]
 async fn container_stack_delivers_trace_log_and_exemplar_of_request() {
-    let may = Command::new("unshare").args(["--net", "--mount", "true"]).output().await;
-    if !may.is_ok_and(|output| output.status.success()) {
+    let probe = Command::new("unshare").args(["--net", "--mount", "true"]).output().await;
+    if !probe.is_ok_and(|output| output.status.success()) {
         return eprintln!("SKIPPED: Docker Engine requires root and its own namespaces");
     }
     let (Some(python), Some(logs)) = (python().await, victoria_logs().await) else { return };
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let dockerd = debian_file("usr/sbin/dockerd");
     let mut command = Command::new("unshare");
     command.args(["--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]).arg(python);
     command.arg(script("stack/stack.py")).args([collector(), logs]);
-    command.arg(dockerd.ancestors().nth(3).unwrap()).arg(folder.path());
-    succeed(command, &folder.path().join("dockerd.log")).await;
+    command.arg(dockerd.ancestors().nth(3).unwrap()).arg(dir.path());
+    run_script(command, &dir.path().join("dockerd.log")).await;
 }

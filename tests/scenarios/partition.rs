@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use crate::support::calm::calmly;
+use crate::support::cpu_starvation::retry_if_starved;
 use crate::support::{collector, until};
 use loadtest::process::Process;
 use serde_json::Value;
@@ -18,18 +18,18 @@ const TARGETS: u64 = 24;
 
 /// A bridge and one namespace per node, inside an outer namespace. They are removed when the owning process
 /// exits.
-struct Island {
+struct TestNetwork {
     process: Child,
 }
 
-impl Island {
+impl TestNetwork {
     async fn new() -> Self {
         let mut command = Command::new("unshare");
         command
             .args(["--map-root-user", "--net", "--mount", "sleep", "600"])
             .kill_on_drop(true)
             .stdin(Stdio::null());
-        let island = Self { process: command.spawn().expect("failed to run unshare (util-linux)") };
+        let network = Self { process: command.spawn().expect("failed to run unshare (util-linux)") };
         let mut script = "mount -t tmpfs tmpfs /run && mkdir /run/netns && ip link add hub type bridge && ip link set hub up".to_owned();
         for node in 1..=NODES {
             write!(
@@ -42,17 +42,17 @@ impl Island {
         // Right after its start the process may not have its namespaces yet.
         until("the namespaces exist", Duration::from_secs(10), || async {
             std::fs::read_link("/proc/self/ns/net").ok()
-                != std::fs::read_link(format!("/proc/{}/ns/net", island.pid())).ok()
+                != std::fs::read_link(format!("/proc/{}/ns/net", network.pid())).ok()
         })
         .await;
         tokio::time::sleep(Duration::from_millis(300)).await;
-        let made = island.enter().args(["sh", "-c", &script]).output().await.unwrap();
+        let output = network.enter().args(["sh", "-c", &script]).output().await.unwrap();
         assert!(
-            made.status.success(),
+            output.status.success(),
             "failed to create network namespaces: {}",
-            String::from_utf8_lossy(&made.stderr)
+            String::from_utf8_lossy(&output.stderr)
         );
-        island
+        network
     }
 
     fn pid(&self) -> u32 {
@@ -76,13 +76,13 @@ impl Island {
     }
 
     /// Returns a command prefix that runs a program in a node's namespace.
-    fn at(&self, node: usize) -> Command {
+    fn in_node(&self, node: usize) -> Command {
         let mut command = self.enter();
         command.args(["ip", "netns", "exec", &format!("n{node}")]);
         command
     }
 
-    async fn link(&self, node: usize, state: &str) {
+    async fn set_link(&self, node: usize, state: &str) {
         assert!(
             self.enter()
                 .args(["ip", "link", "set", &format!("v{node}"), state])
@@ -93,8 +93,8 @@ impl Island {
         );
     }
 
-    fn start(&self, node: usize, policy: &str, folder: &Path) -> Process {
-        let mut command = self.at(node);
+    fn start(&self, node: usize, policy: &str, dir: &Path) -> Process {
+        let mut command = self.in_node(node);
         let peers = (1..=NODES).map(|peer| format!("10.77.0.{peer}:12345")).collect::<Vec<_>>().join(",");
         command
             .arg(collector())
@@ -105,21 +105,21 @@ impl Island {
             .arg(format!("--cluster.node-name=node-{node}"))
             .arg(format!("--server.http.listen-addr=10.77.0.{node}:12345"));
         command
-            .arg(format!("--storage.path={}", folder.join(format!("data-{node}")).display()))
-            .arg(folder.join("config.alloy"));
-        Process::spawn(&format!("node-{node}"), command, &folder.join(format!("node-{node}.log"))).unwrap()
+            .arg(format!("--storage.path={}", dir.join(format!("data-{node}")).display()))
+            .arg(dir.join("config.alloy"));
+        Process::spawn(&format!("node-{node}"), command, &dir.join(format!("node-{node}.log"))).unwrap()
     }
 
     /// Returns the number of targets that a node reports.
     async fn targets(&self, node: usize) -> Option<u64> {
-        let mut command = self.at(node);
+        let mut command = self.in_node(node);
         command
             .arg(collector())
             .args(["cluster", "nodes", "--output", "json", "--server"])
             .arg(format!("10.77.0.{node}:12345"));
-        let told: Vec<Value> = serde_json::from_slice(&command.output().await.unwrap().stdout).ok()?;
+        let entry: Vec<Value> = serde_json::from_slice(&command.output().await.unwrap().stdout).ok()?;
         let name = format!("node-{node}");
-        told.iter().find(|told| told["name"] == name.as_str())?["targets"].as_u64()
+        entry.iter().find(|entry| entry["name"] == name.as_str())?["targets"].as_u64()
     }
 
     async fn targets_of(&self, nodes: RangeInclusive<usize>) -> Option<u64> {
@@ -132,7 +132,7 @@ impl Island {
 }
 
 /// Starts a cluster and waits until it has converged.
-async fn cluster(policy: &str, folder: &Path) -> (Island, Vec<Process>) {
+async fn cluster(policy: &str, dir: &Path) -> (TestNetwork, Vec<Process>) {
     let targets: Vec<_> =
         (1..=TARGETS).map(|port| format!("{{\"__address__\" = \"127.0.0.1:{port}\"}}")).collect();
     let config = format!(
@@ -140,31 +140,31 @@ async fn cluster(policy: &str, folder: &Path) -> (Island, Vec<Process>) {
          clustering {{\n\t\tenabled = true\n\t}}\n}}\n",
         targets.join(", ")
     );
-    std::fs::write(folder.join("config.alloy"), config).unwrap();
-    let island = Island::new().await;
-    let nodes: Vec<Process> = (1..=NODES).map(|node| island.start(node, policy, folder)).collect();
+    std::fs::write(dir.join("config.alloy"), config).unwrap();
+    let network = TestNetwork::new().await;
+    let nodes: Vec<Process> = (1..=NODES).map(|node| network.start(node, policy, dir)).collect();
     until("all nodes share the targets", Duration::from_secs(30), || async {
-        island.targets_of(1..=NODES).await == Some(TARGETS)
-            && island.targets(1).await.is_some_and(|share| share > 0)
+        network.targets_of(1..=NODES).await == Some(TARGETS)
+            && network.targets(1).await.is_some_and(|share| share > 0)
     })
     .await;
-    (island, nodes)
+    (network, nodes)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_sides_scrape_everything_and_converge_after_partition() {
-    calmly(async || {
-        let folder = tempfile::tempdir().unwrap();
-        let (island, _nodes) = cluster("both", folder.path()).await;
-        let share = island.targets(1).await.unwrap();
-        island.link(1, "down").await;
+    retry_if_starved(async || {
+        let dir = tempfile::tempdir().unwrap();
+        let (network, _nodes) = cluster("both", dir.path()).await;
+        let share = network.targets(1).await.unwrap();
+        network.set_link(1, "down").await;
         until("each side has all targets", Duration::from_secs(20), || async {
-            island.targets(1).await == Some(TARGETS) && island.targets_of(2..=NODES).await == Some(TARGETS)
+            network.targets(1).await == Some(TARGETS) && network.targets_of(2..=NODES).await == Some(TARGETS)
         })
         .await;
-        island.link(1, "up").await;
+        network.set_link(1, "up").await;
         until("all nodes share the targets again", Duration::from_secs(10), || async {
-            island.targets(1).await == Some(share) && island.targets_of(1..=NODES).await == Some(TARGETS)
+            network.targets(1).await == Some(share) && network.targets_of(1..=NODES).await == Some(TARGETS)
         })
         .await;
     })
@@ -173,33 +173,33 @@ async fn both_sides_scrape_everything_and_converge_after_partition() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn isolated_node_stops_before_majority_takes_over_and_rejoins() {
-    calmly(async || {
-        let folder = tempfile::tempdir().unwrap();
-        let (island, nodes) = cluster("majority", folder.path()).await;
-        let cut_off = 1;
-        let share = island.targets(cut_off).await.unwrap();
+    retry_if_starved(async || {
+        let dir = tempfile::tempdir().unwrap();
+        let (network, nodes) = cluster("majority", dir.path()).await;
+        let isolated_node = 1;
+        let share = network.targets(isolated_node).await.unwrap();
 
-        island.link(cut_off, "down").await;
-        let began = Instant::now();
+        network.set_link(isolated_node, "down").await;
+        let started = Instant::now();
         loop {
-            let taken = island.targets_of(2..=NODES).await;
-            let kept = island.targets(cut_off).await;
-            if taken == Some(TARGETS) {
-                assert_eq!(kept, Some(0), "the isolated node must stop first");
+            let majority_targets = network.targets_of(2..=NODES).await;
+            let isolated_targets = network.targets(isolated_node).await;
+            if majority_targets == Some(TARGETS) {
+                assert_eq!(isolated_targets, Some(0), "the isolated node must stop first");
                 break;
             }
             assert!(
-                began.elapsed() < Duration::from_secs(20),
-                "the majority did not take over: {taken:?}, {kept:?}"
+                started.elapsed() < Duration::from_secs(20),
+                "the majority did not take over: {majority_targets:?}, {isolated_targets:?}"
             );
         }
-        let log = std::fs::read_to_string(nodes[cut_off - 1].log()).unwrap();
+        let log = std::fs::read_to_string(nodes[isolated_node - 1].log()).unwrap();
         assert!(log.contains("quorum lost"), "{log}");
 
-        island.link(cut_off, "up").await;
+        network.set_link(isolated_node, "up").await;
         until("all nodes share the targets again", Duration::from_secs(20), || async {
-            island.targets(cut_off).await == Some(share)
-                && island.targets_of(1..=NODES).await == Some(TARGETS)
+            network.targets(isolated_node).await == Some(share)
+                && network.targets_of(1..=NODES).await == Some(TARGETS)
         })
         .await;
     })

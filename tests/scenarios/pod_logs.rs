@@ -11,8 +11,8 @@ use serde_json::json;
 use testkit::kubernetes::ApiServer;
 
 use crate::logs::{source, start};
-use crate::support::node::node_of_folder;
-use crate::support::{PATIENCE, free_port, get, until};
+use crate::support::node::node_in_dir;
+use crate::support::{TIMEOUT, free_port, get, until};
 
 const PODS: usize = 12;
 
@@ -53,8 +53,8 @@ impl Pods {
         Self { server, lines: 0, repeats: true }
     }
 
-    async fn write(&mut self, lasts: Duration) {
-        let until = Instant::now() + lasts;
+    async fn write(&mut self, duration: Duration) {
+        let until = Instant::now() + duration;
         while Instant::now() < until {
             for pod in 0..PODS {
                 self.server.log("shop", &format!("p{pod}"), "c", &format!("line {pod}-{}.", self.lines));
@@ -72,7 +72,7 @@ impl Pods {
 }
 
 /// How often each line arrived.
-fn arrived(log: &Path) -> BTreeMap<String, usize> {
+fn received_lines(log: &Path) -> BTreeMap<String, usize> {
     let text = std::fs::read_to_string(log).unwrap();
     let mut lines = BTreeMap::new();
     for entry in text.split("line ").skip(1) {
@@ -82,14 +82,14 @@ fn arrived(log: &Path) -> BTreeMap<String, usize> {
 }
 
 /// Waits until all lines have arrived, and returns the number of duplicates.
-async fn doubled(receiver: &Process, lines: usize) -> usize {
-    let until = Instant::now() + PATIENCE / 4;
+async fn count_duplicates(receiver: &Process, lines: usize) -> usize {
+    let until = Instant::now() + TIMEOUT / 4;
     loop {
-        let arrived = arrived(receiver.log());
+        let received_lines = received_lines(receiver.log());
         let all = (0..=PODS).flat_map(|pod| (0..lines).map(move |line| format!("{pod}-{line}")));
-        let missing: Vec<String> = all.filter(|line| !arrived.contains_key(line)).collect();
+        let missing: Vec<String> = all.filter(|line| !received_lines.contains_key(line)).collect();
         if missing.is_empty() {
-            return arrived.values().filter(|times| **times > 1).count();
+            return received_lines.values().filter(|times| **times > 1).count();
         }
         assert!(Instant::now() < until, "{} lines are missing: {missing:?}", missing.len());
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -98,72 +98,73 @@ async fn doubled(receiver: &Process, lines: usize) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_share_logs_without_loss_or_duplicates_on_join_and_leave() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let received = free_port();
     let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
-    let (receiver, _) = start(folder.path(), "receiver", &sink);
+    let (receiver, _) = start(dir.path(), "receiver", &sink);
     let mut pods = Pods::start().await;
-    std::fs::write(folder.path().join("config.alloy"), configuration(&pods.server.url(), received)).unwrap();
-    let node = |name: &str, peer: Option<&str>| node_of_folder(folder.path(), name, peer, &[], &[]);
+    std::fs::write(dir.path().join("config.alloy"), configuration(&pods.server.url(), received)).unwrap();
+    let node = |name: &str, peer: Option<&str>| node_in_dir(dir.path(), name, peer, &[], &[]);
     let (first, address) = node("first", None);
-    first.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
+    first.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
     // A recurring event overwrites any earlier occurrence that has not been read yet.
     pods.write(Duration::from_millis(20)).await;
     let event = format!("{PODS}-0");
-    until("events are followed", PATIENCE, || async { arrived(receiver.log()).contains_key(&event) }).await;
+    until("events are followed", TIMEOUT, || async { received_lines(receiver.log()).contains_key(&event) })
+        .await;
     pods.write(Duration::from_secs(3)).await;
     let (second, other) = node("second", Some(&address));
-    second.ready(&format!("http://{other}/-/ready"), PATIENCE).await.unwrap();
+    second.ready(&format!("http://{other}/-/ready"), TIMEOUT).await.unwrap();
     pods.write(Duration::from_secs(10)).await;
     let (third, _) = node("third", Some(&address));
     pods.write(Duration::from_secs(8)).await;
     let (_, metrics) = get(&format!("http://{other}/metrics")).await;
     let read = metric_sum(&metrics, "collector_source_kubernetes_entries_total").unwrap();
     assert!(read > 0.0 && (read as usize) < PODS * pods.lines, "the second node read only its share: {read}");
-    second.stop(PATIENCE).await.unwrap();
+    second.stop(TIMEOUT).await.unwrap();
     pods.write(Duration::from_secs(3)).await;
-    assert_eq!(doubled(&receiver, pods.lines).await, 0, "no node has crashed");
+    assert_eq!(count_duplicates(&receiver, pods.lines).await, 0, "no node has crashed");
     // If an event recurs while its node is down, only the last occurrence can be recovered.
     pods.repeats = false;
     pods.write(Duration::from_secs(2)).await;
     third.signal(Signal::Kill);
-    third.ended().await;
+    third.exited().await;
     pods.write(Duration::from_secs(3)).await;
-    let doubled = doubled(&receiver, pods.lines).await;
+    let count_duplicates = count_duplicates(&receiver, pods.lines).await;
     assert!(
-        doubled < PODS * pods.lines / 2,
-        "{doubled} of {} lines were duplicated, as if the logs were reread from the start",
+        count_duplicates < PODS * pods.lines / 2,
+        "{count_duplicates} of {} lines were duplicated, as if the logs were reread from the start",
         PODS * pods.lines
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lines_survive_replacement_of_all_nodes_during_outage() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let received = free_port();
     let mut pods = Pods::start().await;
     pods.repeats = false;
     let configuration = configuration(&pods.server.url(), received);
     let configuration = configuration.replace("/push\"", "/push\"\nmax_backoff_period = \"1s\"");
-    std::fs::write(folder.path().join("config.alloy"), configuration).unwrap();
+    std::fs::write(dir.path().join("config.alloy"), configuration).unwrap();
     // Each node has its own storage, and none of them returns.
-    let (mut old, mut address) = node_of_folder(folder.path(), "first", None, &[], &[]);
-    until_reading(&mut pods, &address).await;
+    let (mut old, mut address) = node_in_dir(dir.path(), "first", None, &[], &[]);
+    wait_until_reading(&mut pods, &address).await;
     for name in ["second", "third"] {
-        let (new, new_address) = node_of_folder(folder.path(), name, Some(&address), &[], &[]);
-        until_reading(&mut pods, &new_address).await;
-        let (stopped, ()) = tokio::join!(old.stop(PATIENCE), pods.write(Duration::from_secs(1)));
+        let (new, new_address) = node_in_dir(dir.path(), name, Some(&address), &[], &[]);
+        wait_until_reading(&mut pods, &new_address).await;
+        let (stopped, ()) = tokio::join!(old.stop(TIMEOUT), pods.write(Duration::from_secs(1)));
         stopped.unwrap();
         (old, address) = (new, new_address);
     }
     let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
-    let (receiver, _) = start(folder.path(), "receiver", &sink);
-    assert_eq!(doubled(&receiver, pods.lines).await, 0);
+    let (receiver, _) = start(dir.path(), "receiver", &sink);
+    assert_eq!(count_duplicates(&receiver, pods.lines).await, 0);
 }
 
 /// Writes lines until the node at `address` has read some.
-async fn until_reading(pods: &mut Pods, address: &str) {
-    let deadline = Instant::now() + PATIENCE;
+async fn wait_until_reading(pods: &mut Pods, address: &str) {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         pods.write(Duration::from_millis(200)).await;
         let (_, metrics) = get(&format!("http://{address}/metrics")).await;
@@ -176,7 +177,7 @@ async fn until_reading(pods: &mut Pods, address: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn podlogs_objects_select_pods_and_labels() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let pods = Pods::start().await;
     pods.server.apply(json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "podlogs"},
@@ -203,8 +204,8 @@ async fn podlogs_objects_select_pods_and_labels() {
         "loki.source.podlogs \"all\" {{\nforward_to = [loki.echo.log.receiver]\nclient {{\napi_server = \"{}\"\n}}\n}}\nloki.echo \"log\" {{ }}\n",
         pods.server.url()
     );
-    let (collector, _) = start(folder.path(), "collector", &configuration);
-    until("both pods' lines arrive", PATIENCE, || async { arrived(collector.log()).len() >= 2 }).await;
+    let (collector, _) = start(dir.path(), "collector", &configuration);
+    until("both pods' lines arrive", TIMEOUT, || async { received_lines(collector.log()).len() >= 2 }).await;
     let log = std::fs::read_to_string(collector.log()).unwrap();
     let labels = r#"labels="{instance=\"shop/p1:c\", job=\"shop/some\", pod=\"p1\"}""#;
     assert!(log.contains(labels) && !log.contains("line 0."), "{log}");
@@ -212,7 +213,7 @@ async fn podlogs_objects_select_pods_and_labels() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_example_adds_pod_labels_to_lines() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let server = ApiServer::start().await;
     server.apply(json!({
         "apiVersion": "v1", "kind": "Pod",
@@ -234,9 +235,9 @@ async fn pods_example_adds_pod_labels_to_lines() {
     let text =
         text.replace("sys.env(\"LOKI_URL\")", &format!("\"http://127.0.0.1:{received}/loki/api/v1/push\""));
     let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
-    let (receiver, _) = start(folder.path(), "receiver", &sink);
-    let (_collector, _) = start(folder.path(), "collector", &text);
-    until("the line arrives", PATIENCE, || async { !arrived(receiver.log()).is_empty() }).await;
+    let (receiver, _) = start(dir.path(), "receiver", &sink);
+    let (_collector, _) = start(dir.path(), "collector", &text);
+    until("the line arrives", TIMEOUT, || async { !received_lines(receiver.log()).is_empty() }).await;
     let log = std::fs::read_to_string(receiver.log()).unwrap();
     let labels = r#"{app=\"web\", container=\"nginx\", instance=\"shop/web-1:nginx\", job=\"shop/nginx\", namespace=\"shop\", pod=\"web-1\"}"#;
     assert!(log.contains(labels) && !log.contains("/health"), "{log}");

@@ -7,15 +7,15 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use parking_lot::Mutex;
 use prost::Message as _;
 use proto::prometheus::{Exemplar, TimeSeries, WriteRequest};
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 use tokio::process::Command;
 
-use crate::support::pushed::{Pushed, series, write_request};
-use crate::support::{PATIENCE, collector, free_port, until};
+use crate::support::pushed::{PushCollector, series, write_request};
+use crate::support::{TIMEOUT, collector, free_port, until};
 
 /// `prometheus.receive_http` in front of `prometheus.remote_write` and a mock receiver.
 struct Pipeline {
-    collector: Pushed,
+    collector: PushCollector,
     port: u16,
     receiver_is_up: Arc<AtomicBool>,
     stored: Arc<Mutex<Vec<TimeSeries>>>,
@@ -29,11 +29,11 @@ impl Pipeline {
         let (is_up, store) = (receiver_is_up.clone(), stored.clone());
         let receiver = Server::start(move |request| {
             if !is_up.load(SeqCst) {
-                return answer(503, "down");
+                return build_response(503, "down");
             }
-            let plain = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
-            store.lock().extend(WriteRequest::decode(&plain[..]).unwrap().timeseries);
-            answer(204, "")
+            let decompressed = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
+            store.lock().extend(WriteRequest::decode(&decompressed[..]).unwrap().timeseries);
+            build_response(204, "")
         })
         .await;
         let (port, url) = (free_port(), receiver.url("/write"));
@@ -54,17 +54,23 @@ prometheus.remote_write "out" {{
 }}
 "#
         );
-        Self { collector: Pushed::start(&config).await, port, receiver_is_up, stored, _receiver: receiver }
+        Self {
+            collector: PushCollector::start(&config).await,
+            port,
+            receiver_is_up,
+            stored,
+            _receiver: receiver,
+        }
     }
 
     async fn push(&self, timeseries: Vec<TimeSeries>) {
-        self.collector.accept(self.port, "/api/v1/metrics/write", &[], write_request(timeseries)).await;
+        self.collector.push(self.port, "/api/v1/metrics/write", &[], write_request(timeseries)).await;
     }
 
     /// The numbers of samples and exemplars that the receiver has stored.
     fn stored(&self) -> (usize, usize) {
         let stored = self.stored.lock();
-        let count = |of: fn(&TimeSeries) -> usize| stored.iter().map(of).sum();
+        let count = |field: fn(&TimeSeries) -> usize| stored.iter().map(field).sum();
         (count(|series| series.samples.len()), count(|series| series.exemplars.len()))
     }
 
@@ -80,7 +86,7 @@ prometheus.remote_write "out" {{
     async fn recover(mut self, expected: (usize, usize)) {
         self.receiver_is_up.store(true, SeqCst);
         self.collector.restart().await;
-        until("the backlog is delivered", PATIENCE, || async { self.stored() >= expected }).await;
+        until("the backlog is delivered", TIMEOUT, || async { self.stored() >= expected }).await;
         self.collector.terminate().await;
         assert_eq!(self.stored(), expected);
     }
@@ -110,7 +116,7 @@ async fn sigterm_during_outage_keeps_samples_and_exemplars_on_disk() {
 async fn sigkill_during_outage_keeps_spilled_samples() {
     let pipeline = Pipeline::start(false, "100ms").await;
     pipeline.push(series("m", 50)).await;
-    until("the samples are on disk", PATIENCE, || async { pipeline.items_on_disk().await == 50 }).await;
+    until("the samples are on disk", TIMEOUT, || async { pipeline.items_on_disk().await == 50 }).await;
     pipeline.collector.kill().await;
     pipeline.recover((50, 0)).await;
 }

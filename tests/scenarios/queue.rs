@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use serde_json::{Value, json};
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 use tokio::process::Command;
 
-use crate::support::pushed::{Pushed, contains, series, write_request};
-use crate::support::{PATIENCE, collector, free_port, until};
+use crate::support::pushed::{PushCollector, contains, series, write_request};
+use crate::support::{TIMEOUT, collector, free_port, until};
 
 /// A token that a sender forwards, and that the OTLP queue stores.
 const TOKEN: &str = "s3cr3t-t0ken";
@@ -19,7 +19,7 @@ async fn queue(root: &Path, arguments: &[&str]) -> Output {
     let mut command = Command::new(collector());
     command.arg("queue").args(arguments).args(["--storage.path=data", "otelcol"]);
     command.current_dir(root).kill_on_drop(true);
-    let output = tokio::time::timeout(PATIENCE, command.output()).await.unwrap().unwrap();
+    let output = tokio::time::timeout(TIMEOUT, command.output()).await.unwrap().unwrap();
     assert!(!contains(&output.stdout, TOKEN) && !contains(&output.stderr, TOKEN), "{output:?}");
     output
 }
@@ -62,8 +62,8 @@ fn partition_segments(path: &Path) -> usize {
 }
 
 /// Starts a collector whose receiver is down, and waits until [`BACKLOG`] is on disk.
-async fn collector_with_backlog() -> (Pushed, Server) {
-    let down = Server::start(|_| answer(503, "down")).await;
+async fn collector_with_backlog() -> (PushCollector, Server) {
+    let down = Server::start(|_| build_response(503, "down")).await;
     let url = down.url("");
     let [metrics, logs, traces, profiles] = [(); 4].map(|()| free_port());
     let http = |port: u16| format!("http {{\nlisten_address = \"127.0.0.1\"\nlisten_port = {port}\n}}");
@@ -124,21 +124,21 @@ otelcol.exporter.otlphttp "w" {{
         http(logs),
         http(profiles)
     );
-    let collector = Pushed::start(&config).await;
+    let collector = PushCollector::start(&config).await;
     let json = ("content-type", "application/json");
-    collector.accept(metrics, "/api/v1/metrics/write", &[], write_request(series("queued", 3))).await;
+    collector.push(metrics, "/api/v1/metrics/write", &[], write_request(series("queued", 3))).await;
     for (tenant, lines) in [("team-a", json!([["1", "a"], ["2", "b"]])), ("team-b", json!([["3", "c"]]))] {
         let body = json!({ "streams": [{ "stream": { "job": "j" }, "values": lines }] }).to_string();
-        collector.accept(logs, "/loki/api/v1/push", &[json, ("x-scope-orgid", tenant)], body.into()).await;
+        collector.push(logs, "/loki/api/v1/push", &[json, ("x-scope-orgid", tenant)], body.into()).await;
     }
     let span = json!({ "traceId": "01".repeat(16), "spanId": "02".repeat(8), "name": "span" });
     let body = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span] }] }] }).to_string();
     let headers = [json, ("authorization", TOKEN), ("x-scope-orgid", "team-c")];
-    collector.accept(traces, "/v1/traces", &headers, body.into()).await;
-    collector.accept(profiles, "/ingest?name=app", &[], b"main;work 1".to_vec()).await;
+    collector.push(traces, "/v1/traces", &headers, body.into()).await;
+    collector.push(profiles, "/ingest?name=app", &[], b"main;work 1".to_vec()).await;
     // Each failing tenant moves to a partition. Its items are on disk twice until the move is recorded, and
     // a kill would leave both copies.
-    until("the backlog is on disk", PATIENCE, || async {
+    until("the backlog is on disk", TIMEOUT, || async {
         partition_segments(collector.root()) == 3 && backlog(collector.root()).await == BACKLOG
     })
     .await;
@@ -183,7 +183,7 @@ async fn drain_delivers_each_signal_once_with_the_given_credentials() {
     collector.kill().await;
     let root = collector.root();
     std::fs::write(root.join("key"), format!("{TOKEN}\n")).unwrap();
-    let receiver = Server::start(|_| answer(200, "")).await;
+    let receiver = Server::start(|_| build_response(200, "")).await;
     let url = format!("--url={}", receiver.url("/new"));
     let drain = ["drain", &url, "--header=X-Note: drained", "--header-file=X-Key=key"];
     for (flags, items, path, header) in [
@@ -235,7 +235,7 @@ async fn drain_keeps_undelivered_items_and_counts_rejected_ones() {
     assert_eq!(backlog(root).await, BACKLOG);
     assert_eq!(std::fs::read(&receiver_file).unwrap(), receiver_hash);
 
-    let rejecting = Server::start(|_| answer(400, "invalid data")).await;
+    let rejecting = Server::start(|_| build_response(400, "invalid data")).await;
     let url = format!("--url={}", rejecting.url("/v1/traces"));
     for (flag, items) in [
         ("--component=prometheus.remote_write.w", 3),
@@ -270,7 +270,7 @@ async fn verify_reports_the_file_and_offset_of_a_corrupt_record() {
     assert!(contains(&queue(root, &["list"]).await.stderr, "queue verify"));
     assert_eq!(std::fs::read(&segment).unwrap(), bytes, "neither command modifies the queue");
 
-    let receiver = Server::start(|_| answer(200, "")).await;
+    let receiver = Server::start(|_| build_response(200, "")).await;
     let url = format!("--url={}", receiver.url(""));
     let (code, report) = queue_json(root, &["drain", &url, "--component=prometheus.remote_write.w"]).await;
     assert_eq!((code, report["problems"].as_array().unwrap().len()), (1, 1), "{report}");
@@ -280,7 +280,7 @@ async fn verify_reports_the_file_and_offset_of_a_corrupt_record() {
 async fn drain_does_not_report_a_partial_write_as_delivered() {
     let (collector, _down) = collector_with_backlog().await;
     collector.kill().await;
-    let receiver = Server::start(|_| answer(400, "err-mimir-sample-out-of-order")).await;
+    let receiver = Server::start(|_| build_response(400, "err-mimir-sample-out-of-order")).await;
     let url = format!("--url={}", receiver.url(""));
     let (code, report) =
         queue_json(collector.root(), &["drain", &url, "--component=prometheus.remote_write.w"]).await;
@@ -293,14 +293,15 @@ async fn failing_tenant_stays_in_its_partition_until_later_drain() {
     collector.kill().await;
     let root = collector.root();
     let status = |tenant: &http::HeaderValue| if tenant == "team-a" { 401 } else { 204 };
-    let denying = Server::start(move |request| answer(status(&request.headers()["x-scope-orgid"]), "")).await;
+    let denying =
+        Server::start(move |request| build_response(status(&request.headers()["x-scope-orgid"]), "")).await;
     let url = format!("--url={}", denying.url(""));
     let (code, report) =
         queue_json(root, &["drain", &url, "--component", MODULE_WRITER, "--timeout=5s"]).await;
     assert_eq!((code, counts(&report)), (1, [1, 0, 2]), "{report}");
     assert_eq!(backlog(root).await[..2], [BACKLOG[0], BACKLOG[2]]);
 
-    let receiver = Server::start(|_| answer(204, "")).await;
+    let receiver = Server::start(|_| build_response(204, "")).await;
     let url = format!("--url={}", receiver.url(""));
     let (code, report) = queue_json(root, &["drain", &url, "--component", MODULE_WRITER]).await;
     assert_eq!((code, counts(&report)), (0, [2, 0, 0]), "{report}");

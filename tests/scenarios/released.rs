@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::support::{PATIENCE, collector, free_port, get, until};
+use crate::support::{TIMEOUT, collector, free_port, get, until};
 use loadtest::process::Process;
 use loadtest::receiver::{Receiver, Sink};
 use serde_json::Value;
@@ -40,7 +40,7 @@ const PATHS: [&str; 16] = [
 /// Objects with user-defined keys.
 const MAPS: [&str; 4] = ["labels", "discoveredLabels", "droppedTargetCounts", "external_labels"];
 /// Command lines that exit on their own.
-const ENDS: [&str; 20] = [
+const EXITING_COMMANDS: [&str; 20] = [
     "validate good.alloy",
     "validate broken.alloy",
     "run --server.http.listen-addr=127.0.0.1:0 broken.alloy",
@@ -79,44 +79,44 @@ const HIDDEN_FLAGS: [&str; 11] = [
 
 /// Collects all public names of a binary.
 async fn surface(binary: &Path) -> BTreeSet<String> {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("good.alloy"), "prometheus.exporter.self \"own\" { }\n").unwrap();
-    std::fs::write(folder.path().join("broken.alloy"), "prometheus.exporter.self \"own\" {\n").unwrap();
-    std::fs::write(folder.path().join("prometheus.yml"), "scrape_configs: []\n").unwrap();
-    let mut found = BTreeSet::new();
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("good.alloy"), "prometheus.exporter.self \"own\" { }\n").unwrap();
+    std::fs::write(dir.path().join("broken.alloy"), "prometheus.exporter.self \"own\" {\n").unwrap();
+    std::fs::write(dir.path().join("prometheus.yml"), "scrape_configs: []\n").unwrap();
+    let mut names = BTreeSet::new();
     let mut commands = vec![String::new()];
     while let Some(command) = commands.pop() {
-        let help = run(binary, folder.path(), format!("{command} --help").trim_start()).await;
+        let help = run(binary, dir.path(), format!("{command} --help").trim_start()).await;
         let help = String::from_utf8_lossy(&help.stdout);
         commands.extend(subcommands(&help).map(|name| format!("{command} {name}").trim_start().to_owned()));
         if !command.is_empty() {
-            found.insert(format!("command {command}"));
-            found.extend(flags(&help).map(|flag| format!("flag {command} {flag}")));
-            found.extend(variables(&help).map(|name| format!("variable {command} {name}")));
+            names.insert(format!("command {command}"));
+            names.extend(flags(&help).map(|flag| format!("flag {command} {flag}")));
+            names.extend(variables(&help).map(|name| format!("variable {command} {name}")));
         }
     }
     for flag in HIDDEN_FLAGS {
-        if run(binary, folder.path(), &format!("run {flag} --help")).await.status.success() {
-            found.insert(format!("flag run {flag}"));
+        if run(binary, dir.path(), &format!("run {flag} --help")).await.status.success() {
+            names.insert(format!("flag run {flag}"));
         }
     }
     // Bound but not listening, so that connections are refused.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    for line in ENDS {
+    for line in EXITING_COMMANDS {
         let arguments = line.replace("127.0.0.1:1", &closed.local_addr().unwrap().to_string());
-        let code = run(binary, folder.path(), &arguments).await.status.code().unwrap();
-        found.insert(format!("exit {code} {line}"));
+        let code = run(binary, dir.path(), &arguments).await.status.code().unwrap();
+        names.insert(format!("exit {code} {line}"));
     }
-    at_work(binary, folder.path(), &mut found).await;
-    pipelines::names(binary, &mut found).await;
-    found
+    collect_runtime_names(binary, dir.path(), &mut names).await;
+    pipelines::names(binary, &mut names).await;
+    names
 }
 
-async fn run(binary: &Path, folder: &Path, line: &str) -> std::process::Output {
+async fn run(binary: &Path, dir: &Path, line: &str) -> std::process::Output {
     let mut command = Command::new(binary);
-    command.args(line.split(' ')).current_dir(folder).kill_on_drop(true);
-    tokio::time::timeout(PATIENCE, command.output()).await.expect("the command exits").unwrap()
+    command.args(line.split(' ')).current_dir(dir).kill_on_drop(true);
+    tokio::time::timeout(TIMEOUT, command.output()).await.expect("the command exits").unwrap()
 }
 
 /// The commands that a help text lists.
@@ -142,7 +142,7 @@ fn flags(help: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Collects the names exposed by a node that scrapes itself and forwards the samples.
-async fn at_work(binary: &Path, folder: &Path, found: &mut BTreeSet<String>) {
+async fn collect_runtime_names(binary: &Path, dir: &Path, names: &mut BTreeSet<String>) {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     let config = format!(
         "prometheus.exporter.self \"own\" {{ }}\ndiscovery.relabel \"own\" {{\n\ttargets = prometheus.exporter.self.own.targets\n}}\n\
@@ -152,27 +152,27 @@ async fn at_work(binary: &Path, folder: &Path, found: &mut BTreeSet<String>) {
          prometheus.remote_write \"out\" {{\n\tendpoint {{\n\t\turl = {:?}\n\t\tqueue_config {{\n\t\t\tbatch_send_deadline = \"200ms\"\n\t\t}}\n\t}}\n}}\n",
         receiver.url()
     );
-    std::fs::write(folder.join("config.alloy"), config).unwrap();
+    std::fs::write(dir.join("config.alloy"), config).unwrap();
     let address = format!("127.0.0.1:{}", free_port());
     let mut command = Command::new(binary);
-    command.args(["run", "--cluster.enabled", "--storage.path=data", "config.alloy"]).current_dir(folder);
+    command.args(["run", "--cluster.enabled", "--storage.path=data", "config.alloy"]).current_dir(dir);
     // The default is the host name, which is a key in some responses.
     command.arg("--cluster.node-name=one").arg(format!("--server.http.listen-addr={address}"));
-    let process = Process::spawn("collector", command, &folder.join("log")).unwrap();
-    process.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
+    let process = Process::spawn("collector", command, &dir.join("log")).unwrap();
+    process.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
     let metrics = || async { get(&format!("http://{address}/metrics")).await.1 };
-    until("samples are delivered", PATIENCE, || async {
+    until("samples are delivered", TIMEOUT, || async {
         loadtest::local_cluster::metric_sum(&metrics().await, "prometheus_remote_storage_samples_total")
             .unwrap_or_default()
             > 0.0
     })
     .await;
-    found.extend(metrics().await.lines().filter(|line| !line.starts_with('#')).flat_map(series));
+    names.extend(metrics().await.lines().filter(|line| !line.starts_with('#')).flat_map(series));
     for path in PATHS {
         let (status, body) = get(&format!("http://{address}{path}")).await;
         let body: Value =
             serde_json::from_str(&body).unwrap_or_else(|error| panic!("{path}: {status} {error}: {body}"));
-        fields(&body, &format!("field {path} "), found);
+        fields(&body, &format!("field {path} "), names);
     }
 }
 
@@ -192,16 +192,16 @@ fn is_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|letter| letter == '_' || letter.is_ascii_alphanumeric())
 }
 
-fn fields(value: &Value, path: &str, found: &mut BTreeSet<String>) {
+fn fields(value: &Value, path: &str, names: &mut BTreeSet<String>) {
     match value {
-        Value::Array(items) => items.iter().for_each(|item| fields(item, &format!("{path}[]"), found)),
+        Value::Array(items) => items.iter().for_each(|item| fields(item, &format!("{path}[]"), names)),
         Value::Object(members) => {
             for (name, member) in members {
                 let path = format!("{path}.{name}");
                 if !MAPS.contains(&name.as_str()) {
-                    fields(member, &path, found);
+                    fields(member, &path, names);
                 }
-                found.insert(path);
+                names.insert(path);
             }
         }
         _ => {}
@@ -210,18 +210,18 @@ fn fields(value: &Value, path: &str, found: &mut BTreeSet<String>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn public_names_of_released_versions_still_exist() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     if let Some(other) = std::env::var_os("RELEASED") {
         let text = components::grouped(&surface(&PathBuf::from(other)).await);
-        return std::fs::write(folder.join("new.txt"), text).unwrap();
+        return std::fs::write(dir.join("new.txt"), text).unwrap();
     }
-    let now = surface(&collector()).await;
-    let files = std::fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
+    let current = surface(&collector()).await;
+    let files = std::fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "txt")) {
         let text = std::fs::read_to_string(&path).unwrap();
-        let gone: Vec<String> =
-            text.lines().flat_map(components::ungrouped).filter(|name| !now.contains(name)).collect();
-        assert!(gone.is_empty(), "public names in {} no longer exist: {gone:#?}", path.display());
+        let missing: Vec<String> =
+            text.lines().flat_map(components::ungrouped).filter(|name| !current.contains(name)).collect();
+        assert!(missing.is_empty(), "public names in {} no longer exist: {missing:#?}", path.display());
     }
 }
 
@@ -231,9 +231,9 @@ const QUEUES: [(&str, u64); 1] = [("096c73c-queue.v1", 812)];
 #[tokio::test(flavor = "multi_thread")]
 async fn queues_of_released_versions_are_delivered() {
     for (name, samples) in QUEUES {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
-        let queue = folder.path().join("data/prometheus.remote_write.store/queue/store");
+        let queue = dir.path().join("data/prometheus.remote_write.store/queue/store");
         std::fs::create_dir_all(&queue).unwrap();
         let segment = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name);
         std::fs::copy(segment, queue.join(format!("{0:020}-{0:020}.v1", 0))).unwrap();
@@ -241,14 +241,14 @@ async fn queues_of_released_versions_are_delivered() {
             "prometheus.remote_write \"store\" {{\n\tendpoint {{\n\t\tname = \"store\"\n\t\turl = {:?}\n\t}}\n}}\n",
             receiver.url()
         );
-        std::fs::write(folder.path().join("config.alloy"), config).unwrap();
+        std::fs::write(dir.path().join("config.alloy"), config).unwrap();
         let mut command = Command::new(collector());
         command
             .args(["run", "--server.http.listen-addr=127.0.0.1:0", "--storage.path=data", "config.alloy"])
-            .current_dir(folder.path());
-        let process = Process::spawn("collector", command, &folder.path().join("log")).unwrap();
-        until(name, PATIENCE, || async { receiver.received().samples >= samples }).await;
-        assert!(process.stop(PATIENCE).await.unwrap().status.success(), "{}", process.log_tail());
+            .current_dir(dir.path());
+        let process = Process::spawn("collector", command, &dir.path().join("log")).unwrap();
+        until(name, TIMEOUT, || async { receiver.received().samples >= samples }).await;
+        assert!(process.stop(TIMEOUT).await.unwrap().status.success(), "{}", process.log_tail());
         assert_eq!(receiver.received().samples, samples, "{name}");
     }
 }

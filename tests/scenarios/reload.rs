@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use loadtest::local_cluster::metric_sum;
 use loadtest::process::Process;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
 use crate::logs::start;
-use crate::support::{PATIENCE, free_port, get, until};
+use crate::support::{TIMEOUT, free_port, get, until};
 
 /// A collector whose configuration is replaced and reloaded.
 struct Collector {
@@ -20,7 +20,7 @@ struct Collector {
 impl Collector {
     async fn start(directory: &tempfile::TempDir, config: &str) -> Self {
         let (process, api) = start(directory.path(), "reload", config);
-        process.ready(&format!("http://{api}/-/ready"), PATIENCE).await.unwrap();
+        process.ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
         Self { _process: process, api, config: directory.path().join("reload.alloy") }
     }
 
@@ -57,7 +57,7 @@ fn is_listening(port: u16) -> bool {
     TcpStream::connect(("127.0.0.1", port)).is_ok()
 }
 
-/// One component of each implementation that listens on TCP, with `PORT` as a placeholder.
+/// One component of each implementation that listens on TCP, with `DEFAULT_PORT` as a placeholder.
 const LISTENERS: [&str; 5] = [
     "prometheus.receive_http \"x\" {\nforward_to = []\n\
      http {\nlisten_address = \"127.0.0.1\"\nlisten_port = PORT\n}\n}\n",
@@ -74,15 +74,15 @@ async fn port_in_use_fails_reload_until_it_is_free() {
     let directory = tempfile::tempdir().unwrap();
     let collector = Collector::start(&directory, "").await;
     for listener in LISTENERS {
-        let on = |port: u16| listener.replace("PORT", &port.to_string());
+        let with_port = |port: u16| listener.replace("PORT", &port.to_string());
         let [old, new] = [free_port(), free_port()];
-        collector.assert_accepts(&on(old)).await;
+        collector.assert_accepts(&with_port(old)).await;
         let in_use = TcpListener::bind(("127.0.0.1", new)).unwrap();
-        collector.assert_rejects(&on(new), &format!("listen on 127.0.0.1:{new}")).await;
+        collector.assert_rejects(&with_port(new), &format!("listen on 127.0.0.1:{new}")).await;
         assert!(is_listening(old), "{listener}");
         assert_eq!(collector.get("/-/healthy").await.0, 500, "{listener}");
         drop(in_use);
-        collector.assert_accepts(&on(new)).await;
+        collector.assert_accepts(&with_port(new)).await;
         assert!(is_listening(new) && !is_listening(old), "{listener}");
     }
 }
@@ -96,10 +96,10 @@ async fn failing_listener_rolls_back_other_listeners() {
              http {{\nendpoint = \"127.0.0.1:{http}\"\n}}\n}}\n"
         )
     };
-    let [grpc, http, free, taken] = [(); 4].map(|()| free_port());
+    let [grpc, http, free, occupied] = [(); 4].map(|()| free_port());
     let collector = Collector::start(&directory, &config(grpc, http)).await;
-    let _in_use = TcpListener::bind(("127.0.0.1", taken)).unwrap();
-    for bad in [config(free, taken), config(taken, free)] {
+    let _in_use = TcpListener::bind(("127.0.0.1", occupied)).unwrap();
+    for bad in [config(free, occupied), config(occupied, free)] {
         collector.assert_rejects(&bad, "cannot listen on").await;
         assert!(is_listening(grpc) && is_listening(http) && !is_listening(free));
     }
@@ -124,7 +124,7 @@ async fn port_can_move_to_another_component_in_one_reload() {
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_tls_settings_fail_the_reload() {
     let directory = tempfile::tempdir().unwrap();
-    let server = Server::start(|_| answer(200, "[]")).await;
+    let server = Server::start(|_| build_response(200, "[]")).await;
     let (url, address) = (server.url("/"), server.address());
     let ca = "tls_config {\nca_pem = \"not a certificate\"\n}";
     let certificate = "tls {\ncert_pem = \"not a certificate\"\nkey_pem = \"not a key\"\n}";
@@ -173,7 +173,7 @@ async fn missing_file_or_invalid_certificate_fails_reload() {
 #[tokio::test(flavor = "multi_thread")]
 async fn endpoint_keeps_delivering_if_successor_cannot_open_queue() {
     let directory = tempfile::tempdir().unwrap();
-    let server = Server::start(|_| answer(204, "")).await;
+    let server = Server::start(|_| build_response(204, "")).await;
     let log = directory.path().join("app.log");
     std::fs::write(&log, "").unwrap();
     let config = |name: &str| {
@@ -189,5 +189,5 @@ async fn endpoint_keeps_delivering_if_successor_cannot_open_queue() {
     collector.assert_rejects(&config("new"), "for the disk queue").await;
     std::fs::write(&log, "line\n").unwrap();
     let is_delivered = || server.take().iter().any(|request| request.uri().path() == "/old");
-    until("the previous endpoint delivers", PATIENCE, || std::future::ready(is_delivered())).await;
+    until("the previous endpoint delivers", TIMEOUT, || std::future::ready(is_delivered())).await;
 }

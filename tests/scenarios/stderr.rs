@@ -8,16 +8,16 @@ use bytes::Bytes;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::logs::source;
-use crate::support::{PATIENCE, collector, free_port, get, until};
+use crate::support::{TIMEOUT, collector, free_port, get, until};
 
 /// A collector that logs every pushed line to a pipe.
-struct Piped {
+struct PipedCollector {
     child: Child,
     api: String,
     push_port: u16,
 }
 
-impl Piped {
+impl PipedCollector {
     async fn start(directory: &Path) -> Self {
         let (api, push_port) = (format!("127.0.0.1:{}", free_port()), free_port());
         let file = directory.join("config.alloy");
@@ -27,12 +27,12 @@ impl Piped {
         command.args(["run", &format!("--server.http.listen-addr={api}")]);
         command.arg(format!("--storage.path={}", directory.join("data").display())).arg(file);
         let piped = Self { child: command.stderr(Stdio::piped()).spawn().unwrap(), api, push_port };
-        until("the collector is ready", PATIENCE, async || piped.get("/-/ready").await.0 == 200).await;
+        until("the collector is ready", TIMEOUT, async || piped.get("/-/ready").await.0 == 200).await;
         piped
     }
 
     async fn get(&self, path: &str) -> (u16, String) {
-        tokio::time::timeout(PATIENCE, get(&format!("http://{}{path}", self.api))).await.unwrap()
+        tokio::time::timeout(TIMEOUT, get(&format!("http://{}{path}", self.api))).await.unwrap()
     }
 
     /// Pushes 1 MB, which is more than a pipe holds.
@@ -41,12 +41,12 @@ impl Piped {
             net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
         let body = Bytes::from(format!("{}\n", "a".repeat(9_999)).repeat(100));
         let url = format!("http://127.0.0.1:{}/loki/api/v1/raw", self.push_port);
-        client.ask(http::Request::post(url).body(body.into()).unwrap(), PATIENCE).await.unwrap();
+        client.fetch(http::Request::post(url).body(body.into()).unwrap(), TIMEOUT).await.unwrap();
     }
 
     async fn stop(&mut self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
-        until("the collector exits", PATIENCE, || {
+        until("the collector exits", TIMEOUT, || {
             std::future::ready(self.child.try_wait().unwrap().is_some())
         })
         .await;
@@ -54,7 +54,7 @@ impl Piped {
     }
 }
 
-impl Drop for Piped {
+impl Drop for PipedCollector {
     fn drop(&mut self) {
         let _ = self.child.kill(); // it has usually exited
         let _ = self.child.wait();
@@ -64,8 +64,8 @@ impl Drop for Piped {
 #[tokio::test(flavor = "multi_thread")]
 async fn full_pipe_blocks_neither_reload_nor_shutdown() {
     let directory = tempfile::tempdir().unwrap();
-    let mut program = Piped::start(directory.path()).await;
-    until("dropped lines are counted", PATIENCE, async || {
+    let mut program = PipedCollector::start(directory.path()).await;
+    until("dropped lines are counted", TIMEOUT, async || {
         program.push().await;
         let metrics = program.get("/metrics").await.1;
         let mut counts = metrics
@@ -81,7 +81,7 @@ async fn full_pipe_blocks_neither_reload_nor_shutdown() {
 #[tokio::test(flavor = "multi_thread")]
 async fn final_log_lines_reach_a_working_pipe() {
     let directory = tempfile::tempdir().unwrap();
-    let mut program = Piped::start(directory.path()).await;
+    let mut program = PipedCollector::start(directory.path()).await;
     program.push().await;
     let mut pipe = program.child.stderr.take().unwrap();
     let reader = std::thread::spawn(move || {

@@ -3,21 +3,21 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::support::node::{counter, node, ready, refused};
-use crate::support::papers::{Authority, flags};
-use crate::support::{PATIENCE, collector, get, until};
+use crate::support::certificates::{Authority, flags};
+use crate::support::node::{assert_join_rejected, counter, node, ready};
+use crate::support::{TIMEOUT, collector, get, until};
 use bytes::Bytes;
 use loadtest::process::Process;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
-const HERE: &str = "127.0.0.1";
+const LOCALHOST: &str = "127.0.0.1";
 
-fn papers(folder: &Path, name: &str, by: &Authority, trusted: &[&Authority]) -> Vec<String> {
-    let folder: PathBuf = folder.join(name);
-    by.write(&folder, HERE, trusted);
-    flags(&folder)
+fn certificates(dir: &Path, name: &str, issuer: &Authority, trusted: &[&Authority]) -> Vec<String> {
+    let dir: PathBuf = dir.join(name);
+    issuer.write(&dir, LOCALHOST, trusted);
+    flags(&dir)
 }
 
 async fn nodes(address: &str) -> usize {
@@ -25,21 +25,22 @@ async fn nodes(address: &str) -> usize {
     text.matches("\"participant\"").count()
 }
 
-async fn started(folder: &Path, name: &str, peer: Option<&str>, flags: &[String]) -> (Process, String) {
-    let (process, address) = node(folder, name, peer, flags);
-    process.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
+async fn start_ready(dir: &Path, name: &str, peer: Option<&str>, flags: &[String]) -> (Process, String) {
+    let (process, address) = node(dir, name, peer, flags);
+    process.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
     (process, address)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tls_cluster_shares_targets_and_serves_http_and_https() {
     let ca = Authority::new();
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
-    let (_first, address) = started(folder, "first", None, &papers(folder, "1", &ca, &[&ca])).await;
-    let (_second, _) = started(folder, "second", Some(&address), &papers(folder, "2", &ca, &[&ca])).await;
-    let (_third, third) = started(folder, "third", Some(&address), &papers(folder, "3", &ca, &[&ca])).await;
-    until("three nodes", PATIENCE, || async { nodes(&address).await == 3 && nodes(&third).await == 3 }).await;
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_first, address) = start_ready(dir, "first", None, &certificates(dir, "1", &ca, &[&ca])).await;
+    let (_second, _) = start_ready(dir, "second", Some(&address), &certificates(dir, "2", &ca, &[&ca])).await;
+    let (_third, third) =
+        start_ready(dir, "third", Some(&address), &certificates(dir, "3", &ca, &[&ca])).await;
+    until("three nodes", TIMEOUT, || async { nodes(&address).await == 3 && nodes(&third).await == 3 }).await;
     assert_eq!(counter(&address, "collector_cluster_rejected_peers_total|reason").await, 0.0);
     let mut config = net::HttpClientConfig::default();
     config.tls_config.ca_pem.clone_from(&ca.pem);
@@ -55,65 +56,65 @@ async fn tls_cluster_shares_targets_and_serves_http_and_https() {
 #[tokio::test(flavor = "multi_thread")]
 async fn plaintext_and_tls_nodes_reject_each_other() {
     let ca = Authority::new();
-    let folder = tempfile::tempdir().unwrap();
-    let tls = papers(folder.path(), "tls", &ca, &[&ca]);
-    refused(tls.clone(), Vec::new(), "tls").await;
-    refused(Vec::new(), tls, "tls").await;
+    let dir = tempfile::tempdir().unwrap();
+    let tls = certificates(dir.path(), "tls", &ca, &[&ca]);
+    assert_join_rejected(tls.clone(), Vec::new(), "tls").await;
+    assert_join_rejected(Vec::new(), tls, "tls").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificate_from_another_ca_is_rejected_on_both_sides() {
     let ours = Authority::new();
     let theirs = Authority::new();
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     // The other node trusts our CA and its own, which signed its certificate.
-    let stranger = papers(folder.path(), "theirs", &theirs, &[&ours, &theirs]);
-    refused(papers(folder.path(), "ours", &ours, &[&ours]), stranger, "tls").await;
+    let untrusted = certificates(dir.path(), "theirs", &theirs, &[&ours, &theirs]);
+    assert_join_rejected(certificates(dir.path(), "ours", &ours, &[&ours]), untrusted, "tls").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_key_must_match_even_with_tls() {
     let ca = Authority::new();
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let with_key = |name: &str| {
-        let file = folder.path().join(name);
+        let file = dir.path().join(name);
         std::fs::write(&file, format!("{name}-0123456789abcdef\n")).unwrap();
         [
-            papers(folder.path(), &format!("certs-{name}"), &ca, &[&ca]),
+            certificates(dir.path(), &format!("certs-{name}"), &ca, &[&ca]),
             vec![format!("--cluster.key-file={}", file.display())],
         ]
         .concat()
     };
-    refused(with_key("ours"), with_key("theirs"), "key").await;
+    assert_join_rejected(with_key("ours"), with_key("theirs"), "key").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificates_and_key_rotate_without_restart() {
     let old = Authority::new();
     let new = Authority::new();
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
     let key = |name: &str, text: &str| {
-        let file = folder.join(name);
+        let file = dir.join(name);
         std::fs::write(&file, text).unwrap();
         vec![format!("--cluster.key-file={}", file.display())]
     };
     let [first_key, second_key] = ["the-first-key-of-all", "the-second-key-of-all"];
-    let flags = [papers(folder, "certs", &old, &[&old]), key("key", first_key)].concat();
-    let (first, address) = started(folder, "first", None, &flags).await;
-    new.write(&folder.join("certs"), HERE, &[&new]);
+    let flags = [certificates(dir, "certs", &old, &[&old]), key("key", first_key)].concat();
+    let (first, address) = start_ready(dir, "first", None, &flags).await;
+    new.write(&dir.join("certs"), LOCALHOST, &[&new]);
     key("key", &format!("{second_key}\n{first_key}\n"));
-    let told = |part: &'static str| {
+    let is_logged = |part: &'static str| {
         let log = std::fs::read_to_string(first.log()).unwrap();
         async move { log.contains(part) }
     };
-    until("the new certificates are used", PATIENCE, || told("kind=certificates")).await;
-    until("the new key is used", PATIENCE, || told("kind=key")).await;
-    let newcomer = [papers(folder, "new", &new, &[&new]), key("new-key", second_key)].concat();
-    let (_second, _) = started(folder, "second", Some(&address), &newcomer).await;
-    until("two nodes", PATIENCE, || async { nodes(&address).await == 2 }).await;
-    std::fs::write(folder.join("certs/cert.pem"), "rubbish").unwrap();
-    until("the invalid certificate is reported", PATIENCE, || async {
+    until("the new certificates are used", TIMEOUT, || is_logged("kind=certificates")).await;
+    until("the new key is used", TIMEOUT, || is_logged("kind=key")).await;
+    let new_node_flags = [certificates(dir, "new", &new, &[&new]), key("new-key", second_key)].concat();
+    let (_second, _) = start_ready(dir, "second", Some(&address), &new_node_flags).await;
+    until("two nodes", TIMEOUT, || async { nodes(&address).await == 2 }).await;
+    std::fs::write(dir.join("certs/cert.pem"), "rubbish").unwrap();
+    until("the invalid certificate is reported", TIMEOUT, || async {
         counter(&address, "collector_cluster_credentials_stale|kind=\"certificates\"").await == 1.0
     })
     .await;
@@ -129,22 +130,22 @@ async fn certificates_and_key_rotate_without_restart() {
 #[tokio::test]
 async fn expired_or_missing_certificates_fail_at_startup() {
     let ca = Authority::new();
-    let folder = tempfile::tempdir().unwrap();
-    let config = folder.path().join("config.alloy");
+    let dir = tempfile::tempdir().unwrap();
+    let config = dir.path().join("config.alloy");
     std::fs::write(&config, "").unwrap();
-    let old = folder.path().join("old");
-    ca.write_until(&old, HERE, &[&ca], 2020);
-    for (papers, part) in [
+    let old = dir.path().join("old");
+    ca.write_until(&old, LOCALHOST, &[&ca], 2020);
+    for (certificates, part) in [
         (flags(&old), "expired at 2020-01-01"),
         (flags(Path::new("/nowhere")), "--cluster.tls-ca-path: cannot read"),
     ] {
         let mut command = Command::new(collector());
         command
             .args(["run", "--cluster.enabled", "--server.http.listen-addr=127.0.0.1:0"])
-            .args(papers)
+            .args(certificates)
             .arg(&config)
             .kill_on_drop(true);
-        let output = tokio::time::timeout(PATIENCE, command.output()).await.unwrap().unwrap();
+        let output = tokio::time::timeout(TIMEOUT, command.output()).await.unwrap().unwrap();
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.code() == Some(1) && text.contains(part), "{text}");
     }
@@ -153,29 +154,29 @@ async fn expired_or_missing_certificates_fail_at_startup() {
 #[tokio::test(flavor = "multi_thread")]
 async fn half_open_connections_block_no_client() {
     let ca = Authority::new();
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
-    let (_first, address) = started(folder, "first", None, &papers(folder, "1", &ca, &[&ca])).await;
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (_first, address) = start_ready(dir, "first", None, &certificates(dir, "1", &ca, &[&ca])).await;
     // This process holds one end of every connection, so raise the descriptor limit.
     let mut limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
     limit.current = limit.maximum;
     rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
-    let mut strangers = Vec::new();
+    let mut connections = Vec::new();
     let hello = [0x16, 0x03, 0x01, 0x02, 0x00];
     // On a slow machine, the first connections time out before they are evicted.
-    while strangers.len() < 5_000
+    while connections.len() < 5_000
         || counter(&address, "collector_server_connections_crowded_out_total|").await < 900.0
     {
-        assert!(strangers.len() < 15_000, "no connection was evicted");
+        assert!(connections.len() < 15_000, "no connection was evicted");
         for _ in 0..500 {
-            let mut stranger = TcpStream::connect(&address).await.unwrap();
+            let mut untrusted = TcpStream::connect(&address).await.unwrap();
             // Send the start of a handshake. The earliest connections may already be closed.
-            let _ = stranger.write_all(&hello).await;
-            strangers.push(stranger);
+            let _ = untrusted.write_all(&hello).await;
+            connections.push(untrusted);
         }
     }
     assert_eq!(ready(&address).await.0, 200);
-    let (_second, _) = started(folder, "second", Some(&address), &papers(folder, "2", &ca, &[&ca])).await;
-    until("two nodes", PATIENCE, || async { nodes(&address).await == 2 }).await;
-    drop(strangers);
+    let (_second, _) = start_ready(dir, "second", Some(&address), &certificates(dir, "2", &ca, &[&ca])).await;
+    until("two nodes", TIMEOUT, || async { nodes(&address).await == 2 }).await;
+    drop(connections);
 }

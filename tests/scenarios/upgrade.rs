@@ -1,7 +1,7 @@
 //! Nodes of the released version and of this one in one cluster. `cargo xtask upgrade` builds the former and
 //! runs this.
 
-use crate::support::calm::calmly;
+use crate::support::cpu_starvation::retry_if_starved;
 use crate::support::scenario::loadtest;
 
 /// Old nodes are replaced one by one; while both kinds run, a new node joins, and one of each kind is killed.
@@ -21,8 +21,8 @@ for: 65s
 #[ignore = "needs the released binary: cargo xtask upgrade"]
 async fn rolling_upgrade_from_release_loses_nothing_under_both_policies() {
     let released = std::env::var("RELEASED").expect("RELEASED must be the path of the released binary");
-    let folder = tempfile::tempdir().unwrap();
-    let (scenario, key) = (folder.path().join("upgrade.yaml"), folder.path().join("key"));
+    let dir = tempfile::tempdir().unwrap();
+    let (scenario, key) = (dir.path().join("upgrade.yaml"), dir.path().join("key"));
     std::fs::write(&scenario, SCENARIO).unwrap();
     std::fs::write(&key, "0123456789abcdef0123456789abcdef").unwrap();
     for policy in ["both", "majority"] {
@@ -32,7 +32,7 @@ async fn rolling_upgrade_from_release_loses_nothing_under_both_policies() {
             format!("--node-arg=--cluster.key-file={}", key.display()),
             format!("--node-arg=--cluster.partition-policy={policy}"),
         ];
-        calmly(async || {
+        retry_if_starved(async || {
             let output = loadtest(&arguments.each_ref().map(String::as_str)).await;
             println!("{policy}: {}", String::from_utf8_lossy(&output.stdout));
             assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

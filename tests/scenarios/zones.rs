@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::node::node_of_folder;
+use crate::support::node::node_in_dir;
 use crate::support::{get, until};
 use loadtest::targets::{TargetOptions, Targets};
 use serde_json::Value;
@@ -23,21 +23,21 @@ async fn each_target_is_assigned_to_node_in_its_zone() {
          clustering {{\nenabled = true\n}}\n}}\n",
         listed.collect::<String>()
     );
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("config.alloy"), config).unwrap();
-    let start =
-        |zone, peer| node_of_folder(folder.path(), zone, peer, &[format!("--cluster.zone={zone}")], &[]);
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("config.alloy"), config).unwrap();
+    let start = |zone, peer| node_in_dir(dir.path(), zone, peer, &[format!("--cluster.zone={zone}")], &[]);
     let (north, address) = start(ZONES[0], None);
     north.ready(&format!("http://{address}/-/ready"), Duration::from_secs(60)).await.unwrap();
     let _south = start(ZONES[1], Some(&address));
     // Targets that were not measured in time for one placement table move with the next, 30 seconds later.
     until("all targets are in their zones", Duration::from_secs(150), || async {
         let (_, text) = get(&format!("http://{address}/api/v1/targets?scope=cluster")).await;
-        let answer: Value = serde_json::from_str(&text).unwrap_or_default();
-        let is_at_home = |target: &&Value| {
+        let response: Value = serde_json::from_str(&text).unwrap_or_default();
+        let is_in_own_zone = |target: &&Value| {
             target["labels"]["instance"].as_str().unwrap().split('-').next() == target["owner"].as_str()
         };
-        answer["data"]["activeTargets"].as_array().into_iter().flatten().filter(is_at_home).count() == TARGETS
+        response["data"]["activeTargets"].as_array().into_iter().flatten().filter(is_in_own_zone).count()
+            == TARGETS
     })
     .await;
     until("the explanation includes the zones", Duration::from_secs(60), || async {

@@ -67,7 +67,7 @@ pub fn fetch(packages: &[&str]) -> Result<PathBuf> {
     }
     let apt = Apt::new(&root.join("apt"))?;
     apt.update()?;
-    let libraries = apt.lacking_libraries(&missing)?;
+    let libraries = apt.missing_libraries(&missing)?;
     let libraries = libraries.iter().map(String::as_str).filter(|name| !missing.contains(name));
     // Unpack libraries first, so that a package's marker implies that its libraries are present.
     let all: Vec<&str> =
@@ -76,7 +76,7 @@ pub fn fetch(packages: &[&str]) -> Result<PathBuf> {
     // Use a single call, because apt rereads its lists each time.
     run::succeed(apt.command().arg("download").args(&all))?;
     for package in all {
-        unpack(&apt.downloaded(package)?, &root)?;
+        extract(&apt.downloaded(package)?, &root)?;
         fs::write(marker(&root, package), "")?;
     }
     Ok(root)
@@ -86,32 +86,32 @@ fn marker(root: &Path, package: &str) -> PathBuf {
     root.join(format!(".{package}"))
 }
 
-fn unpack(package: &Path, root: &Path) -> Result<()> {
+fn extract(package: &Path, root: &Path) -> Result<()> {
     run::succeed(Command::new("dpkg").arg("-x").arg(package).arg(root))
         .context("dpkg is required to extract Debian packages")
 }
 
 /// Runs apt with a private state directory.
 struct Apt {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Apt {
-    fn new(folder: &Path) -> Result<Self> {
-        for below in ["lists/partial", "cache/archives/partial", "packages"] {
-            fs::create_dir_all(folder.join(below))?;
+    fn new(dir: &Path) -> Result<Self> {
+        for subdir in ["lists/partial", "cache/archives/partial", "packages"] {
+            fs::create_dir_all(dir.join(subdir))?;
         }
-        Ok(Self { folder: folder.to_owned() })
+        Ok(Self { dir: dir.to_owned() })
     }
 
     fn command(&self) -> Command {
         let mut command = Command::new("apt-get");
-        for (option, below) in [("Dir::State::lists", "lists"), ("Dir::Cache", "cache")] {
-            command.arg("-o").arg(format!("{option}={}", self.folder.join(below).display()));
+        for (option, subdir) in [("Dir::State::lists", "lists"), ("Dir::Cache", "cache")] {
+            command.arg("-o").arg(format!("{option}={}", self.dir.join(subdir).display()));
         }
         // Root would drop to the user `_apt`, which can't write below target/.
         command.args(["-o", "Debug::NoLocking=1", "-o", "APT::Sandbox::User=root", "-qq"]);
-        command.current_dir(self.folder.join("packages"));
+        command.current_dir(self.dir.join("packages"));
         command
     }
 
@@ -121,7 +121,7 @@ impl Apt {
     }
 
     /// Returns the libraries that an installation would add and that are not installed in any version.
-    fn lacking_libraries(&self, packages: &[&str]) -> Result<Vec<String>> {
+    fn missing_libraries(&self, packages: &[&str]) -> Result<Vec<String>> {
         let mut command = self.command();
         let plan =
             command.args(["--simulate", "--no-install-recommends", "install"]).args(packages).output()?;
@@ -142,12 +142,12 @@ impl Apt {
 
     fn downloaded(&self, package: &str) -> Result<PathBuf> {
         let prefix = format!("{package}_");
-        for entry in fs::read_dir(self.folder.join("packages"))? {
+        for entry in fs::read_dir(self.dir.join("packages"))? {
             let path = entry?.path();
             if path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&prefix)) {
                 return Ok(path);
             }
         }
-        bail!("apt-get download {package} created no file in {}", self.folder.display())
+        bail!("apt-get download {package} created no file in {}", self.dir.display())
     }
 }

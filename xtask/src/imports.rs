@@ -22,8 +22,8 @@ type Imports = BTreeMap<Path, Vec<Path>>;
 ///
 /// Lists the modules that are part of a cycle.
 pub fn check() -> Result<()> {
-    for folder in CRATES {
-        let root = run::root().join(folder);
+    for dir in CRATES {
+        let root = run::root().join(dir);
         let mut imports = Imports::new();
         for file in run::output(Command::new("git").current_dir(&root).args(["ls-files", "*.rs"]))?.lines() {
             let names = file.trim_end_matches(".rs").split('/').filter(|name| !["mod", "lib"].contains(name));
@@ -31,26 +31,26 @@ pub fn check() -> Result<()> {
             let exempt = module.iter().any(|name| EXEMPT.contains(&&**name));
             let source =
                 std::fs::read_to_string(root.join(file)).ok().filter(|_| !exempt).unwrap_or_default();
-            imports.insert(module.clone(), imported(&module, &source));
+            imports.insert(module.clone(), parse_imports(&module, &source));
         }
-        let cyclic = on_cycles(&imports);
+        let cyclic = modules_in_cycles(&imports);
         if !cyclic.is_empty() {
-            bail!("{folder}: import cycle; move the shared items to a lower module: {}", cyclic.join(", "));
+            bail!("{dir}: import cycle; move the shared items to a lower module: {}", cyclic.join(", "));
         }
     }
     Ok(())
 }
 
 /// The paths of the `use` declarations at the top level of a file.
-fn imported(module: &Path, source: &str) -> Vec<Path> {
+fn parse_imports(module: &Path, source: &str) -> Vec<Path> {
     let starts = ["\nuse ", "\npub use ", "\npub(crate) use ", "\npub(super) use "];
     let trees = starts.iter().flat_map(|start| source.split(start).skip(1));
     let mut paths = Vec::new();
     for tree in trees.filter_map(|rest| rest.split_inclusive(';').next()) {
         let mut prefixes = vec![module.clone()];
-        for piece in tree.split_inclusive(['{', '}', ',', ';']) {
-            let (names, end) = piece.split_at(piece.len() - 1);
-            let path = joined(prefixes.last().cloned().unwrap_or_default(), names);
+        for token in tree.split_inclusive(['{', '}', ',', ';']) {
+            let (names, end) = token.split_at(token.len() - 1);
+            let path = join_path(prefixes.last().cloned().unwrap_or_default(), names);
             match end {
                 "{" => prefixes.push(path),
                 _ if names.trim().is_empty() => {}
@@ -62,7 +62,7 @@ fn imported(module: &Path, source: &str) -> Vec<Path> {
     paths
 }
 
-fn joined(mut path: Path, names: &str) -> Path {
+fn join_path(mut path: Path, names: &str) -> Path {
     for name in names.split("::").filter_map(|name| name.split_whitespace().next()) {
         match name {
             "crate" => path.clear(),
@@ -76,22 +76,26 @@ fn joined(mut path: Path, names: &str) -> Path {
 
 /// Resolves a path to its defining module, following re-exports. Returns `None` for the crate root and other
 /// crates.
-fn home<'a>(imports: &'a Imports, path: &Path) -> Option<&'a Path> {
+fn defining_module<'a>(imports: &'a Imports, path: &Path) -> Option<&'a Path> {
     let (module, uses) = (1..=path.len()).rev().find_map(|length| imports.get_key_value(&path[..length]))?;
     let export = uses.iter().find(|used| *used != path && used.last() == path.get(module.len()));
-    export.map_or(Some(module), |export| home(imports, export))
+    export.map_or(Some(module), |export| defining_module(imports, export))
 }
 
-fn on_cycles(imports: &Imports) -> Vec<String> {
+fn modules_in_cycles(imports: &Imports) -> Vec<String> {
     let next = |module: &Path| -> Vec<&Path> {
-        imports[module].iter().filter_map(|path| home(imports, path)).filter(|home| *home != module).collect()
+        imports[module]
+            .iter()
+            .filter_map(|path| defining_module(imports, path))
+            .filter(|defining_module| *defining_module != module)
+            .collect()
     };
     let reaches_itself = |module: &&Path| {
         let mut seen = BTreeSet::new();
-        let mut open = next(module);
-        while let Some(reached) = open.pop() {
+        let mut stack = next(module);
+        while let Some(reached) = stack.pop() {
             if seen.insert(reached) {
-                open.extend(next(reached));
+                stack.extend(next(reached));
             }
         }
         seen.contains(module)
@@ -110,8 +114,10 @@ mod checks {
             ("a::c", "\nuse super::{B, d::{self, D}};"),
             ("a::d", last),
         ];
-        let file = |(name, source)| (joined(Path::new(), name), imported(&joined(Path::new(), name), source));
-        on_cycles(&files.map(file).into())
+        let file = |(name, source)| {
+            (join_path(Path::new(), name), parse_imports(&join_path(Path::new(), name), source))
+        };
+        modules_in_cycles(&files.map(file).into())
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! `cargo xtask …`: development tasks. Each subcommand has its own file, and this one dispatches to them.
 
-mod arrows;
 mod debian;
 mod dependencies;
 mod e2e;
 mod imports;
+mod layers;
 mod pictures;
 #[cfg(feature = "proto")]
 mod proto;
@@ -37,7 +37,7 @@ fn main() -> Result<()> {
         "test" => tests::run(rest),
         "debian" if rest.is_empty() => debian::fetch(debian::TEST_PACKAGES).map(|_| ()),
         "debian" => debian::fetch(&rest.iter().map(String::as_str).collect::<Vec<_>>()).map(|_| ()),
-        "check" => [arrows::check, imports::check, dependencies::check, style::check]
+        "check" => [layers::check, imports::check, dependencies::check, style::check]
             .iter()
             .try_for_each(|check| check()),
         "e2e" => e2e::run(rest),

@@ -6,25 +6,23 @@ use anyhow::Result;
 
 use crate::run;
 
-const FOLDER: &str = "docs/reference";
+const DIR: &str = "docs/reference";
 
 /// Writes the pages.
 ///
 /// # Errors
 /// The program can't be built or the pages can't be written.
 pub fn write() -> Result<()> {
-    write_to(&run::root().join(FOLDER))
+    write_to(&run::root().join(DIR))
 }
 
-fn write_to(folder: &Path) -> Result<()> {
+fn write_to(dir: &Path) -> Result<()> {
     // Remove the pages of components that no longer exist. The parent directory also has hand-written pages.
-    let components = folder.join("components");
+    let components = dir.join("components");
     if components.exists() {
         std::fs::remove_dir_all(components)?;
     }
     run::succeed(
-        run::cargo()
-            .args(["run", "--quiet", "--package", "collector", "--", "tools", "reference"])
-            .arg(folder),
+        run::cargo().args(["run", "--quiet", "--package", "collector", "--", "tools", "reference"]).arg(dir),
     )
 }

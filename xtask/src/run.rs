@@ -7,8 +7,8 @@ use anyhow::{Context as _, Result, bail};
 
 /// The workspace's root.
 pub fn root() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().unwrap_or(here).to_owned()
+    let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
+    manifest_dir.parent().unwrap_or(manifest_dir).to_owned()
 }
 
 /// Returns Cargo's target directory.
@@ -42,7 +42,7 @@ pub fn succeed(command: &mut Command) -> Result<()> {
     let status =
         command.status().with_context(|| format!("failed to start {}", command.get_program().display()))?;
     if !status.success() {
-        bail!("{} failed with {status}", shown(command));
+        bail!("{} failed with {status}", format_command(command));
     }
     Ok(())
 }
@@ -58,7 +58,7 @@ pub fn output(command: &mut Command) -> Result<String> {
     if !output.status.success() {
         bail!(
             "{} failed with {}: {}",
-            shown(command),
+            format_command(command),
             output.status,
             String::from_utf8_lossy(&output.stderr).trim()
         );
@@ -66,7 +66,7 @@ pub fn output(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-fn shown(command: &Command) -> String {
+fn format_command(command: &Command) -> String {
     let mut text = command.get_program().to_string_lossy().into_owned();
     for argument in command.get_args() {
         text.push(' ');

@@ -8,20 +8,20 @@ use anyhow::{Result, bail};
 
 use crate::run;
 
-/// The maximum number of lines per file. Exceptions are listed in [`LONG`].
+/// The maximum number of lines per file. Exceptions are listed in [`LONG_FILES`].
 const MAX_LINES: usize = 700;
 /// Files that may be longer, each with its reason.
-const LONG: &[&str] = &[];
+const LONG_FILES: &[&str] = &[];
 /// File names that are too generic.
-const EMPTY_NAMES: &[&str] = &["util", "utils", "common", "manager", "helpers", "misc"];
+const GENERIC_NAMES: &[&str] = &["util", "utils", "common", "manager", "helpers", "misc"];
 
 /// The maximum width of a comment line. rustfmt wraps only code.
 const MAX_COMMENT: usize = 110;
 /// Obsolete project terms and their standard replacements (docs/development/glossary.md).
-const WORDS: &[(&str, &str)] =
+const OBSOLETE_TERMS: &[(&str, &str)] =
     &[("fleet", "cluster"), ("taker", "new owner"), ("adopter", "backlog receiver"), ("heir", "successor")];
 /// Files in which an obsolete term is part of a released format.
-const RELEASED_WORDS: &[&str] = &["crates/app/loadtest/src/scenario/file.rs", "xtask/src/style.rs"];
+const OBSOLETE_TERM_EXEMPTIONS: &[&str] = &["crates/app/loadtest/src/scenario/file.rs", "xtask/src/style.rs"];
 
 /// Checks every Rust file that is kept in the repository.
 ///
@@ -35,10 +35,10 @@ pub fn check() -> Result<()> {
         // A file may be deleted and not yet committed.
         let Ok(text) = fs::read_to_string(run::root().join(name)) else { continue };
         if name.ends_with(".rs") {
-            findings.extend(look(&PathBuf::from(name), &text));
+            findings.extend(check_source(&PathBuf::from(name), &text));
         }
-        if !RELEASED_WORDS.contains(&name) {
-            findings.extend(old_words(name, &text));
+        if !OBSOLETE_TERM_EXEMPTIONS.contains(&name) {
+            findings.extend(obsolete_terms(name, &text));
         }
     }
     if findings.is_empty() {
@@ -47,23 +47,23 @@ pub fn check() -> Result<()> {
     bail!("style violations:\n  {}", findings.join("\n  "))
 }
 
-fn look(name: &Path, source: &str) -> Vec<String> {
+fn check_source(name: &Path, source: &str) -> Vec<String> {
     let mut findings = Vec::new();
-    let shown = name.display();
+    let path = name.display();
     let generated = source.starts_with("// @generated") || source.contains("// @generated");
     if !source.starts_with("//!") && !generated {
-        findings.push(format!("{shown}: missing `//!` module comment"));
+        findings.push(format!("{path}: missing `//!` module comment"));
     }
     let lines = source.lines().count();
-    if lines > MAX_LINES && !generated && !LONG.contains(&shown.to_string().as_str()) {
-        findings.push(format!("{shown}: {lines} lines is too long; split the file"));
+    if lines > MAX_LINES && !generated && !LONG_FILES.contains(&path.to_string().as_str()) {
+        findings.push(format!("{path}: {lines} lines is too long; split the file"));
     }
     let stem = name.file_stem().unwrap_or_default().to_string_lossy();
-    if EMPTY_NAMES.contains(&&*stem) {
-        findings.push(format!("{shown}: the file name `{stem}` is too generic"));
+    if GENERIC_NAMES.contains(&&*stem) {
+        findings.push(format!("{path}: the file name `{stem}` is too generic"));
     }
     let long = long_comment(source).filter(|_| !source.starts_with("// @generated"));
-    findings.extend(long.map(|line| format!("{shown}: a comment is wider than {MAX_COMMENT}: {line}")));
+    findings.extend(long.map(|line| format!("{path}: a comment is wider than {MAX_COMMENT}: {line}")));
     findings
 }
 
@@ -80,11 +80,11 @@ fn long_comment(source: &str) -> Option<&str> {
 }
 
 /// Words that the glossary has replaced.
-fn old_words(name: &str, text: &str) -> Vec<String> {
+fn obsolete_terms(name: &str, text: &str) -> Vec<String> {
     let words: std::collections::BTreeSet<String> =
         text.split(|letter: char| !letter.is_ascii_alphanumeric()).map(str::to_ascii_lowercase).collect();
-    let is_there = |old: &str| words.contains(old) || words.contains(&format!("{old}s"));
-    let found = WORDS.iter().filter(|(old, _)| is_there(old));
+    let is_used = |old: &str| words.contains(old) || words.contains(&format!("{old}s"));
+    let found = OBSOLETE_TERMS.iter().filter(|(old, _)| is_used(old));
     found.map(|(old, term)| format!("{name}: obsolete term {old:?}; use {term:?}")).collect()
 }
 
@@ -94,12 +94,12 @@ mod checks {
 
     #[test]
     fn each_style_violation_is_detected() {
-        assert!(look(Path::new("a.rs"), "//! Says it.\n").is_empty());
-        assert_eq!(look(Path::new("a.rs"), "fn main() {}\n").len(), 1);
-        assert_eq!(look(Path::new("util.rs"), "//! x\n").len(), 1);
-        assert_eq!(look(Path::new("a.rs"), &format!("//! x\n{}", "\n".repeat(MAX_LINES))).len(), 1);
-        assert_eq!(look(Path::new("a.rs"), &format!("//! {}\n", "x".repeat(MAX_COMMENT))).len(), 1);
-        assert_eq!(old_words("a.md", "Two Fleets, and fleeting ones.").len(), 1);
+        assert!(check_source(Path::new("a.rs"), "//! Says it.\n").is_empty());
+        assert_eq!(check_source(Path::new("a.rs"), "fn main() {}\n").len(), 1);
+        assert_eq!(check_source(Path::new("util.rs"), "//! x\n").len(), 1);
+        assert_eq!(check_source(Path::new("a.rs"), &format!("//! x\n{}", "\n".repeat(MAX_LINES))).len(), 1);
+        assert_eq!(check_source(Path::new("a.rs"), &format!("//! {}\n", "x".repeat(MAX_COMMENT))).len(), 1);
+        assert_eq!(obsolete_terms("a.md", "Two Fleets, and fleeting ones.").len(), 1);
     }
 
     #[test]

@@ -64,23 +64,25 @@ impl Ring {
     }
 
     fn tokens(&self) -> &Tokens {
-        self.tokens.get_or_init(|| tokens_of(&self.nodes, self.count, token_hash).into())
+        self.tokens.get_or_init(|| build_tokens(&self.nodes, self.count, token_hash).into())
     }
 
     /// Derives the ring for another set of nodes, reusing the order of the remaining tokens. The result
     /// equals a ring built from scratch.
-    pub(crate) fn changed_to(&self, mut nodes: Vec<Name>, count: u32) -> Self {
+    pub(crate) fn with_nodes(&self, mut nodes: Vec<Name>, count: u32) -> Self {
         let Some(Tokens { sorted, .. }) = self.tokens.get() else { return Self::with_tokens(nodes, count) };
         nodes.sort_unstable();
         nodes.dedup();
-        let place = |name: &Name| nodes.binary_search(name).ok().and_then(|index| u32::try_from(index).ok());
-        let places: Vec<Option<u32>> = self.nodes.iter().map(place).collect();
+        let new_index =
+            |name: &Name| nodes.binary_search(name).ok().and_then(|index| u32::try_from(index).ok());
+        let new_indices: Vec<Option<u32>> = self.nodes.iter().map(new_index).collect();
         // Rebuild if a hash collision removed a token, or if no node remains.
-        if sorted.len() != self.nodes.len() * count as usize || places.iter().all(Option::is_none) {
+        if sorted.len() != self.nodes.len() * count as usize || new_indices.iter().all(Option::is_none) {
             return Self::with_tokens(nodes, count);
         }
-        let staying =
-            sorted.iter().filter_map(|token| Some(Token { node: places[token.node as usize]?, ..*token }));
+        let staying = sorted
+            .iter()
+            .filter_map(|token| Some(Token { node: new_indices[token.node as usize]?, ..*token }));
         let mut tokens: Vec<Token> = staying.collect();
         let newcomers = nodes.iter().zip(0..).filter(|(name, _)| self.nodes.binary_search(name).is_err());
         for (name, node) in newcomers {
@@ -148,7 +150,7 @@ impl Ring {
 
 /// Builds the tokens of sorted nodes. On a hash collision only the first name's token is kept, because the
 /// ring's binary search could return any of them.
-fn tokens_of(nodes: &[Name], count: u32, hash: impl Fn(&str, u32) -> u64) -> Vec<Token> {
+fn build_tokens(nodes: &[Name], count: u32, hash: impl Fn(&str, u32) -> u64) -> Vec<Token> {
     let mut tokens: Vec<Token> = Vec::with_capacity(nodes.len() * count as usize);
     for (node, name) in (0_u32..).zip(nodes) {
         tokens.extend((0..count).map(|index| Token { hash: hash(name, index), node }));
@@ -202,17 +204,17 @@ impl Hash for Point {
 struct Identity;
 
 impl BuildHasher for Identity {
-    type Hasher = Passed;
+    type Hasher = IdentityHasher;
 
-    fn build_hasher(&self) -> Passed {
-        Passed(0)
+    fn build_hasher(&self) -> IdentityHasher {
+        IdentityHasher(0)
     }
 }
 
 /// A hasher that stores a precomputed hash.
-struct Passed(u64);
+struct IdentityHasher(u64);
 
-impl Hasher for Passed {
+impl Hasher for IdentityHasher {
     fn finish(&self) -> u64 {
         self.0
     }
@@ -270,11 +272,11 @@ mod tests {
             [&[0, 1, 2, 3, 4, 5], &[0, 2, 3, 5], &[10, 2, 3, 7], &[2], &[], &[1, 3, 12]];
         for step in steps {
             let nodes: Vec<Name> = step.iter().map(|index| names(13)[*index].clone()).collect();
-            ring = ring.changed_to(nodes.clone(), TOKENS);
-            let anew = Ring::new(nodes);
+            ring = ring.with_nodes(nodes.clone(), TOKENS);
+            let rebuilt = Ring::new(nodes);
             assert_eq!(
                 (&ring.nodes, &ring.hashes, &ring.tokens().sorted),
-                (&anew.nodes, &anew.hashes, &anew.tokens().sorted),
+                (&rebuilt.nodes, &rebuilt.hashes, &rebuilt.tokens().sorted),
                 "{step:?}"
             );
         }
@@ -308,7 +310,7 @@ mod tests {
     #[test]
     fn token_collision_keeps_first_node() {
         let clash = |_: &str, index: u32| u64::from(index);
-        let tokens = tokens_of(&[Name::from("a"), Name::from("b")], 8, clash);
+        let tokens = build_tokens(&[Name::from("a"), Name::from("b")], 8, clash);
         assert_eq!(tokens.len(), 8);
         assert!(tokens.iter().all(|token| token.node == 0));
     }

@@ -108,7 +108,7 @@ pub struct Reading {
 impl Reading {
     /// Returns whether the offset from the wall clock is large enough to report.
     #[must_use]
-    pub fn is_off(&self) -> bool {
+    pub fn is_skewed(&self) -> bool {
         self.offset_ms.unsigned_abs() > REPORTED_OFFSET_MS
     }
 }
@@ -131,11 +131,11 @@ impl SteadyClock {
             jumped_ms = signed_millis(wall) - signed_millis(self.steady);
             self.steady = wall;
         } else if wall >= self.steady {
-            self.steady += (wall - self.steady).min(share(elapsed, SLEW_DIVISOR));
+            self.steady += (wall - self.steady).min(fraction(elapsed, SLEW_DIVISOR));
         } else {
             let behind = self.steady - wall;
             let divisor = if behind > JUMP { STEEP_SLEW_DIVISOR } else { SLEW_DIVISOR };
-            self.steady -= behind.min(share(elapsed, divisor));
+            self.steady -= behind.min(fraction(elapsed, divisor));
         }
         Reading {
             now_ms: millis(self.steady),
@@ -146,7 +146,7 @@ impl SteadyClock {
 }
 
 /// A fraction of a duration, to the nanosecond.
-fn share(elapsed: Duration, divisor: u128) -> Duration {
+fn fraction(elapsed: Duration, divisor: u128) -> Duration {
     Duration::from_nanos(u64::try_from(elapsed.as_nanos() / divisor).unwrap_or(u64::MAX))
 }
 
@@ -239,14 +239,14 @@ mod tests {
         let stepped = wall - 3 * second;
         let reading = clock.read(mono + second, stepped + second);
         assert_eq!((reading.now_ms, reading.offset_ms, reading.jumped_ms), (1_700_000_000_900, -2_900, 0));
-        assert!(reading.is_off());
+        assert!(reading.is_skewed());
         let later = clock.read(mono + 40 * second, stepped + 40 * second);
         assert_eq!(
             (later.now_ms, later.offset_ms),
             (1_699_999_997_000 + 40_000, 0),
             "the offset must be corrected after 30 s"
         );
-        assert!(!later.is_off());
+        assert!(!later.is_skewed());
     }
 
     #[test]

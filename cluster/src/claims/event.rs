@@ -54,15 +54,15 @@ pub struct StopEvent {
     /// The key.
     pub key: u64,
     /// The reason for stopping the key.
-    pub reason: Stopping,
-    /// For [`Stopping::Handover`], the handle that passes state to the next owner. The next owner waits for
+    pub reason: StopCause,
+    /// For [`StopCause::Handover`], the handle that passes state to the next owner. The next owner waits for
     /// it for at most [`HANDOVER_TIMEOUT`].
     pub handover: Option<Handover>,
 }
 
 /// The reason for stopping the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Stopping {
+pub enum StopCause {
     /// A peer takes over the key and continues its series.
     Handover {
         /// The peer.
@@ -80,7 +80,7 @@ pub enum Stopping {
     Fenced,
 }
 
-impl From<StopReason> for Stopping {
+impl From<StopReason> for StopCause {
     fn from(reason: StopReason) -> Self {
         match reason {
             StopReason::Handover { to } => Self::Handover { to },
@@ -92,14 +92,14 @@ impl From<StopReason> for Stopping {
 
 /// Passes a component's state to a key's next owner. Dropping it hands over the key without state.
 pub struct Handover {
-    answer: Box<dyn Fn(Option<Bytes>) + Send + Sync>,
+    on_complete: Box<dyn Fn(Option<Bytes>) + Send + Sync>,
     pub(super) state: Option<Bytes>,
-    progress: Arc<Mutex<Progress>>,
+    progress: Arc<Mutex<HandoverProgress>>,
 }
 
 /// The progress of a handover, shared with the node.
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
+pub(crate) struct HandoverProgress {
     /// Added to [`HANDOVER_TIMEOUT`].
     pub(crate) extension: Duration,
     /// Whether the pull of the last slot was cancelled.
@@ -113,12 +113,12 @@ impl std::fmt::Debug for Handover {
 }
 
 impl Handover {
-    /// `answer` is called once.
-    pub(crate) fn new(answer: impl Fn(Option<Bytes>) + Send + Sync + 'static) -> Self {
-        Self { answer: Box::new(answer), state: None, progress: Arc::default() }
+    /// `on_complete` is called once.
+    pub(crate) fn new(on_complete: impl Fn(Option<Bytes>) + Send + Sync + 'static) -> Self {
+        Self { on_complete: Box::new(on_complete), state: None, progress: Arc::default() }
     }
 
-    pub(crate) fn progress(&self) -> Arc<Mutex<Progress>> {
+    pub(crate) fn progress(&self) -> Arc<Mutex<HandoverProgress>> {
         self.progress.clone()
     }
 
@@ -143,6 +143,6 @@ impl Handover {
 
 impl Drop for Handover {
     fn drop(&mut self) {
-        (self.answer)(self.state.take());
+        (self.on_complete)(self.state.take());
     }
 }

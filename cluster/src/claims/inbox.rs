@@ -30,11 +30,11 @@ impl Inbox {
     /// Queues a start. A pending stop of the same key is delivered first.
     pub(crate) fn start(&self, mut start: StartEvent) {
         let mut state = self.state.lock();
-        if let Some(unseen) = state.starts.remove(&start.key)
+        if let Some(undelivered) = state.starts.remove(&start.key)
             && start.reason == StartReason::Rescheduled
         {
             // The component has not seen the earlier start, so keep its reason and state.
-            (start.reason, start.state) = (unseen.reason, unseen.state);
+            (start.reason, start.state) = (undelivered.reason, undelivered.state);
         }
         state.enqueue(start.key);
         state.starts.insert(start.key, start);
@@ -45,12 +45,12 @@ impl Inbox {
     /// Queues a stop. If the start is still pending, both are discarded and the start's state is handed over.
     pub(crate) fn stop(&self, mut stop: StopEvent) {
         let mut state = self.state.lock();
-        if let Some(unseen) = state.starts.remove(&stop.key)
-            && unseen.reason != StartReason::Rescheduled
+        if let Some(undelivered) = state.starts.remove(&stop.key)
+            && undelivered.reason != StartReason::Rescheduled
         {
             drop(state);
             if let Some(handover) = &mut stop.handover {
-                handover.state = unseen.state;
+                handover.state = undelivered.state;
             }
             return;
         }

@@ -23,26 +23,26 @@ const MAX_AHEAD_MS: u64 = MAX_SLEWED_BACK_MS / 2;
 pub(crate) struct NodeLease {
     clock: Clock,
     until_ms: Arc<AtomicU64>,
-    refused: Option<IntCounter>,
+    rejected: Option<IntCounter>,
 }
 
 impl NodeLease {
     /// Creates a node lease that is expired until it is extended.
-    pub(crate) fn new(clock: Clock, refused: IntCounter) -> Self {
-        Self { clock, until_ms: Arc::default(), refused: Some(refused) }
+    pub(crate) fn new(clock: Clock, rejected: IntCounter) -> Self {
+        Self { clock, until_ms: Arc::default(), rejected: Some(rejected) }
     }
 
     /// Creates a node lease that never expires.
-    pub(crate) fn open(clock: Clock) -> Self {
-        Self { clock, until_ms: Arc::new(AtomicU64::new(u64::MAX)), refused: None }
+    pub(crate) fn unbounded(clock: Clock) -> Self {
+        Self { clock, until_ms: Arc::new(AtomicU64::new(u64::MAX)), rejected: None }
     }
 
     /// Sets the deadline, as a reading of the monotonic clock.
-    pub(crate) fn move_to(&self, until_ms: u64) {
+    pub(crate) fn set_deadline(&self, until_ms: u64) {
         self.until_ms.store(until_ms, Ordering::Release);
     }
 
-    fn is_passed(&self) -> bool {
+    fn is_expired(&self) -> bool {
         self.clock.mono_ms() >= self.until_ms.load(Ordering::Acquire)
     }
 }
@@ -50,11 +50,11 @@ impl NodeLease {
 /// The revocable right to scrape one key. Clones share it.
 #[derive(Clone)]
 pub struct Lease {
-    cell: Arc<Mutex<Cell>>,
+    state: Arc<Mutex<LeaseState>>,
     node: NodeLease,
 }
 
-struct Cell {
+struct LeaseState {
     open: bool,
     /// The next slot that may begin.
     next: u64,
@@ -62,7 +62,7 @@ struct Cell {
     interval_ms: u64,
 }
 
-impl Cell {
+impl LeaseState {
     /// Forgets slots that lie in the future. They would block the key until the clock has caught up.
     fn rewind(&mut self, now_ms: u64) {
         if self.next > now_ms.saturating_add(MAX_AHEAD_MS) / self.interval_ms + 1 {
@@ -74,8 +74,8 @@ impl Cell {
 
 impl Lease {
     pub(crate) fn new(node: NodeLease, first_slot: u64, interval_ms: u64) -> Self {
-        let cell = Cell { open: true, next: first_slot, last: None, interval_ms: interval_ms.max(1) };
-        Self { cell: Arc::new(Mutex::new(cell)), node }
+        let state = LeaseState { open: true, next: first_slot, last: None, interval_ms: interval_ms.max(1) };
+        Self { state: Arc::new(Mutex::new(state)), node }
     }
 
     /// Starts a slot. Call this immediately before the scrape.
@@ -84,42 +84,42 @@ impl Lease {
     /// precedes the first one, or if the node lease has expired. Costs an uncontended lock and a clock read.
     #[must_use]
     pub fn begin(&self, slot: u64) -> bool {
-        self.begin_if(slot, |cell| slot >= cell.next)
+        self.begin_if(slot, |state| slot >= state.next)
     }
 
     /// Like `begin`, for a key that covers several scrapes: the last started slot may be started again while
     /// the key is held. The caller must ensure that no scrape uses a slot twice.
     #[must_use]
     pub fn begin_shared(&self, slot: u64) -> bool {
-        self.begin_if(slot, |cell| slot >= cell.next || cell.last == Some(slot))
+        self.begin_if(slot, |state| slot >= state.next || state.last == Some(slot))
     }
 
-    fn begin_if(&self, slot: u64, fits: impl Fn(&Cell) -> bool) -> bool {
-        let mut cell = self.cell.lock();
-        if !fits(&cell) && self.node.clock.has_jumped_back() {
-            cell.rewind(self.node.clock.now().wall_ms);
+    fn begin_if(&self, slot: u64, is_allowed: impl Fn(&LeaseState) -> bool) -> bool {
+        let mut state = self.state.lock();
+        if !is_allowed(&state) && self.node.clock.has_jumped_back() {
+            state.rewind(self.node.clock.now().wall_ms);
         }
         // Check under the lock, so that a loop that is suspended between the checks cannot pass.
-        let begins = cell.open && fits(&cell) && !self.node.is_passed();
-        if begins {
-            cell.next = slot.saturating_add(1);
-            cell.last = Some(slot);
-        } else if let Some(refused) = &self.node.refused {
-            refused.inc();
+        let allowed = state.open && is_allowed(&state) && !self.node.is_expired();
+        if allowed {
+            state.next = slot.saturating_add(1);
+            state.last = Some(slot);
+        } else if let Some(rejected) = &self.node.rejected {
+            rejected.inc();
         }
-        begins
+        allowed
     }
 
     /// Whether the key is still held. It may be lost right after; only [`Self::begin`] decides.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        self.cell.lock().open && !self.node.is_passed()
+        self.state.lock().open && !self.node.is_expired()
     }
 
     /// Closes the lease and returns the last slot that started.
     pub(crate) fn close(&self) -> Option<u64> {
-        let mut cell = self.cell.lock();
-        cell.open = false;
-        cell.last
+        let mut state = self.state.lock();
+        state.open = false;
+        state.last
     }
 }

@@ -13,8 +13,8 @@ use std::{collections::HashMap, sync::Arc};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-pub(crate) use event::Progress;
-pub use event::{ClaimEvent, HANDOVER_TIMEOUT, Handover, StartEvent, StopEvent, Stopping};
+pub(crate) use event::HandoverProgress;
+pub use event::{ClaimEvent, HANDOVER_TIMEOUT, Handover, StartEvent, StopCause, StopEvent};
 use inbox::Inbox;
 pub use lease::Lease;
 pub(crate) use lease::NodeLease;
@@ -28,17 +28,17 @@ use crate::{
 /// A request from a component to the node. `number` distinguishes components that claimed the same domain.
 pub(crate) enum Request {
     /// The component claims a domain.
-    Register { domain: Name, number: u64, port: Arc<Port> },
+    Register { domain: Name, claim_id: u64, channel: Arc<DomainChannel> },
     /// The component has set its keys.
-    SetKeys { domain: Name, number: u64 },
+    SetKeys { domain: Name, claim_id: u64 },
     /// The component has stopped.
-    Release { domain: Name, number: u64 },
+    Release { domain: Name, claim_id: u64 },
     /// The component has completed the handover with this number.
     Stopped { domain: Name, key: u64, handover: u64, state: Option<Bytes> },
 }
 
 /// Sends a request to the node. Returns whether the node is still running.
-pub(crate) type ToNode = Arc<dyn Fn(Request) -> bool + Send + Sync>;
+pub(crate) type NodeSender = Arc<dyn Fn(Request) -> bool + Send + Sync>;
 
 /// Returns the weight (work per minute) of each held key of a domain, omitting unmeasured keys.
 type Weigher = Arc<dyn Fn() -> Vec<(u64, u64)> + Send + Sync>;
@@ -48,7 +48,7 @@ type Locator = Arc<dyn Fn() -> Vec<(u64, Name)> + Send + Sync>;
 
 /// The state shared between a domain's component and the node.
 #[derive(Default)]
-pub(crate) struct Port {
+pub(crate) struct DomainChannel {
     pub(crate) inbox: Inbox,
     weigher: Mutex<Option<Weigher>>,
     locator: Mutex<Option<Locator>>,
@@ -56,7 +56,7 @@ pub(crate) struct Port {
     keys: Mutex<Option<Vec<KeySpec>>>,
 }
 
-impl Port {
+impl DomainChannel {
     /// The keys that were set since the last call, if any were.
     pub(crate) fn take_keys(&self) -> Option<Vec<KeySpec>> {
         self.keys.lock().take()
@@ -78,7 +78,7 @@ impl Port {
 /// A component's claims on the keys of one domain. Dropping this releases the domain: its leases permit no
 /// further slot once the node has processed the release.
 pub struct Claims {
-    port: Arc<Port>,
+    channel: Arc<DomainChannel>,
     keys: KeySetter,
     clock: Clock,
     cluster: Arc<str>,
@@ -87,11 +87,11 @@ pub struct Claims {
 /// Sets the keys of a domain independently of its event stream. Clones refer to the same domain.
 #[derive(Clone)]
 pub struct KeySetter {
-    to: Arc<Setter>,
+    sink: Arc<KeySink>,
 }
 
-enum Setter {
-    Cluster { domain: Name, number: u64, port: Arc<Port>, node: ToNode },
+enum KeySink {
+    Cluster { domain: Name, claim_id: u64, channel: Arc<DomainChannel>, node: NodeSender },
     Standalone(Mutex<Standalone>),
 }
 
@@ -99,47 +99,49 @@ impl KeySetter {
     /// Replaces the full set of keys that the component has discovered. If a key occurs more than once, the
     /// first spec is used.
     ///
-    /// The leases of omitted keys permit no further slot. A stop event follows later: [`Stopping::Handover`]
-    /// if another node still discovers the key and continues it, otherwise [`Stopping::Undiscovered`].
+    /// The leases of omitted keys permit no further slot. A stop event follows later: [`StopCause::Handover`]
+    /// if another node still discovers the key and continues it, otherwise [`StopCause::Undiscovered`].
     pub fn set_keys(&self, keys: Vec<KeySpec>) {
-        match &*self.to {
-            Setter::Cluster { domain, number, port, node } => {
-                let waiting = port.keys.lock().replace(keys).is_some();
+        match &*self.sink {
+            KeySink::Cluster { domain, claim_id, channel, node } => {
+                let waiting = channel.keys.lock().replace(keys).is_some();
                 if !waiting {
-                    node(Request::SetKeys { domain: domain.clone(), number: *number });
+                    node(Request::SetKeys { domain: domain.clone(), claim_id: *claim_id });
                 }
             }
-            Setter::Standalone(standalone) => standalone.lock().set_keys(&keys),
+            KeySink::Standalone(standalone) => standalone.lock().set_keys(&keys),
         }
     }
 }
 
 impl Drop for Claims {
     fn drop(&mut self) {
-        match &*self.keys.to {
-            Setter::Cluster { domain, number, node, .. } => {
-                node(Request::Release { domain: domain.clone(), number: *number });
+        match &*self.keys.sink {
+            KeySink::Cluster { domain, claim_id, node, .. } => {
+                node(Request::Release { domain: domain.clone(), claim_id: *claim_id });
             }
-            Setter::Standalone(standalone) => standalone.lock().close(),
+            KeySink::Standalone(standalone) => standalone.lock().close(),
         }
     }
 }
 
 impl Claims {
-    pub(crate) fn of_cluster(
+    pub(crate) fn clustered(
         domain: Name,
-        number: u64,
-        node: ToNode,
+        claim_id: u64,
+        node: NodeSender,
         clock: Clock,
         cluster: Arc<str>,
     ) -> Self {
-        let port = Arc::new(Port::default());
-        let register = Request::Register { domain: domain.clone(), number, port: port.clone() };
+        let channel = Arc::new(DomainChannel::default());
+        let register = Request::Register { domain: domain.clone(), claim_id, channel: channel.clone() };
         if !node(register) {
-            port.inbox.close();
+            channel.inbox.close();
         }
-        let keys = KeySetter { to: Arc::new(Setter::Cluster { domain, number, port: port.clone(), node }) };
-        Self { port, keys, clock, cluster }
+        let keys = KeySetter {
+            sink: Arc::new(KeySink::Cluster { domain, claim_id, channel: channel.clone(), node }),
+        };
+        Self { channel, keys, clock, cluster }
     }
 
     /// Creates claims without a cluster: every key is held from its next slot on. The cluster name is part of
@@ -152,17 +154,17 @@ impl Claims {
     /// Like `standalone`, with the given clock.
     #[must_use]
     pub fn standalone_with(cluster_name: &str, clock: Clock) -> Self {
-        let port = Arc::new(Port::default());
+        let channel = Arc::new(DomainChannel::default());
         let cluster: Arc<str> = Arc::from(cluster_name);
         let standalone = Standalone {
-            port: port.clone(),
-            node_lease: NodeLease::open(clock.clone()),
+            channel: channel.clone(),
+            node_lease: NodeLease::unbounded(clock.clone()),
             clock: clock.clone(),
             cluster: cluster.clone(),
             held: HashMap::new(),
         };
-        let keys = KeySetter { to: Arc::new(Setter::Standalone(Mutex::new(standalone))) };
-        Self { port, keys, clock, cluster }
+        let keys = KeySetter { sink: Arc::new(KeySink::Standalone(Mutex::new(standalone))) };
+        Self { channel, keys, clock, cluster }
     }
 
     /// See [`KeySetter::set_keys`].
@@ -174,14 +176,14 @@ impl Claims {
     /// the same in all domains and on all nodes (samples, for scrapes), and omits unmeasured keys. It is
     /// called every few seconds on a blocking thread. Without a weigher, keys have no weight and only the
     /// ring places them.
-    pub fn weigh_with(&self, weigher: impl Fn() -> Vec<(u64, u64)> + Send + Sync + 'static) {
-        *self.port.weigher.lock() = Some(Arc::new(weigher));
+    pub fn set_weigher(&self, weigher: impl Fn() -> Vec<(u64, u64)> + Send + Sync + 'static) {
+        *self.channel.weigher.lock() = Some(Arc::new(weigher));
     }
 
     /// Enables moving weighed keys to nodes in their own zone, as long as loads stay balanced. `locator`
     /// returns the zone of each held key. It is called like the weigher, but only if nodes have zones.
-    pub fn locate_with(&self, locator: impl Fn() -> Vec<(u64, Name)> + Send + Sync + 'static) {
-        *self.port.locator.lock() = Some(Arc::new(locator));
+    pub fn set_locator(&self, locator: impl Fn() -> Vec<(u64, Name)> + Send + Sync + 'static) {
+        *self.channel.locator.lock() = Some(Arc::new(locator));
     }
 
     /// A handle that sets keys while another task waits for events.
@@ -193,7 +195,7 @@ impl Claims {
     /// Returns the next event, or `None` once the node has shut down or another component has claimed the
     /// domain. Cancel-safe.
     pub async fn next_event(&mut self) -> Option<ClaimEvent> {
-        self.port.inbox.next().await
+        self.channel.inbox.next().await
     }
 
     /// The clock that slots follow.
@@ -211,7 +213,7 @@ impl Claims {
 
 /// The owner of every key when clustering is disabled.
 struct Standalone {
-    port: Arc<Port>,
+    channel: Arc<DomainChannel>,
     node_lease: NodeLease,
     clock: Clock,
     cluster: Arc<str>,
@@ -229,16 +231,16 @@ impl Standalone {
             if let Some((_, lease)) = self.held.remove(&key) {
                 lease.close();
             }
-            self.port.inbox.stop(StopEvent { key, reason: Stopping::Undiscovered, handover: None });
+            self.channel.inbox.stop(StopEvent { key, reason: StopCause::Undiscovered, handover: None });
         }
         for spec in keys {
             if let Some(interval_ms) = wanted.remove(&spec.key) {
-                self.want(spec.key, interval_ms);
+                self.start_key(spec.key, interval_ms);
             }
         }
     }
 
-    fn want(&mut self, key: u64, interval_ms: u64) {
+    fn start_key(&mut self, key: u64, interval_ms: u64) {
         let reason = match self.held.get(&key) {
             Some((held_ms, _)) if *held_ms == interval_ms => return,
             Some((_, lease)) => {
@@ -250,14 +252,14 @@ impl Standalone {
         let first_slot = SlotClock::new(&self.cluster, key, interval_ms).next_after(self.clock.now().wall_ms);
         let lease = Lease::new(self.node_lease.clone(), first_slot, interval_ms);
         self.held.insert(key, (interval_ms, lease.clone()));
-        self.port.inbox.start(StartEvent { key, first_slot, lease, reason, state: None, gap: None });
+        self.channel.inbox.start(StartEvent { key, first_slot, lease, reason, state: None, gap: None });
     }
 
     fn close(&mut self) {
         for (_, lease) in self.held.values() {
             lease.close();
         }
-        self.port.inbox.close();
+        self.channel.inbox.close();
     }
 }
 

@@ -16,7 +16,7 @@ fn spec(key: u64) -> KeySpec {
 }
 
 fn lease(first_slot: u64) -> Lease {
-    Lease::new(NodeLease::open(clock()), first_slot, 1_000)
+    Lease::new(NodeLease::unbounded(clock()), first_slot, 1_000)
 }
 
 fn start_event(key: u64, reason: StartReason, state: Option<&'static [u8]>) -> StartEvent {
@@ -34,10 +34,10 @@ fn free() -> StartReason {
     StartReason::Free { left: None }
 }
 
-fn handing_over(key: u64) -> (StopEvent, mpsc::UnboundedReceiver<Option<Bytes>>) {
-    let (answers, receiver) = mpsc::unbounded_channel();
-    let handover = Handover::new(move |state| drop(answers.send(state)));
-    let reason = Stopping::Handover { to: "b".into() };
+fn handover_stop(key: u64) -> (StopEvent, mpsc::UnboundedReceiver<Option<Bytes>>) {
+    let (sender, receiver) = mpsc::unbounded_channel();
+    let handover = Handover::new(move |state| drop(sender.send(state)));
+    let reason = StopCause::Handover { to: "b".into() };
     (StopEvent { key, reason, handover: Some(handover) }, receiver)
 }
 
@@ -75,16 +75,16 @@ async fn shared_slot_can_begin_repeatedly_while_held() {
 #[tokio::test(start_paused = true)]
 async fn no_slot_begins_after_node_lease_expires() {
     let clock = clock();
-    let refused = IntCounter::new("refused", "refused").unwrap();
-    let fence = NodeLease::new(clock, refused.clone());
-    let lease = Lease::new(fence.clone(), 0, 1_000);
+    let rejected = IntCounter::new("refused", "refused").unwrap();
+    let node_lease = NodeLease::new(clock, rejected.clone());
+    let lease = Lease::new(node_lease.clone(), 0, 1_000);
     assert!(!lease.begin(1), "the node lease is expired until it is extended");
-    fence.move_to(3_000);
+    node_lease.set_deadline(3_000);
     assert!(lease.begin(1));
     tokio::time::advance(Duration::from_millis(3_000)).await;
     assert!(!lease.begin(2), "the lease must detect the stall without outside input");
-    assert_eq!(refused.get(), 2);
-    fence.move_to(6_000);
+    assert_eq!(rejected.get(), 2);
+    node_lease.set_deadline(6_000);
     assert!(lease.begin(2));
 }
 
@@ -105,9 +105,9 @@ fn concurrent_begin_and_close_agree_on_last_slot() {
 async fn canceling_events_are_dropped_and_state_is_handed_over() {
     let inbox = Inbox::default();
     inbox.start(start_event(1, free(), Some(b"state")));
-    let (stop, mut commands) = handing_over(1);
+    let (stop, mut handed_states) = handover_stop(1);
     inbox.stop(stop);
-    assert_eq!(handed_over(&mut commands), Some(Some(Bytes::from_static(b"state"))));
+    assert_eq!(handed_over(&mut handed_states), Some(Some(Bytes::from_static(b"state"))));
     inbox.start(start_event(2, free(), None));
     assert!(matches!(inbox.next().await, Some(ClaimEvent::Start(start)) if start.key == 2));
     inbox.close();
@@ -117,7 +117,7 @@ async fn canceling_events_are_dropped_and_state_is_handed_over() {
 #[tokio::test(start_paused = true)]
 async fn stop_is_delivered_before_later_start() {
     let inbox = Inbox::default();
-    let (stop, _commands) = handing_over(1);
+    let (stop, _handed_states) = handover_stop(1);
     inbox.stop(stop);
     inbox.start(start_event(1, free(), None));
     assert!(matches!(inbox.next().await, Some(ClaimEvent::Stop(_))));
@@ -142,19 +142,19 @@ async fn reschedule_keeps_reason_and_state_of_undelivered_start() {
 async fn stop_after_undelivered_reschedule_is_delivered() {
     let inbox = Inbox::default();
     inbox.start(start_event(1, StartReason::Rescheduled, None));
-    let (stop, mut commands) = handing_over(1);
+    let (stop, mut handed_states) = handover_stop(1);
     inbox.stop(stop);
     let Some(ClaimEvent::Stop(stop)) = inbox.next().await else { panic!("expected a stop event") };
-    assert!(handed_over(&mut commands).is_none(), "the next owner waits for the component");
+    assert!(handed_over(&mut handed_states).is_none(), "the next owner waits for the component");
     stop.handover.unwrap().with_state(Bytes::from_static(b"now"));
-    assert_eq!(handed_over(&mut commands), Some(Some(Bytes::from_static(b"now"))));
+    assert_eq!(handed_over(&mut handed_states), Some(Some(Bytes::from_static(b"now"))));
 }
 
 #[tokio::test(start_paused = true)]
 async fn dropped_handover_sends_no_state() {
-    let (stop, mut commands) = handing_over(1);
+    let (stop, mut handed_states) = handover_stop(1);
     drop(stop);
-    assert_eq!(handed_over(&mut commands), Some(None));
+    assert_eq!(handed_over(&mut handed_states), Some(None));
 }
 
 #[tokio::test(start_paused = true)]
@@ -163,8 +163,8 @@ async fn unread_events_are_bounded_by_key_count() {
     for _ in 0..1_000 {
         for key in 0..3 {
             inbox.start(start_event(key, free(), None));
-            inbox.stop(StopEvent { key, reason: Stopping::Undiscovered, handover: None });
-            inbox.stop(StopEvent { key, reason: Stopping::Undiscovered, handover: None });
+            inbox.stop(StopEvent { key, reason: StopCause::Undiscovered, handover: None });
+            inbox.stop(StopEvent { key, reason: StopCause::Undiscovered, handover: None });
             inbox.start(start_event(key, free(), None));
         }
     }
@@ -201,7 +201,7 @@ async fn standalone_claims_stop_removed_and_reschedule_changed_keys() {
     claims.set_keys(vec![KeySpec { key: 2, interval_ms: 5_000 }]);
     assert!(leases.iter().all(|lease| !lease.is_held()), "both old leases are closed");
     let Some(ClaimEvent::Stop(stop)) = claims.next_event().await else { panic!("expected a stop event") };
-    assert_eq!((stop.key, stop.reason), (1, Stopping::Undiscovered));
+    assert_eq!((stop.key, stop.reason), (1, StopCause::Undiscovered));
     let Some(ClaimEvent::Start(start)) = claims.next_event().await else { panic!("expected a start event") };
     assert_eq!((start.key, start.reason), (2, StartReason::Rescheduled));
     claims.set_keys(vec![KeySpec { key: 2, interval_ms: 5_000 }]);
@@ -213,7 +213,7 @@ async fn standalone_claims_stop_removed_and_reschedule_changed_keys() {
 #[tokio::test(start_paused = true)]
 async fn lease_follows_backward_clock_jump() {
     let clock = Clock::virtual_from(Duration::from_secs(1_700_003_600));
-    let lease = Lease::new(NodeLease::open(clock.clone()), 1_700_003_600, 1_000);
+    let lease = Lease::new(NodeLease::unbounded(clock.clone()), 1_700_003_600, 1_000);
     assert!(lease.begin(1_700_003_600));
     clock.step_virtual(-3_600_000);
     let slot = clock.now().wall_ms / 1_000;

@@ -18,7 +18,7 @@ use chitchat::{Chitchat, ChitchatId, NodeState};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::{membership::Identity, transport::gossip_round::Round};
+use crate::{membership::Identity, transport::gossip_message::GossipMessage};
 
 /// The size of a digest entry without its name (length, generation, address, heartbeat, versions).
 const DIGEST_BYTES_PER_NODE: usize = 2 + 8 + 19 + 24;
@@ -33,48 +33,48 @@ pub(crate) fn digest_bytes<'a>(names: impl Iterator<Item = &'a str>) -> usize {
 }
 
 /// Returns whether the digest has capacity for another name.
-pub(crate) fn has_room(digest_bytes: usize, name: &str) -> bool {
+pub(crate) fn has_capacity(digest_bytes: usize, name: &str) -> bool {
     digest_bytes + name.len() + DIGEST_BYTES_PER_NODE <= MAX_DIGEST_BYTES
 }
 
 /// The maximum total size of all processes' keys and values. A multiple of what the largest cluster needs.
-const MAX_VALUES: usize = 4 * 1024 * 1024;
+const MAX_VALUE_BYTES: usize = 4 * 1024 * 1024;
 
 /// Values are recounted after messages may have added this many bytes, because counting visits all of them.
-const UNCOUNTED: usize = MAX_VALUES / 4;
+const RECOUNT_THRESHOLD: usize = MAX_VALUE_BYTES / 4;
 
 /// How long a peer that exceeded the limit is ignored.
-const MUTED: Duration = Duration::from_secs(600);
+const MUTE_DURATION: Duration = Duration::from_secs(600);
 
 /// The maximum number of peers whose violations are remembered. Larger than a cluster.
-const MAX_REMEMBERED: usize = 1024;
+const MAX_VIOLATORS: usize = 1024;
 
 /// The time of each peer's last violation.
-type Offences = Arc<Mutex<HashMap<SocketAddr, Instant>>>;
+type Violations = Arc<Mutex<HashMap<SocketAddr, Instant>>>;
 
 /// Filters the messages of one gossip loop.
 #[derive(Clone, Default)]
 pub(crate) struct Filter {
-    watched: Arc<Watched>,
-    muted: Offences,
-    told: Offences,
+    monitored: Arc<MonitoredLoop>,
+    muted: Violations,
+    logged: Violations,
 }
 
 #[derive(Default)]
-struct Watched {
+struct MonitoredLoop {
     chitchat: OnceLock<Arc<tokio::sync::Mutex<Chitchat>>>,
     overrun: AtomicBool,
-    uncounted: Mutex<Uncounted>,
+    uncounted: Mutex<UncountedBytes>,
 }
 
 /// An upper bound of the value bytes received since the last count, by sender.
 #[derive(Default)]
-struct Uncounted {
+struct UncountedBytes {
     total: usize,
     by_sender: HashMap<SocketAddr, usize>,
 }
 
-impl Uncounted {
+impl UncountedBytes {
     fn add(&mut self, from: SocketAddr, bytes: usize) {
         self.total += bytes;
         if bytes > 0 {
@@ -83,15 +83,15 @@ impl Uncounted {
     }
 
     /// Returns the sender with the most bytes.
-    fn first(&self) -> Option<SocketAddr> {
+    fn top_sender(&self) -> Option<SocketAddr> {
         self.by_sender.iter().max_by_key(|(_, bytes)| **bytes).map(|(sender, _)| *sender)
     }
 }
 
 /// What to do with a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    Take,
+pub(crate) enum FilterDecision {
+    Accept,
     Drop,
     /// Accept no more messages, because the loop must be restarted.
     Stop,
@@ -100,79 +100,79 @@ pub(crate) enum Verdict {
 impl Filter {
     /// Returns a filter for a new loop that keeps the recorded violations.
     pub(crate) fn renewed(&self) -> Self {
-        Self { watched: Arc::default(), ..self.clone() }
+        Self { monitored: Arc::default(), ..self.clone() }
     }
 
     /// Sets the chitchat instance to monitor.
     pub(crate) fn watch(&self, chitchat: Arc<tokio::sync::Mutex<Chitchat>>) {
         // Each filter watches one loop.
-        drop(self.watched.chitchat.set(chitchat));
+        drop(self.monitored.chitchat.set(chitchat));
     }
 
     /// Returns whether the loop must be restarted.
     pub(crate) fn is_overrun(&self) -> bool {
-        self.watched.overrun.load(Ordering::Relaxed)
+        self.monitored.overrun.load(Ordering::Relaxed)
     }
 
     /// Checks a message before it is processed, and the state that earlier messages produced.
-    pub(crate) async fn judge(&self, round: &Round) -> Verdict {
+    pub(crate) async fn check(&self, round: &GossipMessage) -> FilterDecision {
         let from = round.from;
-        if recent(&self.muted, from) {
-            return Verdict::Drop;
+        if has_recent_violation(&self.muted, from) {
+            return FilterDecision::Drop;
         }
-        let Some(chitchat) = self.watched.chitchat.get() else { return Verdict::Take };
+        let Some(chitchat) = self.monitored.chitchat.get() else { return FilterDecision::Accept };
         let chitchat = chitchat.lock().await;
         let states = chitchat.node_states();
-        let mut uncounted = self.watched.uncounted.lock();
-        if uncounted.total >= UNCOUNTED {
+        let mut uncounted = self.monitored.uncounted.lock();
+        if uncounted.total >= RECOUNT_THRESHOLD {
             let before = std::mem::take(&mut *uncounted);
-            if values(states) > MAX_VALUES {
-                self.overrun(before.first());
-                return Verdict::Stop;
+            if value_bytes(states) > MAX_VALUE_BYTES {
+                self.overrun(before.top_sender());
+                return FilterDecision::Stop;
             }
         }
         if fits(states, &round.processes) {
-            uncounted.add(from, round.most_values);
-            return Verdict::Take;
+            uncounted.add(from, round.max_value_bytes);
+            return FilterDecision::Accept;
         }
-        if note(&self.told, from) {
+        if record_violation(&self.logged, from) {
             tracing::warn!(address = %from, "dropping gossip that exceeds the node limit");
         }
-        Verdict::Drop
+        FilterDecision::Drop
     }
 
-    fn overrun(&self, culprit: Option<SocketAddr>) {
-        self.watched.overrun.store(true, Ordering::Relaxed);
-        if let Some(culprit) = culprit {
-            note(&self.muted, culprit);
-            tracing::warn!(address = %culprit, mute_seconds = MUTED.as_secs(), "gossip state is too large; muting the sender");
+    fn overrun(&self, sender: Option<SocketAddr>) {
+        self.monitored.overrun.store(true, Ordering::Relaxed);
+        if let Some(sender) = sender {
+            record_violation(&self.muted, sender);
+            tracing::warn!(address = %sender, mute_seconds = MUTE_DURATION.as_secs(), "gossip state is too large; muting the sender");
         }
     }
 }
 
 /// Returns whether the digest has capacity for the unknown processes in a message.
-fn fits(states: &BTreeMap<ChitchatId, NodeState>, named: &[Identity]) -> bool {
+fn fits(states: &BTreeMap<ChitchatId, NodeState>, processes: &[Identity]) -> bool {
     let id = |process: &Identity| ChitchatId::new(process.name.clone(), process.generation, process.addr);
-    let unknown = named.iter().filter(|process| !states.contains_key(&id(process)));
+    let unknown = processes.iter().filter(|process| !states.contains_key(&id(process)));
     let known = states.keys().map(|id| &*id.node_id);
-    has_room(digest_bytes(known.chain(unknown.map(|process| &*process.name))), "")
+    has_capacity(digest_bytes(known.chain(unknown.map(|process| &*process.name))), "")
 }
 
-fn values(states: &BTreeMap<ChitchatId, NodeState>) -> usize {
-    let values = states.values().flat_map(NodeState::key_values_including_deleted);
-    values.map(|(key, value)| key.len() + value.value.len()).sum()
+fn value_bytes(states: &BTreeMap<ChitchatId, NodeState>) -> usize {
+    let value_bytes = states.values().flat_map(NodeState::key_values_including_deleted);
+    value_bytes.map(|(key, value)| key.len() + value.value.len()).sum()
 }
 
-fn recent(offences: &Offences, from: SocketAddr) -> bool {
-    offences.lock().get(&from).is_some_and(|at| at.elapsed() < MUTED)
+fn has_recent_violation(violations: &Violations, from: SocketAddr) -> bool {
+    violations.lock().get(&from).is_some_and(|at| at.elapsed() < MUTE_DURATION)
 }
 
 /// Records a violation. Returns whether it is the peer's first recent one.
-fn note(offences: &Offences, from: SocketAddr) -> bool {
-    let mut offences = offences.lock();
-    offences.retain(|_, at| at.elapsed() < MUTED);
-    if offences.len() >= MAX_REMEMBERED {
+fn record_violation(violations: &Violations, from: SocketAddr) -> bool {
+    let mut violations = violations.lock();
+    violations.retain(|_, at| at.elapsed() < MUTE_DURATION);
+    if violations.len() >= MAX_VIOLATORS {
         return false;
     }
-    offences.insert(from, Instant::now()).is_none()
+    violations.insert(from, Instant::now()).is_none()
 }

@@ -11,13 +11,13 @@ use chitchat::{
 use tokio::sync::mpsc;
 
 use super::{
-    filter::{Filter, Verdict},
+    filter::{Filter, FilterDecision},
     values::{key_values, record},
 };
 use crate::{
-    membership::{Identity, Record, table::MEMORY},
+    membership::{Identity, Record, table::MEMBER_RETENTION},
     metrics::Metrics,
-    transport::{frame::Kind, gossip_round::Round, pool::Pool},
+    transport::{frame::FrameKind, gossip_message::GossipMessage, pool::Pool},
 };
 
 /// The phi threshold of the failure detector, in mean heartbeat intervals. This is chitchat's default.
@@ -30,7 +30,7 @@ const SAMPLING_WINDOW: usize = 1000;
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Gossip's state for a process.
-pub(crate) struct Seen {
+pub(crate) struct GossipedNode {
     pub(crate) identity: Identity,
     pub(crate) heartbeat: u64,
     pub(crate) live: bool,
@@ -41,42 +41,46 @@ pub(crate) struct Seen {
 /// A process's version and heartbeat counters. Peers ignore values that they have already seen, so a
 /// restarted loop must continue from these.
 #[derive(Clone, Copy)]
-pub(super) struct Counts {
+pub(super) struct GossipCounters {
     version: u64,
     heartbeat: Heartbeat,
 }
 
 /// A running loop. Dropping it ends the loop.
-pub(super) struct Instance {
+pub(super) struct GossipLoop {
     handle: ChitchatHandle,
     filter: Filter,
 }
 
 /// The parameters for starting a loop.
-pub(crate) struct Setup {
+pub(crate) struct GossipSetup {
     cluster: Arc<str>,
     pub(super) interval: Duration,
-    pub(super) wire: Wire,
+    pub(super) transport: GossipTransport,
 }
 
-impl Setup {
+impl GossipSetup {
     pub(crate) fn new(
         cluster: Arc<str>,
         interval: Duration,
         pool: Arc<Pool>,
-        inbox: mpsc::Receiver<Round>,
+        inbox: mpsc::Receiver<GossipMessage>,
         metrics: Arc<Metrics>,
     ) -> Self {
         let inbox = Arc::new(tokio::sync::Mutex::new(inbox));
-        Self { cluster, interval, wire: Wire { pool, inbox, metrics, filter: Filter::default() } }
+        Self {
+            cluster,
+            interval,
+            transport: GossipTransport { pool, inbox, metrics, filter: Filter::default() },
+        }
     }
 
     /// Starts gossiping as this process.
     pub(super) async fn start(
         &self,
         identity: &Identity,
-        counts: Option<Counts>,
-    ) -> anyhow::Result<Instance> {
+        counters: Option<GossipCounters>,
+    ) -> anyhow::Result<GossipLoop> {
         let config = ChitchatConfig {
             chitchat_id: ChitchatId::new(identity.name.clone(), identity.generation, identity.addr),
             cluster_id: self.cluster.to_string(),
@@ -89,17 +93,17 @@ impl Setup {
                 sampling_window_size: SAMPLING_WINDOW,
                 max_interval: MAX_INTERVAL,
                 initial_interval: self.interval * 2,
-                dead_node_grace_period: MEMORY,
+                dead_node_grace_period: MEMBER_RETENTION,
             },
-            marked_for_deletion_grace_period: MEMORY,
+            marked_for_deletion_grace_period: MEMBER_RETENTION,
             catchup_callback: None,
             extra_liveness_predicate: None,
         };
-        let wire = Wire { filter: self.wire.filter.renewed(), ..self.wire.clone() };
-        let handle = spawn_chitchat(config, Vec::new(), &wire).await?;
-        wire.filter.watch(handle.chitchat());
-        let instance = Instance { handle, filter: wire.filter };
-        if let Some(Counts { version, heartbeat }) = counts {
+        let transport = GossipTransport { filter: self.transport.filter.renewed(), ..self.transport.clone() };
+        let handle = spawn_chitchat(config, Vec::new(), &transport).await?;
+        transport.filter.watch(handle.chitchat());
+        let instance = GossipLoop { handle, filter: transport.filter };
+        if let Some(GossipCounters { version, heartbeat }) = counters {
             let resume = |state: &mut NodeState| {
                 state.set_max_version(version);
                 state.try_set_heartbeat(heartbeat);
@@ -110,7 +114,7 @@ impl Setup {
     }
 }
 
-impl Instance {
+impl GossipLoop {
     /// Publishes this record through gossip.
     pub(super) async fn publish(&self, record: &Record) {
         let values = key_values(record);
@@ -124,9 +128,12 @@ impl Instance {
         self.filter.is_overrun() || self.handle.termination_watcher().now_or_never().is_some()
     }
 
-    pub(super) async fn stop(self) -> Counts {
-        self.with_own_state(|state| Counts { version: state.max_version(), heartbeat: state.heartbeat() })
-            .await
+    pub(super) async fn stop(self) -> GossipCounters {
+        self.with_own_state(|state| GossipCounters {
+            version: state.max_version(),
+            heartbeat: state.heartbeat(),
+        })
+        .await
     }
 
     async fn with_own_state<T>(&self, work: impl FnOnce(&mut NodeState) -> T) -> T {
@@ -134,49 +141,49 @@ impl Instance {
     }
 
     /// Exchanges a round with the node at `addr` as soon as possible.
-    pub(super) fn talk_to(&self, addr: SocketAddr) {
+    pub(super) fn gossip_with(&self, addr: SocketAddr) {
         if let Err(error) = self.handle.gossip(addr) {
             tracing::debug!(%error, %addr, "failed to send a command to the gossip loop");
         }
     }
 
     /// Returns all processes known to gossip, excluding this one.
-    pub(super) async fn seen(&self) -> Vec<Seen> {
+    pub(super) async fn nodes(&self) -> Vec<GossipedNode> {
         let chitchat = self.handle.chitchat();
         let chitchat = chitchat.lock().await;
         let live: std::collections::HashSet<_> = chitchat.live_nodes().collect();
         let me = chitchat.self_chitchat_id();
         let others = chitchat.node_states().iter().filter(|(id, _)| *id != me);
-        others.map(|(id, state)| seen(id, state, live.contains(id))).collect()
+        others.map(|(id, state)| gossiped_node(id, state, live.contains(id))).collect()
     }
 }
 
-impl Drop for Instance {
+impl Drop for GossipLoop {
     fn drop(&mut self) {
         self.handle.abort();
     }
 }
 
-fn seen(id: &ChitchatId, state: &NodeState, live: bool) -> Seen {
+fn gossiped_node(id: &ChitchatId, state: &NodeState, live: bool) -> GossipedNode {
     let identity =
         Identity { name: id.node_id.clone(), generation: id.generation_id, addr: id.gossip_advertise_addr };
     let record = record(identity.clone(), state);
-    Seen { identity, heartbeat: state.heartbeat().into(), live, record }
+    GossipedNode { identity, heartbeat: state.heartbeat().into(), live, record }
 }
 
 /// The transport for chitchat. Sending queues a message and never waits. Receiving skips invalid messages,
 /// because an error would end the loop.
 #[derive(Clone)]
-pub(super) struct Wire {
+pub(super) struct GossipTransport {
     pub(super) pool: Arc<Pool>,
-    inbox: Arc<tokio::sync::Mutex<mpsc::Receiver<Round>>>,
+    inbox: Arc<tokio::sync::Mutex<mpsc::Receiver<GossipMessage>>>,
     pub(super) metrics: Arc<Metrics>,
     filter: Filter,
 }
 
-impl Wire {
+impl GossipTransport {
     /// The next message of a peer.
-    pub(super) async fn next(&self) -> Round {
+    pub(super) async fn next(&self) -> GossipMessage {
         // The channel closes when the node is dropped, which also ends the loop.
         let Some(round) = self.inbox.lock().await.recv().await else { return std::future::pending().await };
         self.metrics.rx_queue_length.dec();
@@ -185,20 +192,20 @@ impl Wire {
 }
 
 #[async_trait]
-impl Transport for Wire {
+impl Transport for GossipTransport {
     async fn open(&self, _listen_addr: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
         Ok(Box::new(self.clone()))
     }
 }
 
 #[async_trait]
-impl Socket for Wire {
+impl Socket for GossipTransport {
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
         match self.pool.outbox_at(to) {
             Some(outbox) => {
-                outbox.push(Kind::Gossip, message.serialize_to_vec().into());
+                outbox.push(FrameKind::Gossip, message.serialize_to_vec().into());
             }
-            None => self.metrics.unsent(Kind::Gossip).inc(),
+            None => self.metrics.send_failures(FrameKind::Gossip).inc(),
         }
         Ok(())
     }
@@ -207,20 +214,20 @@ impl Socket for Wire {
         loop {
             let round = self.next().await;
             let from = round.from;
-            match self.filter.judge(&round).await {
-                Verdict::Take => {}
-                Verdict::Drop => {
-                    self.metrics.unread(Kind::Gossip).inc();
+            match self.filter.check(&round).await {
+                FilterDecision::Accept => {}
+                FilterDecision::Drop => {
+                    self.metrics.receive_failures(FrameKind::Gossip).inc();
                     continue;
                 }
-                Verdict::Stop => return std::future::pending().await,
+                FilterDecision::Stop => return std::future::pending().await,
             }
             let mut bytes = &round.message[..];
             match ChitchatMessage::deserialize(&mut bytes) {
                 Ok(message) if bytes.is_empty() => return Ok((from, message)),
                 _ => {
                     self.metrics.gossip_event("unknown_message");
-                    self.metrics.unread(Kind::Gossip).inc();
+                    self.metrics.receive_failures(FrameKind::Gossip).inc();
                     tracing::debug!(%from, "failed to decode a gossip message");
                 }
             }

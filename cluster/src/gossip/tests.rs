@@ -17,20 +17,20 @@ use crate::{
     quorum::PartitionPolicy,
     transport::{
         frame::{FrameReader, FrameWriter, MAX_PAYLOAD},
-        gossip_round::Round,
+        gossip_message::GossipMessage,
         outbox::Outbox,
         pool::Pool,
     },
 };
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Node {
     record: watch::Sender<Record>,
-    wanted: watch::Sender<bool>,
-    seen: watch::Receiver<Vec<Seen>>,
+    enabled: watch::Sender<bool>,
+    seen: watch::Receiver<Vec<GossipedNode>>,
     pool: Arc<Pool>,
-    inbox: mpsc::Sender<Round>,
+    inbox: mpsc::Sender<GossipMessage>,
 }
 
 impl Node {
@@ -45,19 +45,21 @@ impl Node {
             policy: PartitionPolicy::Majority,
             ..Record::named(name)
         });
-        let wanted = watch::Sender::new(true);
-        let (inbox, rounds) = mpsc::channel(INBOX);
+        let enabled = watch::Sender::new(true);
+        let (inbox, rounds) = mpsc::channel(INBOX_CAPACITY);
         let (report, seen) = watch::channel(Vec::new());
         let pool = Arc::new(Pool::default());
-        let setup = Setup::new(
+        let setup = GossipSetup::new(
             "test".into(),
             Duration::from_millis(500),
             pool.clone(),
             rounds,
             Metrics::unregistered(),
         );
-        tokio::spawn(run(setup, record.subscribe(), wanted.subscribe(), move |seen| drop(report.send(seen))));
-        Self { record, wanted, seen, pool, inbox }
+        tokio::spawn(run(setup, record.subscribe(), enabled.subscribe(), move |seen| {
+            drop(report.send(seen))
+        }));
+        Self { record, enabled, seen, pool, inbox }
     }
 
     fn identity(&self) -> Identity {
@@ -77,13 +79,13 @@ impl Node {
         let (inbox, from) = (to.inbox.clone(), self.identity().addr);
         tokio::spawn(async move {
             while let Ok(Some(frame)) = reader.next().await {
-                drop(inbox.send(Round::read(from, frame.payload).unwrap()).await);
+                drop(inbox.send(GossipMessage::parse(from, frame.payload).unwrap()).await);
             }
         });
     }
 
-    async fn say(&self, to: &Self, message: Bytes) {
-        to.inbox.send(Round::read(self.identity().addr, message).unwrap()).await.unwrap();
+    async fn send_raw(&self, to: &Self, message: Bytes) {
+        to.inbox.send(GossipMessage::parse(self.identity().addr, message).unwrap()).await.unwrap();
     }
 
     fn sees(&self, other: &Self) -> bool {
@@ -93,13 +95,13 @@ impl Node {
             .any(|seen| seen.live && seen.record.as_ref() == Some(&other.record.borrow()))
     }
 
-    async fn until_it_sees(&self, other: &Self) {
+    async fn wait_until_sees(&self, other: &Self) {
         let waiting = async {
             while !self.sees(other) {
                 sleep(Duration::from_millis(50)).await;
             }
         };
-        timeout(PATIENCE, waiting).await.expect("timed out waiting for the record");
+        timeout(TIMEOUT, waiting).await.expect("timed out waiting for the record");
     }
 }
 
@@ -113,26 +115,26 @@ fn pair() -> (Node, Node) {
 #[tokio::test(start_paused = true)]
 async fn records_and_updates_propagate() {
     let (a, b) = pair();
-    a.until_it_sees(&b).await;
-    b.until_it_sees(&a).await;
+    a.wait_until_sees(&b).await;
+    b.wait_until_sees(&a).await;
     a.record.send_modify(|record| record.state = State::Terminating);
-    b.until_it_sees(&a).await;
+    b.wait_until_sees(&a).await;
     a.record.send_modify(|record| record.identity.generation += 1);
-    b.until_it_sees(&a).await;
+    b.wait_until_sees(&a).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn peers_accept_updates_after_gossip_is_reenabled() {
     let (a, b) = pair();
-    sleep(3 * PATIENCE).await;
-    a.wanted.send_replace(false);
-    sleep(PATIENCE).await;
+    sleep(3 * TIMEOUT).await;
+    a.enabled.send_replace(false);
+    sleep(TIMEOUT).await;
     assert!(!b.sees(&a));
-    assert_eq!(a.inbox.capacity(), INBOX, "messages must be discarded while gossip is disabled");
+    assert_eq!(a.inbox.capacity(), INBOX_CAPACITY, "messages must be discarded while gossip is disabled");
     a.record.send_modify(|record| record.config_hash = "new".into());
-    a.wanted.send_replace(true);
-    b.until_it_sees(&a).await;
-    sleep(PATIENCE).await;
+    a.enabled.send_replace(true);
+    b.wait_until_sees(&a).await;
+    sleep(TIMEOUT).await;
     assert!(b.sees(&a), "heartbeats must be accepted again");
 }
 
@@ -141,9 +143,9 @@ async fn invalid_messages_do_not_stop_the_loop() {
     let (a, b) = pair();
     sleep(Duration::from_millis(1)).await;
     for garbage in [&b"garbage"[..], &[0x53, 0xb0, 0, 0, 0, 0, 0xff, 0xff]] {
-        a.say(&b, Bytes::from_static(garbage)).await;
+        a.send_raw(&b, Bytes::from_static(garbage)).await;
     }
-    b.until_it_sees(&a).await;
+    b.wait_until_sees(&a).await;
 }
 
 /// A message with a digest of these names, and nothing else.
@@ -166,22 +168,22 @@ fn digest(names: impl Iterator<Item = String>) -> Bytes {
 #[tokio::test(start_paused = true)]
 async fn flood_of_fake_nodes_is_bounded() {
     let (a, b) = pair();
-    b.until_it_sees(&a).await;
+    b.wait_until_sees(&a).await;
     for round in 0..50 {
-        a.say(&b, digest((0..500).map(|index| format!("ghost-{round}-{index}")))).await;
+        a.send_raw(&b, digest((0..500).map(|index| format!("ghost-{round}-{index}")))).await;
     }
     a.record.send_modify(|record| record.load += 1);
-    b.until_it_sees(&a).await;
+    b.wait_until_sees(&a).await;
     let known = b.seen.borrow();
     assert!(known.len() >= 500, "gossip must be accepted up to the capacity");
-    assert!(has_room(digest_bytes(known.iter().map(|seen| &*seen.identity.name)), ""));
+    assert!(has_capacity(digest_bytes(known.iter().map(|seen| &*seen.identity.name)), ""));
 }
 
 /// A message with a delta that sets ten values of 5 kB of a process, as versions from `first` on.
-fn delta(of: &Identity, first: u64) -> Bytes {
+fn delta(identity: &Identity, first: u64) -> Bytes {
     let text = |text: &str| [&(text.len() as u16).to_le_bytes()[..], text.as_bytes()].concat();
-    let SocketAddr::V4(addr) = of.addr else { panic!("{of:?}") };
-    let mut blocks = vec![vec![0], text(&of.name), of.generation.to_le_bytes().into(), vec![4]];
+    let SocketAddr::V4(addr) = identity.addr else { panic!("{identity:?}") };
+    let mut blocks = vec![vec![0], text(&identity.name), identity.generation.to_le_bytes().into(), vec![4]];
     blocks.extend([
         addr.ip().octets().into(),
         addr.port().to_le_bytes().into(),
@@ -214,11 +216,11 @@ fn delta(of: &Identity, first: u64) -> Bytes {
 #[tokio::test(start_paused = true)]
 async fn oversized_values_restart_loop_and_mute_sender() {
     let (a, b) = pair();
-    b.until_it_sees(&a).await;
+    b.wait_until_sees(&a).await;
     for round in 0..100 {
-        a.say(&b, delta(&a.identity(), 8 + 10 * round)).await;
+        a.send_raw(&b, delta(&a.identity(), 8 + 10 * round)).await;
     }
-    sleep(PATIENCE).await;
+    sleep(TIMEOUT).await;
     assert!(b.seen.borrow().is_empty(), "the values must be discarded and the sender muted");
     assert!(a.sees(&b), "a new loop must be running");
 }
@@ -226,7 +228,7 @@ async fn oversized_values_restart_loop_and_mute_sender() {
 #[test]
 fn digest_capacity_depends_on_name_length() {
     let names: Vec<_> = (0..500).map(|index| format!("collector-{index:03}.collector-cluster")).collect();
-    assert!(has_room(digest_bytes(names.iter().map(String::as_str)), "collector-500.collector-cluster"));
+    assert!(has_capacity(digest_bytes(names.iter().map(String::as_str)), "collector-500.collector-cluster"));
     let long: Vec<_> = (0..300).map(|index| format!("{index:0>128}")).collect();
-    assert!(!has_room(digest_bytes(long.iter().map(String::as_str)), "x"));
+    assert!(!has_capacity(digest_bytes(long.iter().map(String::as_str)), "x"));
 }

@@ -6,7 +6,7 @@ use crate::{
     membership::{Identity, MAX_NAME_BYTES, Phase, Record, State},
     ownership::KeysDigest,
     placement::Version,
-    transport::wire::clean,
+    transport::wire::sanitize,
 };
 
 pub(super) fn key_values(record: &Record) -> Vec<(String, String)> {
@@ -40,19 +40,19 @@ pub(super) fn record(identity: Identity, state: &NodeState) -> Option<Record> {
     if identity.name.is_empty() || identity.name.len() > MAX_NAME_BYTES {
         return None;
     }
-    let named = state.get("state")?;
+    let state_name = state.get("state")?;
     Some(Record {
         identity,
-        state: State::ALL.into_iter().find(|state| state.as_str() == named)?,
+        state: State::ALL.into_iter().find(|state| state.as_str() == state_name)?,
         phase: Phase::from_number(state.get("phase")?.parse().ok()?)?,
         ready: state.get("ready")? == "true",
         left: state.get("left")? == "true",
         counter: state.get("counter")?.parse().ok()?,
-        version: clean(state.get("version")?),
-        config_hash: clean(state.get("config_hash")?),
+        version: sanitize(state.get("version")?),
+        config_hash: sanitize(state.get("config_hash")?),
         placement: state.get("placement").and_then(placement).unwrap_or_default(),
         load: state.get("load").and_then(|load| load.parse().ok()).unwrap_or_default(),
-        zone: state.get("zone").map(clean).unwrap_or_default(),
+        zone: state.get("zone").map(sanitize).unwrap_or_default(),
         targets: state.get("targets").and_then(digest),
         policy: state.get("policy").and_then(|policy| policy.parse().ok()).unwrap_or_default(),
     })

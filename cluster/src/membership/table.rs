@@ -22,7 +22,7 @@ use super::{Identity, Record, State};
 pub(crate) const WITNESS_WINDOW: Duration = Duration::from_secs(5);
 
 /// How long after a loss refusals are still broadcast, for new nodes that have an outdated member list.
-const REFUSALS_TOLD: Duration = Duration::from_secs(20);
+const REFUSAL_BROADCAST_WINDOW: Duration = Duration::from_secs(20);
 
 /// The silence after which the failure detector is trusted: the tolerated 5 s stall plus a gossip round.
 pub(crate) const SILENCE_MIN: Duration = Duration::from_secs(6);
@@ -43,25 +43,25 @@ pub(crate) const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 const GOSSIP_LAG: Duration = Duration::from_secs(2);
 
 /// A stall of this process of at least this length is not counted as its peers' silence.
-const OWN_PAUSE: Duration = Duration::from_secs(1);
+const MIN_STALL: Duration = Duration::from_secs(1);
 
 /// Ticks within this interval are coalesced, because a tick visits every node and a large cluster produces
 /// hundreds of events.
-const TICK_PAUSE: Duration = Duration::from_millis(20);
+const MIN_TICK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a stall of this process is reported.
-const PAUSE_SHOWN: Duration = Duration::from_secs(60);
+const STALL_REPORT_WINDOW: Duration = Duration::from_secs(60);
 
 /// Messages received this soon after a loss may have been sent before it.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const IN_FLIGHT_GRACE: Duration = Duration::from_secs(1);
 
 /// How long nodes that left or were lost are remembered. Gossip forgets them within this time too, and lost
 /// nodes are dialled for as long.
-pub(crate) const MEMORY: Duration = Duration::from_secs(600);
+pub(crate) const MEMBER_RETENTION: Duration = Duration::from_secs(600);
 
 /// The liveness of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Presence {
+pub(crate) enum Liveness {
     /// The node is alive.
     Alive,
     /// The node disappeared without leaving gracefully.
@@ -71,7 +71,7 @@ pub(crate) enum Presence {
 }
 
 /// The maximum number of remembered nodes, including departed ones. A cluster of 2,000 nodes may replace all
-/// of its names within [`MEMORY`].
+/// of its names within [`MEMBER_RETENTION`].
 pub(crate) const MAX_NODES: usize = 4096;
 
 /// A summary of the processes that a node considers alive, including itself.
@@ -110,29 +110,29 @@ pub(crate) enum Change {
     /// A node left gracefully.
     Left(Identity),
     /// A node was lost.
-    Lost { who: Identity, why: &'static str },
+    Lost { identity: Identity, reason: &'static str },
     /// Another process with this node's name and a higher generation is in the cluster.
     Superseded(Identity),
 }
 
 struct Entry {
     record: Record,
-    presence: Presence,
+    liveness: Liveness,
     since: Instant,
     /// The time of the last sign of life, direct or indirect.
-    heard: Instant,
+    last_heard: Instant,
     /// The time of the last sign of life on a direct stream.
     heard_directly: Option<Instant>,
     /// When gossip last delivered a new heartbeat.
-    gossiped: Option<Instant>,
+    gossiped_at: Option<Instant>,
     /// Gossip's latest heartbeat.
     heartbeat: u64,
     /// Whether gossip's failure detector considers the node alive.
     gossip_live: bool,
-    linked: bool,
-    refused: Option<Instant>,
+    connected: bool,
+    connection_refused_at: Option<Instant>,
     /// When another node last saw its address refuse connections.
-    reported: Option<Instant>,
+    reported_at: Option<Instant>,
 }
 
 /// The cluster's members, as this node sees them.
@@ -144,7 +144,7 @@ pub(crate) struct Members {
     version: u64,
     roster_version: u64,
     last_tick: Instant,
-    last_pause: Option<Instant>,
+    last_stall: Option<Instant>,
 }
 
 impl Members {
@@ -159,7 +159,7 @@ impl Members {
             version: 0,
             roster_version: 0,
             last_tick: now,
-            last_pause: None,
+            last_stall: None,
         }
     }
 
@@ -189,7 +189,7 @@ impl Members {
         self.entries.len() >= MAX_NODES
     }
 
-    fn changed(&mut self, change: Change) {
+    fn record_change(&mut self, change: Change) {
         self.version += 1;
         self.roster_version += u64::from(!matches!(change, Change::Updated(_) | Change::Superseded(_)));
         self.changes.push(change);
@@ -202,38 +202,39 @@ impl Members {
 
     /// Live nodes without this node, by name.
     pub(crate) fn alive(&self) -> impl Iterator<Item = &Record> {
-        self.with(Presence::Alive)
+        self.with_liveness(Liveness::Alive)
     }
 
     /// Returns the lost nodes, ordered by name.
     pub(crate) fn lost(&self) -> impl Iterator<Item = &Record> {
-        self.with(Presence::Lost)
+        self.with_liveness(Liveness::Lost)
     }
 
     /// Returns the nodes that left gracefully, ordered by name.
     pub(crate) fn left(&self) -> impl Iterator<Item = &Record> {
-        self.with(Presence::Left)
+        self.with_liveness(Liveness::Left)
     }
 
-    fn with(&self, presence: Presence) -> impl Iterator<Item = &Record> {
-        self.entries.values().filter(move |entry| entry.presence == presence).map(|entry| &entry.record)
+    fn with_liveness(&self, liveness: Liveness) -> impl Iterator<Item = &Record> {
+        self.entries.values().filter(move |entry| entry.liveness == liveness).map(|entry| &entry.record)
     }
 
     /// Returns the record and presence for a name.
-    pub(crate) fn get(&self, name: &str) -> Option<(&Record, Presence)> {
-        self.entries.get(name).map(|entry| (&entry.record, entry.presence))
+    pub(crate) fn get(&self, name: &str) -> Option<(&Record, Liveness)> {
+        self.entries.get(name).map(|entry| (&entry.record, entry.liveness))
     }
 
     /// Returns the presence of a process, or `None` if its name is unknown or belongs to another process.
-    pub(crate) fn presence(&self, identity: &Identity) -> Option<Presence> {
+    pub(crate) fn liveness(&self, identity: &Identity) -> Option<Liveness> {
         self.get(&identity.name)
             .filter(|(known, _)| known.identity == *identity)
-            .map(|(_, presence)| presence)
+            .map(|(_, liveness)| liveness)
     }
 
     /// Returns the live nodes that have been silent for at least `time`.
     pub(crate) fn silent(&self, time: Duration, now: Instant) -> impl Iterator<Item = &Record> {
-        let is_silent = move |entry: &&Entry| entry.presence == Presence::Alive && now - entry.heard >= time;
+        let is_silent =
+            move |entry: &&Entry| entry.liveness == Liveness::Alive && now - entry.last_heard >= time;
         self.entries.values().filter(is_silent).map(|entry| &entry.record)
     }
 
@@ -243,25 +244,28 @@ impl Members {
         &self,
         window: Duration,
         now: Instant,
-    ) -> impl Iterator<Item = (&Identity, Presence, Instant)> {
-        let counts = move |entry: &&Entry| match entry.presence {
-            Presence::Alive => true,
-            Presence::Lost => entry.refused.is_none() && now.duration_since(entry.since) < window,
-            Presence::Left => false,
+    ) -> impl Iterator<Item = (&Identity, Liveness, Instant)> {
+        let counts = move |entry: &&Entry| match entry.liveness {
+            Liveness::Alive => true,
+            Liveness::Lost => {
+                entry.connection_refused_at.is_none() && now.duration_since(entry.since) < window
+            }
+            Liveness::Left => false,
         };
         self.entries
             .values()
             .filter(counts)
-            .map(|entry| (&entry.record.identity, entry.presence, entry.heard))
+            .map(|entry| (&entry.record.identity, entry.liveness, entry.last_heard))
     }
 
     /// Returns the record of a process that is not lost, and the time of its last direct sign of life.
     pub(crate) fn heard_directly(&self, identity: &Identity) -> Option<(&Record, Instant)> {
         let entry = self.entries.get(&identity.name)?;
-        let counts = entry.record.identity == *identity && entry.presence != Presence::Lost;
+        let counts = entry.record.identity == *identity && entry.liveness != Liveness::Lost;
         // Messages read right after a stall of this process may have been buffered during the stall.
-        let at =
-            entry.heard_directly.filter(|at| self.last_pause.is_none_or(|end| *at > end + LAST_WORDS))?;
+        let at = entry
+            .heard_directly
+            .filter(|at| self.last_stall.is_none_or(|end| *at > end + IN_FLIGHT_GRACE))?;
         counts.then_some((&entry.record, at))
     }
 
@@ -276,21 +280,21 @@ impl Members {
     }
 
     /// Merges a record received directly from its node, which proves that the node is alive.
-    pub(crate) fn met(&mut self, record: Record, now: Instant) {
+    pub(crate) fn merge_direct(&mut self, record: Record, now: Instant) {
         let identity = record.identity.clone();
         self.merge(record, true, now);
-        self.beat(&identity, now);
+        self.record_heartbeat(&identity, now);
     }
 
     /// Merges a record relayed by another node that considers it alive.
-    pub(crate) fn told(&mut self, record: Record, now: Instant) {
+    pub(crate) fn merge_relayed(&mut self, record: Record, now: Instant) {
         self.merge(record, false, now);
     }
 
-    fn merge(&mut self, record: Record, met: bool, now: Instant) {
+    fn merge(&mut self, record: Record, merge_direct: bool, now: Instant) {
         if record.identity.name == self.me.name {
             if record.identity.generation > self.me.generation && !record.left {
-                self.changed(Change::Superseded(record.identity));
+                self.record_change(Change::Superseded(record.identity));
             }
             return;
         }
@@ -299,89 +303,96 @@ impl Members {
             None if record.left || full => {}
             None => {
                 self.summary.add(&record.identity);
-                self.changed(Change::Joined(record.identity.clone()));
+                self.record_change(Change::Joined(record.identity.clone()));
                 self.entries.insert(record.identity.name.clone(), Entry::new(record, now));
             }
             Some(entry) => {
                 let before = entry.alive().cloned();
-                let Some(change) = entry.merge(record, met, now) else { return };
+                let Some(change) = entry.merge(record, merge_direct, now) else { return };
                 if before.as_ref() != entry.alive() {
-                    before.inspect(|gone| self.summary.remove(gone));
-                    entry.alive().inspect(|come| self.summary.add(come));
+                    before.inspect(|removed| self.summary.remove(removed));
+                    entry.alive().inspect(|added| self.summary.add(added));
                 }
-                self.changed(change);
+                self.record_change(change);
             }
         }
     }
 
     /// Records a sign of life on a direct stream.
-    pub(crate) fn beat(&mut self, identity: &Identity, at: Instant) {
-        let Some(entry) = self.process(identity) else { return };
-        entry.heard = entry.heard.max(at);
+    pub(crate) fn record_heartbeat(&mut self, identity: &Identity, at: Instant) {
+        let Some(entry) = self.entry_mut(identity) else { return };
+        entry.last_heard = entry.last_heard.max(at);
         entry.heard_directly = entry.heard_directly.max(Some(at));
-        if entry.presence == Presence::Lost && at.duration_since(entry.since) > LAST_WORDS {
+        if entry.liveness == Liveness::Lost && at.duration_since(entry.since) > IN_FLIGHT_GRACE {
             entry.revive(at);
             self.summary.add(identity);
-            self.changed(Change::Joined(identity.clone()));
+            self.record_change(Change::Joined(identity.clone()));
         }
     }
 
     /// Records that another node heard from a process at or after `at`.
-    pub(crate) fn heard_by_other(&mut self, identity: &Identity, at: Instant) {
-        if let Some(entry) = self.process(identity) {
-            entry.heard = entry.heard.max(at);
+    pub(crate) fn record_indirect_heartbeat(&mut self, identity: &Identity, at: Instant) {
+        if let Some(entry) = self.entry_mut(identity) {
+            entry.last_heard = entry.last_heard.max(at);
         }
     }
 
     /// Records gossip's heartbeat and failure detector result for a process.
-    pub(crate) fn gossiped(&mut self, identity: &Identity, heartbeat: u64, live: bool, now: Instant) {
-        if let Some(entry) = self.process(identity) {
+    pub(crate) fn record_gossip(&mut self, identity: &Identity, heartbeat: u64, live: bool, now: Instant) {
+        if let Some(entry) = self.entry_mut(identity) {
             entry.gossip_live = live;
             if heartbeat > entry.heartbeat {
                 entry.heartbeat = heartbeat;
-                entry.heard = now;
-                entry.gossiped = Some(now);
+                entry.last_heard = now;
+                entry.gossiped_at = Some(now);
             }
         }
     }
 
     /// Records that the stream to a process is open.
-    pub(crate) fn linked(&mut self, identity: &Identity) {
-        if let Some(entry) = self.process(identity) {
-            entry.linked = true;
-            entry.refused = None;
-            entry.reported = None;
+    pub(crate) fn record_connected(&mut self, identity: &Identity) {
+        if let Some(entry) = self.entry_mut(identity) {
+            entry.connected = true;
+            entry.connection_refused_at = None;
+            entry.reported_at = None;
         }
     }
 
-    /// Records that the stream to a process closed or could not be opened. `refused` means that the process
+    /// Records that the stream to a process closed or could not be opened. `connection_refused` means that the process
     /// is not at its address. Returns whether other nodes should be notified.
-    pub(crate) fn unlinked(&mut self, identity: &Identity, refused: bool, now: Instant) -> bool {
-        let Some(entry) = self.process(identity) else {
+    pub(crate) fn record_disconnected(
+        &mut self,
+        identity: &Identity,
+        connection_refused: bool,
+        now: Instant,
+    ) -> bool {
+        let Some(entry) = self.entry_mut(identity) else {
             return false;
         };
-        entry.linked = false;
-        let first = refused && entry.refused.is_none_or(|at| now.duration_since(at) > WITNESS_WINDOW / 2);
+        entry.connected = false;
+        let first = connection_refused
+            && entry.connection_refused_at.is_none_or(|at| now.duration_since(at) > WITNESS_WINDOW / 2);
         if first {
-            entry.refused = Some(now);
+            entry.connection_refused_at = Some(now);
         }
         // Lost nodes are dialled for minutes, and broadcasting every refusal would dominate the traffic.
-        let is_news = first && (entry.presence == Presence::Alive || now - entry.since <= REFUSALS_TOLD);
-        if refused {
-            self.judge(now);
+        let should_broadcast =
+            first && (entry.liveness == Liveness::Alive || now - entry.since <= REFUSAL_BROADCAST_WINDOW);
+        if connection_refused {
+            self.detect_losses(now);
         }
-        is_news
+        should_broadcast
     }
 
     /// Records that another node saw a process's address refuse connections.
-    pub(crate) fn reported(&mut self, by: &Arc<str>, identity: &Identity, now: Instant) {
-        if by == &identity.name {
+    pub(crate) fn record_refusal_report(&mut self, reporter: &Arc<str>, identity: &Identity, now: Instant) {
+        if reporter == &identity.name {
             return;
         }
-        let Some(entry) = self.process(identity) else { return };
-        entry.reported = Some(now);
-        if entry.presence == Presence::Alive && entry.refused.is_some() {
-            self.judge(now);
+        let Some(entry) = self.entry_mut(identity) else { return };
+        entry.reported_at = Some(now);
+        if entry.liveness == Liveness::Alive && entry.connection_refused_at.is_some() {
+            self.detect_losses(now);
         }
     }
 
@@ -391,63 +402,66 @@ impl Members {
         heartbeats: impl IntoIterator<Item = (Identity, Instant)>,
         now: Instant,
     ) {
-        heartbeats.into_iter().for_each(|(identity, at)| self.beat(&identity, at));
+        heartbeats.into_iter().for_each(|(identity, at)| self.record_heartbeat(&identity, at));
         self.tick(now);
     }
 
     /// Advances time. Call this several times per second, and before processing anything that a stall of this
     /// process could make look like a loss.
     pub(crate) fn tick(&mut self, now: Instant) {
-        let pause = now.duration_since(self.last_tick);
-        if pause < TICK_PAUSE {
+        let elapsed = now.duration_since(self.last_tick);
+        if elapsed < MIN_TICK_INTERVAL {
             return;
         }
         self.last_tick = now;
-        if pause >= OWN_PAUSE {
-            self.last_pause = Some(now);
+        if elapsed >= MIN_STALL {
+            self.last_stall = Some(now);
             for entry in self.entries.values_mut() {
-                entry.heard = (entry.heard + pause).min(now);
-                entry.gossiped = entry.gossiped.map(|at| (at + pause).min(now));
+                entry.last_heard = (entry.last_heard + elapsed).min(now);
+                entry.gossiped_at = entry.gossiped_at.map(|at| (at + elapsed).min(now));
             }
         }
-        self.judge(now);
+        self.detect_losses(now);
         let before = self.entries.len();
-        self.entries
-            .retain(|_, entry| entry.presence == Presence::Alive || now.duration_since(entry.since) < MEMORY);
+        self.entries.retain(|_, entry| {
+            entry.liveness == Liveness::Alive || now.duration_since(entry.since) < MEMBER_RETENTION
+        });
         self.roster_version += u64::from(self.entries.len() < before);
     }
 
     /// Returns whether this process stalled within the last minute.
-    pub(crate) fn paused_lately(&self, now: Instant) -> bool {
-        self.last_pause.is_some_and(|at| now.duration_since(at) < PAUSE_SHOWN)
+    pub(crate) fn stalled_recently(&self, now: Instant) -> bool {
+        self.last_stall.is_some_and(|at| now.duration_since(at) < STALL_REPORT_WINDOW)
     }
 
-    fn process(&mut self, identity: &Identity) -> Option<&mut Entry> {
+    fn entry_mut(&mut self, identity: &Identity) -> Option<&mut Entry> {
         self.entries.get_mut(&identity.name).filter(|entry| entry.record.identity == *identity)
     }
 
     /// Marks the nodes that are now lost.
-    fn judge(&mut self, now: Instant) {
-        let verdicts: Vec<_> = self
+    fn detect_losses(&mut self, now: Instant) {
+        let losses: Vec<_> = self
             .entries
             .iter()
-            .filter(|(_, entry)| entry.presence == Presence::Alive)
-            .filter_map(|(name, entry)| self.verdict(name, entry, now).map(|why| (name.clone(), why)))
+            .filter(|(_, entry)| entry.liveness == Liveness::Alive)
+            .filter_map(|(name, entry)| {
+                self.loss_reason(name, entry, now).map(|reason| (name.clone(), reason))
+            })
             .collect();
-        for (name, why) in verdicts {
+        for (name, reason) in losses {
             if let Some(entry) = self.entries.get_mut(&name) {
-                entry.set(Presence::Lost, now);
-                let who = entry.record.identity.clone();
-                self.summary.remove(&who);
-                self.changed(Change::Lost { who, why });
+                entry.set(Liveness::Lost, now);
+                let identity = entry.record.identity.clone();
+                self.summary.remove(&identity);
+                self.record_change(Change::Lost { identity, reason });
             }
         }
     }
 
-    fn verdict(&self, name: &str, entry: &Entry, now: Instant) -> Option<&'static str> {
+    fn loss_reason(&self, name: &str, entry: &Entry, now: Instant) -> Option<&'static str> {
         let fresh = |at: &Instant| now.duration_since(*at) <= WITNESS_WINDOW;
-        if !entry.linked && entry.refused.as_ref().is_some_and(fresh) {
-            if entry.reported.as_ref().is_some_and(fresh) {
+        if !entry.connected && entry.connection_refused_at.as_ref().is_some_and(fresh) {
+            if entry.reported_at.as_ref().is_some_and(fresh) {
                 return Some(
                     "its stream broke and its address refuses connections, confirmed by a second node",
                 );
@@ -463,9 +477,9 @@ impl Members {
     /// connections itself.
     fn has_witness(&self, name: &str, now: Instant) -> bool {
         self.entries.iter().any(|(other, entry)| {
-            let refusing =
-                !entry.linked && entry.refused.is_some_and(|at| now.duration_since(at) <= WITNESS_WINDOW);
-            &**other != name && entry.presence == Presence::Alive && !refusing
+            let rejecting = !entry.connected
+                && entry.connection_refused_at.is_some_and(|at| now.duration_since(at) <= WITNESS_WINDOW);
+            &**other != name && entry.liveness == Liveness::Alive && !rejecting
         })
     }
 }
@@ -474,72 +488,72 @@ impl Entry {
     fn new(record: Record, now: Instant) -> Self {
         Self {
             record,
-            presence: Presence::Alive,
+            liveness: Liveness::Alive,
             since: now,
-            heard: now,
+            last_heard: now,
             heard_directly: None,
-            gossiped: None,
+            gossiped_at: None,
             heartbeat: 0,
             gossip_live: false,
-            linked: false,
-            refused: None,
-            reported: None,
+            connected: false,
+            connection_refused_at: None,
+            reported_at: None,
         }
     }
 
     fn alive(&self) -> Option<&Identity> {
-        (self.presence == Presence::Alive).then_some(&self.record.identity)
+        (self.liveness == Liveness::Alive).then_some(&self.record.identity)
     }
 
     fn is_silent(&self, now: Instant) -> bool {
-        let silence = now - self.heard;
+        let silence = now - self.last_heard;
         // The last gossiped heartbeat may have been in transit for several rounds.
-        let by_gossip = self.heard_directly.filter(|_| self.gossiped == Some(self.heard));
-        let lag = by_gossip.map_or(Duration::ZERO, |directly| (self.heard - directly).min(GOSSIP_LAG));
-        silence + lag >= SILENCE_MAX || (silence >= SILENCE_MIN && self.is_dead_to_gossip())
+        let by_gossip = self.heard_directly.filter(|_| self.gossiped_at == Some(self.last_heard));
+        let lag = by_gossip.map_or(Duration::ZERO, |directly| (self.last_heard - directly).min(GOSSIP_LAG));
+        silence + lag >= SILENCE_MAX || (silence >= SILENCE_MIN && self.is_dead_in_gossip())
     }
 
-    fn is_dead_to_gossip(&self) -> bool {
-        !self.gossip_live && self.gossiped.is_some_and(|at| self.heard - at <= GOSSIP_LAG)
+    fn is_dead_in_gossip(&self) -> bool {
+        !self.gossip_live && self.gossiped_at.is_some_and(|at| self.last_heard - at <= GOSSIP_LAG)
     }
 
-    fn set(&mut self, presence: Presence, now: Instant) {
-        self.presence = presence;
+    fn set(&mut self, liveness: Liveness, now: Instant) {
+        self.liveness = liveness;
         self.since = now;
     }
 
     fn revive(&mut self, now: Instant) {
-        self.set(Presence::Alive, now);
-        (self.heard, self.refused) = (now, None);
-        self.reported = None;
+        self.set(Liveness::Alive, now);
+        (self.last_heard, self.connection_refused_at) = (now, None);
+        self.reported_at = None;
     }
 
-    fn merge(&mut self, record: Record, met: bool, now: Instant) -> Option<Change> {
+    fn merge(&mut self, record: Record, is_direct: bool, now: Instant) -> Option<Change> {
         let identity = record.identity.clone();
         if identity.generation > self.record.identity.generation && !record.left {
             let old = std::mem::replace(self, Self::new(record, now));
-            return Some(match old.presence {
-                Presence::Alive => Change::Replaced { old: old.record.identity, new: identity },
-                Presence::Lost | Presence::Left => Change::Joined(identity),
+            return Some(match old.liveness {
+                Liveness::Alive => Change::Replaced { old: old.record.identity, new: identity },
+                Liveness::Lost | Liveness::Left => Change::Joined(identity),
             });
         }
         if identity != self.record.identity {
             return None;
         }
-        let news = record.supersedes(&self.record);
-        if news {
+        let is_newer = record.supersedes(&self.record);
+        if is_newer {
             self.record = record;
         }
-        match self.presence {
-            Presence::Alive | Presence::Lost if self.record.left => {
-                self.set(Presence::Left, now);
+        match self.liveness {
+            Liveness::Alive | Liveness::Lost if self.record.left => {
+                self.set(Liveness::Left, now);
                 Some(Change::Left(identity))
             }
-            Presence::Lost if met => {
+            Liveness::Lost if is_direct => {
                 self.revive(now);
                 Some(Change::Joined(identity))
             }
-            Presence::Alive if news => Some(Change::Updated(identity)),
+            Liveness::Alive if is_newer => Some(Change::Updated(identity)),
             _ => None,
         }
     }

@@ -33,7 +33,7 @@ use super::{
     leave,
     lost::LostNode,
     peer::{LeaveReport, Peer},
-    start::{Environment, Running, start},
+    start::{Environment, RunningNode, start},
     status::StatusReader,
 };
 use crate::{
@@ -42,11 +42,11 @@ use crate::{
     clock::Clock,
     config::{Config, ConfigError},
     metrics::Metrics,
-    ownership::{Candidacy, Name, Owner},
+    ownership::{CandidateInfo, Name, Owner},
     placement::Forecast,
     resolve::{Dns, SystemDns},
     transport::{
-        Reason,
+        RejectReason,
         http2::{self, Http2, StreamBody},
         inbound::Inbound,
         memory::Network,
@@ -75,7 +75,7 @@ pub struct Cluster {
 struct Shared {
     config: Arc<Config>,
     handle: Handle,
-    node: Running,
+    node: RunningNode,
     inbound: Inbound,
     next_claim: AtomicU64,
     discoveries: DiscoveryStatuses,
@@ -139,7 +139,7 @@ impl Cluster {
         let inbound = cluster.shared.inbound.clone();
         let listener = handle.spawn(async move {
             while let Some(pipe) = streams.recv().await {
-                if inbound.has_room() {
+                if inbound.has_capacity() {
                     tokio::spawn(inbound.clone().serve(pipe, None));
                 }
             }
@@ -154,7 +154,7 @@ impl Cluster {
         registry: &Registry,
         handle: &Handle,
     ) -> Result<Self, StartError> {
-        config.check()?;
+        config.validate()?;
         let config = Arc::new(config);
         let node =
             start(config.clone(), Arc::new(Metrics::new(&config.cluster_name, registry)?), environment);
@@ -171,7 +171,7 @@ impl Cluster {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// Serves a request whose path matches [`crate::takes`]. The response is a stream or an error status (505
+    /// Serves a request whose path matches [`crate::is_cluster_path`]. The response is a stream or an error status (505
     /// for HTTP/1). The request's extensions should contain the sender's `SocketAddr`, for logs, and its
     /// [`crate::Channel`], which defaults to plain text.
     #[must_use]
@@ -182,8 +182,8 @@ impl Cluster {
 
     /// Counts a rejected peer connection and logs it once per address. Either its TLS handshake failed with
     /// `cause`, or it used TLS although [`Config::tls`] is not set.
-    pub fn refuse_tls(&self, from: std::net::SocketAddr, cause: &str) {
-        self.shared.inbound.refuse(Some(from), Reason::Tls, cause);
+    pub fn reject_tls(&self, from: std::net::SocketAddr, cause: &str) {
+        self.shared.inbound.reject(Some(from), RejectReason::Tls, cause);
     }
 
     /// Replaces the key for future handshakes. Open streams are kept, so that a cluster can rotate its key
@@ -245,7 +245,7 @@ impl Cluster {
         let number = self.shared.next_claim.fetch_add(1, Ordering::Relaxed);
         let commands = self.shared.node.commands.for_components();
         let cluster = Arc::from(self.shared.config.cluster_name.as_str());
-        Claims::of_cluster(Arc::from(domain), number, commands, self.shared.node.clock.clone(), cluster)
+        Claims::clustered(Arc::from(domain), number, commands, self.shared.node.clock.clone(), cluster)
     }
 
     /// Live nodes, this node included, by name.
@@ -284,7 +284,7 @@ impl Cluster {
     }
 
     /// See [`StatusReader::candidates`].
-    pub async fn candidates(&self, domain: &str, key: u64) -> Vec<Candidacy> {
+    pub async fn candidates(&self, domain: &str, key: u64) -> Vec<CandidateInfo> {
         self.status().candidates(domain, key).await
     }
 
@@ -301,8 +301,8 @@ impl Cluster {
     /// Returns what currently keeps this node from working in its cluster, if anything: the last join
     /// failure, or a cluster below its minimum size.
     #[must_use]
-    pub fn trouble(&self) -> Option<Arc<String>> {
-        self.shared.node.status.trouble()
+    pub fn problem(&self) -> Option<Arc<String>> {
+        self.shared.node.status.problem()
     }
 
     /// Returns whether this node has a quorum. Under the `majority` policy it scrapes nothing without one.
@@ -343,16 +343,16 @@ impl Cluster {
         self.shared.node.transport.handlers.set(kind, handler);
     }
 
-    /// Hands over all held keys, waiting at most `patience`. Components must keep processing events, because
+    /// Hands over all held keys, waiting at most `max_wait`. Components must keep processing events, because
     /// a handover needs their response. The node then accepts no keys but can send and serve requests until
-    /// [`Self::farewell`].
-    pub async fn drain(&self, patience: Duration) -> LeaveReport {
+    /// [`Self::announce_leave`].
+    pub async fn drain(&self, max_wait: Duration) -> LeaveReport {
         let (done, report) = oneshot::channel();
-        self.command(Input::Leave(LeaveInput::Drain { deadline: Instant::now() + patience, done }));
+        self.command(Input::Leave(LeaveInput::Drain { deadline: Instant::now() + max_wait, done }));
         // The node only checks the deadline on each tick.
-        let bound = patience + Duration::from_secs(1);
+        let bound = max_wait + Duration::from_secs(1);
         let report = timeout(bound, report).await.ok().and_then(Result::ok);
-        self.shared.next_owners.store(Arc::new(next_owner::of(self.owners().await)));
+        self.shared.next_owners.store(Arc::new(next_owner::next_owners(self.owners().await)));
         report.unwrap_or(LeaveReport { drained: false, keys_left: 0 })
     }
 
@@ -364,20 +364,20 @@ impl Cluster {
     }
 
     /// Announces the departure to all peers and stops the node, after any [`Self::drain`] in progress.
-    pub async fn farewell(&self) {
-        let (gone, is_gone) = oneshot::channel();
-        self.command(Input::Leave(LeaveInput::Farewell { gone }));
+    pub async fn announce_leave(&self) {
+        let (done_tx, done_rx) = oneshot::channel();
+        self.command(Input::Leave(LeaveInput::AnnounceLeave { done: done_tx }));
         // The node bounds the farewell itself, so this timeout only expires if the node is unresponsive.
-        if timeout(leave::FAREWELL + Duration::from_secs(2), is_gone).await.is_err() {
+        if timeout(leave::ANNOUNCE_TIMEOUT + Duration::from_secs(2), done_rx).await.is_err() {
             tracing::warn!("timed out announcing this node's departure to its peers");
         }
         self.shutdown();
     }
 
-    /// Calls [`Self::drain`] and then [`Self::farewell`].
-    pub async fn leave(&self, patience: Duration) -> LeaveReport {
-        let report = self.drain(patience).await;
-        self.farewell().await;
+    /// Calls [`Self::drain`] and then [`Self::announce_leave`].
+    pub async fn leave(&self, max_wait: Duration) -> LeaveReport {
+        let report = self.drain(max_wait).await;
+        self.announce_leave().await;
         report
     }
 

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::membership::{
     Identity,
-    table::{Members, Presence},
+    table::{Liveness, Members},
 };
 
 /// How long a peer that was lost in silence counts towards the size of the cluster. After that it is presumed
@@ -46,7 +46,7 @@ impl ConnectivityTracker {
         let (mut heard, mut lost) = (Vec::new(), Vec::new());
         for (identity, presence, at) in members.possibly_running(PARTITION_WINDOW, now) {
             heard.push(at);
-            if presence == Presence::Lost {
+            if presence == Liveness::Lost {
                 lost.push(identity.clone());
             }
         }
@@ -56,7 +56,7 @@ impl ConnectivityTracker {
             lost.clear();
         }
         let mut state = self.0.lock();
-        if state.isolated_from.iter().any(|peer| members.presence(peer) == Some(Presence::Alive)) {
+        if state.isolated_from.iter().any(|peer| members.liveness(peer) == Some(Liveness::Alive)) {
             state.rejoined_at = Some(now);
         }
         // Gossip about a lost peer may arrive before the peer rejoins, and must not confirm anything.
@@ -99,7 +99,7 @@ mod tests {
         fn new(peers: &[&str]) -> Self {
             let now = Instant::now();
             let mut members = Members::new(Record::named("me").identity, now);
-            peers.iter().for_each(|peer| members.met(Record::named(peer), now));
+            peers.iter().for_each(|peer| members.merge_direct(Record::named(peer), now));
             Self { members, tracker: ConnectivityTracker::default(), failed_at: now, now }
         }
 
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn peer_that_refuses_connections_is_not_counted() {
         let mut node = Fixture::new(&["a"]);
-        node.members.unlinked(&Record::named("a").identity, true, node.now);
+        node.members.record_disconnected(&Record::named("a").identity, true, node.now);
         assert_eq!(node.after(1, &[]), Connectivity::Confirmed);
     }
 }

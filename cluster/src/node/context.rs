@@ -7,19 +7,19 @@ use prost::Message;
 use tokio::time::Instant;
 
 use super::{
-    effect::{Action, Effect, Shown, Signal},
+    effect::{Action, Effect, Signal, StatusUpdate},
     own_record::OwnRecord,
 };
 use crate::{
     config::Config,
     membership::{
         Phase, Record,
-        table::{Members, Presence},
+        table::{Liveness, Members},
     },
     metrics::Metrics,
     ownership::{Name, Now},
     transport::{
-        frame::Kind,
+        frame::FrameKind,
         wire::{Node, Nodes},
     },
 };
@@ -65,7 +65,7 @@ impl Context {
         self.me().phase == Phase::Joined
     }
 
-    pub(super) fn act(&mut self, action: Action) {
+    pub(super) fn push_action(&mut self, action: Action) {
         self.effects.push_back(Effect::Io(action));
     }
 
@@ -73,16 +73,16 @@ impl Context {
         self.effects.push_back(Effect::Signal(signal));
     }
 
-    pub(super) fn show(&mut self, shown: Shown) {
-        self.act(Action::Show(shown));
+    pub(super) fn report_status(&mut self, update: StatusUpdate) {
+        self.push_action(Action::ReportStatus(update));
     }
 
-    pub(super) fn send(&mut self, to: &Name, kind: Kind, message: &impl Message) {
-        self.act(Action::Send { to: to.clone(), kind, payload: message.encode_to_vec().into() });
+    pub(super) fn send(&mut self, to: &Name, kind: FrameKind, message: &impl Message) {
+        self.push_action(Action::Send { to: to.clone(), kind, payload: message.encode_to_vec().into() });
     }
 
-    pub(super) fn broadcast(&mut self, news: &Nodes) {
-        self.act(Action::Broadcast(news.encode_to_vec().into()));
+    pub(super) fn broadcast(&mut self, nodes: &Nodes) {
+        self.push_action(Action::Broadcast(nodes.encode_to_vec().into()));
     }
 
     /// Returns the oldest pending effect.
@@ -94,39 +94,39 @@ impl Context {
     /// Changes this node's record. Each field must have a single writer.
     pub(super) fn change_record(&mut self, change: impl FnOnce(&mut Record)) {
         if self.record.change(change) {
-            self.act(Action::SetRecord(self.me().clone()));
+            self.push_action(Action::SetRecord(self.me().clone()));
         }
     }
 
     /// Broadcasts this node's record if it has changed.
     pub(super) fn publish(&mut self) {
-        if let Some(news) = self.record.unpublished() {
-            self.broadcast(&news);
+        if let Some(nodes) = self.record.unpublished() {
+            self.broadcast(&nodes);
             self.metrics.broadcast("state_change");
         }
     }
 
     /// Merges the records that a peer sent about itself and other nodes.
-    pub(super) fn learn(&mut self, nodes: &Nodes) {
-        self.record.witness(nodes.lamport);
+    pub(super) fn merge_nodes(&mut self, nodes: &Nodes) {
+        self.record.observe_counter(nodes.lamport);
         if let Some(sender) = nodes.sender.as_ref().and_then(Node::record) {
             self.metrics.gossip_event("state_change_message");
-            self.members.met(sender, self.now);
+            self.members.merge_direct(sender, self.now);
         }
-        nodes.others.iter().filter_map(Node::record).for_each(|record| self.hear_of(record));
+        nodes.others.iter().filter_map(Node::record).for_each(|record| self.merge_relayed(record));
     }
 
     /// Merges a record relayed by another node.
-    pub(super) fn hear_of(&mut self, record: Record) {
-        self.record.witness(record.counter);
-        self.members.told(record, self.now);
+    pub(super) fn merge_relayed(&mut self, record: Record) {
+        self.record.observe_counter(record.counter);
+        self.members.merge_relayed(record, self.now);
     }
 
     /// Returns whether a peer that has not joined yet uses the name of a live node at another address. Such a
     /// peer may respond at a departed node's address, but must request admission like any new node.
-    pub(super) fn is_twin(&self, peer: &Record) -> bool {
+    pub(super) fn has_duplicate_name(&self, peer: &Record) -> bool {
         let holder = match self.members.get(&peer.identity.name) {
-            Some((known, Presence::Alive)) => Some(&known.identity),
+            Some((known, Liveness::Alive)) => Some(&known.identity),
             _ => Some(&self.me().identity)
                 .filter(|me| me.name == peer.identity.name && !self.record.has_name_conflict()),
         };
@@ -137,13 +137,13 @@ impl Context {
 #[cfg(test)]
 impl Context {
     /// Creates the context of the participant "me" with the peers `names`.
-    pub(super) fn among(names: &[&str]) -> Self {
+    pub(super) fn with_peers(names: &[&str]) -> Self {
         let me = Record::named("me");
         let config = Arc::new(Config::new("me", me.identity.addr));
         let clock = Now { mono_ms: 0, wall_ms: 1_700_000_000_000 };
         let mut cx = Self::new(config, Metrics::unregistered(), me, Instant::now(), clock);
-        cx.record.witness(1);
-        names.iter().for_each(|name| cx.members.met(Record::named(name), cx.now));
+        cx.record.observe_counter(1);
+        names.iter().for_each(|name| cx.members.merge_direct(Record::named(name), cx.now));
         cx.members.take_changes();
         cx
     }
@@ -152,7 +152,7 @@ impl Context {
         Arc::make_mut(&mut self.config)
     }
 
-    pub(super) fn pass(&mut self, ms: u64) {
+    pub(super) fn advance(&mut self, ms: u64) {
         self.now += std::time::Duration::from_millis(ms);
         self.clock = Now { mono_ms: self.clock.mono_ms + ms, wall_ms: self.clock.wall_ms + ms };
     }

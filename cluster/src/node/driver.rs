@@ -55,14 +55,14 @@ impl Driver {
 
     /// Runs the node until it has left.
     pub(super) async fn run(mut self, mut inputs: Inputs) {
-        while !self.leave.is_over(&self.cx, self.peers.open_streams()) {
+        while !self.leave.is_finished(&self.cx, self.peers.open_streams()) {
             let batch = inputs.next().await;
             // First, so that a stall of this process does not count as its peers' silence.
-            self.step(|d| d.cx.members.advance(d.io.local().heartbeats.take(), d.cx.now));
+            self.step(|driver| driver.cx.members.advance(driver.io.local().heartbeats.take(), driver.cx.now));
             // Second, so that an expired lease is detected before an input can renew it.
-            self.step(|d| d.quorum.check_lease(&mut d.cx));
+            self.step(|driver| driver.quorum.check_lease(&mut driver.cx));
             for input in batch {
-                self.step(|d| d.route(input));
+                self.step(|driver| driver.route(input));
             }
             self.poll();
         }
@@ -72,15 +72,26 @@ impl Driver {
 
     /// Polls the parts in data flow order: each step reads the results of the steps before it.
     fn poll(&mut self) {
-        self.step(|d| d.join.poll(&mut d.cx, d.leave.has_begun(), &|addr| d.peers.reaches(addr)));
-        self.step(|d| d.keys.poll(&mut d.cx));
-        self.step(|d| d.leave.poll(&mut d.cx, d.keys.held(), |cx| d.quorum.needs_this_node(cx)));
-        self.step(|d| d.cx.publish());
-        self.step(|d| {
-            let parts = Parts { join: &d.join, peers: &d.peers, keys: &d.keys, quorum: &d.quorum };
-            d.view.poll(&mut d.cx, parts);
+        self.step(|driver| {
+            driver
+                .join
+                .poll(&mut driver.cx, driver.leave.has_begun(), &|addr| driver.peers.is_connected(addr))
         });
-        self.step(|d| d.peers.poll(&mut d.cx));
+        self.step(|driver| driver.keys.poll(&mut driver.cx));
+        self.step(|driver| {
+            driver.leave.poll(&mut driver.cx, driver.keys.held(), |cx| driver.quorum.needs_this_node(cx))
+        });
+        self.step(|driver| driver.cx.publish());
+        self.step(|driver| {
+            let parts = Parts {
+                join: &driver.join,
+                peers: &driver.peers,
+                keys: &driver.keys,
+                quorum: &driver.quorum,
+            };
+            driver.view.poll(&mut driver.cx, parts);
+        });
+        self.step(|driver| driver.peers.poll(&mut driver.cx));
     }
 
     /// Updates the time, calls a part and executes its effects.
@@ -101,25 +112,25 @@ impl Driver {
         match input {
             Input::Stream(Event::Peer(event)) => peers.receive(cx, event, quorum),
             Input::Stream(Event::QuorumReport { from, report }) => quorum.receive(cx, &from, report),
-            Input::Stream(Event::Ownership { dated, .. }) if !quorum.is_fresh(cx, dated) => {}
+            Input::Stream(Event::Ownership { stamp, .. }) if !quorum.is_fresh(cx, stamp) => {}
             Input::Stream(Event::Ownership { from, envelope, .. }) => {
                 keys.leases().receive(cx, &from.name, envelope)
             }
-            Input::Join(input) => join.receive(cx, input, &|addr| peers.reaches(addr)),
-            Input::Checked(checked) => peers.checked(cx, checked, quorum),
-            Input::Gossip(seen) => peers.gossiped(cx, seen),
+            Input::Join(input) => join.receive(cx, input, &|addr| peers.is_connected(addr)),
+            Input::CheckResult(checked) => peers.on_check_result(cx, checked, quorum),
+            Input::Gossip(nodes) => peers.on_gossip(cx, nodes),
             Input::Keys(input) => keys.receive(cx, input),
             Input::Leave(input) => leave.receive(cx, input, keys.held()),
             Input::ConfigHash(hash) => cx.change_record(|record| record.config_hash = hash),
             Input::Tick => {
-                self.step(|d| d.quorum.tick(&mut d.cx));
+                self.step(|driver| driver.quorum.tick(&mut driver.cx));
                 self.keys.tick(&mut self.cx);
                 self.connectivity.update(&self.cx.members, self.cx.now);
             }
             Input::Second => {
                 keys.each_second(cx);
                 peers.each_second(cx, &io.local().skews, clock.read().1);
-                Parts { join, peers, keys, quorum }.show(cx);
+                Parts { join, peers, keys, quorum }.publish_status(cx);
             }
         }
     }
@@ -147,9 +158,9 @@ impl Driver {
                 keys.leases().isolate(cx);
             }
             Signal::QuorumRegained => join.quorum_regained(cx),
-            Signal::QuorumEnforced(enforced) => keys.leases().require_answers(enforced),
+            Signal::QuorumEnforced(enforced) => keys.leases().require_responses(enforced),
             Signal::View(view) => keys.leases().set_view(cx, view),
-            Signal::Ownership { to, message } => quorum.send_dated(cx, to, message),
+            Signal::Ownership { to, message } => quorum.send_stamped(cx, to, message),
             Signal::Fenced => join.fenced(cx),
             Signal::Drained => leave.drained(),
         }

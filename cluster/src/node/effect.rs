@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 
-use super::{join_event::JoinEvent, peer::Peer, placement_job::Job};
+use super::{join_event::JoinEvent, peer::Peer, placement_job::PlacementJob};
 use crate::{
     membership::{Identity, Record, table::Change},
     ownership::{Name, View},
-    resolve::Source,
-    transport::{DialError, frame::Kind, pool::StreamId},
+    resolve::PeerSource,
+    transport::{DialError, frame::FrameKind, pool::StreamId},
 };
 
 /// An I/O action or a signal.
@@ -25,7 +25,7 @@ pub(super) enum Action {
     /// [`Signal::Connected`].
     Send {
         to: Name,
-        kind: Kind,
+        kind: FrameKind,
         payload: Bytes,
     },
     /// Send node records to all peers.
@@ -33,7 +33,7 @@ pub(super) enum Action {
     /// Resolve the join address with this index.
     Resolve {
         index: usize,
-        source: Source,
+        source: PeerSource,
         /// Takes precedence over DNS.
         endpoints: Option<std::sync::Arc<dyn crate::discovery::ServiceEndpoints>>,
     },
@@ -43,9 +43,9 @@ pub(super) enum Action {
     Resync(SocketAddr),
     /// Identify the processes at a new node's address and at the address of an older process with its name.
     Check {
-        ticket: u64,
+        check_id: u64,
         newcomer: SocketAddr,
-        namesake: Option<SocketAddr>,
+        same_name_peer: Option<SocketAddr>,
     },
     /// Start opening a persistent stream.
     Open {
@@ -62,17 +62,17 @@ pub(super) enum Action {
     Finish,
     /// Enable or disable gossip.
     Gossip(bool),
-    Placement(Job),
+    Placement(PlacementJob),
     /// Set the record that handshakes and gossip publish.
     SetRecord(Record),
-    Show(Shown),
+    ReportStatus(StatusUpdate),
 }
 
 /// A status update for the application.
-pub(super) enum Shown {
+pub(super) enum StatusUpdate {
     Join(JoinEvent),
     /// The problem that keeps this node from working in its cluster, if any.
-    Trouble(Option<String>),
+    Problem(Option<String>),
     Peers(Vec<Peer>),
     Member(Change),
     /// Whether this node has a quorum.

@@ -9,13 +9,13 @@ use tokio::{
 
 use super::{
     peer::LeaveReport,
-    placement_job::{Done, Snapshot},
+    placement_job::{PlacementResult, PlacementSnapshot},
 };
 use crate::{
-    claims::{Request, ToNode},
-    gossip::Seen,
+    claims::{NodeSender, Request},
+    gossip::GossipedNode,
     membership::{Identity, Record},
-    ownership::{Candidacy, Name, Owner},
+    ownership::{CandidateInfo, Name, Owner},
     placement::Table,
     resolve::ResolveError,
     transport::{DialError, event::Event, wire::Nodes},
@@ -36,8 +36,8 @@ pub(super) const EVENT_BATCH: usize = 64;
 pub(super) enum Input {
     Stream(Event),
     Join(JoinInput),
-    Checked(Checked),
-    Gossip(Vec<Seen>),
+    CheckResult(CheckResult),
+    Gossip(Vec<GossipedNode>),
     Keys(KeysInput),
     Leave(LeaveInput),
     /// The hash of the configuration, for peers to compare.
@@ -48,7 +48,7 @@ pub(super) enum Input {
 }
 
 /// The record of the node at an address, and the nodes that it knows.
-pub(super) type Introduction = Result<(Record, Nodes), DialError>;
+pub(super) type JoinResponse = Result<(Record, Nodes), DialError>;
 
 /// For `join`.
 pub(super) enum JoinInput {
@@ -62,33 +62,33 @@ pub(super) enum JoinInput {
     },
     Dialled {
         addr: SocketAddr,
-        result: Introduction,
+        result: JoinResponse,
     },
-    Resynced(Introduction),
+    Resynced(JoinResponse),
 }
 
 /// The identities found at the addresses of a check.
-pub(super) struct Checked {
-    pub(super) ticket: u64,
+pub(super) struct CheckResult {
+    pub(super) check_id: u64,
     pub(super) newcomer: Result<Identity, DialError>,
-    pub(super) namesake: Option<Result<Identity, DialError>>,
+    pub(super) same_name_peer: Option<Result<Identity, DialError>>,
 }
 
 /// For `keys`.
 pub(super) enum KeysInput {
     Claims(Request),
-    Placement(Done),
+    Placement(PlacementResult),
     /// Requests the status of each key.
     Owners(oneshot::Sender<Vec<Owner>>),
     /// Requests the placement table in use.
     Table(oneshot::Sender<Arc<Table>>),
     /// Requests a snapshot of the placement inputs.
-    Snapshot(oneshot::Sender<Snapshot>),
+    Snapshot(oneshot::Sender<PlacementSnapshot>),
     /// Requests a key's candidate owners in order of preference.
     Candidates {
         domain: Name,
         key: u64,
-        answer: oneshot::Sender<Vec<Candidacy>>,
+        reply: oneshot::Sender<Vec<CandidateInfo>>,
     },
 }
 
@@ -97,7 +97,7 @@ pub(super) enum LeaveInput {
     /// Hand over everything.
     Drain { deadline: Instant, done: oneshot::Sender<LeaveReport> },
     /// Leave once all keys are handed over.
-    Farewell { gone: oneshot::Sender<()> },
+    AnnounceLeave { done: oneshot::Sender<()> },
 }
 
 /// Sends commands to a node from within its process.
@@ -110,16 +110,19 @@ impl Commands {
         self.0.send(input).is_ok()
     }
 
-    pub(super) fn for_components(&self) -> ToNode {
+    pub(super) fn for_components(&self) -> NodeSender {
         let node = self.clone();
         Arc::new(move |request| node.send(Input::Keys(KeysInput::Claims(request))))
     }
 
     /// Sends a request and returns the response, or `None` if the node has stopped.
-    pub(super) async fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> KeysInput) -> Option<T> {
-        let (sender, answer) = oneshot::channel();
-        self.send(Input::Keys(question(sender)));
-        answer.await.ok()
+    pub(super) async fn request<T>(
+        &self,
+        make_input: impl FnOnce(oneshot::Sender<T>) -> KeysInput,
+    ) -> Option<T> {
+        let (sender, reply) = oneshot::channel();
+        self.send(Input::Keys(make_input(sender)));
+        reply.await.ok()
     }
 }
 

@@ -65,7 +65,7 @@ pub enum JoinEvent {
 
 impl JoinEvent {
     /// Returns the problem that this event reports, if any.
-    pub(crate) fn trouble(&self) -> Option<String> {
+    pub(crate) fn problem(&self) -> Option<String> {
         match self {
             Self::Failed { peer, step, cause, remedy } => {
                 Some(format!("{peer} failed at step {}: {cause}; {remedy}", step.as_str()))
@@ -96,11 +96,11 @@ mod tests {
             cause: "another name".into(),
             remedy: "rename".into(),
         };
-        assert_eq!(failed.trouble().as_deref(), Some("a:1 failed at step name: another name; rename"));
+        assert_eq!(failed.problem().as_deref(), Some("a:1 failed at step name: another name; rename"));
         assert!(!failed.is_progress());
         let resolved = JoinEvent::Resolved { address: "a:1".into(), addrs: Vec::new() };
         assert!(
-            resolved.trouble().is_none() && !resolved.is_progress(),
+            resolved.problem().is_none() && !resolved.is_progress(),
             "a resolved address must not clear the problem"
         );
         assert!(JoinEvent::Admitting.is_progress());

@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// The only key of such a component.
-const WORK: KeySpec = KeySpec { key: 1, interval_ms: 1000 };
+const LEADER_KEY: KeySpec = KeySpec { key: 1, interval_ms: 1000 };
 
 /// Tracks whether this node is the leader for a component. Without a cluster it always becomes the leader.
 pub struct Leadership {
@@ -22,13 +22,13 @@ impl Leadership {
     pub fn new(cluster: Option<&Cluster>, component: &str) -> Self {
         let claims =
             cluster.map_or_else(|| Claims::standalone(component), |cluster| cluster.claims(component));
-        claims.set_keys(vec![WORK]);
+        claims.set_keys(vec![LEADER_KEY]);
         Self { claims, lease: None }
     }
 
     /// Returns whether this node is the leader. Check this immediately before doing the work.
     #[must_use]
-    pub fn is_mine(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         self.lease.as_ref().is_some_and(Lease::is_held)
     }
 
@@ -53,8 +53,8 @@ mod tests {
     #[tokio::test]
     async fn standalone_node_becomes_leader() {
         let mut leadership = Leadership::new(None, "mimir.rules.kubernetes.x");
-        assert!(!leadership.is_mine());
+        assert!(!leadership.is_leader());
         leadership.changed().await;
-        assert!(leadership.is_mine());
+        assert!(leadership.is_leader());
     }
 }

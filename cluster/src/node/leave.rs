@@ -7,7 +7,7 @@ use super::{context::Context, effect::Action, input::LeaveInput, peer::LeaveRepo
 use crate::membership::State;
 
 /// The timeout for delivering the farewell to all peers.
-pub(super) const FAREWELL: std::time::Duration = std::time::Duration::from_secs(3);
+pub(super) const ANNOUNCE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// The progress of a node's departure.
 #[derive(Default)]
@@ -18,9 +18,9 @@ pub(super) struct Leave {
     done: Vec<oneshot::Sender<LeaveReport>>,
     drained: bool,
     /// The caller waiting for the farewell. Set once the farewell is allowed.
-    released: Option<oneshot::Sender<()>>,
+    announce_waiter: Option<oneshot::Sender<()>>,
     /// The deadline for delivering the farewell. Set once it has been sent.
-    farewell: Option<Instant>,
+    announce_deadline: Option<Instant>,
     keys_left: usize,
 }
 
@@ -39,9 +39,9 @@ impl Leave {
                 self.done.push(done);
             }
             // Without a preceding drain, the handover deadline is now.
-            LeaveInput::Farewell { gone } => {
+            LeaveInput::AnnounceLeave { done: waiter } => {
                 self.deadline.get_or_insert(cx.now);
-                self.released = Some(gone);
+                self.announce_waiter = Some(waiter);
             }
         }
     }
@@ -53,7 +53,7 @@ impl Leave {
     /// Ends the handover when no key is left or the deadline passes, then sends the farewell once it is
     /// allowed. `is_needed` returns whether the other nodes still need this node's vote.
     pub(super) fn poll(&mut self, cx: &mut Context, held: usize, is_needed: impl FnOnce(&Context) -> bool) {
-        let Some(deadline) = self.deadline.filter(|_| self.farewell.is_none()) else { return };
+        let Some(deadline) = self.deadline.filter(|_| self.announce_deadline.is_none()) else { return };
         // A node that never joined has nothing to hand over.
         self.drained |= !cx.has_joined();
         let needed = is_needed(cx);
@@ -62,7 +62,7 @@ impl Leave {
             return;
         }
         self.end_handover(held);
-        if self.released.is_none() {
+        if self.announce_waiter.is_none() {
             return;
         }
         if needed {
@@ -71,22 +71,22 @@ impl Leave {
                  crashed"
             );
         }
-        self.farewell = Some(cx.now + FAREWELL);
+        self.announce_deadline = Some(cx.now + ANNOUNCE_TIMEOUT);
         cx.change_record(|record| record.left = true);
         cx.publish();
-        cx.act(Action::Finish);
+        cx.push_action(Action::Finish);
     }
 
     /// Returns whether the farewell has been delivered to all peers or has timed out.
-    pub(super) fn is_over(&self, cx: &Context, open_streams: usize) -> bool {
-        self.farewell.is_some_and(|until| open_streams == 0 || cx.now >= until)
+    pub(super) fn is_finished(&self, cx: &Context, open_streams: usize) -> bool {
+        self.announce_deadline.is_some_and(|until| open_streams == 0 || cx.now >= until)
     }
 
     pub(super) fn end(self) {
         tracing::info!(drained = self.drained, targets_left = self.keys_left, "left the cluster");
-        if let Some(gone) = self.released {
+        if let Some(waiter) = self.announce_waiter {
             // The caller may have dropped its receiver.
-            let _gone = gone.send(());
+            let _result = waiter.send(());
         }
     }
 
@@ -100,7 +100,7 @@ impl Leave {
         let report = LeaveReport { drained: self.drained, keys_left: held };
         for done in self.done.drain(..) {
             // The caller may have dropped its receiver.
-            let _gone = done.send(report);
+            let _result = done.send(report);
         }
     }
 }
@@ -111,7 +111,7 @@ mod tests {
 
     /// A node that has ten seconds to hand over.
     fn draining() -> (Context, Leave, oneshot::Receiver<LeaveReport>) {
-        let mut cx = Context::among(&["a"]);
+        let mut cx = Context::with_peers(&["a"]);
         let mut leave = Leave::default();
         let (done, report) = oneshot::channel();
         leave.receive(
@@ -132,19 +132,19 @@ mod tests {
         assert!(report.try_recv().is_err());
         leave.poll(&mut cx, 0, |_| false);
         assert_eq!(report.try_recv(), Ok(LeaveReport { drained: true, keys_left: 0 }));
-        assert!(cx.actions().is_empty() && !leave.is_over(&cx, 0));
-        leave.receive(&cx, LeaveInput::Farewell { gone: oneshot::channel().0 }, 0);
+        assert!(cx.actions().is_empty() && !leave.is_finished(&cx, 0));
+        leave.receive(&cx, LeaveInput::AnnounceLeave { done: oneshot::channel().0 }, 0);
         leave.poll(&mut cx, 0, |_| false);
         assert!(cx.me().left && matches!(cx.actions()[..], [Action::Broadcast(_), Action::Finish]));
-        assert!(leave.is_over(&cx, 0) && !leave.is_over(&cx, 1));
-        cx.now += FAREWELL;
-        assert!(leave.is_over(&cx, 1), "an open stream must not block the exit");
+        assert!(leave.is_finished(&cx, 0) && !leave.is_finished(&cx, 1));
+        cx.now += ANNOUNCE_TIMEOUT;
+        assert!(leave.is_finished(&cx, 1), "an open stream must not block the exit");
     }
 
     #[test]
     fn deadline_reports_remaining_keys() {
         let (mut cx, mut leave, mut report) = draining();
-        cx.pass(10_000);
+        cx.advance(10_000);
         leave.poll(&mut cx, 3, |_| true);
         assert_eq!(report.try_recv(), Ok(LeaveReport { drained: false, keys_left: 3 }));
     }

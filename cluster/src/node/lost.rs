@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::{membership::table::Change, ownership::Name};
 
 /// How long a lost node is remembered.
-const REMEMBERED: Duration = Duration::from_secs(3600);
+const RETENTION: Duration = Duration::from_secs(3600);
 
 /// The maximum number of remembered nodes, since a peer may invent nodes. The latest are kept.
 const MAX_LOST: usize = 256;
@@ -30,14 +30,14 @@ pub(super) struct LostNodes(Mutex<BTreeMap<Name, (SocketAddr, Instant)>>);
 
 impl LostNodes {
     /// Applies a membership change.
-    pub(super) fn note(&self, change: &Change, now: Instant) {
+    pub(super) fn record(&self, change: &Change, now: Instant) {
         let mut lost = self.0.lock();
         match change {
-            Change::Lost { who, .. } => {
-                lost.insert(who.name.clone(), (who.addr, now));
+            Change::Lost { identity, .. } => {
+                lost.insert(identity.name.clone(), (identity.addr, now));
             }
-            Change::Joined(who) | Change::Left(who) | Change::Replaced { new: who, .. } => {
-                lost.remove(&who.name);
+            Change::Joined(identity) | Change::Left(identity) | Change::Replaced { new: identity, .. } => {
+                lost.remove(&identity.name);
             }
             Change::Updated(_) | Change::Superseded(_) => {}
         }
@@ -51,7 +51,7 @@ impl LostNodes {
     /// Returns the nodes lost within the last hour, ordered by name.
     pub(super) fn list(&self, now: Instant) -> Vec<LostNode> {
         let mut lost = self.0.lock();
-        lost.retain(|_, (_, at)| now.duration_since(*at) < REMEMBERED);
+        lost.retain(|_, (_, at)| now.duration_since(*at) < RETENTION);
         lost.iter()
             .map(|(name, (addr, at))| LostNode {
                 name: name.to_string(),
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
     use crate::membership::Identity;
 
-    fn who(name: &str) -> Identity {
+    fn identity(name: &str) -> Identity {
         Identity { name: name.into(), generation: 1, addr: "10.0.0.1:1".parse().unwrap() }
     }
 
@@ -80,14 +80,14 @@ mod tests {
         let lost = LostNodes::default();
         let start = Instant::now();
         for name in ["a", "b", "c", "d"] {
-            lost.note(&Change::Lost { who: who(name), why: "" }, start);
+            lost.record(&Change::Lost { identity: identity(name), reason: "" }, start);
         }
-        lost.note(&Change::Left(who("b")), start);
-        lost.note(&Change::Joined(who("c")), start);
-        lost.note(&Change::Replaced { old: who("d"), new: who("d") }, start);
-        lost.note(&Change::Updated(who("a")), start);
+        lost.record(&Change::Left(identity("b")), start);
+        lost.record(&Change::Joined(identity("c")), start);
+        lost.record(&Change::Replaced { old: identity("d"), new: identity("d") }, start);
+        lost.record(&Change::Updated(identity("a")), start);
         assert_eq!(names(&lost, start + Duration::from_secs(40)), [("a".to_owned(), 40)]);
-        assert_eq!(names(&lost, start + REMEMBERED), []);
+        assert_eq!(names(&lost, start + RETENTION), []);
     }
 
     #[test]
@@ -95,8 +95,8 @@ mod tests {
         let lost = LostNodes::default();
         let start = Instant::now();
         for index in 0..2 * MAX_LOST {
-            lost.note(
-                &Change::Lost { who: who(&format!("{index:04}")), why: "" },
+            lost.record(
+                &Change::Lost { identity: identity(&format!("{index:04}")), reason: "" },
                 start + Duration::from_millis(index as u64),
             );
         }

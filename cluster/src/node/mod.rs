@@ -40,7 +40,7 @@ pub use connectivity::Connectivity;
 pub use discovery_status::{DiscoveryStatus, IncompleteDiscovery};
 pub use io::ForecastError;
 pub use join_event::JoinEvent;
-pub use keys::{MoveLog, Moved, MovedWay, NextOwner};
+pub use keys::{MoveEntry, MoveLog, MovedWay, NextOwner};
 pub use leadership::Leadership;
 pub use lost::LostNode;
 pub use peer::{LeaveReport, Peer};

@@ -48,7 +48,7 @@ impl OwnRecord {
 
     /// Advances the Lamport time to a peer's counter, clamped so that a forged value cannot cause an
     /// overflow.
-    pub(super) fn witness(&mut self, counter: u64) {
+    pub(super) fn observe_counter(&mut self, counter: u64) {
         self.lamport = self.lamport.max(counter.min(u64::MAX / 4));
     }
 
@@ -57,13 +57,13 @@ impl OwnRecord {
     }
 
     /// Returns a message that contains only this node's record.
-    pub(super) fn news(&self) -> Nodes {
+    pub(super) fn to_message(&self) -> Nodes {
         Nodes { sender: Some(Node::from(&self.record)), lamport: self.lamport, ..Nodes::default() }
     }
 
-    /// Like `news`, but returns each version only once.
+    /// Like `to_message`, but returns each version only once.
     pub(super) fn unpublished(&mut self) -> Option<Nodes> {
-        (self.published.replace(self.record.counter) != Some(self.record.counter)).then(|| self.news())
+        (self.published.replace(self.record.counter) != Some(self.record.counter)).then(|| self.to_message())
     }
 
     pub(super) fn has_name_conflict(&self) -> bool {
@@ -85,9 +85,9 @@ mod tests {
         let mut own = OwnRecord::new(Record::named("a"));
         assert!(own.unpublished().is_some() && own.unpublished().is_none());
         assert!(!own.change(|record| record.load = 0) && own.unpublished().is_none());
-        own.witness(41);
+        own.observe_counter(41);
         assert!(own.change(|record| record.load = 1));
-        assert_eq!(own.unpublished().and_then(|news| news.sender).map(|node| node.counter), Some(42));
+        assert_eq!(own.unpublished().and_then(|message| message.sender).map(|node| node.counter), Some(42));
     }
 
     #[test]
@@ -95,7 +95,7 @@ mod tests {
         let mut own = OwnRecord::new(Record::named("a"));
         for load in 1..3 {
             let before = own.get().clone();
-            own.witness(u64::MAX);
+            own.observe_counter(u64::MAX);
             own.change(|record| record.load = load);
             assert!(own.get().supersedes(&before));
         }

@@ -45,13 +45,13 @@ pub struct Peer {
 
 /// This node's observations of a peer, in addition to the peer's own record.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Sight {
+pub(super) struct PeerObservations {
     pub(super) keys_differ: bool,
     pub(super) clock_ahead_ms: Option<i64>,
 }
 
 impl Peer {
-    pub(super) fn of(record: &Record, is_self: bool, sight: Sight) -> Self {
+    pub(super) fn from_record(record: &Record, is_self: bool, observations: PeerObservations) -> Self {
         Self {
             name: record.identity.name.to_string(),
             addr: record.identity.addr,
@@ -65,8 +65,8 @@ impl Peer {
             load: record.load,
             zone: record.zone.clone(),
             keys: record.targets.map(|targets| targets.count),
-            keys_differ: sight.keys_differ,
-            clock_ahead_ms: sight.clock_ahead_ms,
+            keys_differ: observations.keys_differ,
+            clock_ahead_ms: observations.clock_ahead_ms,
         }
     }
 }

@@ -12,14 +12,14 @@ use tokio::time::Instant;
 
 use super::{
     context::Context,
-    effect::{Action, Shown, Signal},
+    effect::{Action, Signal, StatusUpdate},
 };
 use crate::{
-    membership::{Identity, Phase, Record, State, table::Presence},
+    membership::{Identity, Phase, Record, State, table::Liveness},
     metrics::Metrics,
     ownership::Name,
     quorum::{Census, Nodes, PartitionPolicy, Peer, Quorum, QuorumReport},
-    transport::{frame::Kind, quorum_report},
+    transport::{frame::FrameKind, quorum_report},
 };
 
 /// How long nodes that are not participants yet may delay the founding of the first electorate.
@@ -32,7 +32,7 @@ pub(super) struct QuorumGuard {
     /// last differed. Initially true under the policy, so that no node works without a quorum.
     enforced: bool,
     /// Whether this node may work.
-    works: bool,
+    has_quorum: bool,
     /// Whether some nodes have another policy.
     mixed: bool,
     /// Whether policies have differed, so that this node may have been working without a quorum since.
@@ -49,12 +49,12 @@ pub(super) struct QuorumGuard {
 
 impl QuorumGuard {
     pub(super) fn new(cx: &mut Context) -> Self {
-        let enforced = wants_majority(cx.me());
+        let enforced = has_majority_policy(cx.me());
         cx.signal(Signal::QuorumEnforced(enforced));
         Self {
-            quorum: without_voters(cx),
+            quorum: new_quorum(cx),
             enforced,
-            works: !enforced,
+            has_quorum: !enforced,
             mixed: false,
             was_mixed: false,
 
@@ -67,11 +67,11 @@ impl QuorumGuard {
 
     /// Resets the state for a new generation.
     pub(super) fn restart(&mut self, cx: &Context) {
-        self.quorum = without_voters(cx);
+        self.quorum = new_quorum(cx);
     }
 
     pub(super) fn may_work(&self) -> bool {
-        self.works
+        self.has_quorum
     }
 
     pub(super) fn version(&self) -> u64 {
@@ -85,27 +85,27 @@ impl QuorumGuard {
             return;
         }
         cx.signal(Signal::NodeLease(self.quorum.lease_ms(cx.clock.mono_ms)));
-        let works = self.quorum.may_work(cx.clock.mono_ms, self.works);
-        if std::mem::replace(&mut self.works, works) == works {
+        let has_quorum = self.quorum.may_work(cx.clock.mono_ms, self.has_quorum);
+        if std::mem::replace(&mut self.has_quorum, has_quorum) == has_quorum {
             return;
         }
         self.version += 1;
-        cx.show(Shown::Quorum(works));
-        cx.signal(if works { Signal::QuorumRegained } else { Signal::QuorumLost });
+        cx.report_status(StatusUpdate::Quorum(has_quorum));
+        cx.signal(if has_quorum { Signal::QuorumRegained } else { Signal::QuorumLost });
     }
 
     pub(super) fn tick(&mut self, cx: &mut Context) {
-        if !wants_majority(cx.me()) {
+        if !has_majority_policy(cx.me()) {
             return;
         }
-        self.found_if_due(cx);
+        self.bootstrap_if_due(cx);
         let census = self.census(cx);
-        self.quorum.govern(cx.clock.mono_ms, &census);
+        self.quorum.maintain_electorate(cx.clock.mono_ms, &census);
         self.enforce(cx);
         self.check_lease(cx);
         let lost: Vec<_> = cx.members.lost().map(process).collect();
         self.agree_on_losses(cx, &lost);
-        let known = cx.members.alive().chain(cx.members.lost()).filter(|record| wants_majority(record));
+        let known = cx.members.alive().chain(cx.members.lost()).filter(|record| has_majority_policy(record));
         let peers: Vec<Peer> = known.map(|record| peer(&record.identity)).collect();
         for (to, report) in self.quorum.report(cx.clock.mono_ms, &peers, &lost) {
             send(cx, to, &report);
@@ -117,7 +117,7 @@ impl QuorumGuard {
     /// the change does not interrupt scraping.
     fn enforce(&mut self, cx: &mut Context) {
         let now_ms = cx.clock.mono_ms;
-        let mixed = cx.members.alive().any(|record| !wants_majority(record));
+        let mixed = cx.members.alive().any(|record| !has_majority_policy(record));
         if std::mem::replace(&mut self.mixed, mixed) != mixed {
             cx.metrics.policy_mixed.set(i64::from(mixed));
             match mixed {
@@ -139,41 +139,41 @@ impl QuorumGuard {
         if enforced {
             self.was_mixed = false;
         } else {
-            self.works = true;
-            cx.show(Shown::Quorum(true));
+            self.has_quorum = true;
+            cx.report_status(StatusUpdate::Quorum(true));
             cx.signal(Signal::NodeLease(u64::MAX));
         }
     }
 
     /// Founds the electorate if none exists and this node has the smallest name, after all peers have
     /// reported that they know none either.
-    fn found_if_due(&mut self, cx: &Context) {
+    fn bootstrap_if_due(&mut self, cx: &Context) {
         let me = cx.me();
-        let takes_part =
+        let is_participant =
             |record: &Record| record.state == State::Participant && record.phase == Phase::Joined;
-        if self.quorum.state().is_some() || self.mixed || !takes_part(me) || !me.ready {
+        if self.quorum.state().is_some() || self.mixed || !is_participant(me) || !me.ready {
             return;
         }
         let others: Vec<&Record> = cx.members.alive().collect();
         let smallest = others
             .iter()
-            .filter(|record| takes_part(record))
+            .filter(|record| is_participant(record))
             .all(|record| me.identity.name < record.identity.name);
         if !smallest {
             self.founding_since = None;
             return;
         }
         let since = *self.founding_since.get_or_insert(cx.now);
-        let heard = |record: &&&Record| self.quorum.heard(&record.identity.name) > 0;
+        let heard = |record: &&&Record| self.quorum.last_received(&record.identity.name) > 0;
         let silent = others.iter().filter(|record| record.phase == Phase::Joined && !heard(record)).count();
-        let complete = others.iter().all(|record| takes_part(record));
+        let complete = others.iter().all(|record| is_participant(record));
         if silent > 0 || (!complete && cx.now - since < FOUNDING_GRACE) {
             return;
         }
         let nodes: Nodes =
-            others.into_iter().filter(|record| takes_part(record)).chain([me]).map(process).collect();
+            others.into_iter().filter(|record| is_participant(record)).chain([me]).map(process).collect();
         tracing::info!(electors = nodes.len(), "created the initial set of voters");
-        self.quorum.found(cx.clock.wall_ms, nodes);
+        self.quorum.bootstrap(cx.clock.wall_ms, nodes);
     }
 
     fn census(&mut self, cx: &Context) -> Census {
@@ -188,17 +188,21 @@ impl QuorumGuard {
         let left = cx.members.left().map(|record| record.identity.name.clone());
         let leaving: BTreeSet<Name> = leaving.chain(left).collect();
         let voters = self.quorum.state().map(|state| state.nodes.clone()).unwrap_or_default();
-        let there = |name: &Name| {
-            *name == me.identity.name || matches!(cx.members.get(name), Some((_, Presence::Alive)))
+        let is_alive = |name: &Name| {
+            *name == me.identity.name || matches!(cx.members.get(name), Some((_, Liveness::Alive)))
         };
-        self.absent.retain(|name, _| voters.contains_key(name) && !there(name));
-        for name in voters.keys().filter(|name| !there(name)) {
+        self.absent.retain(|name, _| voters.contains_key(name) && !is_alive(name));
+        for name in voters.keys().filter(|name| !is_alive(name)) {
             self.absent.entry(name.clone()).or_insert(now);
         }
-        let patience = cx.config.forget_after;
-        let is_over = |since: Instant| !patience.is_zero() && now.duration_since(since) >= patience;
-        let forgotten =
-            self.absent.iter().filter(|(_, since)| is_over(**since)).map(|(name, _)| name.clone()).collect();
+        let timeout = cx.config.forget_after;
+        let has_expired = |since: Instant| !timeout.is_zero() && now.duration_since(since) >= timeout;
+        let forgotten = self
+            .absent
+            .iter()
+            .filter(|(_, since)| has_expired(**since))
+            .map(|(name, _)| name.clone())
+            .collect();
         Census { present, leaving, forgotten }
     }
 
@@ -212,33 +216,36 @@ impl QuorumGuard {
 
     /// Handles a peer's quorum report. The report of a lost peer is not acknowledged.
     pub(super) fn receive(&mut self, cx: &mut Context, from: &Identity, report: QuorumReport) {
-        let held_for_lost = match cx.members.presence(from).filter(|_| wants_majority(cx.me())) {
-            Some(Presence::Alive) => false,
-            Some(Presence::Lost) => true,
-            Some(Presence::Left) | None => return,
+        let considered_lost = match cx.members.liveness(from).filter(|_| has_majority_policy(cx.me())) {
+            Some(Liveness::Alive) => false,
+            Some(Liveness::Lost) => true,
+            Some(Liveness::Left) | None => return,
         };
-        self.quorum.receive(cx.clock.mono_ms, &peer(from), report, held_for_lost);
-        if let Some(answer) = self.quorum.answer(cx.clock.mono_ms, &from.name) {
-            send(cx, from.name.clone(), &answer);
+        self.quorum.receive(cx.clock.mono_ms, &peer(from), report, considered_lost);
+        if let Some(response) = self.quorum.first_response(cx.clock.mono_ms, &from.name) {
+            send(cx, from.name.clone(), &response);
         }
     }
 
     /// Sends an ownership message, with proof of its age if both nodes have the policy.
-    pub(super) fn send_dated(&self, cx: &mut Context, to: Name, message: Bytes) {
-        let dated =
-            wants_majority(cx.me()) && cx.members.get(&to).is_some_and(|(record, _)| wants_majority(record));
-        let (kind, payload) = match dated {
-            true => (Kind::Dated, quorum_report::date(self.quorum.heard(&to), &message)),
-            false => (Kind::Ownership, message),
+    pub(super) fn send_stamped(&self, cx: &mut Context, to: Name, message: Bytes) {
+        let is_stamped = has_majority_policy(cx.me())
+            && cx.members.get(&to).is_some_and(|(record, _)| has_majority_policy(record));
+        let (kind, payload) = match is_stamped {
+            true => (
+                FrameKind::StampedOwnership,
+                quorum_report::add_stamp(self.quorum.last_received(&to), &message),
+            ),
+            false => (FrameKind::Ownership, message),
         };
-        cx.act(Action::Send { to, kind, payload });
+        cx.push_action(Action::Send { to, kind, payload });
     }
 
     /// Returns whether an ownership message is recent enough. A delayed one may predate the reassignment of
     /// its sender's keys.
-    pub(super) fn is_fresh(&self, cx: &Context, dated: Option<u64>) -> bool {
+    pub(super) fn is_fresh(&self, cx: &Context, stamp: Option<u64>) -> bool {
         let fresh =
-            !self.enforced || dated.is_some_and(|number| self.quorum.is_fresh(cx.clock.mono_ms, number));
+            !self.enforced || stamp.is_some_and(|number| self.quorum.is_fresh(cx.clock.mono_ms, number));
         if !fresh {
             cx.metrics.late_messages.inc();
         }
@@ -249,39 +256,42 @@ impl QuorumGuard {
     /// from the moment of its loss, not from the next tick, because a view without it would allow its keys to
     /// be claimed.
     pub(super) fn suspects<'a>(&self, cx: &'a Context) -> impl Iterator<Item = &'a Record> {
-        cx.members.lost().filter(|record| !self.is_given_up(&record.identity))
+        cx.members.lost().filter(|record| !self.is_confirmed_lost(&record.identity))
     }
 
     /// Returns whether the process is dead with the certainty that the policy requires.
-    pub(super) fn is_given_up(&self, who: &Identity) -> bool {
-        !self.enforced || self.agreed.contains(&(who.name.clone(), who.generation))
+    pub(super) fn is_confirmed_lost(&self, identity: &Identity) -> bool {
+        !self.enforced || self.agreed.contains(&(identity.name.clone(), identity.generation))
     }
 
     /// Returns whether the other nodes still need this leaving node's vote and must first remove it from the
     /// electorate.
     pub(super) fn needs_this_node(&self, cx: &Context) -> bool {
-        self.enforced && self.works && !self.quorum.may_go() && cx.members.count(State::Participant) > 0
+        self.enforced
+            && self.has_quorum
+            && !self.quorum.may_leave()
+            && cx.members.count(State::Participant) > 0
     }
 
     pub(super) fn report_metrics(&self, metrics: &Metrics) {
-        metrics.quorum.set(i64::from(self.works));
+        metrics.quorum.set(i64::from(self.has_quorum));
         metrics.electors.set(self.quorum.state().map_or(0, |state| state.nodes.len() as i64));
     }
 }
 
-fn wants_majority(record: &Record) -> bool {
+fn has_majority_policy(record: &Record) -> bool {
     record.policy == PartitionPolicy::Majority
 }
 
-fn without_voters(cx: &Context) -> Quorum {
+fn new_quorum(cx: &Context) -> Quorum {
     Quorum::new(cx.me().identity.name.clone(), cx.me().identity.generation, cx.clock.mono_ms)
 }
 
 /// Sends a report. It is dropped if there is no stream, since the next report repeats its content.
 fn send(cx: &mut Context, to: Name, report: &QuorumReport) {
-    cx.act(Action::Send {
+    cx.push_action(Action::Send {
         to,
-        kind: Kind::QuorumReport,
+        kind: FrameKind::QuorumReport,
         payload: quorum_report::QuorumReport::write(report),
     });
 }
@@ -300,15 +310,15 @@ mod tests {
 
     fn voter(name: &str, other: &str) -> (Context, QuorumGuard) {
         let record = |name| Record { policy: PartitionPolicy::Majority, ..Record::named(name) };
-        let Context { config, metrics, now, clock, .. } = Context::among(&[]);
+        let Context { config, metrics, now, clock, .. } = Context::with_peers(&[]);
         let mut cx = Context::new(config, metrics, record(name), now, clock);
-        cx.members.met(record(other), now);
+        cx.members.merge_direct(record(other), now);
         let guard = QuorumGuard::new(&mut cx);
         (cx, guard)
     }
 
     fn tick((cx, guard): &mut (Context, QuorumGuard), (other, receiver): &mut (Context, QuorumGuard)) {
-        cx.pass(100);
+        cx.advance(100);
         guard.tick(cx);
         for action in cx.actions() {
             if let Action::Send { payload, .. } = action {
@@ -331,25 +341,25 @@ mod tests {
         }
         let (cx, guard) = &mut a;
         assert!(guard.may_work() && cx.signals().contains(&Signal::QuorumRegained));
-        let date = Some(b.1.quorum.heard("a"));
-        assert!(guard.needs_this_node(cx) && guard.is_fresh(cx, date) && !guard.is_fresh(cx, None));
-        cx.pass(4_000);
+        let stamp = Some(b.1.quorum.last_received("a"));
+        assert!(guard.needs_this_node(cx) && guard.is_fresh(cx, stamp) && !guard.is_fresh(cx, None));
+        cx.advance(4_000);
         guard.check_lease(cx);
         assert!(matches!(cx.signals()[..], [Signal::NodeLease(_), Signal::QuorumLost]));
-        assert!(!guard.is_fresh(cx, date));
+        assert!(!guard.is_fresh(cx, stamp));
     }
 
     #[test]
     fn loss_between_ticks_makes_node_a_suspect() {
         let (mut cx, guard) = voter("a", "b");
-        cx.members.unlinked(&Record::named("b").identity, true, cx.now);
+        cx.members.record_disconnected(&Record::named("b").identity, true, cx.now);
         assert_eq!((cx.members.lost().count(), guard.suspects(&cx).count()), (1, 1));
     }
 
     #[test]
     fn node_with_other_policy_suspends_enforcement() {
         let (mut cx, mut guard) = voter("a", "b");
-        cx.members.met(Record::named("c"), cx.now);
+        cx.members.merge_direct(Record::named("c"), cx.now);
         guard.tick(&mut cx);
         assert!(guard.may_work() && guard.is_fresh(&cx, None));
         assert!(cx.signals().ends_with(&[Signal::QuorumEnforced(false), Signal::NodeLease(u64::MAX)]));

@@ -25,7 +25,7 @@ use crate::{
     membership::{Identity, Record},
     metrics::Metrics,
     resolve::{Dns, Resolver},
-    transport::{Connector, Local, outbound::Outbound, stream::Transport},
+    transport::{Connector, LocalNode, outbound::Outbound, stream::Transport},
 };
 
 /// A node's dependencies other than its configuration.
@@ -36,7 +36,7 @@ pub(super) struct Environment {
 }
 
 /// The handles of a running node.
-pub(super) struct Running {
+pub(super) struct RunningNode {
     pub(super) commands: Commands,
     pub(super) transport: Arc<Transport>,
     pub(super) requests: Requests,
@@ -48,28 +48,28 @@ pub(super) struct Running {
 }
 
 /// Starts a node on the current runtime.
-pub(super) fn start(config: Arc<Config>, metrics: Arc<Metrics>, environment: Environment) -> Running {
+pub(super) fn start(config: Arc<Config>, metrics: Arc<Metrics>, environment: Environment) -> RunningNode {
     let Environment { connector, dns, clock } = environment;
     metrics.minimum_size.set(config.wait_for_size as i64);
     let record = first_record(&config, clock.now().wall_ms);
     let cx = Context::new(config, metrics, record, Instant::now(), clock.now());
 
-    let (events, events_out) = mpsc::channel(EVENT_BATCH);
-    let (rounds, rounds_out) = mpsc::channel(gossip::INBOX);
+    let (events, events_rx) = mpsc::channel(EVENT_BATCH);
+    let (gossip_tx, gossip_rx) = mpsc::channel(gossip::INBOX_CAPACITY);
     let (closing, closed) = watch::channel(false);
-    let transport = Arc::new(Transport::new(local(&cx, &clock), events, rounds, closed));
-    let (commands, inputs) = Inputs::new(events_out);
+    let transport = Arc::new(Transport::new(local(&cx, &clock), events, gossip_tx, closed));
+    let (commands, inputs) = Inputs::new(events_rx);
     let status = Arc::new(Status::new(cx.me()));
 
     let outbound = Outbound { transport: transport.clone(), connector };
     let resolver = Resolver::new(dns, cx.config.default_port);
     let mut io = Io::new(outbound, resolver, status.clone(), commands.clone(), closing);
     let (cluster, pool) = (transport.local.cluster.clone(), transport.pool.clone());
-    io.start_gossip(gossip::Setup::new(
+    io.start_gossip(gossip::GossipSetup::new(
         cluster,
         cx.config.gossip_interval,
         pool,
-        rounds_out,
+        gossip_rx,
         cx.metrics.clone(),
     ));
     let requests = io.requests();
@@ -79,16 +79,16 @@ pub(super) fn start(config: Arc<Config>, metrics: Arc<Metrics>, environment: Env
     let driver = Driver::new(cx, keys, io, clock.clone());
     let connectivity = driver.connectivity();
     let task = tokio::spawn(driver.run(inputs)).abort_handle();
-    Running { commands, transport, requests, status, moves, connectivity, clock, task }
+    RunningNode { commands, transport, requests, status, moves, connectivity, clock, task }
 }
 
-fn local(cx: &Context, clock: &Clock) -> Local {
+fn local(cx: &Context, clock: &Clock) -> LocalNode {
     let config = &cx.config;
-    Local {
+    LocalNode {
         protocols: config.protocols,
         key: ArcSwapOption::from_pointee(config.key.clone()),
         duplex: config.duplex,
-        ..Local::new(&config.cluster_name, cx.me().clone(), clock.clone(), cx.metrics.clone())
+        ..LocalNode::new(&config.cluster_name, cx.me().clone(), clock.clone(), cx.metrics.clone())
     }
 }
 

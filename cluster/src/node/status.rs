@@ -10,15 +10,15 @@ use parking_lot::Mutex;
 use tokio::{sync::broadcast, time::Instant};
 
 use super::{
-    effect::Shown,
+    effect::StatusUpdate,
     input::{Commands, KeysInput},
     join_event::JoinEvent,
     lost::{LostNode, LostNodes},
-    peer::{Peer, Sight},
+    peer::{Peer, PeerObservations},
 };
 use crate::{
     membership::Record,
-    ownership::{Candidacy, Owner, Phase},
+    ownership::{CandidateInfo, Owner, Phase},
     quorum::PartitionPolicy,
 };
 
@@ -32,7 +32,7 @@ const NO_QUORUM: &str = "this node cannot reach a majority of the cluster and is
 /// The status that the node last published. Reading it does not wait for the node.
 pub(super) struct Status {
     peers: ArcSwap<Vec<Peer>>,
-    trouble: ArcSwapOption<String>,
+    problem: ArcSwapOption<String>,
     lost: LostNodes,
     quorum: AtomicBool,
     join_events: broadcast::Sender<JoinEvent>,
@@ -43,8 +43,8 @@ impl Status {
     pub(super) fn new(me: &Record) -> Self {
         let (join_events, first_reader) = broadcast::channel(JOIN_EVENTS);
         Self {
-            peers: ArcSwap::from_pointee(vec![Peer::of(me, true, Sight::default())]),
-            trouble: ArcSwapOption::empty(),
+            peers: ArcSwap::from_pointee(vec![Peer::from_record(me, true, PeerObservations::default())]),
+            problem: ArcSwapOption::empty(),
             lost: LostNodes::default(),
             quorum: AtomicBool::new(me.policy == PartitionPolicy::Both),
             join_events,
@@ -52,14 +52,14 @@ impl Status {
         }
     }
 
-    pub(super) fn show(&self, shown: Shown) {
-        match shown {
+    pub(super) fn apply(&self, update: StatusUpdate) {
+        match update {
             // There may be no subscriber.
-            Shown::Join(event) => drop(self.join_events.send(event)),
-            Shown::Trouble(trouble) => self.trouble.store(trouble.map(Arc::new)),
-            Shown::Peers(peers) => self.peers.store(Arc::new(peers)),
-            Shown::Member(change) => self.lost.note(&change, Instant::now()),
-            Shown::Quorum(quorum) => self.quorum.store(quorum, Ordering::Relaxed),
+            StatusUpdate::Join(event) => drop(self.join_events.send(event)),
+            StatusUpdate::Problem(problem) => self.problem.store(problem.map(Arc::new)),
+            StatusUpdate::Peers(peers) => self.peers.store(Arc::new(peers)),
+            StatusUpdate::Member(change) => self.lost.record(&change, Instant::now()),
+            StatusUpdate::Quorum(quorum) => self.quorum.store(quorum, Ordering::Relaxed),
         }
     }
 
@@ -67,8 +67,8 @@ impl Status {
         self.peers.load_full()
     }
 
-    pub(super) fn trouble(&self) -> Option<Arc<String>> {
-        self.trouble.load_full().or_else(|| (!self.has_quorum()).then(|| Arc::new(NO_QUORUM.to_owned())))
+    pub(super) fn problem(&self) -> Option<Arc<String>> {
+        self.problem.load_full().or_else(|| (!self.has_quorum()).then(|| Arc::new(NO_QUORUM.to_owned())))
     }
 
     pub(super) fn lost_nodes(&self) -> Vec<LostNode> {
@@ -98,7 +98,7 @@ impl StatusReader {
 
     /// Returns the status of each key that this node knows. Empty once the node has stopped.
     pub async fn owners(&self) -> Vec<Owner> {
-        self.commands.ask(KeysInput::Owners).await.unwrap_or_default()
+        self.commands.request(KeysInput::Owners).await.unwrap_or_default()
     }
 
     /// Returns whether this node holds or is handing over keys of a domain. Dropping the domain's
@@ -109,9 +109,9 @@ impl StatusReader {
     }
 
     /// Returns the candidate owners of a key, in this node's order of preference.
-    pub async fn candidates(&self, domain: &str, key: u64) -> Vec<Candidacy> {
+    pub async fn candidates(&self, domain: &str, key: u64) -> Vec<CandidateInfo> {
         self.commands
-            .ask(|answer| KeysInput::Candidates { domain: domain.into(), key, answer })
+            .request(|reply| KeysInput::Candidates { domain: domain.into(), key, reply })
             .await
             .unwrap_or_default()
     }

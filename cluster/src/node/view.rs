@@ -6,10 +6,10 @@ use tokio::time::Instant;
 
 use super::{
     context::Context,
-    effect::{Shown, Signal},
+    effect::{Signal, StatusUpdate},
     join::Join,
     keys::Keys,
-    peer::{Peer, Sight},
+    peer::{Peer, PeerObservations},
     peers::Peers,
     quorum::QuorumGuard,
 };
@@ -20,7 +20,7 @@ use crate::{
 
 /// The minimum interval between views for the ownership machine. Each view may build a ring, and a starting
 /// cluster changes rapidly. A change after a quiet period applies immediately.
-const VIEW_PAUSE: Duration = Duration::from_millis(100);
+const MIN_VIEW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The parts from which the view is built.
 #[derive(Clone, Copy)]
@@ -43,13 +43,13 @@ struct Versions {
 
 /// Tracks what was last published.
 pub(super) struct ViewPublisher {
-    shown: Option<Versions>,
+    published: Option<Versions>,
     next: Instant,
 }
 
 impl ViewPublisher {
     pub(super) fn new(cx: &Context) -> Self {
-        Self { shown: None, next: cx.now }
+        Self { published: None, next: cx.now }
     }
 
     pub(super) fn poll(&mut self, cx: &mut Context, parts: Parts<'_>) {
@@ -60,13 +60,13 @@ impl ViewPublisher {
             resync: parts.join.resync_version(),
             quorum: parts.quorum.version(),
         });
-        if self.shown != versions && cx.now >= self.next {
-            self.shown = versions;
-            self.next = cx.now + VIEW_PAUSE;
+        if self.published != versions && cx.now >= self.next {
+            self.published = versions;
+            self.next = cx.now + MIN_VIEW_INTERVAL;
             cx.signal(Signal::View(parts.view(cx)));
-            parts.show(cx);
+            parts.publish_status(cx);
         }
-        cx.metrics.updating.set(i64::from(self.shown != versions));
+        cx.metrics.updating.set(i64::from(self.published != versions));
     }
 }
 
@@ -83,17 +83,21 @@ impl Parts<'_> {
     }
 
     /// Updates the peer list and the gauges.
-    pub(super) fn show(self, cx: &mut Context) {
-        let sight = |name: &str| Sight {
-            keys_differ: self.keys.differ_at(name),
+    pub(super) fn publish_status(self, cx: &mut Context) {
+        let observations = |name: &str| PeerObservations {
+            keys_differ: self.keys.keys_differ(name),
             clock_ahead_ms: self.peers.clock_ahead_ms(name),
         };
-        let others = cx.members.alive().map(|record| Peer::of(record, false, sight(&record.identity.name)));
-        let mut peers: Vec<_> = others.chain([Peer::of(cx.me(), true, Sight::default())]).collect();
+        let others = cx
+            .members
+            .alive()
+            .map(|record| Peer::from_record(record, false, observations(&record.identity.name)));
+        let mut peers: Vec<_> =
+            others.chain([Peer::from_record(cx.me(), true, PeerObservations::default())]).collect();
         peers.sort_by(|one, other| one.name.cmp(&other.name));
-        cx.show(Shown::Peers(peers));
+        cx.report_status(StatusUpdate::Peers(peers));
         let metrics = &cx.metrics;
-        metrics.nodes(cx.me().state, |state| cx.members.count(state));
+        metrics.set_nodes(cx.me().state, |state| cx.members.count(state));
         metrics.health_score.set(self.health_score(cx));
         metrics.lamport_time.set(cx.record.lamport_time() as i64);
         metrics.ready.set(i64::from(cx.me().ready));
@@ -103,8 +107,9 @@ impl Parts<'_> {
 
     /// Returns the number of live peers without a stream, plus one if this node stalled recently.
     fn health_score(self, cx: &Context) -> i64 {
-        let without = cx.members.alive().filter(|record| !self.peers.reaches(record.identity.addr)).count();
-        without as i64 + i64::from(cx.members.paused_lately(cx.now))
+        let disconnected =
+            cx.members.alive().filter(|record| !self.peers.is_connected(record.identity.addr)).count();
+        disconnected as i64 + i64::from(cx.members.stalled_recently(cx.now))
     }
 }
 
@@ -138,26 +143,26 @@ mod tests {
 
     #[test]
     fn first_change_is_published_immediately_and_bursts_coalesce() {
-        let cx = &mut Context::among(&["a"]);
+        let cx = &mut Context::with_peers(&["a"]);
         let (publisher, join) = (&mut ViewPublisher::new(cx), &Join::new(cx));
         assert_eq!(views(publisher, cx, join), [2]);
         for name in ["b", "c"] {
-            cx.members.met(Record::named(name), cx.now);
+            cx.members.merge_direct(Record::named(name), cx.now);
             assert!(views(publisher, cx, join).is_empty());
         }
-        cx.pass(100);
+        cx.advance(100);
         assert_eq!(views(publisher, cx, join), [4]);
-        cx.pass(100);
+        cx.advance(100);
         assert!(views(publisher, cx, join).is_empty(), "nothing has changed");
     }
 
     #[test]
     fn fence_publishes_view_even_if_members_are_unchanged() {
-        let cx = &mut Context::among(&[]);
+        let cx = &mut Context::with_peers(&[]);
         let (publisher, join) = (&mut ViewPublisher::new(cx), &mut Join::new(cx));
         join.poll(cx, false, &|_| false);
         views(publisher, cx, join);
-        cx.pass(5_000);
+        cx.advance(5_000);
         join.fenced(cx);
         join.poll(cx, false, &|_| false);
         assert_eq!(views(publisher, cx, join), [1]);

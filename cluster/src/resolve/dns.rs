@@ -9,7 +9,7 @@ use async_trait::async_trait;
 pub enum LookupError {
     /// The name or record does not exist.
     #[error("no records found")]
-    Absent,
+    NoRecords,
     /// There was no response, or an inconclusive one.
     #[error("{0}")]
     Failed(String),

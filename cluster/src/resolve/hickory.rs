@@ -71,7 +71,7 @@ fn dns_name(text: &str) -> Result<Name, LookupError> {
 
 fn lookup_error(error: NetError) -> LookupError {
     if error.is_nx_domain() || error.is_no_records_found() {
-        LookupError::Absent
+        LookupError::NoRecords
     } else {
         LookupError::Failed(error.to_string())
     }
@@ -89,8 +89,8 @@ mod tests {
         let config = ResolverConfig::from_parts(None, Vec::new(), Vec::new());
         let resolver = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default()).build();
         let dns = SystemDns { resolver: Ok(resolver.unwrap()) };
-        assert_eq!(dns.ips("tasks.shop_collector.invalid.").await, Err(LookupError::Absent));
-        assert_eq!(dns.srv_targets("tasks.shop_collector.invalid.").await, Err(LookupError::Absent));
+        assert_eq!(dns.ips("tasks.shop_collector.invalid.").await, Err(LookupError::NoRecords));
+        assert_eq!(dns.srv_targets("tasks.shop_collector.invalid.").await, Err(LookupError::NoRecords));
         assert_eq!(dns.ips("::1").await, Ok(vec![IpAddr::from([0_u16, 0, 0, 0, 0, 0, 0, 1])]));
     }
 }

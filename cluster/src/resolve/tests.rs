@@ -8,40 +8,40 @@ use super::*;
 
 /// A mock DNS with fixed responses. Unlisted names are absent, and `broken` fails.
 #[derive(Default)]
-struct Answers {
+struct MockDns {
     ips: HashMap<&'static str, Vec<&'static str>>,
     srv: HashMap<&'static str, Vec<&'static str>>,
 }
 
-impl Answers {
-    fn of<T>(
-        answers: &HashMap<&str, Vec<&str>>,
+impl MockDns {
+    fn lookup<T>(
+        records: &HashMap<&str, Vec<&str>>,
         name: &str,
         parse: fn(&str) -> T,
     ) -> Result<Vec<T>, LookupError> {
         if name == "broken" {
             return Err(LookupError::Failed("SERVFAIL".into()));
         }
-        let found = answers.get(name).ok_or(LookupError::Absent)?;
+        let found = records.get(name).ok_or(LookupError::NoRecords)?;
         Ok(found.iter().map(|text| parse(text)).collect())
     }
 }
 
 #[async_trait]
-impl Dns for Answers {
+impl Dns for MockDns {
     async fn ips(&self, host: &str) -> Result<Vec<IpAddr>, LookupError> {
-        Self::of(&self.ips, host, |text| text.parse().unwrap())
+        Self::lookup(&self.ips, host, |text| text.parse().unwrap())
     }
 
     async fn srv_targets(&self, name: &str) -> Result<Vec<String>, LookupError> {
-        Self::of(&self.srv, name, str::to_owned)
+        Self::lookup(&self.srv, name, str::to_owned)
     }
 }
 
-struct Silent;
+struct UnresponsiveDns;
 
 #[async_trait]
-impl Dns for Silent {
+impl Dns for UnresponsiveDns {
     async fn ips(&self, _: &str) -> Result<Vec<IpAddr>, LookupError> {
         std::future::pending().await
     }
@@ -52,7 +52,7 @@ impl Dns for Silent {
 }
 
 async fn resolve(address: &str) -> Result<Vec<String>, ResolveError> {
-    let answers = Answers {
+    let records = MockDns {
         ips: HashMap::from([
             ("peers", vec!["10.0.0.2", "10.0.0.1", "10.0.0.2"]),
             ("both", vec!["10.1.0.1"]),
@@ -66,7 +66,7 @@ async fn resolve(address: &str) -> Result<Vec<String>, ResolveError> {
         ]),
     };
     let address = address.parse::<JoinAddress>().unwrap();
-    let found = Resolver::new(Arc::new(answers), 12345).resolve(&address).await?;
+    let found = Resolver::new(Arc::new(records), 12345).resolve(&address).await?;
     Ok(found.iter().map(SocketAddr::to_string).collect())
 }
 
@@ -97,20 +97,20 @@ async fn address_records_take_precedence_unless_prefix_selects_srv() {
 #[tokio::test]
 async fn missing_records_differ_from_lookup_failure() {
     let absent = resolve("nobody").await.unwrap_err();
-    assert!(absent.absent, "{absent}");
+    assert!(absent.no_records, "{absent}");
     assert!(absent.cause.contains("A/AAAA lookup of nobody") && absent.cause.contains("SRV"), "{absent}");
     let failed = resolve("broken").await.unwrap_err();
-    assert!(!failed.absent && failed.cause.contains("SERVFAIL"), "{failed}");
+    assert!(!failed.no_records && failed.cause.contains("SERVFAIL"), "{failed}");
     assert_ne!(absent.remedy(), failed.remedy());
-    assert!(resolve("dns+only-srv").await.unwrap_err().absent);
+    assert!(resolve("dns+only-srv").await.unwrap_err().no_records);
     assert!(resolve("dnssrv+dangling").await.unwrap_err().cause.contains("gone.peers"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn unresponsive_dns_times_out() {
     let address = "peers".parse().unwrap();
-    let error = Resolver::new(Arc::new(Silent), 1).resolve(&address).await.unwrap_err();
-    assert!(!error.absent && error.cause.contains("5 s"), "{error}");
+    let error = Resolver::new(Arc::new(UnresponsiveDns), 1).resolve(&address).await.unwrap_err();
+    assert!(!error.no_records && error.cause.contains("5 s"), "{error}");
 }
 
 #[test]
@@ -144,8 +144,9 @@ async fn current_endpoints_replace_stale_dns_response() {
         }
     }
 
-    let stale = Answers { ips: HashMap::from([("peers", vec!["10.0.0.1"])]), ..Answers::default() };
-    let (resolver, source) = (Resolver::new(Arc::new(stale), 1), Source::Address("peers:7".parse().unwrap()));
+    let stale = MockDns { ips: HashMap::from([("peers", vec!["10.0.0.1"])]), ..MockDns::default() };
+    let (resolver, source) =
+        (Resolver::new(Arc::new(stale), 1), PeerSource::Address("peers:7".parse().unwrap()));
     let current = Endpoints(vec![[10, 0, 0, 2].into()]);
     assert_eq!(resolver.find(&source, Some(&current)).await, Ok(vec![([10, 0, 0, 2], 7).into()]));
     let unknown = Endpoints(Vec::new());

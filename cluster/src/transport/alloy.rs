@@ -13,14 +13,14 @@ use hyper::client::conn::http2::SendRequest;
 type Connection = SendRequest<BoxBody<Bytes, Infallible>>;
 
 /// The path prefix of Alloy's cluster transport.
-pub(super) const ALLOY: &str = "/api/v1/ckit/transport/";
+pub(super) const ALLOY_PATH_PREFIX: &str = "/api/v1/ckit/transport/";
 
 /// The content type that Alloy's transport requires.
 const CONTENT_TYPE: &str = "application/x.ckit";
 
 /// Returns whether the peer is Alloy. Only its transport rejects an empty message list with a foreign content
 /// type as a bad request, and accepts one with its own. Neither request has side effects.
-pub(super) async fn answers(sender: &mut Connection, scheme: &str, addr: SocketAddr) -> bool {
+pub(super) async fn is_alloy(sender: &mut Connection, scheme: &str, addr: SocketAddr) -> bool {
     post(sender, scheme, addr, "text/plain").await == Some(StatusCode::BAD_REQUEST)
         && post(sender, scheme, addr, CONTENT_TYPE).await == Some(StatusCode::OK)
 }
@@ -31,8 +31,8 @@ async fn post(
     addr: SocketAddr,
     content_type: &str,
 ) -> Option<StatusCode> {
-    let request =
-        Request::post(format!("{scheme}://{addr}{ALLOY}message")).header(header::CONTENT_TYPE, content_type);
+    let request = Request::post(format!("{scheme}://{addr}{ALLOY_PATH_PREFIX}message"))
+        .header(header::CONTENT_TYPE, content_type);
     let request = request.body(Empty::<Bytes>::new().boxed()).ok()?;
     sender.ready().await.ok()?;
     sender.send_request(request).await.ok().map(|response| response.status())

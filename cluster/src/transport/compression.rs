@@ -21,7 +21,7 @@ const LEVEL: i32 = 1;
 
 /// An error decompressing a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ExpandError {
+pub(crate) enum DecompressError {
     /// The declared length exceeds [`MAX_COMPRESSED`].
     Oversize(usize),
     /// The payload is invalid or does not match its declared length.
@@ -30,14 +30,14 @@ pub(crate) enum ExpandError {
 
 /// The reference message for compressing the next one. Both ends of a direction track the same messages.
 #[derive(Default)]
-pub(crate) struct Context {
+pub(crate) struct CompressionContext {
     last: Vec<u8>,
 }
 
-impl Context {
+impl CompressionContext {
     /// Makes a message the reference, unless it is much shorter than the current one and so has little in
     /// common with the long messages that follow.
-    fn passed(&mut self, message: &[u8]) {
+    fn update_reference(&mut self, message: &[u8]) {
         if message.len() <= MAX_COMPRESSED && message.len() >= self.last.len() / 2 {
             self.last.clear();
             self.last.extend_from_slice(message);
@@ -46,21 +46,22 @@ impl Context {
 
     /// Compresses a message. Returns `None` unless that makes it shorter.
     pub(crate) fn compress(&mut self, message: &[u8]) -> Option<Bytes> {
-        let worth_it = (MIN_COMPRESSED..=MAX_COMPRESSED).contains(&message.len());
-        let compressed = worth_it.then(|| pack(&self.last, message)).and_then(|compressed| {
-            compressed
+        let is_eligible = (MIN_COMPRESSED..=MAX_COMPRESSED).contains(&message.len());
+        let compressed =
+            is_eligible.then(|| compress_with_prefix(&self.last, message)).and_then(|compressed| {
+                compressed
                 .inspect_err(
                     |error| tracing::debug!(%error, "failed to compress a message; sending it uncompressed"),
                 )
                 .ok()
-        });
-        self.passed(message);
+            });
+        self.update_reference(message);
         compressed.filter(|compressed| compressed.len() < message.len()).map(Bytes::from)
     }
 
     /// Records a message that was sent uncompressed.
-    pub(crate) fn plain(&mut self, message: &[u8]) {
-        self.passed(message);
+    pub(crate) fn record_uncompressed(&mut self, message: &[u8]) {
+        self.update_reference(message);
     }
 
     /// Decompresses a message.
@@ -68,34 +69,35 @@ impl Context {
     /// # Errors
     /// The declared length is missing or exceeds [`MAX_COMPRESSED`], or the bytes do not decode to that
     /// length.
-    pub(crate) fn expand(&mut self, compressed: &[u8]) -> Result<Bytes, ExpandError> {
+    pub(crate) fn decompress(&mut self, compressed: &[u8]) -> Result<Bytes, DecompressError> {
         let declared =
-            zstd_safe::get_frame_content_size(compressed).ok().flatten().ok_or(ExpandError::Malformed)?;
+            zstd_safe::get_frame_content_size(compressed).ok().flatten().ok_or(DecompressError::Malformed)?;
         let length = usize::try_from(declared).unwrap_or(usize::MAX);
         if length > MAX_COMPRESSED {
-            return Err(ExpandError::Oversize(length));
+            return Err(DecompressError::Oversize(length));
         }
-        let message = unpack(&self.last, compressed, length).map_err(|_| ExpandError::Malformed)?;
-        self.passed(&message);
+        let message =
+            decompress_with_prefix(&self.last, compressed, length).map_err(|_| DecompressError::Malformed)?;
+        self.update_reference(&message);
         Ok(message.into())
     }
 }
 
-fn pack(context: &[u8], message: &[u8]) -> io::Result<Vec<u8>> {
+fn compress_with_prefix(context: &[u8], message: &[u8]) -> io::Result<Vec<u8>> {
     let mut output = Vec::with_capacity(zstd_safe::compress_bound(message.len()));
     let mut compressor = CCtx::create();
-    compressor.set_parameter(CParameter::CompressionLevel(LEVEL)).map_err(named)?;
-    compressor.ref_prefix(context).map_err(named)?;
-    compressor.compress2(&mut output, message).map_err(named)?;
+    compressor.set_parameter(CParameter::CompressionLevel(LEVEL)).map_err(zstd_error)?;
+    compressor.ref_prefix(context).map_err(zstd_error)?;
+    compressor.compress2(&mut output, message).map_err(zstd_error)?;
     Ok(output)
 }
 
-fn unpack(context: &[u8], compressed: &[u8], length: usize) -> io::Result<Vec<u8>> {
+fn decompress_with_prefix(context: &[u8], compressed: &[u8], length: usize) -> io::Result<Vec<u8>> {
     let mut message = Vec::with_capacity(length);
     let mut decompressor = DCtx::create();
-    decompressor.ref_prefix(context).map_err(named)?;
+    decompressor.ref_prefix(context).map_err(zstd_error)?;
     // zstd writes at most the capacity of the vector.
-    decompressor.decompress(&mut message, compressed).map_err(named)?;
+    decompressor.decompress(&mut message, compressed).map_err(zstd_error)?;
     if message.len() == length {
         Ok(message)
     } else {
@@ -103,7 +105,7 @@ fn unpack(context: &[u8], compressed: &[u8], length: usize) -> io::Result<Vec<u8
     }
 }
 
-fn named(code: usize) -> io::Error {
+fn zstd_error(code: usize) -> io::Error {
     io::Error::other(zstd_safe::get_error_name(code))
 }
 
@@ -128,7 +130,7 @@ mod tests {
 
     #[test]
     fn similar_digest_compresses_tenfold_and_round_trips() {
-        let (mut sender, mut receiver) = (Context::default(), Context::default());
+        let (mut sender, mut receiver) = (CompressionContext::default(), CompressionContext::default());
         for round in 0..4 {
             let message = digest(150, 100 + 7 * round);
             let compressed = sender.compress(&message).unwrap();
@@ -138,25 +140,25 @@ mod tests {
                 compressed.len(),
                 message.len()
             );
-            assert_eq!(receiver.expand(&compressed).unwrap(), message);
+            assert_eq!(receiver.decompress(&compressed).unwrap(), message);
         }
     }
 
     #[test]
     fn short_message_is_uncompressed_and_keeps_reference() {
-        let (mut sender, mut receiver) = (Context::default(), Context::default());
+        let (mut sender, mut receiver) = (CompressionContext::default(), CompressionContext::default());
         let first = sender.compress(&digest(150, 1)).unwrap();
-        receiver.expand(&first).unwrap();
+        receiver.decompress(&first).unwrap();
         assert_eq!(sender.compress(b"short"), None);
-        receiver.plain(b"short");
+        receiver.record_uncompressed(b"short");
         let again = sender.compress(&digest(150, 2)).unwrap();
         assert!(again.len() < first.len() / 2);
-        assert_eq!(receiver.expand(&again).unwrap(), digest(150, 2));
+        assert_eq!(receiver.decompress(&again).unwrap(), digest(150, 2));
     }
 
     #[test]
     fn oversized_message_is_not_compressed() {
-        let mut sender = Context::default();
+        let mut sender = CompressionContext::default();
         assert_eq!(sender.compress(&vec![0; MAX_COMPRESSED + 1]), None);
         assert!(sender.last.is_empty(), "the message must not be kept as the reference");
     }
@@ -165,26 +167,29 @@ mod tests {
     fn oversized_or_misdeclared_payload_is_rejected() {
         let bomb = zstd::bulk::compress(&vec![0; 64 << 20], 1).unwrap();
         assert!(bomb.len() < 16 << 10);
-        let refused = Context::default().expand(&bomb).unwrap_err();
-        assert_eq!(refused, ExpandError::Oversize(64 << 20));
+        let rejected = CompressionContext::default().decompress(&bomb).unwrap_err();
+        assert_eq!(rejected, DecompressError::Oversize(64 << 20));
         // Lower the header's one-byte length, so that the content exceeds the declared size.
-        let mut liar = zstd::bulk::compress(&[7; 200], 1).unwrap();
-        assert_eq!(liar[5], 200, "expected the content size at this offset of a short zstd frame");
-        liar[5] = 100;
-        assert_eq!(Context::default().expand(&liar), Err(ExpandError::Malformed));
+        let mut understated = zstd::bulk::compress(&[7; 200], 1).unwrap();
+        assert_eq!(understated[5], 200, "expected the content size at this offset of a short zstd frame");
+        understated[5] = 100;
+        assert_eq!(CompressionContext::default().decompress(&understated), Err(DecompressError::Malformed));
         // A stream does not declare its length.
-        let endless = zstd::stream::encode_all(&vec![0; 1 << 20][..], 1).unwrap();
-        assert_eq!(Context::default().expand(&endless), Err(ExpandError::Malformed));
+        let undeclared = zstd::stream::encode_all(&vec![0; 1 << 20][..], 1).unwrap();
+        assert_eq!(CompressionContext::default().decompress(&undeclared), Err(DecompressError::Malformed));
     }
 
     #[test]
     fn invalid_payload_or_wrong_reference_is_rejected() {
-        assert_eq!(Context::default().expand(b"no zstd at all"), Err(ExpandError::Malformed));
-        let mut sender = Context::default();
+        assert_eq!(
+            CompressionContext::default().decompress(b"no zstd at all"),
+            Err(DecompressError::Malformed)
+        );
+        let mut sender = CompressionContext::default();
         sender.compress(&digest(150, 1));
         let compressed = sender.compress(&digest(150, 2)).unwrap();
         assert!(
-            Context::default().expand(&compressed).is_err(),
+            CompressionContext::default().decompress(&compressed).is_err(),
             "the receiver does not have the first message"
         );
     }

@@ -17,14 +17,14 @@ use crate::{
 };
 
 /// Returns the admission decision to a waiting handshake.
-pub(crate) type Verdict = oneshot::Sender<Result<Nodes, Reject>>;
+pub(crate) type AdmissionSender = oneshot::Sender<Result<Nodes, Reject>>;
 
 /// An event on a stream.
 pub(crate) enum Event {
     /// A membership or connection event.
     Peer(PeerEvent),
     /// A message for the ownership machine, optionally with the receiver's report number that proves its age.
-    Ownership { from: Identity, dated: Option<u64>, envelope: Envelope },
+    Ownership { from: Identity, stamp: Option<u64>, envelope: Envelope },
     /// A peer's quorum report.
     QuorumReport { from: Identity, report: QuorumReport },
 }
@@ -32,9 +32,9 @@ pub(crate) enum Event {
 /// Stream lifecycle events and membership updates.
 pub(crate) enum PeerEvent {
     /// A peer requests admission.
-    Hello { hello: PeerHello, verdict: Verdict },
+    Hello { hello: PeerHello, decision_tx: AdmissionSender },
     /// A dial completed its handshake. Nothing is read until the stream is routed.
-    Dialled { addr: SocketAddr, stream: StreamId, peer: Record, nodes: Nodes, mode: Mode },
+    Dialed { addr: SocketAddr, stream: StreamId, peer: Record, nodes: Nodes, mode: Mode },
     /// A peer opened a stream to this node. `duplex` is its ID if this node may also send on it.
     Accepted { peer: Record, duplex: Option<StreamId> },
     /// A stream that this node may send on did not open, or has ended.

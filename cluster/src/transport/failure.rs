@@ -68,7 +68,7 @@ impl Step {
 
 /// The reason that a peer rejects a stream. The discriminants are the wire values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Reason {
+pub(crate) enum RejectReason {
     /// Another protocol version.
     Version = 1,
     /// Another cluster name.
@@ -94,7 +94,7 @@ pub(crate) enum Reason {
     Alloy = 11,
 }
 
-impl Reason {
+impl RejectReason {
     pub(crate) const ALL: [Self; 11] = [
         Self::Version,
         Self::Name,
@@ -164,18 +164,18 @@ impl Reason {
             }
             Self::Protocol => "run the same release on all nodes and check for proxies between them",
             Self::Unavailable => "none needed: the connection is retried",
-            Self::Tls => SAME_EVERYWHERE,
-            Self::Alloy => APART_FROM_ALLOY,
+            Self::Tls => ENABLE_TLS_REMEDY,
+            Self::Alloy => ALLOY_REMEDY,
         }
     }
 }
 
 /// The remedy for contact with Alloy, whose protocol and ownership rules are incompatible.
-const APART_FROM_ALLOY: &str = "collectors and Alloy nodes cannot form a cluster together: give each cluster its own join addresses, \
+const ALLOY_REMEDY: &str = "collectors and Alloy nodes cannot form a cluster together: give each cluster its own join addresses, \
      and never let both scrape the same targets";
 
 /// The remedy when only some nodes use TLS.
-pub(super) const SAME_EVERYWHERE: &str = "start all nodes with --cluster.enable-tls and with certificates issued by the CA in \
+pub(super) const ENABLE_TLS_REMEDY: &str = "start all nodes with --cluster.enable-tls and with certificates issued by the CA in \
      --cluster.tls-ca-path";
 
 /// An error opening a byte stream to an address.
@@ -183,7 +183,7 @@ pub(super) const SAME_EVERYWHERE: &str = "start all nodes with --cluster.enable-
 pub(crate) enum ConnectError {
     /// The host refused the connection.
     #[error("connection refused")]
-    Refused,
+    ConnectionRefused,
     /// The network reported the host as unreachable.
     #[error("{0}")]
     Unreachable(String),
@@ -192,7 +192,7 @@ pub(crate) enum ConnectError {
     TimedOut,
     /// A server is listening, but does not serve this protocol over HTTP/2 on this path.
     #[error("{0}")]
-    NotOurs(String),
+    WrongProtocol(String),
     /// The server is Grafana Alloy.
     #[error("the peer is a Grafana Alloy node")]
     Alloy,
@@ -204,7 +204,7 @@ pub(crate) enum ConnectError {
         /// The suggested remedy.
         remedy: &'static str,
         /// Whether the peer rejected this node, rather than the reverse.
-        refused: bool,
+        rejected: bool,
     },
 }
 
@@ -214,13 +214,13 @@ pub(crate) enum DialError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
     #[error("the handshake timed out after {} s", HANDSHAKE_TIMEOUT.as_secs())]
-    Handshake,
+    HandshakeTimeout,
     #[error("{detail}")]
-    Rejected { reason: Reason, detail: String, generation: u64 },
+    Rejected { reason: RejectReason, detail: String, generation: u64 },
     #[error(transparent)]
     Stream(#[from] FrameError),
     #[error("no data received for {} s", IDLE_TIMEOUT.as_secs())]
-    Silent,
+    IdleTimeout,
     #[error("the send queue overflowed")]
     Overflow,
 }
@@ -228,13 +228,13 @@ pub(crate) enum DialError {
 impl DialError {
     /// Returns whether the error proves that the process is gone, because nothing listens at its address. A
     /// timeout proves nothing.
-    pub(crate) fn nobody_there(&self) -> bool {
-        matches!(self, Self::Connect(ConnectError::Refused))
+    pub(crate) fn is_connection_refused(&self) -> bool {
+        matches!(self, Self::Connect(ConnectError::ConnectionRefused))
     }
 
     /// Returns whether the dial timed out. The peer may be slow or absent.
     pub(crate) fn timed_out(&self) -> bool {
-        matches!(self, Self::Connect(ConnectError::TimedOut) | Self::Handshake)
+        matches!(self, Self::Connect(ConnectError::TimedOut) | Self::HandshakeTimeout)
     }
 
     /// Returns whether the host was reported as unreachable. This node's own network may be at fault.
@@ -244,43 +244,49 @@ impl DialError {
 
     /// Returns whether a collector rejected this node's key, certificate, name or version. Retrying does not
     /// help, and the rejection shows that a cluster exists.
-    pub(crate) fn is_refusal(&self) -> bool {
+    pub(crate) fn is_rejection(&self) -> bool {
         match self {
             Self::Rejected { reason, .. } => {
                 matches!(
                     reason,
-                    Reason::Version | Reason::Name | Reason::Key | Reason::Conflict | Reason::Tls
+                    RejectReason::Version
+                        | RejectReason::Name
+                        | RejectReason::Key
+                        | RejectReason::Conflict
+                        | RejectReason::Tls
                 )
             }
-            Self::Connect(ConnectError::Tls { refused, .. }) => *refused,
+            Self::Connect(ConnectError::Tls { rejected, .. }) => *rejected,
             _ => false,
         }
     }
 
     pub(crate) fn step(&self) -> Step {
         match self {
-            Self::Connect(ConnectError::NotOurs(_) | ConnectError::Alloy) => Step::Http,
+            Self::Connect(ConnectError::WrongProtocol(_) | ConnectError::Alloy) => Step::Http,
             Self::Connect(ConnectError::Tls { .. }) => Step::Tls,
             Self::Connect(_) => Step::Tcp,
             Self::Rejected { reason, .. } => reason.step(),
-            Self::Handshake | Self::Stream(_) | Self::Silent | Self::Overflow => Step::Stream,
+            Self::HandshakeTimeout | Self::Stream(_) | Self::IdleTimeout | Self::Overflow => Step::Stream,
         }
     }
 
     pub(crate) fn remedy(&self) -> &'static str {
         match self {
-            Self::Connect(ConnectError::Refused) => {
+            Self::Connect(ConnectError::ConnectionRefused) => {
                 "check that the peer is running and listening on this address and port"
             }
-            Self::Connect(ConnectError::NotOurs(_)) => {
+            Self::Connect(ConnectError::WrongProtocol(_)) => {
                 "check that the port is the peer's --server.http.listen-addr and that the peer has \
                  clustering enabled"
             }
             Self::Connect(ConnectError::Tls { remedy, .. }) => remedy,
-            Self::Connect(ConnectError::Alloy) => APART_FROM_ALLOY,
+            Self::Connect(ConnectError::Alloy) => ALLOY_REMEDY,
             Self::Connect(_) => "check routes, firewalls and network policies between the nodes",
             Self::Rejected { reason, .. } => reason.remedy(),
-            Self::Handshake | Self::Silent => "check that the peer is not stalled or starved of CPU",
+            Self::HandshakeTimeout | Self::IdleTimeout => {
+                "check that the peer is not stalled or starved of CPU"
+            }
             Self::Stream(_) | Self::Overflow => "none needed: the connection is retried",
         }
     }
@@ -289,8 +295,8 @@ impl DialError {
 impl From<wire::Reject> for DialError {
     fn from(reject: wire::Reject) -> Self {
         Self::Rejected {
-            reason: Reason::from_wire(reject.reason),
-            detail: wire::clean_detail(&reject.detail),
+            reason: RejectReason::from_wire(reject.reason),
+            detail: wire::sanitize_detail(&reject.detail),
             generation: reject.generation,
         }
     }

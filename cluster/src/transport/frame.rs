@@ -13,9 +13,9 @@ use tokio::{sync::mpsc, time::timeout};
 
 use prometheus::IntCounter;
 
-use super::compression::{self, Context, ExpandError};
+use super::compression::{self, CompressionContext, DecompressError};
 use crate::{
-    auth::{MAC_BYTES, Seal},
+    auth::{FrameMac, MAC_BYTES},
     ownership::MAX_FRAME_BYTES,
 };
 
@@ -55,7 +55,7 @@ pub(crate) struct Pipe {
 /// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
-pub(crate) enum Kind {
+pub(crate) enum FrameKind {
     /// Opens a stream and identifies the sender ([`super::wire::Hello`]).
     Hello = 0,
     /// Responds to a hello and requests a proof of the key ([`super::wire::Challenge`]).
@@ -86,10 +86,10 @@ pub(crate) enum Kind {
     QuorumReport = 20,
     /// An ownership message prefixed with the number that proves its age. Sent only to nodes with the
     /// `majority` policy.
-    Dated = 21,
+    StampedOwnership = 21,
 }
 
-impl Kind {
+impl FrameKind {
     fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             0 => Self::Hello,
@@ -106,20 +106,20 @@ impl Kind {
             11 => Self::Pong,
             12 => Self::Probe,
             20 => Self::QuorumReport,
-            21 => Self::Dated,
+            21 => Self::StampedOwnership,
             _ => return None,
         })
     }
 
     /// Returns whether messages of this kind may be fragmented. The other kinds are small, so only a few
     /// messages are ever partially received.
-    fn may_be_cut(self) -> bool {
+    fn may_be_fragmented(self) -> bool {
         self.limit() > MAX_PAYLOAD
     }
 
     /// Returns whether messages of this kind are compressed. Node records are short and rare, and components
     /// compress their own handover state.
-    fn repeats(self) -> bool {
+    fn is_compressible(self) -> bool {
         self == Self::Gossip
     }
 
@@ -128,7 +128,7 @@ impl Kind {
         match self {
             Self::Ownership => MAX_FRAME_BYTES,
             // Includes the receiver's number as a prefix.
-            Self::Dated => MAX_FRAME_BYTES + size_of::<u64>(),
+            Self::StampedOwnership => MAX_FRAME_BYTES + size_of::<u64>(),
             Self::Accept | Self::Nodes | Self::Probe => super::wire::MAX_NODES_BYTES,
             Self::Request | Self::Response => MAX_MESSAGE,
             _ => MAX_PAYLOAD,
@@ -139,7 +139,7 @@ impl Kind {
 /// One whole message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Frame {
-    pub(crate) kind: Kind,
+    pub(crate) kind: FrameKind,
     pub(crate) payload: Bytes,
 }
 
@@ -153,7 +153,7 @@ pub(crate) enum FrameError {
     #[error("frame kind {0} does not exist in this protocol version")]
     UnknownKind(u8),
     #[error("failed to decode a {0:?} message")]
-    Nonsense(Kind),
+    Malformed(FrameKind),
     #[error("received a fragment of a frame kind that is never fragmented")]
     UnexpectedFragment,
     #[error("frame MAC verification failed: the frame was modified, replayed or reordered in transit")]
@@ -165,7 +165,7 @@ pub(crate) enum FrameError {
     #[error("the stream was closed")]
     Closed,
     #[error("the write timed out after {} s", WRITE_TIMEOUT.as_secs())]
-    Stuck,
+    WriteTimeout,
     #[error("the connection failed: {0}")]
     Broken(String),
 }
@@ -173,15 +173,17 @@ pub(crate) enum FrameError {
 impl FrameError {
     /// Whether the peer broke the protocol, as opposed to the network or the peer going away.
     pub(crate) fn is_violation(&self) -> bool {
-        !matches!(self, Self::Truncated | Self::Closed | Self::Stuck | Self::Broken(_))
+        !matches!(self, Self::Truncated | Self::Closed | Self::WriteTimeout | Self::Broken(_))
     }
 }
 
-impl From<ExpandError> for FrameError {
-    fn from(error: ExpandError) -> Self {
+impl From<DecompressError> for FrameError {
+    fn from(error: DecompressError) -> Self {
         match error {
-            ExpandError::Oversize(length) => Self::Oversize { length, limit: compression::MAX_COMPRESSED },
-            ExpandError::Malformed => Self::BadCompression,
+            DecompressError::Oversize(length) => {
+                Self::Oversize { length, limit: compression::MAX_COMPRESSED }
+            }
+            DecompressError::Malformed => Self::BadCompression,
         }
     }
 }
@@ -190,11 +192,11 @@ impl From<ExpandError> for FrameError {
 pub(crate) struct FrameReader {
     chunks: Chunks,
     buffer: BytesMut,
-    seal: Option<Box<Seal>>,
+    frame_mac: Option<Box<FrameMac>>,
     max_payload: usize,
-    partial: Vec<(Kind, BytesMut)>,
+    partial: Vec<(FrameKind, BytesMut)>,
     /// Set once compression has been negotiated.
-    context: Option<Context>,
+    context: Option<CompressionContext>,
     bytes: Option<IntCounter>,
 }
 
@@ -205,7 +207,7 @@ impl FrameReader {
         Self {
             chunks,
             buffer: BytesMut::new(),
-            seal: None,
+            frame_mac: None,
             max_payload,
             partial: Vec::new(),
             context: None,
@@ -214,19 +216,19 @@ impl FrameReader {
     }
 
     /// Counts the received wire bytes.
-    pub(crate) fn counting(mut self, bytes: IntCounter) -> Self {
+    pub(crate) fn with_byte_counter(mut self, bytes: IntCounter) -> Self {
         self.bytes = Some(bytes);
         self
     }
 
     /// Accepts compressed payloads from the next frame on.
-    pub(crate) fn compressed(&mut self) {
-        self.context = Some(Context::default());
+    pub(crate) fn enable_compression(&mut self) {
+        self.context = Some(CompressionContext::default());
     }
 
     /// Accepts full-length frames from the next frame on, and requires MACs if there is a seal.
-    pub(crate) fn established(&mut self, seal: Option<Seal>) {
-        self.seal = seal.map(Box::new);
+    pub(crate) fn set_established(&mut self, frame_mac: Option<FrameMac>) {
+        self.frame_mac = frame_mac.map(Box::new);
         self.max_payload = MAX_PAYLOAD;
     }
 
@@ -256,12 +258,12 @@ impl FrameReader {
         }
     }
 
-    fn take_frame(&mut self) -> Result<Option<(Kind, bool, Bytes)>, FrameError> {
+    fn take_frame(&mut self) -> Result<Option<(FrameKind, bool, Bytes)>, FrameError> {
         let Some(prefix) = self.buffer.first_chunk::<4>() else {
             return Ok(None);
         };
         let length = u32::from_be_bytes(*prefix) as usize;
-        let mac_bytes = if self.seal.is_some() { MAC_BYTES } else { 0 };
+        let mac_bytes = if self.frame_mac.is_some() { MAC_BYTES } else { 0 };
         let limit = HEADER_BYTES + self.max_payload + mac_bytes;
         if length > limit {
             return Err(FrameError::Oversize { length, limit });
@@ -276,35 +278,42 @@ impl FrameReader {
         let mut frame = self.buffer.split_to(length).freeze();
         let mac = frame.split_off(length - mac_bytes);
         let header = frame.split_to(HEADER_BYTES);
-        if let Some(seal) = &mut self.seal
-            && !seal.check(&header, &frame, &mac)
+        if let Some(frame_mac) = &mut self.frame_mac
+            && !frame_mac.check(&header, &frame, &mac)
         {
             return Err(FrameError::BadMac);
         }
-        let kind = Kind::from_byte(header[0]).ok_or(FrameError::UnknownKind(header[0]))?;
-        let payload = self.expand(kind, header[1] & COMPRESSED != 0, frame)?;
+        let kind = FrameKind::from_byte(header[0]).ok_or(FrameError::UnknownKind(header[0]))?;
+        let payload = self.decompress(kind, header[1] & COMPRESSED != 0, frame)?;
         Ok(Some((kind, header[1] & MORE != 0, payload)))
     }
 
-    fn expand(&mut self, kind: Kind, compressed: bool, payload: Bytes) -> Result<Bytes, FrameError> {
+    fn decompress(
+        &mut self,
+        kind: FrameKind,
+        enable_compression: bool,
+        payload: Bytes,
+    ) -> Result<Bytes, FrameError> {
         match &mut self.context {
-            Some(context) if compressed && kind.repeats() => Ok(context.expand(&payload)?),
-            _ if compressed => Err(FrameError::BadCompression),
-            Some(context) if kind.repeats() => {
-                context.plain(&payload);
+            Some(context) if enable_compression && kind.is_compressible() => {
+                Ok(context.decompress(&payload)?)
+            }
+            _ if enable_compression => Err(FrameError::BadCompression),
+            Some(context) if kind.is_compressible() => {
+                context.record_uncompressed(&payload);
                 Ok(payload)
             }
             _ => Ok(payload),
         }
     }
 
-    fn assemble(&mut self, kind: Kind, more: bool, payload: Bytes) -> Result<Option<Frame>, FrameError> {
+    fn assemble(&mut self, kind: FrameKind, more: bool, payload: Bytes) -> Result<Option<Frame>, FrameError> {
         let position = self.partial.iter().position(|(partial, _)| *partial == kind);
         if position.is_none() && !more {
             return Ok(Some(Frame { kind, payload }));
         }
         // Fragments would let an unauthenticated peer bypass its small frame limit.
-        if !kind.may_be_cut() || self.max_payload < MAX_PAYLOAD {
+        if !kind.may_be_fragmented() || self.max_payload < MAX_PAYLOAD {
             return Err(FrameError::UnexpectedFragment);
         }
         let position = position.unwrap_or_else(|| {
@@ -328,31 +337,31 @@ impl FrameReader {
 /// The writing half.
 pub(crate) struct FrameWriter {
     chunks: mpsc::Sender<Bytes>,
-    seal: Option<Box<Seal>>,
+    frame_mac: Option<Box<FrameMac>>,
     /// Set once compression has been negotiated.
-    context: Option<Context>,
+    context: Option<CompressionContext>,
     bytes: Option<IntCounter>,
 }
 
 impl FrameWriter {
     pub(crate) fn new(chunks: mpsc::Sender<Bytes>) -> Self {
-        Self { chunks, seal: None, context: None, bytes: None }
+        Self { chunks, frame_mac: None, context: None, bytes: None }
     }
 
     /// Counts the sent wire bytes.
-    pub(crate) fn counting(mut self, bytes: IntCounter) -> Self {
+    pub(crate) fn with_byte_counter(mut self, bytes: IntCounter) -> Self {
         self.bytes = Some(bytes);
         self
     }
 
     /// Compresses payloads from the next frame on, where that reduces their size.
-    pub(crate) fn compressed(&mut self) {
-        self.context = Some(Context::default());
+    pub(crate) fn enable_compression(&mut self) {
+        self.context = Some(CompressionContext::default());
     }
 
     /// Adds MACs from the next frame on if there is a seal.
-    pub(crate) fn established(&mut self, seal: Option<Seal>) {
-        self.seal = seal.map(Box::new);
+    pub(crate) fn set_established(&mut self, frame_mac: Option<FrameMac>) {
+        self.frame_mac = frame_mac.map(Box::new);
     }
 
     /// Completes when the peer has dropped its reading half.
@@ -362,22 +371,31 @@ impl FrameWriter {
 
     /// Sends and removes the first fragment of `payload`. Returns whether more remains. Not cancel-safe: a
     /// frame that is numbered but not sent breaks the stream.
-    pub(crate) async fn send_piece(&mut self, kind: Kind, payload: &mut Bytes) -> Result<bool, FrameError> {
-        let piece = payload.split_to(payload.len().min(MAX_PAYLOAD));
+    pub(crate) async fn send_fragment(
+        &mut self,
+        kind: FrameKind,
+        payload: &mut Bytes,
+    ) -> Result<bool, FrameError> {
+        let fragment = payload.split_to(payload.len().min(MAX_PAYLOAD));
         let more = !payload.is_empty();
-        let compressed =
-            self.context.as_mut().filter(|_| kind.repeats()).and_then(|context| context.compress(&piece));
-        let header =
-            [kind as u8, if more { MORE } else { 0 } | if compressed.is_some() { COMPRESSED } else { 0 }];
-        let piece = compressed.unwrap_or(piece);
-        let mac_bytes = if self.seal.is_some() { MAC_BYTES } else { 0 };
-        let length = HEADER_BYTES + piece.len() + mac_bytes;
+        let enable_compression = self
+            .context
+            .as_mut()
+            .filter(|_| kind.is_compressible())
+            .and_then(|context| context.compress(&fragment));
+        let header = [
+            kind as u8,
+            if more { MORE } else { 0 } | if enable_compression.is_some() { COMPRESSED } else { 0 },
+        ];
+        let fragment = enable_compression.unwrap_or(fragment);
+        let mac_bytes = if self.frame_mac.is_some() { MAC_BYTES } else { 0 };
+        let length = HEADER_BYTES + fragment.len() + mac_bytes;
         let mut frame = BytesMut::with_capacity(4 + length);
         frame.put_u32(length as u32);
         frame.put_slice(&header);
-        frame.put_slice(&piece);
-        if let Some(seal) = &mut self.seal {
-            frame.put_slice(&seal.next(&header, &piece));
+        frame.put_slice(&fragment);
+        if let Some(frame_mac) = &mut self.frame_mac {
+            frame.put_slice(&frame_mac.next(&header, &fragment));
         }
         if let Some(bytes) = &self.bytes {
             bytes.inc_by(frame.len() as u64);
@@ -385,14 +403,18 @@ impl FrameWriter {
         match timeout(WRITE_TIMEOUT, self.chunks.send(frame.freeze())).await {
             Ok(Ok(())) => Ok(more),
             Ok(Err(_)) => Err(FrameError::Closed),
-            Err(_) => Err(FrameError::Stuck),
+            Err(_) => Err(FrameError::WriteTimeout),
         }
     }
 
     /// Sends a whole message.
-    pub(crate) async fn send(&mut self, kind: Kind, payload: impl Into<Bytes>) -> Result<(), FrameError> {
+    pub(crate) async fn send(
+        &mut self,
+        kind: FrameKind,
+        payload: impl Into<Bytes>,
+    ) -> Result<(), FrameError> {
         let mut payload = payload.into();
-        while self.send_piece(kind, &mut payload).await? {}
+        while self.send_fragment(kind, &mut payload).await? {}
         Ok(())
     }
 }

@@ -12,19 +12,19 @@ use prost::Message;
 use tokio::time::timeout;
 
 use super::{
-    DialError, Local, Pipe, Reason,
-    frame::{Frame, FrameError, FrameReader, FrameWriter, Kind},
+    DialError, LocalNode, Pipe, RejectReason,
+    frame::{Frame, FrameError, FrameKind, FrameReader, FrameWriter},
     protocol::Protocols,
     timeouts::HANDSHAKE_TIMEOUT,
     wire::{self, Accept, COMPRESSION, Challenge, Hello, Intent, Mode, Node, Nodes, Proof, Reject},
 };
 use crate::{
-    auth::{self, Key, Seal, Tag},
+    auth::{self, FrameMac, Key, Tag},
     membership::Record,
 };
 
 /// The maximum frame size in bytes before the peer has authenticated.
-const MAX_STRANGER_FRAME: usize = 16 * 1024;
+const MAX_UNAUTHENTICATED_FRAME: usize = 16 * 1024;
 
 const NONCE_BYTES: usize = 32;
 
@@ -53,7 +53,7 @@ pub(crate) struct PeerHello {
 }
 
 /// A valid hello.
-struct Greeting {
+struct ValidHello {
     hello: PeerHello,
     /// The compression methods that the opener supports.
     compression: u32,
@@ -63,8 +63,8 @@ struct Greeting {
 
 /// A stream that was not accepted.
 #[derive(Debug)]
-pub(crate) struct Refused {
-    pub(crate) reason: Reason,
+pub(crate) struct RejectedStream {
+    pub(crate) reason: RejectReason,
     pub(crate) detail: String,
     /// The claimed name and advertised address, if the hello could be read.
     pub(crate) claimed: Option<(String, SocketAddr)>,
@@ -73,55 +73,55 @@ pub(crate) struct Refused {
 /// Opens a stream over `pipe`, which leads to `addr`, all steps within [`HANDSHAKE_TIMEOUT`].
 pub(crate) async fn open(
     pipe: Pipe,
-    local: &Local,
+    local: &LocalNode,
     addr: SocketAddr,
     intent: Intent,
 ) -> Result<Session, DialError> {
-    timeout(HANDSHAKE_TIMEOUT, open_unbounded(pipe, local, addr, intent))
+    timeout(HANDSHAKE_TIMEOUT, open_steps(pipe, local, addr, intent))
         .await
-        .map_err(|_| DialError::Handshake)?
+        .map_err(|_| DialError::HandshakeTimeout)?
 }
 
-async fn open_unbounded(
+async fn open_steps(
     pipe: Pipe,
-    local: &Local,
+    local: &LocalNode,
     addr: SocketAddr,
     intent: Intent,
 ) -> Result<Session, DialError> {
     let mut reader = FrameReader::new(pipe.incoming, super::frame::MAX_PAYLOAD)
-        .counting(local.metrics.wire_received.clone());
-    let mut writer = FrameWriter::new(pipe.outgoing).counting(local.metrics.wire_sent.clone());
+        .with_byte_counter(local.metrics.wire_received.clone());
+    let mut writer = FrameWriter::new(pipe.outgoing).with_byte_counter(local.metrics.wire_sent.clone());
     let key = local.key.load_full();
     let hello = hello(local, addr, intent, key.is_some()).encode_to_vec();
-    writer.send(Kind::Hello, hello.clone()).await?;
-    let challenge = expect(&mut reader, Kind::Challenge).await?;
+    writer.send(FrameKind::Hello, hello.clone()).await?;
+    let challenge = expect(&mut reader, FrameKind::Challenge).await?;
     let Challenge { compression, textual_key, mode, .. } = check_challenge(&challenge, local, key.is_some())?;
-    let mode = Mode::try_from(mode).map_err(|_| nonsense("challenge"))?;
+    let mode = Mode::try_from(mode).map_err(|_| protocol_error("challenge"))?;
     let transcript = auth::transcript(&hello, &challenge);
-    let (shown, as_it_reads) = match key.as_deref() {
+    let (presented, is_raw_form) = match key.as_deref() {
         Some(key) if !textual_key => {
-            let (shown, as_it_reads) = key.for_earlier();
-            (Some(shown), as_it_reads)
+            let (presented, is_raw_form) = key.legacy_key();
+            (Some(presented), is_raw_form)
         }
         key => (key, false),
     };
-    let tag = shown.map(|key| key.opener_proof(&transcript).to_vec()).unwrap_or_default();
-    writer.send(Kind::Proof, Proof { tag }.encode_to_vec()).await?;
-    let accept = expect(&mut reader, Kind::Accept).await.inspect_err(|error| {
-        if let (Some(key), false, DialError::Rejected { reason: Reason::Key, .. }) =
+    let tag = presented.map(|key| key.opener_proof(&transcript).to_vec()).unwrap_or_default();
+    writer.send(FrameKind::Proof, Proof { tag }.encode_to_vec()).await?;
+    let accept = expect(&mut reader, FrameKind::Accept).await.inspect_err(|error| {
+        if let (Some(key), false, DialError::Rejected { reason: RejectReason::Key, .. }) =
             (&key, textual_key, error)
         {
-            key.refused_by_earlier(as_it_reads);
+            key.record_legacy_rejection(is_raw_form);
         }
     })?;
-    let nodes = check_accept(&accept, shown, &transcript)?;
-    let peer = nodes.sender.as_ref().and_then(Node::record).ok_or_else(|| nonsense("peer record"))?;
-    let (outgoing, incoming) = seals(shown, &transcript);
+    let nodes = check_accept(&accept, presented, &transcript)?;
+    let peer = nodes.sender.as_ref().and_then(Node::record).ok_or_else(|| protocol_error("peer record"))?;
+    let (outgoing, incoming) = frame_macs(presented, &transcript);
     establish(&mut reader, &mut writer, (incoming, outgoing), compression);
     Ok(Session { reader, writer, peer, nodes, intent, mode })
 }
 
-fn hello(local: &Local, addr: SocketAddr, intent: Intent, keyed: bool) -> Hello {
+fn hello(local: &LocalNode, addr: SocketAddr, intent: Intent, keyed: bool) -> Hello {
     Hello {
         protocol: local.protocols.newest(),
         oldest_protocol: local.protocols.oldest(),
@@ -136,11 +136,11 @@ fn hello(local: &Local, addr: SocketAddr, intent: Intent, keyed: bool) -> Hello 
     }
 }
 
-fn check_challenge(payload: &[u8], local: &Local, keyed: bool) -> Result<Challenge, DialError> {
-    let challenge = Challenge::decode(payload).map_err(|_| nonsense("challenge"))?;
+fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<Challenge, DialError> {
+    let challenge = Challenge::decode(payload).map_err(|_| protocol_error("challenge"))?;
     if !local.protocols.contains(challenge.protocol.max(1)) {
         return Err(rejected(
-            Reason::Version,
+            RejectReason::Version,
             format!(
                 "the peer chose cluster protocol {}, but this node supports {}",
                 challenge.protocol, local.protocols
@@ -148,10 +148,10 @@ fn check_challenge(payload: &[u8], local: &Local, keyed: bool) -> Result<Challen
         ));
     }
     if challenge.keyed != keyed {
-        return Err(rejected(Reason::Key, one_sided_key(keyed)));
+        return Err(rejected(RejectReason::Key, key_mismatch_detail(keyed)));
     }
     if challenge.nonce.len() != NONCE_BYTES {
-        return Err(nonsense("challenge nonce"));
+        return Err(protocol_error("challenge nonce"));
     }
     Ok(challenge)
 }
@@ -160,42 +160,45 @@ fn check_challenge(payload: &[u8], local: &Local, keyed: bool) -> Result<Challen
 fn establish(
     reader: &mut FrameReader,
     writer: &mut FrameWriter,
-    (incoming, outgoing): (Option<Seal>, Option<Seal>),
+    (incoming, outgoing): (Option<FrameMac>, Option<FrameMac>),
     compression: u32,
 ) {
-    reader.established(incoming);
-    writer.established(outgoing);
+    reader.set_established(incoming);
+    writer.set_established(outgoing);
     if compression & COMPRESSION != 0 {
-        reader.compressed();
-        writer.compressed();
+        reader.enable_compression();
+        writer.enable_compression();
     }
 }
 
 fn check_accept(payload: &[u8], key: Option<&Key>, transcript: &Tag) -> Result<Nodes, DialError> {
-    let accept = Accept::decode(payload).map_err(|_| nonsense("accept message"))?;
+    let accept = Accept::decode(payload).map_err(|_| protocol_error("accept message"))?;
     if let Some(key) = key
-        && !auth::same(&key.accepter_proof(transcript, &accept.body), &accept.tag)
+        && !auth::constant_time_eq(&key.accepter_proof(transcript, &accept.body), &accept.tag)
     {
-        return Err(rejected(Reason::Key, "the peer could not prove that it has this node's cluster key"));
+        return Err(rejected(
+            RejectReason::Key,
+            "the peer could not prove that it has this node's cluster key",
+        ));
     }
-    wire::list(accept.body.into()).ok_or_else(|| nonsense("node list"))
+    wire::decode_node_list(accept.body.into()).ok_or_else(|| protocol_error("node list"))
 }
 
 /// Performs the accepting side of the handshake. `admit` makes the final decision, after the version, name
 /// and key checks.
-pub(crate) async fn accept<A, F>(pipe: Pipe, local: &Local, admit: A) -> Result<Session, Refused>
+pub(crate) async fn accept<A, F>(pipe: Pipe, local: &LocalNode, admit: A) -> Result<Session, RejectedStream>
 where
     A: FnOnce(PeerHello) -> F,
     F: Future<Output = Result<Nodes, Reject>>,
 {
-    let mut writer = FrameWriter::new(pipe.outgoing).counting(local.metrics.wire_sent.clone());
-    let reader =
-        FrameReader::new(pipe.incoming, MAX_STRANGER_FRAME).counting(local.metrics.wire_received.clone());
+    let mut writer = FrameWriter::new(pipe.outgoing).with_byte_counter(local.metrics.wire_sent.clone());
+    let reader = FrameReader::new(pipe.incoming, MAX_UNAUTHENTICATED_FRAME)
+        .with_byte_counter(local.metrics.wire_received.clone());
     let mut claimed = None;
     let steps = accept_steps(reader, &mut writer, local, admit, &mut claimed);
     let outcome = match timeout(HANDSHAKE_TIMEOUT, steps).await {
         Ok(outcome) => outcome,
-        Err(_) => Err(Reason::Protocol.reject("the handshake timed out")),
+        Err(_) => Err(RejectReason::Protocol.reject("the handshake timed out")),
     };
     match outcome {
         Ok((reader, PeerHello { peer, intent, mode, .. })) => {
@@ -203,9 +206,13 @@ where
         }
         Err(reject) => {
             // The peer may already be gone. The rejection is counted and logged on this side regardless.
-            let sent = writer.send(Kind::Reject, reject.encode_to_vec()).await;
+            let sent = writer.send(FrameKind::Reject, reject.encode_to_vec()).await;
             tracing::debug!(reason = reject.reason, sent = sent.is_ok(), "rejected a cluster stream");
-            Err(Refused { reason: Reason::from_wire(reject.reason), detail: reject.detail, claimed })
+            Err(RejectedStream {
+                reason: RejectReason::from_wire(reject.reason),
+                detail: reject.detail,
+                claimed,
+            })
         }
     }
 }
@@ -213,7 +220,7 @@ where
 async fn accept_steps<A, F>(
     mut reader: FrameReader,
     writer: &mut FrameWriter,
-    local: &Local,
+    local: &LocalNode,
     admit: A,
     claimed: &mut Option<(String, SocketAddr)>,
 ) -> Result<(FrameReader, PeerHello), Reject>
@@ -221,76 +228,76 @@ where
     A: FnOnce(PeerHello) -> F,
     F: Future<Output = Result<Nodes, Reject>>,
 {
-    let hello = receive(&mut reader, Kind::Hello).await?;
+    let hello = receive(&mut reader, FrameKind::Hello).await?;
     let key = local.key.load_full();
-    let greeting = check_hello(&hello, local, key.is_some(), claimed)?;
-    let compression = greeting.compression & COMPRESSION;
-    let protocol = greeting.protocol;
-    let mode = greeting.hello.mode.into();
+    let valid_hello = check_hello(&hello, local, key.is_some(), claimed)?;
+    let compression = valid_hello.compression & COMPRESSION;
+    let protocol = valid_hello.protocol;
+    let mode = valid_hello.hello.mode.into();
     let challenge =
         Challenge { nonce: nonce(), keyed: key.is_some(), compression, protocol, textual_key: true, mode }
             .encode_to_vec();
-    writer.send(Kind::Challenge, challenge.clone()).await.map_err(broken)?;
-    let proof = receive(&mut reader, Kind::Proof).await?;
+    writer.send(FrameKind::Challenge, challenge.clone()).await.map_err(reject_frame_error)?;
+    let proof = receive(&mut reader, FrameKind::Proof).await?;
     let transcript = auth::transcript(&hello, &challenge);
     let key = check_proof(&proof, key.as_deref(), &transcript)?;
-    let nodes = admit(greeting.hello.clone()).await?;
+    let nodes = admit(valid_hello.hello.clone()).await?;
     let body = nodes.encode_to_vec();
     let tag = key.as_ref().map(|key| key.accepter_proof(&transcript, &body).to_vec()).unwrap_or_default();
-    writer.send(Kind::Accept, Accept { body, tag }.encode_to_vec()).await.map_err(broken)?;
-    establish(&mut reader, writer, seals(key.as_ref(), &transcript), compression);
-    Ok((reader, greeting.hello))
+    writer.send(FrameKind::Accept, Accept { body, tag }.encode_to_vec()).await.map_err(reject_frame_error)?;
+    establish(&mut reader, writer, frame_macs(key.as_ref(), &transcript), compression);
+    Ok((reader, valid_hello.hello))
 }
 
 fn check_hello(
     payload: &[u8],
-    local: &Local,
+    local: &LocalNode,
     keyed: bool,
     claimed: &mut Option<(String, SocketAddr)>,
-) -> Result<Greeting, Reject> {
-    let hello =
-        Hello::decode(payload).map_err(|_| Reason::Protocol.reject("failed to decode the hello message"))?;
+) -> Result<ValidHello, Reject> {
+    let hello = Hello::decode(payload)
+        .map_err(|_| RejectReason::Protocol.reject("failed to decode the hello message"))?;
     let record = hello.sender.as_ref().and_then(Node::record);
     *claimed = record.as_ref().map(|record| (record.identity.name.to_string(), record.identity.addr));
     let theirs = Protocols::from_wire(hello.oldest_protocol, hello.protocol);
     let Some(protocol) = local.protocols.common(theirs) else {
-        return Err(Reason::Version.reject(format!(
+        return Err(RejectReason::Version.reject(format!(
             "this peer supports cluster protocol {}, but the node supports {theirs}",
             local.protocols
         )));
     };
     if hello.cluster != *local.cluster {
-        let theirs = wire::clean(&hello.cluster);
-        return Err(Reason::Name.reject(format!(
+        let theirs = wire::sanitize(&hello.cluster);
+        return Err(RejectReason::Name.reject(format!(
             "this peer belongs to the cluster \"{}\", but the node belongs to \"{theirs}\"",
             local.cluster
         )));
     }
     if hello.keyed != keyed {
-        return Err(Reason::Key.reject(one_sided_key(hello.keyed)));
+        return Err(RejectReason::Key.reject(key_mismatch_detail(hello.keyed)));
     }
     if hello.nonce.len() != NONCE_BYTES {
-        return Err(Reason::Protocol.reject("the nonce of the hello message has the wrong length"));
+        return Err(RejectReason::Protocol.reject("the nonce of the hello message has the wrong length"));
     }
     let intent = Intent::from_wire(hello.intent);
     match (record, intent) {
         (Some(peer), Some(intent)) => {
             let compression = hello.compression;
-            let (intent, mode) = purpose(local, &peer, intent, &hello.dialled);
+            let (intent, mode) = negotiate_mode(local, &peer, intent, &hello.dialled);
             let hello = PeerHello { peer, intent, members_hash: hello.members_hash, mode };
-            Ok(Greeting { hello, compression, protocol })
+            Ok(ValidHello { hello, compression, protocol })
         }
-        _ => Err(Reason::Protocol.reject("the hello message has no valid name and address")),
+        _ => Err(RejectReason::Protocol.reject("the hello message has no valid name and address")),
     }
 }
 
 /// Determines a stream's intent and mode. Only one node of a pair may open the duplex stream, so there are
 /// never two.
-fn purpose(local: &Local, opener: &Record, intent: Intent, dialled: &str) -> (Intent, Mode) {
+fn negotiate_mode(local: &LocalNode, opener: &Record, intent: Intent, dialed: &str) -> (Intent, Mode) {
     let me = local.identity();
-    if !local.duplex || dialled.is_empty() {
+    if !local.duplex || dialed.is_empty() {
         (intent, Mode::Simplex)
-    } else if intent == Intent::Link && dialled.parse() != Ok(me.addr) {
+    } else if intent == Intent::Link && dialed.parse() != Ok(me.addr) {
         // The opener dialled another node whose address now leads here, so it only learns this node's
         // identity.
         (Intent::Join, Mode::CallBack)
@@ -301,54 +308,60 @@ fn purpose(local: &Local, opener: &Record, intent: Intent, dialled: &str) -> (In
 
 /// Verifies the opener's proof and returns the key that it used, if the cluster has keys.
 fn check_proof(payload: &[u8], key: Option<&Key>, transcript: &Tag) -> Result<Option<Key>, Reject> {
-    let proof =
-        Proof::decode(payload).map_err(|_| Reason::Protocol.reject("failed to decode the proof message"))?;
+    let proof = Proof::decode(payload)
+        .map_err(|_| RejectReason::Protocol.reject("failed to decode the proof message"))?;
     let Some(key) = key else { return Ok(None) };
-    let proven = key.proven(transcript, &proof.tag);
-    proven.map(Some).ok_or_else(|| Reason::Key.reject("the node's cluster key differs from this peer's"))
+    let verified = key.verify_proof(transcript, &proof.tag);
+    verified
+        .map(Some)
+        .ok_or_else(|| RejectReason::Key.reject("the node's cluster key differs from this peer's"))
 }
 
 /// The seals of the opener's and the accepter's frames.
-fn seals(key: Option<&Key>, transcript: &Tag) -> (Option<Seal>, Option<Seal>) {
-    key.map(|key| key.seals(transcript)).unzip()
+fn frame_macs(key: Option<&Key>, transcript: &Tag) -> (Option<FrameMac>, Option<FrameMac>) {
+    key.map(|key| key.frame_macs(transcript)).unzip()
 }
 
 /// Reads the expected frame on the opening side. A rejection may arrive instead.
-async fn expect(reader: &mut FrameReader, kind: Kind) -> Result<Bytes, DialError> {
+async fn expect(reader: &mut FrameReader, kind: FrameKind) -> Result<Bytes, DialError> {
     match reader.next().await?.ok_or(FrameError::Closed)? {
-        Frame { kind: Kind::Reject, payload } => {
-            Err(Reject::decode(payload).map_or_else(|_| nonsense("reject message"), DialError::from))
+        Frame { kind: FrameKind::Reject, payload } => {
+            Err(Reject::decode(payload).map_or_else(|_| protocol_error("reject message"), DialError::from))
         }
         frame if frame.kind == kind => Ok(frame.payload),
-        frame => Err(nonsense(&format!("{:?} frame", frame.kind))),
+        frame => Err(protocol_error(&format!("{:?} frame", frame.kind))),
     }
 }
 
 /// Reads the expected frame on the accepting side.
-async fn receive(reader: &mut FrameReader, kind: Kind) -> Result<Bytes, Reject> {
+async fn receive(reader: &mut FrameReader, kind: FrameKind) -> Result<Bytes, Reject> {
     match reader.next().await {
         Ok(Some(frame)) if frame.kind == kind => Ok(frame.payload),
         Ok(Some(frame)) => {
-            Err(Reason::Protocol.reject(format!("received a {:?} frame, expected {kind:?}", frame.kind)))
+            Err(RejectReason::Protocol
+                .reject(format!("received a {:?} frame, expected {kind:?}", frame.kind)))
         }
-        Ok(None) => Err(broken(FrameError::Closed)),
-        Err(error) => Err(broken(error)),
+        Ok(None) => Err(reject_frame_error(FrameError::Closed)),
+        Err(error) => Err(reject_frame_error(error)),
     }
 }
 
-fn broken(error: FrameError) -> Reject {
-    Reason::Protocol.reject(error.to_string())
+fn reject_frame_error(error: FrameError) -> Reject {
+    RejectReason::Protocol.reject(error.to_string())
 }
 
-fn nonsense(what: &str) -> DialError {
-    rejected(Reason::Protocol, format!("invalid {what} for protocol version {}", Protocols::SPOKEN))
+fn protocol_error(subject: &str) -> DialError {
+    rejected(
+        RejectReason::Protocol,
+        format!("invalid {subject} for protocol version {}", Protocols::SUPPORTED),
+    )
 }
 
-fn rejected(reason: Reason, detail: impl Into<String>) -> DialError {
+fn rejected(reason: RejectReason, detail: impl Into<String>) -> DialError {
     DialError::Rejected { reason, detail: detail.into(), generation: 0 }
 }
 
-fn one_sided_key(opener_has_one: bool) -> &'static str {
+fn key_mismatch_detail(opener_has_one: bool) -> &'static str {
     if opener_has_one {
         "the node has a cluster key, but the peer that it dialed has none"
     } else {

@@ -27,10 +27,10 @@ use tokio::{
 };
 
 use super::{
-    ConnectError, Connector, PIPE_CHUNKS, PeerTls, Pipe, Reason,
-    alloy::{self, ALLOY},
+    ConnectError, Connector, PIPE_CHUNKS, PeerTls, Pipe, RejectReason,
+    alloy::{self, ALLOY_PATH_PREFIX},
     inbound::Inbound,
-    tls::{self, Verdict},
+    tls::{self, TlsErrorSlot},
 };
 
 /// The path on which peers open streams.
@@ -59,8 +59,8 @@ pub enum Channel {
 }
 
 /// Returns whether requests on `path` belong to the cluster: its own streams and Alloy's cluster transport.
-pub fn takes(path: &str) -> bool {
-    path == PATH || path.starts_with(ALLOY)
+pub fn is_cluster_path(path: &str) -> bool {
+    path == PATH || path.starts_with(ALLOY_PATH_PREFIX)
 }
 
 /// Opens streams over TCP, and TLS if there is any.
@@ -77,21 +77,21 @@ impl Connector for Http2 {
         match &self.tls {
             None => open(addr, socket, None).await,
             Some(tls) => {
-                let (stream, verdict) = tls::encrypt(&**tls, addr, socket).await?;
-                open(addr, stream, Some(verdict)).await
+                let (stream, tls_error) = tls::encrypt(&**tls, addr, socket).await?;
+                open(addr, stream, Some(tls_error)).await
             }
         }
     }
 }
 
-/// Opens the stream on a connection. With TLS, `verdict` explains a failure.
-async fn open<S>(addr: SocketAddr, stream: S, verdict: Option<Verdict>) -> Result<Pipe, ConnectError>
+/// Opens the stream on a connection. With TLS, `tls_error` explains a failure.
+async fn open<S>(addr: SocketAddr, stream: S, tls_error: Option<TlsErrorSlot>) -> Result<Pipe, ConnectError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let failed = |error: hyper::Error| match &verdict {
-        Some(verdict) => tls::broken(verdict),
-        None => ConnectError::NotOurs(format!("the port does not support HTTP/2: {error}")),
+    let failed = |error: hyper::Error| match &tls_error {
+        Some(tls_error) => tls::error_after_handshake(tls_error),
+        None => ConnectError::WrongProtocol(format!("the port does not support HTTP/2: {error}")),
     };
     let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
         .initial_stream_window_size(WINDOW)
@@ -99,19 +99,19 @@ where
         .handshake(TokioIo::new(stream))
         .await
         .map_err(failed)?;
-    let connection = Connection(tokio::spawn(connection).abort_handle());
+    let connection = ConnectionGuard(tokio::spawn(connection).abort_handle());
     let (outgoing, body) = channel();
-    let scheme = if verdict.is_some() { "https" } else { "http" };
+    let scheme = if tls_error.is_some() { "https" } else { "http" };
     let request = Request::post(format!("{scheme}://{addr}{PATH}"))
         .version(Version::HTTP_2)
         .header(header::CONTENT_TYPE, CONTENT_TYPE)
         .body(body.boxed())
-        .map_err(|error| ConnectError::NotOurs(error.to_string()))?;
+        .map_err(|error| ConnectError::WrongProtocol(error.to_string()))?;
     let response = sender.send_request(request).await.map_err(failed)?;
-    if let Err(error) = check_response(&response, verdict.is_some()) {
-        let is_strange =
-            matches!(error, ConnectError::NotOurs(_)) && response.status() != StatusCode::SERVICE_UNAVAILABLE;
-        return Err(if is_strange && alloy::answers(&mut sender, scheme, addr).await {
+    if let Err(error) = check_response(&response, tls_error.is_some()) {
+        let may_be_alloy = matches!(error, ConnectError::WrongProtocol(_))
+            && response.status() != StatusCode::SERVICE_UNAVAILABLE;
+        return Err(if may_be_alloy && alloy::is_alloy(&mut sender, scheme, addr).await {
             ConnectError::Alloy
         } else {
             error
@@ -119,49 +119,50 @@ where
     }
     Ok(Pipe {
         outgoing,
-        incoming: Box::pin(Incoming2 { body: BodyDataStream::new(response.into_body()), connection }),
+        incoming: Box::pin(ResponseChunks { body: BodyDataStream::new(response.into_body()), connection }),
     })
 }
 
 fn check_response(response: &Response<Incoming>, is_tls: bool) -> Result<(), ConnectError> {
     let status = response.status();
-    let ours = response.headers().get(header::CONTENT_TYPE).is_some_and(|value| value == CONTENT_TYPE);
+    let is_cluster_content =
+        response.headers().get(header::CONTENT_TYPE).is_some_and(|value| value == CONTENT_TYPE);
     match status {
-        StatusCode::OK if ours => Ok(()),
-        StatusCode::UPGRADE_REQUIRED => Err(tls::required(is_tls)),
-        StatusCode::SERVICE_UNAVAILABLE => {
-            Err(ConnectError::NotOurs("the peer is not accepting new streams at the moment (503)".into()))
-        }
-        status => {
-            Err(ConnectError::NotOurs(format!("{PATH} returned {status} and is not a cluster endpoint")))
-        }
+        StatusCode::OK if is_cluster_content => Ok(()),
+        StatusCode::UPGRADE_REQUIRED => Err(tls::tls_required_error(is_tls)),
+        StatusCode::SERVICE_UNAVAILABLE => Err(ConnectError::WrongProtocol(
+            "the peer is not accepting new streams at the moment (503)".into(),
+        )),
+        status => Err(ConnectError::WrongProtocol(format!(
+            "{PATH} returned {status} and is not a cluster endpoint"
+        ))),
     }
 }
 
 fn tcp_error(error: io::Error) -> ConnectError {
     match error.kind() {
-        io::ErrorKind::ConnectionRefused => ConnectError::Refused,
+        io::ErrorKind::ConnectionRefused => ConnectError::ConnectionRefused,
         io::ErrorKind::TimedOut => ConnectError::TimedOut,
         _ => ConnectError::Unreachable(error.to_string()),
     }
 }
 
 /// Closes the connection when its only stream is dropped.
-struct Connection(AbortHandle);
+struct ConnectionGuard(AbortHandle);
 
-impl Drop for Connection {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
-struct Incoming2 {
+struct ResponseChunks {
     body: BodyDataStream<Incoming>,
     #[expect(dead_code, reason = "closes the connection when dropped")]
-    connection: Connection,
+    connection: ConnectionGuard,
 }
 
-impl Stream for Incoming2 {
+impl Stream for ResponseChunks {
     type Item = Result<Bytes, String>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -189,23 +190,23 @@ impl Body for ChannelBody {
     }
 }
 
-/// Serves a request whose path matches [`takes`], with a stream or an error response. The sender's address
+/// Serves a request whose path matches [`is_cluster_path`], with a stream or an error response. The sender's address
 /// and its [`Channel`] are read from the request's extensions if present. The [`SocketAddr`] is only used in
 /// logs.
 pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<StreamBody> {
     let remote = request.extensions().get::<SocketAddr>().copied();
     if request.uri().path() != PATH {
-        inbound.refuse(remote, Reason::Alloy, "the peer uses Grafana Alloy's cluster protocol");
-        return refusal(
+        inbound.reject(remote, RejectReason::Alloy, "the peer uses Grafana Alloy's cluster protocol");
+        return error_response(
             StatusCode::MISDIRECTED_REQUEST,
             "this is a collector node, which cannot form a cluster with Grafana Alloy",
         );
     }
-    if let Some((status, message)) = unfit(&request) {
-        return refusal(status, message);
+    if let Some((status, message)) = validate_request(&request) {
+        return error_response(status, message);
     }
-    if !inbound.has_room() {
-        return refusal(
+    if !inbound.has_capacity() {
+        return error_response(
             StatusCode::SERVICE_UNAVAILABLE,
             "too many cluster streams are being opened, or this node is shutting down",
         );
@@ -218,8 +219,8 @@ pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<S
             } else {
                 "the peer presented no certificate"
             };
-            inbound.refuse(remote, Reason::Tls, detail);
-            return refusal(
+            inbound.reject(remote, RejectReason::Tls, detail);
+            return error_response(
                 StatusCode::UPGRADE_REQUIRED,
                 "cluster streams require TLS with a certificate issued by the cluster's CA",
             );
@@ -235,7 +236,7 @@ pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<S
     response
 }
 
-fn unfit<B>(request: &Request<B>) -> Option<(StatusCode, &'static str)> {
+fn validate_request<B>(request: &Request<B>) -> Option<(StatusCode, &'static str)> {
     if request.version() != Version::HTTP_2 {
         return Some((
             StatusCode::HTTP_VERSION_NOT_SUPPORTED,
@@ -245,11 +246,13 @@ fn unfit<B>(request: &Request<B>) -> Option<(StatusCode, &'static str)> {
     if request.method() != Method::POST {
         return Some((StatusCode::METHOD_NOT_ALLOWED, "cluster streams are opened with POST"));
     }
-    let ours = request.headers().get(header::CONTENT_TYPE).is_some_and(|value| value == CONTENT_TYPE);
-    (!ours).then_some((StatusCode::UNSUPPORTED_MEDIA_TYPE, "this path is for streams between collectors"))
+    let is_cluster_content =
+        request.headers().get(header::CONTENT_TYPE).is_some_and(|value| value == CONTENT_TYPE);
+    (!is_cluster_content)
+        .then_some((StatusCode::UNSUPPORTED_MEDIA_TYPE, "this path is for streams between collectors"))
 }
 
-fn refusal(status: StatusCode, message: &'static str) -> Response<StreamBody> {
+fn error_response(status: StatusCode, message: &'static str) -> Response<StreamBody> {
     let mut response = Response::new(Full::new(Bytes::from_static(message.as_bytes())).boxed());
     *response.status_mut() = status;
     response

@@ -8,11 +8,11 @@ use tokio::{
 };
 
 use super::{
-    Pipe, Reason,
+    Pipe, RejectReason,
     event::PeerEvent,
-    handshake::{self, PeerHello, Refused, Session},
+    handshake::{self, PeerHello, RejectedStream, Session},
     outbox::Outbox,
-    pool::Orders,
+    pool::StreamSignals,
     stream::{Side, Stream, Transport},
     stream_limit::StreamLimit,
     wire::{Intent, Mode, Nodes, Reject},
@@ -41,13 +41,13 @@ impl Inbound {
     }
 
     /// Counts and logs a peer that was rejected before it could open a stream.
-    pub(crate) fn refuse(&self, remote: Option<SocketAddr>, reason: Reason, detail: impl Into<String>) {
-        let refused = Refused { reason, detail: detail.into(), claimed: None };
-        self.transport.refusals.refused(&self.transport.local, remote, &refused);
+    pub(crate) fn reject(&self, remote: Option<SocketAddr>, reason: RejectReason, detail: impl Into<String>) {
+        let rejected = RejectedStream { reason, detail: detail.into(), claimed: None };
+        self.transport.rejections.record_rejection(&self.transport.local, remote, &rejected);
     }
 
     /// Returns whether the node still accepts streams and has capacity for another handshake.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         !*self.transport.closing.borrow() && self.handshakes.available_permits() > 0
     }
 
@@ -59,7 +59,9 @@ impl Inbound {
         drop(permit);
         let session = match admitted {
             Ok(session) => session,
-            Err(refused) => return self.transport.refusals.refused(&self.transport.local, remote, &refused),
+            Err(rejected) => {
+                return self.transport.rejections.record_rejection(&self.transport.local, remote, &rejected);
+            }
         };
         match (session.intent, session.mode) {
             (Intent::Link, Mode::Duplex) => drop(tokio::spawn(self.duplex(session))),
@@ -70,9 +72,9 @@ impl Inbound {
     }
 
     async fn admit(&self, hello: PeerHello) -> Result<Nodes, Reject> {
-        let (verdict, answer) = oneshot::channel();
-        self.transport.tell(PeerEvent::Hello { hello, verdict }).await;
-        answer.await.map_err(|_| Reason::Unavailable.reject("the peer is shutting down"))?
+        let (decision_tx, decision_rx) = oneshot::channel();
+        self.transport.send_event(PeerEvent::Hello { hello, decision_tx }).await;
+        decision_rx.await.map_err(|_| RejectReason::Unavailable.reject("the peer is shutting down"))?
     }
 
     /// Serves a duplex stream. The node also sends on it, and keeps one per peer.
@@ -80,18 +82,19 @@ impl Inbound {
         let transport = &*self.transport;
         let id = transport.pool.next_accepted();
         let outbox = Outbox::new(transport.local.metrics.clone());
-        let Orders { routed, closed } = transport.pool.insert(id, outbox.clone());
+        let StreamSignals { routed, closed } = transport.pool.insert(id, outbox.clone());
         let addr = session.peer.identity.addr;
         let stream = Stream::new(transport, id, session.peer.identity.clone(), outbox);
-        let told = transport.tell(PeerEvent::Accepted { peer: session.peer, duplex: Some(id) }).await;
-        if !told || routed.await.is_err() {
+        let delivered =
+            transport.send_event(PeerEvent::Accepted { peer: session.peer, duplex: Some(id) }).await;
+        if !delivered || routed.await.is_err() {
             return transport.pool.close(id);
         }
         let error = tokio::select! {
             error = stream.run(session.reader, session.writer, Side::Accepter, Mode::Duplex) => error,
             _ = closed => return,
         };
-        transport.tell(PeerEvent::Closed { addr, stream: id, error }).await;
+        transport.send_event(PeerEvent::Closed { addr, stream: id, error }).await;
     }
 
     /// Serves a simplex stream, on which this node only sends responses.
@@ -100,13 +103,13 @@ impl Inbound {
         let peer = session.peer.identity.clone();
         let outbox = Outbox::new(transport.local.metrics.clone());
         let stream = Stream::new(transport, transport.pool.next_accepted(), peer.clone(), outbox);
-        let mut place = self.limit.enter(&peer);
-        transport.tell(PeerEvent::Accepted { peer: session.peer, duplex: None }).await;
+        let mut permit = self.limit.acquire(&peer);
+        transport.send_event(PeerEvent::Accepted { peer: session.peer, duplex: None }).await;
         tokio::select! {
             error = stream.run(session.reader, session.writer, Side::Accepter, Mode::Simplex) => {
                 tracing::debug!(?peer, %error, "inbound stream ended");
             }
-            () = place.lost() => {}
+            () = permit.evicted() => {}
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The local node's state for opening and accepting streams.
-pub(crate) struct Local {
+pub(crate) struct LocalNode {
     pub(crate) protocols: Protocols,
     pub(crate) cluster: Arc<str>,
     pub(crate) key: ArcSwapOption<Key>,
@@ -28,11 +28,11 @@ pub(crate) struct Local {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-impl Local {
+impl LocalNode {
     /// Creates the state for a node of this release without a key.
     pub(crate) fn new(cluster: &str, record: Record, clock: Clock, metrics: Arc<Metrics>) -> Self {
         Self {
-            protocols: Protocols::SPOKEN,
+            protocols: Protocols::SUPPORTED,
             cluster: cluster.into(),
             key: ArcSwapOption::empty(),
             duplex: true,
@@ -64,7 +64,7 @@ pub(crate) struct Heartbeats {
 }
 
 impl Heartbeats {
-    pub(crate) fn beat(&self, peer: &Identity) {
+    pub(crate) fn record(&self, peer: &Identity) {
         let now = Instant::now();
         let mut last = self.last.lock();
         match last.get_mut(peer) {

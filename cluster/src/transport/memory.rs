@@ -116,7 +116,7 @@ impl Network {
         self.changed.send_modify(|version| *version += 1);
     }
 
-    fn passes(&self, from: SocketAddr, to: SocketAddr) -> Option<Duration> {
+    fn link_delay(&self, from: SocketAddr, to: SocketAddr) -> Option<Duration> {
         let state = self.state.lock();
         let held =
             state.cut.contains(&(from, to)) || state.stalled.contains(&from) || state.stalled.contains(&to);
@@ -124,10 +124,10 @@ impl Network {
     }
 
     /// Waits until the link from one node to another is up, and then for its delay.
-    async fn passage(&self, from: SocketAddr, to: SocketAddr) {
+    async fn wait_for_link(&self, from: SocketAddr, to: SocketAddr) {
         let mut changed = self.changed.subscribe();
         loop {
-            match self.passes(from, to) {
+            match self.link_delay(from, to) {
                 Some(Duration::ZERO) => return,
                 Some(delay) => return tokio::time::sleep(delay).await,
                 None => {}
@@ -138,7 +138,7 @@ impl Network {
         }
     }
 
-    fn one_way(&self, from: SocketAddr, to: SocketAddr) -> (mpsc::Sender<Bytes>, mpsc::Receiver<Bytes>) {
+    fn spawn_pump(&self, from: SocketAddr, to: SocketAddr) -> (mpsc::Sender<Bytes>, mpsc::Receiver<Bytes>) {
         let (sender, mut sent) = mpsc::channel(PIPE_CHUNKS);
         let (delivered, receiver) = mpsc::channel(PIPE_CHUNKS);
         let network = self.clone();
@@ -149,7 +149,7 @@ impl Network {
                     // Propagate a closed reader to the writer, like a TCP reset.
                     () = delivered.closed() => return,
                 };
-                network.passage(from, to).await;
+                network.wait_for_link(from, to).await;
                 let Some(chunk) = chunk else { return };
                 if delivered.send(chunk).await.is_err() {
                     return;
@@ -191,14 +191,14 @@ struct Endpoint {
 #[async_trait]
 impl Connector for Endpoint {
     async fn connect(&self, addr: SocketAddr) -> Result<Pipe, ConnectError> {
-        self.network.passage(self.addr, addr).await;
-        self.network.passage(addr, self.addr).await;
+        self.network.wait_for_link(self.addr, addr).await;
+        self.network.wait_for_link(addr, self.addr).await;
         let listener =
-            self.network.state.lock().listeners.get(&addr).cloned().ok_or(ConnectError::Refused)?;
-        let (outgoing, theirs) = self.network.one_way(self.addr, addr);
-        let (their_outgoing, incoming) = self.network.one_way(addr, self.addr);
+            self.network.state.lock().listeners.get(&addr).cloned().ok_or(ConnectError::ConnectionRefused)?;
+        let (outgoing, theirs) = self.network.spawn_pump(self.addr, addr);
+        let (their_outgoing, incoming) = self.network.spawn_pump(addr, self.addr);
         let accepted = Pipe { outgoing: their_outgoing, incoming: chunks(theirs) };
-        listener.send(accepted).await.map_err(|_| ConnectError::Refused)?;
+        listener.send(accepted).await.map_err(|_| ConnectError::ConnectionRefused)?;
         Ok(Pipe { outgoing, incoming: chunks(incoming) })
     }
 }
@@ -222,16 +222,16 @@ mod tests {
 
     async fn pair(network: &Network) -> (Pipe, Pipe) {
         let mut listener = network.listen(addr(2));
-        let dialled = network.connector(addr(1)).connect(addr(2)).await.unwrap();
-        (dialled, listener.recv().await.unwrap())
+        let dialed = network.connector(addr(1)).connect(addr(2)).await.unwrap();
+        (dialed, listener.recv().await.unwrap())
     }
 
     #[tokio::test(start_paused = true)]
     async fn cut_link_buffers_bytes_until_healed() {
         let network = Network::new();
-        let (dialled, mut accepted) = pair(&network).await;
+        let (dialed, mut accepted) = pair(&network).await;
         network.cut(addr(1), addr(2));
-        dialled.outgoing.send(Bytes::from_static(b"late")).await.unwrap();
+        dialed.outgoing.send(Bytes::from_static(b"late")).await.unwrap();
         assert!(timeout(Duration::from_secs(60), accepted.incoming.next()).await.is_err());
         network.heal(addr(2), addr(1));
         assert_eq!(accepted.incoming.next().await, Some(Ok(Bytes::from_static(b"late"))));
@@ -240,11 +240,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn crash_breaks_streams_and_refuses_connections() {
         let network = Network::new();
-        let (mut dialled, _accepted) = pair(&network).await;
+        let (mut dialed, _accepted) = pair(&network).await;
         network.crash(addr(2));
-        assert_eq!(dialled.incoming.next().await, None);
+        assert_eq!(dialed.incoming.next().await, None);
         let error = network.connector(addr(1)).connect(addr(2)).await.err();
-        assert_eq!(error, Some(ConnectError::Refused));
+        assert_eq!(error, Some(ConnectError::ConnectionRefused));
     }
 
     #[tokio::test(start_paused = true)]
@@ -261,10 +261,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn bytes_are_delayed_by_configured_delay() {
         let network = Network::new();
-        let (dialled, mut accepted) = pair(&network).await;
+        let (dialed, mut accepted) = pair(&network).await;
         network.delay(Duration::from_millis(70));
         let start = Instant::now();
-        dialled.outgoing.send(Bytes::from_static(b"x")).await.unwrap();
+        dialed.outgoing.send(Bytes::from_static(b"x")).await.unwrap();
         accepted.incoming.next().await.unwrap().unwrap();
         assert_eq!(start.elapsed().as_millis(), 70);
     }

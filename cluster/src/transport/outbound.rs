@@ -10,7 +10,7 @@ use super::{
     event::PeerEvent,
     handshake::{self, Session},
     outbox::Outbox,
-    pool::{Orders, StreamId},
+    pool::{StreamId, StreamSignals},
     stream::{Side, Stream, Transport},
     timeouts::CONNECT_TIMEOUT,
     wire::{Intent, Mode},
@@ -35,7 +35,7 @@ impl Outbound {
     /// Starts opening a persistent stream, which the pool can close at any time.
     pub(crate) fn dial(&self, addr: SocketAddr, stream: StreamId) {
         let outbox = Outbox::new(self.transport.local.metrics.clone());
-        let Orders { routed, closed } = self.transport.pool.insert(stream, outbox.clone());
+        let StreamSignals { routed, closed } = self.transport.pool.insert(stream, outbox.clone());
         let this = self.clone();
         tokio::spawn(async move {
             let ended = tokio::select! {
@@ -43,7 +43,7 @@ impl Outbound {
                 _ = closed => Ok(()),
             };
             if let Err(error) = ended {
-                this.transport.tell(PeerEvent::Closed { addr, stream, error }).await;
+                this.transport.send_event(PeerEvent::Closed { addr, stream, error }).await;
             }
         });
     }
@@ -60,8 +60,9 @@ impl Outbound {
         let Session { reader, writer, peer, nodes, mode, .. } =
             Box::pin(self.connect(addr, Intent::Link)).await?;
         let stream = Stream::new(&self.transport, id, peer.identity.clone(), outbox);
-        let told = self.transport.tell(PeerEvent::Dialled { addr, stream: id, peer, nodes, mode }).await;
-        if !told || mode == Mode::CallBack || routed.await.is_err() {
+        let delivered =
+            self.transport.send_event(PeerEvent::Dialed { addr, stream: id, peer, nodes, mode }).await;
+        if !delivered || mode == Mode::CallBack || routed.await.is_err() {
             return Ok(());
         }
         Err(stream.run(reader, writer, Side::Opener, mode).await)

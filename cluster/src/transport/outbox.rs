@@ -10,7 +10,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::frame::{FrameError, FrameWriter, Kind};
+use super::frame::{FrameError, FrameKind, FrameWriter};
 use crate::metrics::Metrics;
 
 /// The maximum number of queued gossip messages. At three peers per 500 ms round, the oldest is seconds old.
@@ -26,7 +26,7 @@ const MAX_BYTES: usize = 128 * 1024 * 1024;
 
 /// The result of queueing a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Pushed {
+pub(crate) enum PushResult {
     /// The message was queued.
     Queued,
     /// The message was queued, and an older gossip message was dropped.
@@ -59,22 +59,22 @@ struct Queues {
     bulk: [Lane; 2],
     /// The bulk lane to serve next.
     next_lane: usize,
-    end: Option<End>,
+    end: Option<EndReason>,
 }
 
 #[derive(Default)]
 struct Lane {
-    messages: VecDeque<(Kind, Bytes)>,
+    messages: VecDeque<(FrameKind, Bytes)>,
     bytes: usize,
 }
 
-fn lane(kind: Kind) -> usize {
-    usize::from(kind == Kind::Response)
+fn lane(kind: FrameKind) -> usize {
+    usize::from(kind == FrameKind::Response)
 }
 
 /// The reason that sending ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum EndReason {
     /// The queue overflowed.
     Overflow,
     /// The stream ends after the queue is flushed.
@@ -83,10 +83,10 @@ pub(crate) enum End {
     Closed,
 }
 
-enum Next {
-    Whole(Kind, Bytes),
-    Piece(Kind, Bytes),
-    End(End),
+enum NextWrite {
+    Whole(FrameKind, Bytes),
+    Fragment(FrameKind, Bytes),
+    EndReason(EndReason),
     Wait,
 }
 
@@ -96,51 +96,51 @@ impl Outbox {
     }
 
     /// Queues a message.
-    pub(crate) fn push(&self, kind: Kind, payload: Bytes) -> Pushed {
-        let pushed = self.shared.queues.lock().push(kind, payload);
-        match pushed {
-            Pushed::Queued => self.shared.metrics.tx_queue_length.inc(),
-            Pushed::DroppedOldest | Pushed::Overflow | Pushed::Closed => {
-                self.shared.metrics.unsent(kind).inc()
+    pub(crate) fn push(&self, kind: FrameKind, payload: Bytes) -> PushResult {
+        let result = self.shared.queues.lock().push(kind, payload);
+        match result {
+            PushResult::Queued => self.shared.metrics.tx_queue_length.inc(),
+            PushResult::DroppedOldest | PushResult::Overflow | PushResult::Closed => {
+                self.shared.metrics.send_failures(kind).inc()
             }
         }
         self.shared.wake.notify_one();
-        pushed
+        result
     }
 
     /// Ends the stream, immediately or after flushing the queue.
-    pub(crate) fn end(&self, end: End) {
+    pub(crate) fn end(&self, end: EndReason) {
         let mut queues = self.shared.queues.lock();
-        if queues.end.is_none() || end == End::Closed {
+        if queues.end.is_none() || end == EndReason::Closed {
             queues.end = Some(end);
         }
         self.shared.wake.notify_one();
     }
 
     /// Writes queued messages until the stream ends, waiting while the queue is empty.
-    pub(crate) async fn write_to(&self, writer: &mut FrameWriter) -> Result<End, FrameError> {
+    pub(crate) async fn write_to(&self, writer: &mut FrameWriter) -> Result<EndReason, FrameError> {
         loop {
             let next = self.shared.queues.lock().pop();
             match next {
-                Next::Whole(kind, payload) => {
+                NextWrite::Whole(kind, payload) => {
                     self.shared.metrics.tx_queue_length.dec();
                     self.count(kind, payload.len());
                     writer.send(kind, payload).await?;
                 }
-                Next::Piece(kind, mut payload) => {
+                NextWrite::Fragment(kind, mut payload) => {
                     self.shared.metrics.tx_queue_length.dec();
                     let before = payload.len();
-                    let more = writer.send_piece(kind, &mut payload).await?;
+                    let more = writer.send_fragment(kind, &mut payload).await?;
                     self.count_bytes(kind, before - payload.len());
-                    self.put_back(kind, payload, more);
+                    self.requeue(kind, payload, more);
                 }
-                Next::End(end) => return Ok(end),
-                Next::Wait => self.shared.wake.notified().await,
+                NextWrite::EndReason(end) => return Ok(end),
+                NextWrite::Wait => self.shared.wake.notified().await,
             }
         }
     }
 
-    fn put_back(&self, kind: Kind, rest: Bytes, more: bool) {
+    fn requeue(&self, kind: FrameKind, rest: Bytes, more: bool) {
         if more {
             self.shared.metrics.tx_queue_length.inc();
             self.shared.queues.lock().bulk[lane(kind)].messages.push_front((kind, rest));
@@ -149,12 +149,12 @@ impl Outbox {
         }
     }
 
-    fn count(&self, kind: Kind, bytes: usize) {
+    fn count(&self, kind: FrameKind, bytes: usize) {
         self.shared.metrics.sent(kind).inc();
         self.count_bytes(kind, bytes);
     }
 
-    fn count_bytes(&self, kind: Kind, bytes: usize) {
+    fn count_bytes(&self, kind: FrameKind, bytes: usize) {
         self.shared.metrics.sent_bytes(kind).inc_by(bytes as u64);
     }
 }
@@ -164,60 +164,62 @@ impl Drop for Shared {
         let queues = self.queues.get_mut();
         let messages =
             queues.bulk.iter().chain([&queues.control]).map(|lane| lane.messages.len()).sum::<usize>();
-        self.metrics.unsent(Kind::Gossip).inc_by(queues.gossip.len() as u64);
-        self.metrics.unsent(Kind::Ownership).inc_by(messages as u64);
+        self.metrics.send_failures(FrameKind::Gossip).inc_by(queues.gossip.len() as u64);
+        self.metrics.send_failures(FrameKind::Ownership).inc_by(messages as u64);
         self.metrics.tx_queue_length.sub((messages + queues.gossip.len()) as i64);
     }
 }
 
 impl Queues {
-    fn push(&mut self, kind: Kind, payload: Bytes) -> Pushed {
+    fn push(&mut self, kind: FrameKind, payload: Bytes) -> PushResult {
         if self.end.is_some() {
-            return Pushed::Closed;
+            return PushResult::Closed;
         }
         let lane = match kind {
-            Kind::Gossip => return self.push_gossip(payload),
-            Kind::Ownership | Kind::Dated | Kind::Request | Kind::Response => &mut self.bulk[lane(kind)],
+            FrameKind::Gossip => return self.push_gossip(payload),
+            FrameKind::Ownership | FrameKind::StampedOwnership | FrameKind::Request | FrameKind::Response => {
+                &mut self.bulk[lane(kind)]
+            }
             _ => &mut self.control,
         };
         if lane.messages.len() >= MAX_MESSAGES || lane.bytes + payload.len() > MAX_BYTES {
-            self.end = Some(End::Overflow);
-            return Pushed::Overflow;
+            self.end = Some(EndReason::Overflow);
+            return PushResult::Overflow;
         }
         lane.bytes += payload.len();
         lane.messages.push_back((kind, payload));
-        Pushed::Queued
+        PushResult::Queued
     }
 
-    fn push_gossip(&mut self, payload: Bytes) -> Pushed {
+    fn push_gossip(&mut self, payload: Bytes) -> PushResult {
         self.gossip.push_back(payload);
         if self.gossip.len() > MAX_GOSSIP {
             self.gossip.pop_front();
-            return Pushed::DroppedOldest;
+            return PushResult::DroppedOldest;
         }
-        Pushed::Queued
+        PushResult::Queued
     }
 
-    fn pop(&mut self) -> Next {
-        if let Some(end @ (End::Overflow | End::Closed)) = self.end {
-            return Next::End(end);
+    fn pop(&mut self) -> NextWrite {
+        if let Some(end @ (EndReason::Overflow | EndReason::Closed)) = self.end {
+            return NextWrite::EndReason(end);
         }
         if let Some((kind, payload)) = self.control.messages.pop_front() {
             self.control.bytes -= payload.len();
-            return Next::Whole(kind, payload);
+            return NextWrite::Whole(kind, payload);
         }
         if let Some(payload) = self.gossip.pop_front() {
-            return Next::Whole(Kind::Gossip, payload);
+            return NextWrite::Whole(FrameKind::Gossip, payload);
         }
         for lane in [self.next_lane, 1 - self.next_lane] {
             let bulk = &mut self.bulk[lane];
             if let Some((kind, payload)) = bulk.messages.pop_front() {
                 bulk.bytes -= payload.len().min(super::frame::MAX_PAYLOAD).min(bulk.bytes);
                 self.next_lane = 1 - lane;
-                return Next::Piece(kind, payload);
+                return NextWrite::Fragment(kind, payload);
             }
         }
-        self.end.map_or(Next::Wait, Next::End)
+        self.end.map_or(NextWrite::Wait, NextWrite::EndReason)
     }
 }
 
@@ -234,10 +236,10 @@ mod tests {
         Outbox::new(Metrics::unregistered())
     }
 
-    async fn sent(outbox: &Outbox) -> Vec<Kind> {
+    async fn sent(outbox: &Outbox) -> Vec<FrameKind> {
         let (sender, mut receiver) = mpsc::channel(4096);
         let mut writer = FrameWriter::new(sender);
-        outbox.end(End::Finish);
+        outbox.end(EndReason::Finish);
         outbox.write_to(&mut writer).await.unwrap();
         drop(writer);
         let mut chunks = Vec::new();
@@ -255,30 +257,33 @@ mod tests {
     #[tokio::test]
     async fn control_precedes_gossip_and_gossip_precedes_bulk() {
         let outbox = outbox();
-        for kind in [Kind::Ownership, Kind::Gossip, Kind::Nodes, Kind::Response] {
-            assert_eq!(outbox.push(kind, Bytes::from_static(b"x")), Pushed::Queued);
+        for kind in [FrameKind::Ownership, FrameKind::Gossip, FrameKind::Nodes, FrameKind::Response] {
+            assert_eq!(outbox.push(kind, Bytes::from_static(b"x")), PushResult::Queued);
         }
-        assert_eq!(sent(&outbox).await, [Kind::Nodes, Kind::Gossip, Kind::Ownership, Kind::Response]);
+        assert_eq!(
+            sent(&outbox).await,
+            [FrameKind::Nodes, FrameKind::Gossip, FrameKind::Ownership, FrameKind::Response]
+        );
         assert_eq!(outbox.shared.metrics.tx_queue_length.get(), 0);
     }
 
     #[tokio::test]
     async fn long_response_does_not_delay_handover() {
         let outbox = outbox();
-        outbox.push(Kind::Response, vec![0; 3 * MAX_PAYLOAD].into());
-        outbox.push(Kind::Ownership, Bytes::new());
-        outbox.push(Kind::Ownership, Bytes::new());
-        assert_eq!(sent(&outbox).await, [Kind::Ownership, Kind::Ownership, Kind::Response]);
+        outbox.push(FrameKind::Response, vec![0; 3 * MAX_PAYLOAD].into());
+        outbox.push(FrameKind::Ownership, Bytes::new());
+        outbox.push(FrameKind::Ownership, Bytes::new());
+        assert_eq!(sent(&outbox).await, [FrameKind::Ownership, FrameKind::Ownership, FrameKind::Response]);
     }
 
     #[tokio::test]
     async fn excess_gossip_drops_and_counts_oldest_message() {
         let outbox = outbox();
         for _ in 0..MAX_GOSSIP {
-            assert_eq!(outbox.push(Kind::Gossip, Bytes::new()), Pushed::Queued);
+            assert_eq!(outbox.push(FrameKind::Gossip, Bytes::new()), PushResult::Queued);
         }
-        assert_eq!(outbox.push(Kind::Gossip, Bytes::new()), Pushed::DroppedOldest);
-        assert_eq!(outbox.shared.metrics.unsent(Kind::Gossip).get(), 1);
+        assert_eq!(outbox.push(FrameKind::Gossip, Bytes::new()), PushResult::DroppedOldest);
+        assert_eq!(outbox.shared.metrics.send_failures(FrameKind::Gossip).get(), 1);
         assert_eq!(sent(&outbox).await.len(), MAX_GOSSIP);
     }
 
@@ -286,17 +291,17 @@ mod tests {
     async fn ownership_overflow_closes_stream() {
         let outbox = outbox();
         let big = Bytes::from(vec![0; MAX_BYTES / 2]);
-        assert_eq!(outbox.push(Kind::Ownership, big.clone()), Pushed::Queued);
-        assert_eq!(outbox.push(Kind::Ownership, big), Pushed::Queued);
-        assert_eq!(outbox.push(Kind::Ownership, Bytes::from_static(b"one more")), Pushed::Overflow);
-        assert_eq!(outbox.push(Kind::Ping, Bytes::new()), Pushed::Closed);
+        assert_eq!(outbox.push(FrameKind::Ownership, big.clone()), PushResult::Queued);
+        assert_eq!(outbox.push(FrameKind::Ownership, big), PushResult::Queued);
+        assert_eq!(outbox.push(FrameKind::Ownership, Bytes::from_static(b"one more")), PushResult::Overflow);
+        assert_eq!(outbox.push(FrameKind::Ping, Bytes::new()), PushResult::Closed);
         let (sender, _receiver) = mpsc::channel(1);
-        assert_eq!(outbox.write_to(&mut FrameWriter::new(sender)).await, Ok(End::Overflow));
+        assert_eq!(outbox.write_to(&mut FrameWriter::new(sender)).await, Ok(EndReason::Overflow));
         let metrics = outbox.shared.metrics.clone();
-        assert_eq!(metrics.unsent(Kind::Ownership).get(), 2, "two messages were not queued");
+        assert_eq!(metrics.send_failures(FrameKind::Ownership).get(), 2, "two messages were not queued");
         drop(outbox);
         assert_eq!(
-            (metrics.unsent(Kind::Ownership).get(), metrics.tx_queue_length.get()),
+            (metrics.send_failures(FrameKind::Ownership).get(), metrics.tx_queue_length.get()),
             (4, 0),
             "two were lost with their stream"
         );
@@ -306,7 +311,8 @@ mod tests {
     async fn control_lane_is_limited_by_bytes() {
         let outbox = outbox();
         let list = Bytes::from(vec![0; 1 << 20]);
-        let queued = (0..1_000).take_while(|_| outbox.push(Kind::Nodes, list.clone()) == Pushed::Queued);
+        let queued =
+            (0..1_000).take_while(|_| outbox.push(FrameKind::Nodes, list.clone()) == PushResult::Queued);
         assert_eq!(queued.count(), 128);
     }
 
@@ -320,9 +326,9 @@ mod tests {
         });
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert!(receiver.try_recv().is_err());
-        outbox.push(Kind::Ping, Bytes::new());
+        outbox.push(FrameKind::Ping, Bytes::new());
         assert!(receiver.recv().await.is_some());
-        outbox.end(End::Closed);
-        assert_eq!(task.await.unwrap(), Ok(End::Closed));
+        outbox.end(EndReason::Closed);
+        assert_eq!(task.await.unwrap(), Ok(EndReason::Closed));
     }
 }

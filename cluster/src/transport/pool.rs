@@ -9,9 +9,9 @@ use prost::Message;
 use tokio::sync::oneshot;
 
 use super::{
-    frame::Kind,
-    outbox::{Outbox, Pushed},
-    rpc::{Pending, RequestError, Waiting},
+    frame::FrameKind,
+    outbox::{Outbox, PushResult},
+    rpc::{PendingRequest, PendingRequests, RequestError},
     wire,
 };
 use crate::{membership::Identity, ownership::Name};
@@ -26,7 +26,7 @@ const FIRST_ACCEPTED: StreamId = 1 << 63;
 #[derive(Default)]
 pub(crate) struct Pool {
     streams: Mutex<Streams>,
-    pending: Pending,
+    pending: PendingRequests,
 }
 
 #[derive(Default)]
@@ -45,7 +45,7 @@ struct Entry {
 }
 
 /// The signals from the node to a stream's task.
-pub(crate) struct Orders {
+pub(crate) struct StreamSignals {
     /// Completes when the stream is routed.
     pub(super) routed: oneshot::Receiver<()>,
     /// Completes when the stream must close.
@@ -61,11 +61,11 @@ impl Pool {
     }
 
     /// Keeps a stream until it is closed.
-    pub(crate) fn insert(&self, id: StreamId, outbox: Outbox) -> Orders {
+    pub(crate) fn insert(&self, id: StreamId, outbox: Outbox) -> StreamSignals {
         let (route, routed) = oneshot::channel();
         let (open, closed) = oneshot::channel();
         self.streams.lock().by_id.insert(id, Entry { outbox, peer: None, routed: Some(route), _open: open });
-        Orders { routed, closed }
+        StreamSignals { routed, closed }
     }
 
     /// Routes messages for `peer` over this stream.
@@ -100,13 +100,13 @@ impl Pool {
     }
 
     /// Sends a message to a node if there is a stream to it. Returns whether it was queued.
-    pub(crate) fn send(&self, name: &str, kind: Kind, payload: Bytes) -> bool {
+    pub(crate) fn send(&self, name: &str, kind: FrameKind, payload: Bytes) -> bool {
         let streams = self.streams.lock();
-        streams.by_name.get(name).is_some_and(|(_, outbox)| outbox.push(kind, payload) == Pushed::Queued)
+        streams.by_name.get(name).is_some_and(|(_, outbox)| outbox.push(kind, payload) == PushResult::Queued)
     }
 
     /// Sends to all nodes with a stream.
-    pub(crate) fn broadcast(&self, kind: Kind, payload: &Bytes) {
+    pub(crate) fn broadcast(&self, kind: FrameKind, payload: &Bytes) {
         for (_, outbox) in self.streams.lock().by_name.values() {
             outbox.push(kind, payload.clone());
         }
@@ -125,19 +125,24 @@ impl Pool {
     }
 
     /// Sends a request to a node.
-    pub(crate) fn request(&self, peer: &str, kind: &str, body: Bytes) -> Result<Waiting, RequestError> {
+    pub(crate) fn request(
+        &self,
+        peer: &str,
+        kind: &str,
+        body: Bytes,
+    ) -> Result<PendingRequest, RequestError> {
         let not_connected = || RequestError::NotConnected(peer.into());
         let (id, outbox) = self.streams.lock().by_name.get(peer).cloned().ok_or_else(not_connected)?;
-        let waiting = self.pending.register(id)?;
-        let request = wire::Request { id: waiting.id, kind: kind.to_owned(), body };
-        match outbox.push(Kind::Request, request.encode_to_vec().into()) {
-            Pushed::Queued | Pushed::DroppedOldest => Ok(waiting),
-            Pushed::Overflow | Pushed::Closed => Err(not_connected()),
+        let pending_request = self.pending.register(id)?;
+        let request = wire::Request { id: pending_request.id, kind: kind.to_owned(), body };
+        match outbox.push(FrameKind::Request, request.encode_to_vec().into()) {
+            PushResult::Queued | PushResult::DroppedOldest => Ok(pending_request),
+            PushResult::Overflow | PushResult::Closed => Err(not_connected()),
         }
     }
 
     /// Delivers a response that arrived on a stream.
-    pub(super) fn answered(&self, id: StreamId, response: wire::Response) {
-        self.pending.answer(id, response);
+    pub(super) fn deliver_response(&self, id: StreamId, response: wire::Response) {
+        self.pending.deliver_response(id, response);
     }
 }

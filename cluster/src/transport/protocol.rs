@@ -14,7 +14,7 @@ pub struct Protocols {
 
 impl Protocols {
     /// The versions that this program supports.
-    pub const SPOKEN: Self = Self { oldest: 1, newest: 1 };
+    pub const SUPPORTED: Self = Self { oldest: 1, newest: 1 };
 
     /// Creates the inclusive range between two versions, given in either order.
     #[must_use]

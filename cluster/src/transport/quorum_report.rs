@@ -26,14 +26,14 @@ pub(crate) struct QuorumReport {
     #[prost(message, optional, tag = "5")]
     state: Option<Electorate>,
     #[prost(message, repeated, tag = "6")]
-    lost: Vec<Named>,
+    lost: Vec<NamedNumber>,
     #[prost(uint64, tag = "7")]
     known: u64,
 }
 
 /// A name with a number, such as a node and its generation or a proposer and its round.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-struct Named {
+struct NamedNumber {
     #[prost(string, tag = "1")]
     name: String,
     #[prost(uint64, tag = "2")]
@@ -43,21 +43,21 @@ struct Named {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct Electorate {
     #[prost(message, optional, tag = "1")]
-    founded: Option<Named>,
+    founded: Option<NamedNumber>,
     #[prost(uint64, tag = "2")]
     epoch: u64,
     #[prost(message, repeated, tag = "3")]
-    nodes: Vec<Named>,
+    nodes: Vec<NamedNumber>,
     #[prost(message, repeated, tag = "4")]
-    previous: Vec<Named>,
+    previous: Vec<NamedNumber>,
     #[prost(bool, tag = "5")]
     amnesic: bool,
     #[prost(message, optional, tag = "6")]
-    promised: Option<Named>,
+    promised: Option<NamedNumber>,
     #[prost(message, optional, tag = "7")]
-    accepted_in: Option<Named>,
+    accepted_in: Option<NamedNumber>,
     #[prost(message, repeated, tag = "8")]
-    accepted: Vec<Named>,
+    accepted: Vec<NamedNumber>,
 }
 
 impl QuorumReport {
@@ -104,7 +104,7 @@ impl Electorate {
     }
 }
 
-impl Named {
+impl NamedNumber {
     fn read(self) -> Option<(Name, u64)> {
         let fits = !self.name.is_empty()
             && self.name.len() <= MAX_NAME_BYTES
@@ -128,27 +128,27 @@ fn electorate(state: &State) -> Electorate {
     }
 }
 
-fn named(name: &Name, number: u64) -> Named {
-    Named { name: name.to_string(), number }
+fn named(name: &Name, number: u64) -> NamedNumber {
+    NamedNumber { name: name.to_string(), number }
 }
 
-fn ballot(named: Named) -> Option<Ballot> {
+fn ballot(named: NamedNumber) -> Option<Ballot> {
     named.read().map(|(by, round)| Ballot { round, by })
 }
 
-fn nodes(list: Vec<Named>) -> Option<Nodes> {
+fn nodes(list: Vec<NamedNumber>) -> Option<Nodes> {
     pairs(list).map(Nodes::from_iter)
 }
 
-fn pairs(list: Vec<Named>) -> Option<Vec<(Name, u64)>> {
+fn pairs(list: Vec<NamedNumber>) -> Option<Vec<(Name, u64)>> {
     if list.len() > MAX_NAMES {
         return None;
     }
-    list.into_iter().map(Named::read).collect()
+    list.into_iter().map(NamedNumber::read).collect()
 }
 
 /// Prefixes an ownership message with the last report number that the sender received from the receiver.
-pub(crate) fn date(number: u64, message: &[u8]) -> Bytes {
+pub(crate) fn add_stamp(number: u64, message: &[u8]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(size_of::<u64>() + message.len());
     bytes.put_u64(number);
     bytes.put_slice(message);
@@ -156,7 +156,7 @@ pub(crate) fn date(number: u64, message: &[u8]) -> Bytes {
 }
 
 /// Splits a dated message into its number and the ownership message.
-pub(crate) fn dated(mut payload: Bytes) -> Option<(u64, Bytes)> {
+pub(crate) fn split_stamp(mut payload: Bytes) -> Option<(u64, Bytes)> {
     (payload.len() >= size_of::<u64>()).then(|| (payload.get_u64(), payload))
 }
 
@@ -197,21 +197,21 @@ mod tests {
     #[test]
     fn invalid_reports_are_rejected() {
         assert_eq!(QuorumReport::read(b"\xff\xff"), None);
-        let spoil: [fn(&mut quorum::QuorumReport); 3] = [
+        let corruptions: [fn(&mut quorum::QuorumReport); 3] = [
             |report| report.lost.push((Name::from("a\nb"), 1)),
             |report| report.lost = (0..=MAX_NAMES).map(|index| (Name::from(index.to_string()), 1)).collect(),
             |report| report.state.as_mut().unwrap().nodes.clear(),
         ];
-        for (index, spoil) in spoil.into_iter().enumerate() {
+        for (index, corruptions) in corruptions.into_iter().enumerate() {
             let mut report = report();
-            spoil(&mut report);
+            corruptions(&mut report);
             assert_eq!(QuorumReport::read(&QuorumReport::write(&report)), None, "case {index}");
         }
     }
 
     #[test]
     fn stamp_round_trips() {
-        assert_eq!(dated(date(300, b"message")), Some((300, Bytes::from_static(b"message"))));
-        assert_eq!(dated(Bytes::from_static(b"short")), None);
+        assert_eq!(split_stamp(add_stamp(300, b"message")), Some((300, Bytes::from_static(b"message"))));
+        assert_eq!(split_stamp(Bytes::from_static(b"short")), None);
     }
 }

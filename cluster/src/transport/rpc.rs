@@ -1,4 +1,4 @@
-//! Requests between nodes. The requester waits for responses in [`Pending`], and the receiver dispatches to
+//! Requests between nodes. The requester waits for responses in [`PendingRequests`], and the receiver dispatches to
 //! [`Handlers`]. The callers define the content; this module enforces timeouts and size limits.
 
 use std::{
@@ -19,7 +19,7 @@ use tokio::{sync::oneshot, time::timeout};
 
 use super::{
     frame::MAX_BODY_BYTES,
-    wire::{Response, clean},
+    wire::{Response, sanitize},
 };
 
 /// The timeout for a response, on both the requesting and the handling side.
@@ -54,82 +54,82 @@ pub enum RequestError {
     Stopped,
 }
 
-type Answer = Result<Bytes, RequestError>;
+type RequestResult = Result<Bytes, RequestError>;
 
 /// The stream on which a request was sent, and the channel for its response.
-type Asked = (u64, oneshot::Sender<Answer>);
+type PendingEntry = (u64, oneshot::Sender<RequestResult>);
 
 /// The outstanding requests. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Pending {
+pub(crate) struct PendingRequests {
     next_id: Arc<AtomicU64>,
-    waiting: Arc<Mutex<HashMap<u64, Asked>>>,
+    waiting: Arc<Mutex<HashMap<u64, PendingEntry>>>,
 }
 
 /// A registered request. Dropping it cancels the wait.
-pub(crate) struct Waiting {
+pub(crate) struct PendingRequest {
     pub(crate) id: u64,
-    answer: oneshot::Receiver<Answer>,
-    pending: Pending,
+    response: oneshot::Receiver<RequestResult>,
+    pending: PendingRequests,
 }
 
-impl Pending {
+impl PendingRequests {
     /// Registers a request that is sent over the stream `session`.
-    pub(crate) fn register(&self, session: u64) -> Result<Waiting, RequestError> {
+    pub(crate) fn register(&self, session: u64) -> Result<PendingRequest, RequestError> {
         let mut waiting = self.waiting.lock();
         if waiting.len() >= MAX_PENDING {
             return Err(RequestError::Busy);
         }
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let (sender, answer) = oneshot::channel();
+        let (sender, deliver_response) = oneshot::channel();
         waiting.insert(id, (session, sender));
-        Ok(Waiting { id, answer, pending: self.clone() })
+        Ok(PendingRequest { id, response: deliver_response, pending: self.clone() })
     }
 
     /// Delivers a response that arrived over `session`. Unexpected responses and those from another stream
     /// are ignored.
-    pub(crate) fn answer(&self, session: u64, response: Response) {
+    pub(crate) fn deliver_response(&self, session: u64, response: Response) {
         let mut waiting = self.waiting.lock();
         if waiting.get(&response.id).is_none_or(|(expected, _)| *expected != session) {
             return;
         }
         let Some((_, sender)) = waiting.remove(&response.id) else { return };
-        let answer = match response.error.is_empty() {
+        let deliver_response = match response.error.is_empty() {
             true => Ok(response.body),
-            false => Err(RequestError::Failed(clean(&response.error))),
+            false => Err(RequestError::Failed(sanitize(&response.error))),
         };
         // The requester may have stopped waiting.
-        drop(sender.send(answer));
+        drop(sender.send(deliver_response));
     }
 
     /// Fails the requests of a closed stream.
     pub(crate) fn fail(&self, session: u64, peer: &str) {
-        let failed: Vec<_> = self.waiting.lock().extract_if(|_, (over, _)| *over == session).collect();
+        let failed: Vec<_> = self.waiting.lock().extract_if(|_, (stream, _)| *stream == session).collect();
         for (_, (_, sender)) in failed {
             drop(sender.send(Err(RequestError::NotConnected(peer.to_owned()))));
         }
     }
 }
 
-impl Waiting {
+impl PendingRequest {
     /// Waits for the response.
-    pub(crate) async fn answer(mut self) -> Answer {
-        match timeout(REQUEST_TIMEOUT, &mut self.answer).await {
-            Ok(Ok(answer)) => answer,
+    pub(crate) async fn response(mut self) -> RequestResult {
+        match timeout(REQUEST_TIMEOUT, &mut self.response).await {
+            Ok(Ok(response)) => response,
             Ok(Err(_)) => Err(RequestError::Stopped),
             Err(_) => Err(RequestError::TimedOut),
         }
     }
 }
 
-impl Drop for Waiting {
+impl Drop for PendingRequest {
     fn drop(&mut self) {
         self.pending.waiting.lock().remove(&self.id);
     }
 }
 
-type Handling = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
-type Handler = Arc<dyn Fn(Bytes) -> Handling + Send + Sync>;
+type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
+type Handler = Arc<dyn Fn(Bytes) -> HandlerFuture + Send + Sync>;
 
 /// The handlers by request kind. Clones share the table.
 #[derive(Clone, Default)]
@@ -156,13 +156,13 @@ impl Handlers {
     pub(crate) async fn handle(&self, kind: &str, body: Bytes) -> Result<Bytes, String> {
         let handler = self.table.load().get(kind).cloned();
         let handler = handler
-            .ok_or_else(|| format!("this node has no handler for requests of kind \"{}\"", clean(kind)))?;
-        let answer = timeout(REQUEST_TIMEOUT, handler(body))
+            .ok_or_else(|| format!("this node has no handler for requests of kind \"{}\"", sanitize(kind)))?;
+        let result = timeout(REQUEST_TIMEOUT, handler(body))
             .await
             .map_err(|_| RequestError::TimedOut.to_string())??;
-        match answer.len() {
+        match result.len() {
             length if length > MAX_BODY_BYTES => Err(RequestError::TooLarge(length).to_string()),
-            _ => Ok(answer),
+            _ => Ok(result),
         }
     }
 }
@@ -177,36 +177,36 @@ mod tests {
 
     #[tokio::test]
     async fn response_is_matched_to_its_request() {
-        let pending = Pending::default();
+        let pending = PendingRequests::default();
         let (first, second) = (pending.register(1).unwrap(), pending.register(1).unwrap());
-        pending.answer(1, response(second.id, ""));
-        pending.answer(1, response(first.id, "no idea"));
-        assert_eq!(first.answer().await, Err(RequestError::Failed("no idea".into())));
-        assert_eq!(second.answer().await, Ok(Bytes::from_static(b"body")));
+        pending.deliver_response(1, response(second.id, ""));
+        pending.deliver_response(1, response(first.id, "no idea"));
+        assert_eq!(first.response().await, Err(RequestError::Failed("no idea".into())));
+        assert_eq!(second.response().await, Ok(Bytes::from_static(b"body")));
     }
 
     #[tokio::test(start_paused = true)]
     async fn response_from_another_stream_is_ignored() {
-        let pending = Pending::default();
+        let pending = PendingRequests::default();
         let waiting = pending.register(1).unwrap();
-        pending.answer(2, response(waiting.id, ""));
-        assert_eq!(waiting.answer().await, Err(RequestError::TimedOut));
+        pending.deliver_response(2, response(waiting.id, ""));
+        assert_eq!(waiting.response().await, Err(RequestError::TimedOut));
         assert!(pending.waiting.lock().is_empty(), "timed-out requests must be removed");
     }
 
     #[tokio::test]
     async fn broken_stream_fails_its_requests_immediately() {
-        let pending = Pending::default();
-        let (lost, kept) = (pending.register(1).unwrap(), pending.register(2).unwrap());
+        let pending = PendingRequests::default();
+        let (lost, unaffected) = (pending.register(1).unwrap(), pending.register(2).unwrap());
         pending.fail(1, "a");
-        assert_eq!(lost.answer().await, Err(RequestError::NotConnected("a".into())));
-        pending.answer(2, response(kept.id, ""));
-        assert!(kept.answer().await.is_ok());
+        assert_eq!(lost.response().await, Err(RequestError::NotConnected("a".into())));
+        pending.deliver_response(2, response(unaffected.id, ""));
+        assert!(unaffected.response().await.is_ok());
     }
 
     #[tokio::test]
     async fn pending_requests_are_bounded() {
-        let pending = Pending::default();
+        let pending = PendingRequests::default();
         let waiting: Vec<_> = (0..MAX_PENDING).map(|_| pending.register(1).unwrap()).collect();
         assert_eq!(pending.register(1).err(), Some(RequestError::Busy));
         drop(waiting);

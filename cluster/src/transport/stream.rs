@@ -12,15 +12,15 @@ use tokio::{
 };
 
 use super::{
-    DialError, Local, Reason,
+    DialError, LocalNode, RejectReason,
     event::{Event, PeerEvent},
-    frame::{Frame, FrameError, FrameReader, FrameWriter, Kind},
-    gossip_round::Round,
-    handshake::Refused,
-    outbox::{End, Outbox},
+    frame::{Frame, FrameError, FrameKind, FrameReader, FrameWriter},
+    gossip_message::GossipMessage,
+    handshake::RejectedStream,
+    outbox::{EndReason, Outbox},
     pool::{Pool, StreamId},
     quorum_report::{self, QuorumReport},
-    refusals::Refusals,
+    rejection_log::RejectionLog,
     rpc::Handlers,
     timeouts::{IDLE_TIMEOUT, heartbeat_interval},
     wire::{self, Mode, Request, Response},
@@ -38,22 +38,22 @@ const LINGER: Duration = Duration::from_secs(1);
 
 /// The state shared by all streams of a node.
 pub(crate) struct Transport {
-    pub(crate) local: Local,
+    pub(crate) local: LocalNode,
     pub(crate) pool: Arc<Pool>,
     pub(crate) handlers: Handlers,
     /// Bounded, so that a node that falls behind applies backpressure to its peers' streams.
     pub(super) events: mpsc::Sender<Event>,
-    gossip: mpsc::Sender<Round>,
-    pub(super) refusals: Refusals,
+    gossip: mpsc::Sender<GossipMessage>,
+    pub(super) rejections: RejectionLog,
     /// Set once the node leaves. Streams then flush their queues and close.
     pub(super) closing: watch::Receiver<bool>,
 }
 
 impl Transport {
     pub(crate) fn new(
-        local: Local,
+        local: LocalNode,
         events: mpsc::Sender<Event>,
-        gossip: mpsc::Sender<Round>,
+        gossip: mpsc::Sender<GossipMessage>,
         closing: watch::Receiver<bool>,
     ) -> Self {
         Self {
@@ -62,13 +62,13 @@ impl Transport {
             handlers: Handlers::default(),
             events,
             gossip,
-            refusals: Refusals::default(),
+            rejections: RejectionLog::default(),
             closing,
         }
     }
 
     /// Sends an event to the node. Returns whether the node is still running.
-    pub(super) async fn tell(&self, event: PeerEvent) -> bool {
+    pub(super) async fn send_event(&self, event: PeerEvent) -> bool {
         self.events.send(Event::Peer(event)).await.is_ok()
     }
 }
@@ -92,7 +92,7 @@ pub(super) struct Stream<'a> {
 
 impl Drop for Stream<'_> {
     fn drop(&mut self) {
-        self.outbox.end(End::Closed);
+        self.outbox.end(EndReason::Closed);
     }
 }
 
@@ -110,7 +110,7 @@ impl<'a> Stream<'a> {
         side: Side,
         mode: Mode,
     ) -> DialError {
-        let Transport { local, refusals, .. } = self.transport;
+        let Transport { local, rejections, .. } = self.transport;
         let _open = local.metrics.open_connection(if mode == Mode::Duplex { 2 } else { 1 });
         let error = tokio::select! {
             error = self.read(&mut reader) => error,
@@ -119,12 +119,12 @@ impl<'a> Stream<'a> {
             () = self.finish() => FrameError::Closed.into(),
         };
         if matches!(&error, DialError::Stream(error) if error.is_violation()) {
-            local.metrics.unread(Kind::Ownership).inc();
+            local.metrics.receive_failures(FrameKind::Ownership).inc();
             let claimed = Some((self.peer.name.to_string(), self.peer.addr));
-            refusals.refused(
+            rejections.record_rejection(
                 local,
                 None,
-                &Refused { reason: Reason::Protocol, detail: error.to_string(), claimed },
+                &RejectedStream { reason: RejectReason::Protocol, detail: error.to_string(), claimed },
             );
         }
         error
@@ -133,13 +133,13 @@ impl<'a> Stream<'a> {
     async fn write(&self, mut writer: FrameWriter) -> DialError {
         match self.outbox.write_to(&mut writer).await {
             // Final messages from either side may be in flight, so reading continues until the stream ends.
-            Ok(End::Finish) | Err(FrameError::Closed) => {
+            Ok(EndReason::Finish) | Err(FrameError::Closed) => {
                 drop(writer);
                 sleep(LINGER).await;
                 FrameError::Closed.into()
             }
-            Ok(End::Overflow) => DialError::Overflow,
-            Ok(End::Closed) => FrameError::Closed.into(),
+            Ok(EndReason::Overflow) => DialError::Overflow,
+            Ok(EndReason::Closed) => FrameError::Closed.into(),
             Err(error) => error.into(),
         }
     }
@@ -152,7 +152,7 @@ impl<'a> Stream<'a> {
         }
         let local = &self.transport.local;
         loop {
-            self.outbox.push(Kind::Ping, local.skews.ping());
+            self.outbox.push(FrameKind::Ping, local.skews.ping());
             if side == Side::Accepter {
                 self.pinged.notified().await;
             }
@@ -163,9 +163,9 @@ impl<'a> Stream<'a> {
 
     /// Flushes the queue, with a timeout, when the node leaves. Completes immediately if the node is gone.
     async fn finish(&self) {
-        let says_goodbye = self.transport.closing.clone().wait_for(|closing| *closing).await.is_ok();
-        if says_goodbye {
-            self.outbox.end(End::Finish);
+        let is_leaving = self.transport.closing.clone().wait_for(|closing| *closing).await.is_ok();
+        if is_leaving {
+            self.outbox.end(EndReason::Finish);
             sleep(FINISH_TIMEOUT + LINGER).await;
         }
     }
@@ -177,12 +177,12 @@ impl<'a> Stream<'a> {
                 Ok(Ok(Some(frame))) => frame,
                 Ok(Ok(None)) => return FrameError::Closed.into(),
                 Ok(Err(error)) => return error.into(),
-                Err(_) => return DialError::Silent,
+                Err(_) => return DialError::IdleTimeout,
             };
-            local.heartbeats.beat(&self.peer);
+            local.heartbeats.record(&self.peer);
             local.metrics.received(frame.kind).inc();
             local.metrics.received_bytes(frame.kind).inc_by(frame.payload.len() as u64);
-            let event = match self.take(frame) {
+            let event = match self.handle_frame(frame) {
                 Ok(None) => continue,
                 Ok(Some(event)) => event,
                 Err(error) => return error.into(),
@@ -195,67 +195,71 @@ impl<'a> Stream<'a> {
     }
 
     /// Handles a frame, or converts it to an event for the node.
-    fn take(&self, Frame { kind, payload }: Frame) -> Result<Option<Event>, FrameError> {
+    fn handle_frame(&self, Frame { kind, payload }: Frame) -> Result<Option<Event>, FrameError> {
         let Transport { local, pool, .. } = self.transport;
-        let nonsense = FrameError::Nonsense(kind);
+        let malformed = FrameError::Malformed(kind);
         match kind {
-            Kind::Gossip => self.gossip(payload),
-            Kind::Ping => {
-                self.outbox.push(Kind::Pong, local.skews.pong(&payload));
+            FrameKind::Gossip => self.gossip(payload),
+            FrameKind::Ping => {
+                self.outbox.push(FrameKind::Pong, local.skews.pong(&payload));
                 self.pinged.notify_one();
             }
-            Kind::Pong => local.skews.answered(&self.peer, payload),
-            Kind::Request => self.respond(Request::decode(payload).map_err(|_| nonsense)?),
-            Kind::Response => pool.answered(self.id, Response::decode(payload).map_err(|_| nonsense)?),
+            FrameKind::Pong => local.skews.record_pong(&self.peer, payload),
+            FrameKind::Request => self.respond(Request::decode(payload).map_err(|_| malformed)?),
+            FrameKind::Response => {
+                pool.deliver_response(self.id, Response::decode(payload).map_err(|_| malformed)?)
+            }
             _ => return self.event(kind, payload),
         }
         Ok(None)
     }
 
-    fn event(&self, kind: Kind, payload: Bytes) -> Result<Option<Event>, FrameError> {
+    fn event(&self, kind: FrameKind, payload: Bytes) -> Result<Option<Event>, FrameError> {
         let from = self.peer.clone();
-        let nonsense = FrameError::Nonsense(kind);
+        let malformed = FrameError::Malformed(kind);
         Ok(match kind {
-            Kind::Ownership => self.ownership(None, &payload),
-            Kind::Dated => {
-                let (number, message) = quorum_report::dated(payload).ok_or(nonsense)?;
+            FrameKind::Ownership => self.ownership(None, &payload),
+            FrameKind::StampedOwnership => {
+                let (number, message) = quorum_report::split_stamp(payload).ok_or(malformed)?;
                 self.ownership(Some(number), &message)
             }
-            Kind::QuorumReport => {
-                Some(Event::QuorumReport { from, report: QuorumReport::read(&payload).ok_or(nonsense)? })
+            FrameKind::QuorumReport => {
+                Some(Event::QuorumReport { from, report: QuorumReport::read(&payload).ok_or(malformed)? })
             }
-            Kind::Nodes => {
-                Some(Event::Peer(PeerEvent::Nodes { from, nodes: wire::list(payload).ok_or(nonsense)? }))
-            }
-            Kind::Probe => {
-                Some(Event::Peer(PeerEvent::Probe { from, probe: wire::list(payload).ok_or(nonsense)? }))
-            }
+            FrameKind::Nodes => Some(Event::Peer(PeerEvent::Nodes {
+                from,
+                nodes: wire::decode_node_list(payload).ok_or(malformed)?,
+            })),
+            FrameKind::Probe => Some(Event::Peer(PeerEvent::Probe {
+                from,
+                probe: wire::decode_node_list(payload).ok_or(malformed)?,
+            })),
             kind => return Err(FrameError::UnknownKind(kind as u8)),
         })
     }
 
     fn gossip(&self, payload: Bytes) {
-        let Transport { local, refusals, gossip, .. } = self.transport;
-        let round = match Round::read(self.peer.addr, payload) {
-            Ok(round) => round,
-            Err(error) => return refusals.unread(local, &self.peer, Kind::Gossip, &error),
+        let Transport { local, rejections, gossip, .. } = self.transport;
+        let message = match GossipMessage::parse(self.peer.addr, payload) {
+            Ok(message) => message,
+            Err(error) => return rejections.record_dropped(local, &self.peer, FrameKind::Gossip, &error),
         };
-        match gossip.try_send(round) {
+        match gossip.try_send(message) {
             Ok(()) => local.metrics.rx_queue_length.inc(),
             Err(_) => {
                 local.metrics.gossip_dropped.inc();
-                local.metrics.unread(Kind::Gossip).inc();
+                local.metrics.receive_failures(FrameKind::Gossip).inc();
             }
         }
     }
 
     /// Decodes an ownership message. An unreadable one may come from a later release, so the stream stays
     /// open.
-    fn ownership(&self, dated: Option<u64>, message: &[u8]) -> Option<Event> {
-        let Transport { local, refusals, .. } = self.transport;
+    fn ownership(&self, stamp: Option<u64>, message: &[u8]) -> Option<Event> {
+        let Transport { local, rejections, .. } = self.transport;
         let envelope = Envelope::decode(message)
-            .inspect_err(|error| refusals.unread(local, &self.peer, Kind::Ownership, error));
-        Some(Event::Ownership { from: self.peer.clone(), dated, envelope: envelope.ok()? })
+            .inspect_err(|error| rejections.record_dropped(local, &self.peer, FrameKind::Ownership, error));
+        Some(Event::Ownership { from: self.peer.clone(), stamp, envelope: envelope.ok()? })
     }
 
     /// Handles a request in a separate task, so that a slow handler does not delay the stream.
@@ -265,7 +269,8 @@ impl<'a> Stream<'a> {
         let handlers = self.transport.handlers.clone();
         let Ok(permit) = self.requests.clone().try_acquire_owned() else {
             let error = format!("more than {MAX_REQUESTS_PER_PEER} concurrent requests");
-            outbox.push(Kind::Response, Response { id, error, body: Bytes::new() }.encode_to_vec().into());
+            outbox
+                .push(FrameKind::Response, Response { id, error, body: Bytes::new() }.encode_to_vec().into());
             return;
         };
         tokio::spawn(async move {
@@ -273,7 +278,7 @@ impl<'a> Stream<'a> {
                 Ok(body) => Response { id, error: String::new(), body },
                 Err(error) => Response { id, error, body: Bytes::new() },
             };
-            outbox.push(Kind::Response, response.encode_to_vec().into());
+            outbox.push(FrameKind::Response, response.encode_to_vec().into());
             drop(permit);
         });
     }

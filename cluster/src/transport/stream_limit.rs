@@ -18,52 +18,52 @@ use crate::membership::Identity;
 /// Streams that one process may have open.
 const MAX_PER_PEER: usize = 2;
 
-type Ends = Vec<(u64, oneshot::Sender<()>)>;
+type EvictionSenders = Vec<(u64, oneshot::Sender<()>)>;
 
 /// All open streams; clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct StreamLimit {
     next: Arc<AtomicU64>,
-    peers: Arc<Mutex<HashMap<Identity, Ends>>>,
+    peers: Arc<Mutex<HashMap<Identity, EvictionSenders>>>,
 }
 
 /// The permit for one stream. Dropping it frees the capacity.
-pub(crate) struct Place {
+pub(crate) struct StreamPermit {
     number: u64,
     peer: Identity,
     streams: StreamLimit,
-    crowded_out: oneshot::Receiver<()>,
+    evict_rx: oneshot::Receiver<()>,
 }
 
 impl StreamLimit {
     /// Acquires a permit for a peer's stream, evicting the peer's oldest stream at the limit.
-    pub(crate) fn enter(&self, peer: &Identity) -> Place {
+    pub(crate) fn acquire(&self, peer: &Identity) -> StreamPermit {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let (end, crowded_out) = oneshot::channel();
+        let (evict_tx, evict_rx) = oneshot::channel();
         let mut peers = self.peers.lock();
-        let ends = peers.entry(peer.clone()).or_default();
-        if ends.len() >= MAX_PER_PEER {
-            ends.remove(0);
+        let senders = peers.entry(peer.clone()).or_default();
+        if senders.len() >= MAX_PER_PEER {
+            senders.remove(0);
         }
-        ends.push((number, end));
-        Place { number, peer: peer.clone(), streams: self.clone(), crowded_out }
+        senders.push((number, evict_tx));
+        StreamPermit { number, peer: peer.clone(), streams: self.clone(), evict_rx }
     }
 }
 
-impl Place {
+impl StreamPermit {
     /// Completes when a later stream evicts this one.
-    pub(crate) async fn lost(&mut self) {
+    pub(crate) async fn evicted(&mut self) {
         // The sender is only ever dropped.
-        drop((&mut self.crowded_out).await);
+        drop((&mut self.evict_rx).await);
     }
 }
 
-impl Drop for Place {
+impl Drop for StreamPermit {
     fn drop(&mut self) {
         let mut peers = self.streams.peers.lock();
-        let Some(ends) = peers.get_mut(&self.peer) else { return };
-        ends.retain(|(number, _)| *number != self.number);
-        if ends.is_empty() {
+        let Some(senders) = peers.get_mut(&self.peer) else { return };
+        senders.retain(|(number, _)| *number != self.number);
+        if senders.is_empty() {
             peers.remove(&self.peer);
         }
     }
@@ -82,12 +82,13 @@ mod tests {
     #[tokio::test]
     async fn excess_stream_evicts_oldest_stream_of_same_peer() {
         let streams = StreamLimit::default();
-        let mut other = streams.enter(&peer(2));
-        let mut places: Vec<_> = (0..=MAX_PER_PEER).map(|_| streams.enter(&peer(1))).collect();
-        let lost: Vec<_> = places.iter_mut().map(|place| place.lost().now_or_never().is_some()).collect();
-        assert_eq!(lost, [true, false, false]);
-        assert!(other.lost().now_or_never().is_none());
-        drop((other, places));
+        let mut other = streams.acquire(&peer(2));
+        let mut permits: Vec<_> = (0..=MAX_PER_PEER).map(|_| streams.acquire(&peer(1))).collect();
+        let evicted: Vec<_> =
+            permits.iter_mut().map(|permit| permit.evicted().now_or_never().is_some()).collect();
+        assert_eq!(evicted, [true, false, false]);
+        assert!(other.evicted().now_or_never().is_none());
+        drop((other, permits));
         assert!(streams.peers.lock().is_empty());
     }
 }

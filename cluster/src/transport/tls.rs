@@ -18,7 +18,7 @@ use tokio::{
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use super::failure::{ConnectError, SAME_EVERYWHERE};
+use super::failure::{ConnectError, ENABLE_TLS_REMEDY};
 
 /// Provides the current TLS settings for peer connections. Certificates may be renewed between calls.
 pub trait PeerTls: fmt::Debug + Send + Sync + 'static {
@@ -31,76 +31,78 @@ pub trait PeerTls: fmt::Debug + Send + Sync + 'static {
     fn server_name(&self) -> Option<ServerName<'static>>;
 }
 
-const ANOTHER_NAME: &str = "set --cluster.tls-server-name on all nodes to a name that their certificates contain, or use \
+const WRONG_NAME_REMEDY: &str = "set --cluster.tls-server-name on all nodes to a name that their certificates contain, or use \
      certificates with the node's address among the subject alternative names";
-const RENEW: &str = "renew the peer's --cluster.tls-cert-path, or correct the clocks";
-const BOTH_PURPOSES: &str =
+const RENEW_REMEDY: &str = "renew the peer's --cluster.tls-cert-path, or correct the clocks";
+const KEY_USAGE_REMEDY: &str =
     "use a certificate whose extended key usage allows both serverAuth and clientAuth";
-const LOOK_THERE: &str = "check this node's --cluster.tls-cert-path against the peer's --cluster.tls-ca-path, its dates and its extended key usage \
+const CHECK_OWN_CERT_REMEDY: &str = "check this node's --cluster.tls-cert-path against the peer's --cluster.tls-ca-path, its dates and its extended key usage \
                           (serverAuth and clientAuth); the peer's log names the cause";
 
 /// A TLS stream that records its read error. A peer rejects this node's certificate only after the handshake,
 /// and HTTP/2 discards that alert.
-pub(super) struct Encrypted {
+pub(super) struct PeerTlsStream {
     stream: TlsStream<TcpStream>,
-    verdict: Verdict,
+    tls_error: TlsErrorSlot,
 }
 
 /// The first TLS error on the connection, if any.
-pub(super) type Verdict = Arc<OnceLock<TlsError>>;
+pub(super) type TlsErrorSlot = Arc<OnceLock<TlsError>>;
 
 /// Performs the TLS handshake over `socket`.
 pub(super) async fn encrypt(
     tls: &dyn PeerTls,
     addr: SocketAddr,
     socket: TcpStream,
-) -> Result<(Encrypted, Verdict), ConnectError> {
+) -> Result<(PeerTlsStream, TlsErrorSlot), ConnectError> {
     let name = tls.server_name().unwrap_or_else(|| ServerName::IpAddress(addr.ip().into()));
     let stream =
         TlsConnector::from(tls.config()).connect(name, socket).await.map_err(|error| {
             match inner(&error) {
-                Some(error) => explained(error),
-                None => failure(format!("the peer does not use TLS: {error}"), SAME_EVERYWHERE),
+                Some(error) => to_connect_error(error),
+                None => failure(format!("the peer does not use TLS: {error}"), ENABLE_TLS_REMEDY),
             }
         })?;
     if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
-        return Err(ConnectError::NotOurs("the port does not support HTTP/2 over TLS".to_owned()));
+        return Err(ConnectError::WrongProtocol("the port does not support HTTP/2 over TLS".to_owned()));
     }
-    let verdict = Verdict::default();
-    Ok((Encrypted { stream, verdict: verdict.clone() }, verdict))
+    let tls_error = TlsErrorSlot::default();
+    Ok((PeerTlsStream { stream, tls_error: tls_error.clone() }, tls_error))
 }
 
 /// Explains a connection that broke right after its handshake.
-pub(super) fn broken(verdict: &Verdict) -> ConnectError {
-    match verdict.get() {
-        Some(error) => explained(error),
-        None => failure("the peer closed the connection right after the TLS handshake", LOOK_THERE),
+pub(super) fn error_after_handshake(tls_error: &TlsErrorSlot) -> ConnectError {
+    match tls_error.get() {
+        Some(error) => to_connect_error(error),
+        None => {
+            failure("the peer closed the connection right after the TLS handshake", CHECK_OWN_CERT_REMEDY)
+        }
     }
 }
 
 /// Returns the error for a peer that requires TLS or a client certificate.
-pub(super) fn required(is_tls: bool) -> ConnectError {
+pub(super) fn tls_required_error(is_tls: bool) -> ConnectError {
     let cause = if is_tls {
         "the peer received no certificate from this node"
     } else {
         "the peer accepts cluster streams only over TLS"
     };
-    ConnectError::Tls { cause: cause.to_owned(), remedy: SAME_EVERYWHERE, refused: true }
+    ConnectError::Tls { cause: cause.to_owned(), remedy: ENABLE_TLS_REMEDY, rejected: true }
 }
 
-fn explained(error: &TlsError) -> ConnectError {
+fn to_connect_error(error: &TlsError) -> ConnectError {
     match error {
-        TlsError::InvalidCertificate(problem) => invalid(problem),
+        TlsError::InvalidCertificate(problem) => invalid_certificate_error(problem),
         TlsError::AlertReceived(AlertDescription::NoApplicationProtocol) => {
-            ConnectError::NotOurs("the port does not support HTTP/2 over TLS".to_owned())
+            ConnectError::WrongProtocol("the port does not support HTTP/2 over TLS".to_owned())
         }
         TlsError::AlertReceived(alert) if is_about_certificate(*alert) => {
             let cause = format!("the peer does not accept this node's certificate: {alert:?}");
-            ConnectError::Tls { cause, remedy: LOOK_THERE, refused: true }
+            ConnectError::Tls { cause, remedy: CHECK_OWN_CERT_REMEDY, rejected: true }
         }
         error => failure(
             format!("the peer does not use TLS, or uses incompatible settings: {error}"),
-            SAME_EVERYWHERE,
+            ENABLE_TLS_REMEDY,
         ),
     }
 }
@@ -122,22 +124,24 @@ fn is_about_certificate(alert: AlertDescription) -> bool {
     )
 }
 
-fn invalid(problem: &CertificateError) -> ConnectError {
+fn invalid_certificate_error(problem: &CertificateError) -> ConnectError {
     let remedy = match problem {
-        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => ANOTHER_NAME,
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+            WRONG_NAME_REMEDY
+        }
         CertificateError::Expired
         | CertificateError::ExpiredContext { .. }
         | CertificateError::NotValidYet
-        | CertificateError::NotValidYetContext { .. } => RENEW,
-        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => BOTH_PURPOSES,
+        | CertificateError::NotValidYetContext { .. } => RENEW_REMEDY,
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => KEY_USAGE_REMEDY,
         // A CA that was recreated under the same name causes a bad signature.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             return failure(
                 "the peer's certificate was not issued by the CA in --cluster.tls-ca-path",
-                SAME_EVERYWHERE,
+                ENABLE_TLS_REMEDY,
             );
         }
-        _ => SAME_EVERYWHERE,
+        _ => ENABLE_TLS_REMEDY,
     };
     // Use absolute dates, so that the same problem always produces the same message.
     let cause = match problem {
@@ -160,14 +164,14 @@ fn date(time: UnixTime) -> jiff::Timestamp {
 }
 
 fn failure(cause: impl Into<String>, remedy: &'static str) -> ConnectError {
-    ConnectError::Tls { cause: cause.into(), remedy, refused: false }
+    ConnectError::Tls { cause: cause.into(), remedy, rejected: false }
 }
 
 fn inner(error: &io::Error) -> Option<&TlsError> {
     error.get_ref()?.downcast_ref()
 }
 
-impl AsyncRead for Encrypted {
+impl AsyncRead for PeerTlsStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -178,13 +182,13 @@ impl AsyncRead for Encrypted {
             && let Some(error) = inner(error)
         {
             // Keep only the first error.
-            drop(self.verdict.set(error.clone()));
+            drop(self.tls_error.set(error.clone()));
         }
         read
     }
 }
 
-impl AsyncWrite for Encrypted {
+impl AsyncWrite for PeerTlsStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -218,8 +222,8 @@ impl AsyncWrite for Encrypted {
 mod tests {
     use super::*;
 
-    fn told(error: &TlsError) -> (String, &'static str) {
-        match explained(error) {
+    fn cause_and_remedy(error: &TlsError) -> (String, &'static str) {
+        match to_connect_error(error) {
             ConnectError::Tls { cause, remedy, .. } => (cause, remedy),
             other => panic!("{other}"),
         }
@@ -229,8 +233,8 @@ mod tests {
     fn expired_certificate_message_is_stable_over_time() {
         let at = |seconds| UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds));
         let expired = |now| CertificateError::ExpiredContext { time: at(now), not_after: at(1_700_000_000) };
-        let causes =
-            [1_700_000_022, 1_700_000_023].map(|now| told(&TlsError::InvalidCertificate(expired(now))).0);
+        let causes = [1_700_000_022, 1_700_000_023]
+            .map(|now| cause_and_remedy(&TlsError::InvalidCertificate(expired(now))).0);
         assert_eq!(causes, ["the peer's certificate expired at 2023-11-14T22:13:20Z"; 2]);
     }
 
@@ -242,10 +246,10 @@ mod tests {
             (AlertDescription::HandshakeFailure, false),
             (AlertDescription::ProtocolVersion, false),
         ] {
-            let ConnectError::Tls { refused, .. } = explained(&TlsError::AlertReceived(alert)) else {
+            let ConnectError::Tls { rejected, .. } = to_connect_error(&TlsError::AlertReceived(alert)) else {
                 panic!("{alert:?}")
             };
-            assert_eq!(refused, expected, "{alert:?}");
+            assert_eq!(rejected, expected, "{alert:?}");
         }
     }
 
@@ -276,10 +280,10 @@ mod tests {
                 "--cluster.enable-tls",
             ),
         ] {
-            let (told_cause, told_remedy) = told(&error);
+            let (actual_cause, actual_remedy) = cause_and_remedy(&error);
             assert!(
-                told_cause.contains(cause) && told_remedy.contains(remedy),
-                "{told_cause}; {told_remedy}"
+                actual_cause.contains(cause) && actual_remedy.contains(remedy),
+                "{actual_cause}; {actual_remedy}"
             );
         }
     }

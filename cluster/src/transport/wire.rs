@@ -168,7 +168,7 @@ pub(crate) struct Reject {
     pub(crate) reason: u32,
     #[prost(string, tag = "2")]
     pub(crate) detail: String,
-    /// For [`super::Reason::Generation`], the known generation that the opener must exceed.
+    /// For [`super::RejectReason::Generation`], the known generation that the opener must exceed.
     #[prost(uint64, tag = "3")]
     pub(crate) generation: u64,
 }
@@ -183,7 +183,7 @@ pub(crate) struct Nodes {
     pub(crate) others: Vec<Node>,
     /// Processes whose stream to the sender broke and whose address refuses connections.
     #[prost(message, repeated, tag = "3")]
-    pub(crate) refused: Vec<Process>,
+    pub(crate) rejected: Vec<Process>,
     /// The sender's Lamport time.
     #[prost(uint64, tag = "4")]
     pub(crate) lamport: u64,
@@ -246,13 +246,13 @@ pub(crate) const MAX_NODES_BYTES: usize = MAX_NODES * 2048;
 
 /// Decodes a message with a list of nodes. Fields are counted first, because an empty record takes two bytes
 /// on the wire and a hundred times as much in memory.
-pub(crate) fn list<M: Message + Default>(payload: Bytes) -> Option<M> {
-    let fits = payload.len() <= MAX_NODES_BYTES && fields(&payload)? <= 2 * MAX_NODES;
+pub(crate) fn decode_node_list<M: Message + Default>(payload: Bytes) -> Option<M> {
+    let fits = payload.len() <= MAX_NODES_BYTES && count_fields(&payload)? <= 2 * MAX_NODES;
     fits.then(|| M::decode(payload).ok())?
 }
 
 /// Counts the top-level fields of a message.
-fn fields(mut message: &[u8]) -> Option<usize> {
+fn count_fields(mut message: &[u8]) -> Option<usize> {
     let mut count = 0;
     while !message.is_empty() {
         let (tag, kind) = decode_key(&mut message).ok()?;
@@ -288,16 +288,16 @@ impl Intent {
 }
 
 /// Truncates a peer's text and removes control characters, because it ends up in logs and web pages.
-pub(crate) fn clean(text: &str) -> String {
-    cleaned(text, MAX_TEXT_BYTES / 4)
+pub(crate) fn sanitize(text: &str) -> String {
+    sanitize_with_limit(text, MAX_TEXT_BYTES / 4)
 }
 
-/// Like `clean`, with a higher limit for the detail of a rejection.
-pub(crate) fn clean_detail(text: &str) -> String {
-    cleaned(text, MAX_TEXT_BYTES)
+/// Like `sanitize`, with a higher limit for the detail of a rejection.
+pub(crate) fn sanitize_detail(text: &str) -> String {
+    sanitize_with_limit(text, MAX_TEXT_BYTES)
 }
 
-fn cleaned(text: &str, characters: usize) -> String {
+fn sanitize_with_limit(text: &str, characters: usize) -> String {
     text.chars().filter(|character| !character.is_control()).take(characters).collect()
 }
 
@@ -328,11 +328,11 @@ impl Node {
             ready: self.ready,
             left: self.left,
             counter: self.counter,
-            version: clean(&self.version),
-            config_hash: clean(&self.config_hash),
+            version: sanitize(&self.version),
+            config_hash: sanitize(&self.config_hash),
             placement: Version { epoch: self.placement_epoch, digest: self.placement_digest },
             load: self.load,
-            zone: clean(&self.zone),
+            zone: sanitize(&self.zone),
             targets: self.targets_digest.map(|Digest { count, sum }| KeysDigest { count, sum }),
             policy: PartitionPolicy::from_number(self.policy),
         })
@@ -411,11 +411,11 @@ mod tests {
         let long =
             Node { name: "x".repeat(MAX_NAME_BYTES), version: text.clone(), config_hash: text, ..node() };
         let full = Nodes { others: vec![long; MAX_NODES], ..Nodes::default() };
-        assert_eq!(list::<Nodes>(full.encode_to_vec().into()), Some(full));
+        assert_eq!(decode_node_list::<Nodes>(full.encode_to_vec().into()), Some(full));
         let empty = Nodes { others: vec![Node::default(); 2 * MAX_NODES + 1], ..Nodes::default() };
-        assert_eq!(list::<Nodes>(empty.encode_to_vec().into()), None);
-        assert_eq!(list::<Nodes>(Bytes::from_static(b"\xff")), None);
-        assert_eq!(list::<Nodes>(Bytes::from(vec![0; MAX_NODES_BYTES + 1])), None);
+        assert_eq!(decode_node_list::<Nodes>(empty.encode_to_vec().into()), None);
+        assert_eq!(decode_node_list::<Nodes>(Bytes::from_static(b"\xff")), None);
+        assert_eq!(decode_node_list::<Nodes>(Bytes::from(vec![0; MAX_NODES_BYTES + 1])), None);
     }
 
     #[test]
@@ -429,16 +429,16 @@ mod tests {
             |node| node.addr = "10.0.0.1:0".into(),
             |node| node.state = 99,
         ];
-        for (index, break_it) in broken.into_iter().enumerate() {
+        for (index, corrupt) in broken.into_iter().enumerate() {
             let mut node = node();
-            break_it(&mut node);
+            corrupt(&mut node);
             assert_eq!(node.record(), None, "case {index}");
         }
     }
 
     #[test]
     fn peer_text_is_truncated_and_stripped_of_control_characters() {
-        let text = clean(&format!("a\u{1b}[31m\n{}", "b".repeat(5000)));
+        let text = sanitize(&format!("a\u{1b}[31m\n{}", "b".repeat(5000)));
         assert!(text.starts_with("a[31mb"));
         assert!(text.len() <= MAX_TEXT_BYTES);
     }

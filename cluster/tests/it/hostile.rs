@@ -7,23 +7,23 @@ use std::{
 };
 
 use crate::harness::{
-    Component, Node, bind, each_held_once, key, participants, standstills, watch_for_standstills, within,
+    MockComponent, Node, bind, each_held_once, key, participants, stall_count, wait_until, watch_for_stalls,
+};
+use crate::raw_client::{
+    Heard, Hello, Intent, NodeRecord, NodeRecords, PeerRequest, Probe, RawClient, connect_as, fake_node,
+    gossip, hello, identify, kind, want,
 };
 use crate::relay::Relay;
-use crate::stranger::{
-    Heard, Hello, Intent, NodeRecord, NodeRecords, Probe, Question, Stranger, ask, gossip, hello, kind,
-    nobody, pose_as, want,
-};
 use bytes::Bytes;
 use prost::Message;
 use tokio::time::timeout;
 
 /// The timeout for every wait, generous enough for a busy machine.
-const BOUND: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 const SECRET: &str = "the key of this cluster, long enough";
 const CLUSTER: &str = "test";
 
-fn rejected(node: &Node, reason: &str) -> f64 {
+fn rejection_count(node: &Node, reason: &str) -> f64 {
     node.metric(&format!(
         "collector_cluster_rejected_peers_total{{cluster_name=\"test\",reason=\"{reason}\"}}"
     ))
@@ -32,12 +32,12 @@ fn rejected(node: &Node, reason: &str) -> f64 {
 
 /// Waits until exactly `expected` peers were rejected for a reason. More are tolerated after a stall, because
 /// a timed-out handshake is counted too.
-async fn refused(node: &Node, reason: &str, expected: f64) {
-    within(BOUND, "each violation is counted", || rejected(node, reason) >= expected).await;
+async fn wait_for_rejections(node: &Node, reason: &str, expected: f64) {
+    wait_until(TIMEOUT, "each violation is counted", || rejection_count(node, reason) >= expected).await;
     assert!(
-        rejected(node, reason) == expected || standstills() > 0,
+        rejection_count(node, reason) == expected || stall_count() > 0,
         "{reason}: got {}, expected {expected}",
-        rejected(node, reason)
+        rejection_count(node, reason)
     );
 }
 
@@ -51,33 +51,33 @@ async fn keyed(name: &str, peers: &[SocketAddr]) -> Node {
 
 /// A cluster of three, whose streams are all open.
 async fn cluster_of_three() -> [Node; 3] {
-    watch_for_standstills();
+    watch_for_stalls();
     let a = keyed("a", &[]).await;
     let (b, rogue) = (keyed("b", &[a.addr]).await, keyed("rogue", &[a.addr]).await);
     let nodes = [a, b, rogue];
-    within(BOUND, "all streams are open", || nodes.iter().all(|node| streams(node) == 4.0)).await;
-    within(BOUND, "all nodes are participants", || participants(&nodes[0].cluster).len() == 3).await;
+    wait_until(TIMEOUT, "all streams are open", || nodes.iter().all(|node| streams(node) == 4.0)).await;
+    wait_until(TIMEOUT, "all nodes are participants", || participants(&nodes[0].cluster).len() == 3).await;
     nodes
 }
 
 /// Asserts that the two well-behaved nodes still communicate and that no node was declared dead.
-async fn others_go_on(nodes: &[Node; 3]) {
+async fn assert_others_work(nodes: &[Node; 3]) {
     nodes[1].cluster.on_request("echo", |body| async move { Ok(body) });
-    let answer =
-        timeout(BOUND, nodes[0].cluster.request("b", "echo", Bytes::from_static(b"still here"))).await;
-    assert_eq!(answer.unwrap(), Ok(Bytes::from_static(b"still here")));
+    let response =
+        timeout(TIMEOUT, nodes[0].cluster.request("b", "echo", Bytes::from_static(b"still here"))).await;
+    assert_eq!(response.unwrap(), Ok(Bytes::from_static(b"still here")));
     let seen = participants(&nodes[0].cluster);
     assert!(seen.contains(&"a".to_owned()) && seen.contains(&"b".to_owned()), "{seen:?}");
     for node in &nodes[..2] {
         let fences = node.metric("collector_cluster_fences_total").unwrap();
-        let excused = f64::from(standstills());
-        assert!(fences <= excused, "{fences} fences, but only {excused} scheduler stalls");
+        let stalls = f64::from(stall_count());
+        assert!(fences <= stalls, "{fences} fences, but only {stalls} scheduler stalls");
     }
 }
 
 /// Two nodes whose streams are open, and the relay through which the second reaches the first.
-async fn over_a_relay() -> (Relay, Node, Node) {
-    watch_for_standstills();
+async fn pair_with_relay() -> (Relay, Node, Node) {
+    watch_for_stalls();
     let (listener, addr) = bind().await;
     let relay = Relay::start(addr).await;
     let a = Node::start_on(listener, "a", &[], |config| {
@@ -85,20 +85,20 @@ async fn over_a_relay() -> (Relay, Node, Node) {
         config.advertise_addr = relay.addr;
     });
     let b = keyed("b", &[relay.addr]).await;
-    within(BOUND, "the streams are open", || streams(&a) == 2.0 && streams(&b) == 2.0).await;
-    within(BOUND, "both nodes are participants", || participants(&a.cluster) == ["a", "b"]).await;
+    wait_until(TIMEOUT, "the streams are open", || streams(&a) == 2.0 && streams(&b) == 2.0).await;
+    wait_until(TIMEOUT, "both nodes are participants", || participants(&a.cluster) == ["a", "b"]).await;
     (relay, a, b)
 }
 
 #[tokio::test]
 async fn replayed_handshake_is_rejected() {
-    let (relay, a, _b) = over_a_relay().await;
-    let before = rejected(&a, "key");
-    let said = relay.recorded();
-    assert!(said.len() >= 2, "expected a join connection and a link connection from b");
-    for (bytes, number) in said.iter().zip(1_u32..) {
-        let _open = crate::relay::say(a.addr, bytes).await;
-        refused(&a, "key", before + f64::from(number)).await;
+    let (relay, a, _b) = pair_with_relay().await;
+    let before = rejection_count(&a, "key");
+    let recorded = relay.recorded();
+    assert!(recorded.len() >= 2, "expected a join connection and a link connection from b");
+    for (bytes, number) in recorded.iter().zip(1_u32..) {
+        let _open = crate::relay::replay(a.addr, bytes).await;
+        wait_for_rejections(&a, "key", before + f64::from(number)).await;
     }
     assert_eq!((streams(&a), participants(&a.cluster)), (2.0, vec!["a".to_owned(), "b".to_owned()]));
     assert_eq!(a.metric("collector_cluster_members_lost_total"), Some(0.0));
@@ -106,11 +106,11 @@ async fn replayed_handshake_is_rejected() {
 
 #[tokio::test]
 async fn replayed_frame_closes_stream_and_peer_reconnects() {
-    let (relay, a, b) = over_a_relay().await;
+    let (relay, a, b) = pair_with_relay().await;
     let connections = relay.recorded().len();
     relay.repeat_next_data();
-    refused(&a, "protocol", 1.0).await;
-    within(BOUND, "b dials again", || {
+    wait_for_rejections(&a, "protocol", 1.0).await;
+    wait_until(TIMEOUT, "b dials again", || {
         relay.recorded().len() > connections && streams(&a) == 2.0 && streams(&b) == 2.0
     })
     .await;
@@ -120,9 +120,9 @@ async fn replayed_frame_closes_stream_and_peer_reconnects() {
 
 #[tokio::test]
 async fn invalid_hellos_are_rejected_with_their_reasons() {
-    watch_for_standstills();
+    watch_for_stalls();
     let node = keyed("a", &[]).await;
-    let good = hello(CLUSTER, nobody("x"), Intent::Check, true);
+    let good = hello(CLUSTER, fake_node("x"), Intent::Check, true);
     let cases = [
         ("version", Hello { protocol: 99, ..good.clone() }, SECRET, 1, "99"),
         ("name", Hello { cluster: "\u{1b}[31mgreen".into(), ..good.clone() }, SECRET, 2, "\"[31mgreen\""),
@@ -131,115 +131,117 @@ async fn invalid_hellos_are_rejected_with_their_reasons() {
         ("protocol", Hello { nonce: vec![1; 7], ..good.clone() }, SECRET, 8, "nonce"),
         ("protocol", Hello { sender: None, ..good }, SECRET, 8, "name and address"),
     ];
-    for (reason, hello, secret, number, said) in cases {
-        let before = rejected(&node, reason);
-        let reject = Stranger::dial(node.addr).await.shake(&hello, Some(secret)).await.unwrap_err();
+    for (reason, hello, secret, number, recorded) in cases {
+        let before = rejection_count(&node, reason);
+        let reject = RawClient::dial(node.addr).await.handshake(&hello, Some(secret)).await.unwrap_err();
         assert_eq!(reject.reason, number, "{reject:?}");
-        assert!(reject.detail.contains(said), "{reject:?}");
-        refused(&node, reason, before + 1.0).await;
+        assert!(reject.detail.contains(recorded), "{reject:?}");
+        wait_for_rejections(&node, reason, before + 1.0).await;
     }
 }
 
 #[tokio::test]
 async fn oversized_frames_close_stream_before_and_after_handshake() {
     let nodes = cluster_of_three().await;
-    let rogue = ask(nodes[2].addr, CLUSTER, Some(SECRET)).await;
+    let rogue = identify(nodes[2].addr, CLUSTER, Some(SECRET)).await;
     let lengths = [u32::MAX, 1 << 30, 16 * 1024 + 64];
     for length in lengths {
-        let stranger = Stranger::dial(nodes[0].addr).await;
-        stranger.sender.send(Bytes::copy_from_slice(&length.to_be_bytes())).await.unwrap();
-        let mut stranger = stranger;
+        let client = RawClient::dial(nodes[0].addr).await;
+        client.sender.send(Bytes::copy_from_slice(&length.to_be_bytes())).await.unwrap();
+        let mut client = client;
         assert_eq!(
-            timeout(BOUND, stranger.ended()).await.unwrap(),
+            timeout(TIMEOUT, client.read_to_end()).await.unwrap(),
             1,
             "expected one rejection frame before the stream ends"
         );
     }
-    let before = rejected(&nodes[0], "protocol");
-    let mut stream = pose_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await;
+    let before = rejection_count(&nodes[0], "protocol");
+    let mut stream = connect_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await;
     stream.sender.send(Bytes::copy_from_slice(&u32::MAX.to_be_bytes())).await.unwrap();
-    timeout(BOUND, stream.ended()).await.unwrap();
+    timeout(TIMEOUT, stream.read_to_end()).await.unwrap();
     // Send an endless member list in fragments that are each within the frame limit.
-    let mut stream = pose_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
-    let mut pieces = 0;
-    while pieces < 200 && stream.send_frame(kind::NODES, true, &[0; 200_000]).await {
-        pieces += 1;
+    let mut stream = connect_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
+    let mut fragments = 0;
+    while fragments < 200 && stream.send_frame(kind::NODES, true, &[0; 200_000]).await {
+        fragments += 1;
     }
-    assert!(pieces < 100, "{pieces} fragments of 200 kB were accepted");
-    refused(&nodes[0], "protocol", before + 2.0).await;
-    others_go_on(&nodes).await;
+    assert!(fragments < 100, "{fragments} fragments of 200 kB were accepted");
+    wait_for_rejections(&nodes[0], "protocol", before + 2.0).await;
+    assert_others_work(&nodes).await;
 }
 
 #[tokio::test]
 async fn peer_that_stops_reading_is_disconnected() {
     let nodes = cluster_of_three().await;
     nodes[0].cluster.on_request("much", |_| async { Ok(Bytes::from(vec![7; 1 << 20])) });
-    let rogue = ask(nodes[2].addr, CLUSTER, Some(SECRET)).await;
-    let mut stream = pose_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
-    within(BOUND, "the peer's stream is open", || streams(&nodes[0]) == 5.0).await;
-    let began = Instant::now();
+    let rogue = identify(nodes[2].addr, CLUSTER, Some(SECRET)).await;
+    let mut stream = connect_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
+    wait_until(TIMEOUT, "the peer's stream is open", || streams(&nodes[0]) == 5.0).await;
+    let started_at = Instant::now();
     for id in 0..100 {
-        stream.send(kind::REQUEST, &Question { id, kind: "much".into() }.encode_to_vec()).await;
+        stream.send(kind::REQUEST, &PeerRequest { id, kind: "much".into() }.encode_to_vec()).await;
     }
-    others_go_on(&nodes).await;
+    assert_others_work(&nodes).await;
     // The peer stays connected but reads nothing.
-    within(BOUND, "the peer's stream is closed", || streams(&nodes[0]) == 4.0).await;
-    let waiting = began.elapsed();
+    wait_until(TIMEOUT, "the peer's stream is closed", || streams(&nodes[0]) == 4.0).await;
+    let waiting = started_at.elapsed();
     assert!(waiting >= Duration::from_secs(5), "a 5 s stall must be tolerated: {waiting:?}");
-    others_go_on(&nodes).await;
+    assert_others_work(&nodes).await;
 }
 
 #[tokio::test]
 async fn simplex_streams_per_peer_are_limited() {
     let nodes = cluster_of_three().await;
-    let rogue = ask(nodes[2].addr, CLUSTER, Some(SECRET)).await;
-    let mut taken = Vec::new();
+    let rogue = identify(nodes[2].addr, CLUSTER, Some(SECRET)).await;
+    let mut opened = Vec::new();
     for _ in 0..40 {
-        taken.push(pose_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await);
+        opened.push(connect_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await);
     }
-    let most = 6.0;
-    within(BOUND, "the older streams are closed", || streams(&nodes[0]) <= most).await;
-    for stream in &mut taken[..37] {
-        timeout(BOUND, stream.ended()).await.unwrap();
+    let max_streams = 6.0;
+    wait_until(TIMEOUT, "the older streams are closed", || streams(&nodes[0]) <= max_streams).await;
+    for stream in &mut opened[..37] {
+        timeout(TIMEOUT, stream.read_to_end()).await.unwrap();
     }
-    others_go_on(&nodes).await;
+    assert_others_work(&nodes).await;
 }
 
 #[tokio::test]
 async fn one_duplex_stream_per_peer_is_kept() {
     let nodes = cluster_of_three().await;
-    let rogue = ask(nodes[2].addr, CLUSTER, Some(SECRET)).await;
+    let rogue = identify(nodes[2].addr, CLUSTER, Some(SECRET)).await;
     let hello = Hello { dialled: nodes[0].addr.to_string(), ..hello(CLUSTER, rogue, Intent::Link, true) };
-    let mut taken = Vec::new();
+    let mut opened = Vec::new();
     for _ in 0..40 {
-        let mut stream = Stranger::dial(nodes[0].addr).await;
-        stream.shake(&hello, Some(SECRET)).await.unwrap();
-        taken.push(stream);
+        let mut stream = RawClient::dial(nodes[0].addr).await;
+        stream.handshake(&hello, Some(SECRET)).await.unwrap();
+        opened.push(stream);
     }
-    for stream in &mut taken {
-        assert!(timeout(BOUND, stream.ended()).await.is_ok());
+    for stream in &mut opened {
+        assert!(timeout(TIMEOUT, stream.read_to_end()).await.is_ok());
     }
-    within(BOUND, "each pair has one stream", || nodes.iter().all(|node| streams(node) == 4.0)).await;
-    others_go_on(&nodes).await;
+    wait_until(TIMEOUT, "each pair has one stream", || nodes.iter().all(|node| streams(node) == 4.0)).await;
+    assert_others_work(&nodes).await;
 }
 
 #[tokio::test]
 async fn extreme_probes_are_harmless_and_oversized_one_closes_stream() {
     let nodes = cluster_of_three().await;
-    let (b, rogue) =
-        (ask(nodes[1].addr, CLUSTER, Some(SECRET)).await, ask(nodes[2].addr, CLUSTER, Some(SECRET)).await);
-    let mut stream = pose_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
+    let (b, rogue) = (
+        identify(nodes[1].addr, CLUSTER, Some(SECRET)).await,
+        identify(nodes[2].addr, CLUSTER, Some(SECRET)).await,
+    );
+    let mut stream = connect_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
     for time in [0, 1 << 40, u64::MAX] {
         let heard = [None, Some(b.clone())].map(|node| Heard { node, ago_ms: time }).into();
         let probe = Probe { asked_ms: time, silent: vec![b.clone(); 8_000], heard, members_hash: Some(time) };
         assert!(stream.send(kind::PROBE, &probe.encode_to_vec()).await);
     }
-    let before = rejected(&nodes[0], "protocol");
-    let countless = Probe { silent: vec![NodeRecord::default(); 100_000], ..Probe::default() };
-    stream.send(kind::PROBE, &countless.encode_to_vec()).await;
-    timeout(BOUND, stream.ended()).await.unwrap();
-    refused(&nodes[0], "protocol", before + 1.0).await;
-    others_go_on(&nodes).await;
+    let before = rejection_count(&nodes[0], "protocol");
+    let oversized = Probe { silent: vec![NodeRecord::default(); 100_000], ..Probe::default() };
+    stream.send(kind::PROBE, &oversized.encode_to_vec()).await;
+    timeout(TIMEOUT, stream.read_to_end()).await.unwrap();
+    wait_for_rejections(&nodes[0], "protocol", before + 1.0).await;
+    assert_others_work(&nodes).await;
 }
 
 #[tokio::test]
@@ -247,17 +249,19 @@ async fn message_flood_does_not_affect_keys_or_memory() {
     let nodes = cluster_of_three().await;
     let keys: Vec<u64> = (0..60).collect();
     let components: Vec<_> =
-        nodes.iter().map(|node| Component::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
+        nodes.iter().map(|node| MockComponent::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
     let all: Vec<_> = components.iter().collect();
-    within(BOUND, "each key has one owner", || each_held_once(&all, &keys)).await;
-    let (rogue, victim) =
-        (ask(nodes[2].addr, CLUSTER, Some(SECRET)).await, ask(nodes[0].addr, CLUSTER, Some(SECRET)).await);
-    let mut stream = pose_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await;
-    let ghost = |name: String| NodeRecord { state: 0, phase: 2, ..nobody(&name) };
+    wait_until(TIMEOUT, "each key has one owner", || each_held_once(&all, &keys)).await;
+    let (rogue, victim) = (
+        identify(nodes[2].addr, CLUSTER, Some(SECRET)).await,
+        identify(nodes[0].addr, CLUSTER, Some(SECRET)).await,
+    );
+    let mut stream = connect_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await;
+    let fake_record = |name: String| NodeRecord { state: 0, phase: 2, ..fake_node(&name) };
     for round in 0..80_u64 {
-        let ghosts = (0..300).map(|index| format!("ghost-{round}-{index}"));
-        let absurd = round * 1_000_000..round * 1_000_000 + 4_000;
-        let keys = absurd.collect::<Vec<_>>().into_iter();
+        let fake_names = (0..300).map(|index| format!("ghost-{round}-{index}"));
+        let key_range = round * 1_000_000..round * 1_000_000 + 4_000;
+        let keys = key_range.collect::<Vec<_>>().into_iter();
         let messages = [
             (
                 kind::OWNERSHIP,
@@ -266,10 +270,13 @@ async fn message_flood_does_not_affect_keys_or_memory() {
             (kind::OWNERSHIP, vec![0xff; 100]),
             (
                 kind::NODES,
-                NodeRecords { sender: Some(rogue.clone()), others: ghosts.clone().map(ghost).collect() }
-                    .encode_to_vec(),
+                NodeRecords {
+                    sender: Some(rogue.clone()),
+                    others: fake_names.clone().map(fake_record).collect(),
+                }
+                .encode_to_vec(),
             ),
-            (kind::GOSSIP, gossip(CLUSTER, ghosts.collect::<Vec<_>>().into_iter())),
+            (kind::GOSSIP, gossip(CLUSTER, fake_names.collect::<Vec<_>>().into_iter())),
             (kind::GOSSIP, gossip("another", std::iter::empty())),
             (kind::GOSSIP, vec![1; 100]),
         ];
@@ -277,14 +284,14 @@ async fn message_flood_does_not_affect_keys_or_memory() {
             assert!(stream.send(kind, &message).await, "the stream must stay open");
         }
     }
-    let unread = || {
+    let all_counted = || {
         let count = |name: &str| nodes[0].metric(name).unwrap();
         count("cluster_transport_stream_rx_packets_failed_total") >= 80.0
             && count("cluster_transport_rx_packets_failed_total") >= 80.0
     };
-    within(BOUND, "invalid messages are counted", unread).await;
+    wait_until(TIMEOUT, "invalid messages are counted", all_counted).await;
     let known = nodes[0].metric("cluster_node_gossip_alive_peers").unwrap();
     assert!(known <= 4_097.0, "{known} nodes are remembered");
-    others_go_on(&nodes).await;
-    within(BOUND, "each key has one owner", || each_held_once(&all, &keys)).await;
+    assert_others_work(&nodes).await;
+    wait_until(TIMEOUT, "each key has one owner", || each_held_once(&all, &keys)).await;
 }

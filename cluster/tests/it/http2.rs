@@ -9,8 +9,8 @@ use std::{
 };
 
 use crate::harness::{
-    Component, Node, bind, each_held_once, key, names, participants, standstills, watch_for_standstills,
-    within,
+    MockComponent, Node, bind, each_held_once, key, names, participants, stall_count, wait_until,
+    watch_for_stalls,
 };
 use bytes::{Bytes, BytesMut};
 use cluster::{
@@ -31,10 +31,10 @@ use tokio::{
 
 /// The timeout for every wait, generous enough for a busy machine. `memory.rs` tests durations under paused
 /// time.
-const BOUND: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Nodes that all know all addresses from the start, as the pods of a StatefulSet.
-async fn together(names: &[&str]) -> Vec<Node> {
+async fn start_together(names: &[&str]) -> Vec<Node> {
     let mut listeners = Vec::new();
     for _ in names {
         listeners.push(bind().await);
@@ -45,7 +45,7 @@ async fn together(names: &[&str]) -> Vec<Node> {
         .zip(names)
         .map(|((listener, _), name)| Node::start_on(listener, name, &peers, |_| {}))
         .collect();
-    within(BOUND, "all nodes see each other", || all_see(&nodes, names)).await;
+    wait_until(TIMEOUT, "all nodes see each other", || all_see(&nodes, names)).await;
     nodes
 }
 
@@ -56,7 +56,7 @@ fn all_see(nodes: &[Node], expected: &[&str]) -> bool {
 /// Returns the first failure that a node reports at the step `wanted`.
 async fn failure(node: &Node, wanted: Step) -> (String, String, String) {
     let mut events = node.cluster.join_events();
-    tokio::time::timeout(BOUND, async {
+    tokio::time::timeout(TIMEOUT, async {
         loop {
             if let JoinEvent::Failed { peer, step, cause, remedy } = events.recv().await.unwrap()
                 && step == wanted
@@ -69,47 +69,47 @@ async fn failure(node: &Node, wanted: Step) -> (String, String, String) {
     .unwrap_or_else(|_| panic!("no failure at step {wanted:?}"))
 }
 
-fn rejected(node: &Node, reason: &str) -> f64 {
+fn rejection_count(node: &Node, reason: &str) -> f64 {
     let line = format!("collector_cluster_rejected_peers_total{{cluster_name=\"test\",reason=\"{reason}\"}}");
     node.metric(&line).unwrap()
 }
 
 #[tokio::test]
 async fn five_nodes_form_cluster_and_sixth_joins() {
-    let mut nodes = together(&["a", "b", "c", "d", "e"]).await;
+    let mut nodes = start_together(&["a", "b", "c", "d", "e"]).await;
     let seed = nodes[3].addr;
     nodes.push(Node::start("f", &[seed]).await);
-    within(BOUND, "all nodes see f", || all_see(&nodes, &["a", "b", "c", "d", "e", "f"])).await;
+    wait_until(TIMEOUT, "all nodes see f", || all_see(&nodes, &["a", "b", "c", "d", "e", "f"])).await;
     let streams = || nodes[0].metric("cluster_transport_streams") == Some(10.0);
-    within(BOUND, "streams are open in both directions to all five peers", streams).await;
+    wait_until(TIMEOUT, "streams are open in both directions to all five peers", streams).await;
     assert!(nodes[0].metric("cluster_transport_tx_packets_total").unwrap() > 0.0, "gossip runs");
     assert_eq!(nodes[0].metric("collector_cluster_members_lost_total"), Some(0.0));
 }
 
 #[tokio::test]
 async fn join_events_report_each_step() {
-    watch_for_standstills();
-    let mut before = standstills();
-    let mut told = told_while_joining().await;
-    while !told.0 {
-        assert!(standstills() > before, "{:?}", told.1);
-        (before, told) = (standstills(), told_while_joining().await);
+    watch_for_stalls();
+    let mut before = stall_count();
+    let mut outcome = events_while_joining().await;
+    while !outcome.0 {
+        assert!(stall_count() > before, "{:?}", outcome.1);
+        (before, outcome) = (stall_count(), events_while_joining().await);
     }
 }
 
 /// Returns whether a joining node emits the expected events, and the events themselves.
-async fn told_while_joining() -> (bool, Vec<JoinEvent>) {
+async fn events_while_joining() -> (bool, Vec<JoinEvent>) {
     let seed = Node::start("a", &[]).await;
     seed.cluster.set_config_hash("same");
     let known = || seed.cluster.peers().iter().any(|peer| peer.config_hash == "same");
-    within(BOUND, "a has published its configuration hash", known).await;
+    wait_until(TIMEOUT, "a has published its configuration hash", known).await;
     let node = Node::start("b", &[seed.addr]).await;
     node.cluster.set_config_hash("same");
     let mut events = node.cluster.join_events();
-    let mut told = Vec::new();
+    let mut received = Vec::new();
     loop {
         let event = events.recv().await.unwrap();
-        told.push(event.clone());
+        received.push(event.clone());
         if event == JoinEvent::Admitting {
             break;
         }
@@ -120,24 +120,24 @@ async fn told_while_joining() -> (bool, Vec<JoinEvent>) {
         JoinEvent::Ring { nodes: 2, same_config: 2, new_cluster: false },
         JoinEvent::Admitting,
     ];
-    (told == expected, told)
+    (received == expected, received)
 }
 
 /// A mock DNS that resolves `cluster`, fails for `broken` and reports all other names as absent.
-struct Names(Vec<SocketAddr>);
+struct MockDns(Vec<SocketAddr>);
 
 #[async_trait::async_trait]
-impl Dns for Names {
+impl Dns for MockDns {
     async fn ips(&self, host: &str) -> Result<Vec<IpAddr>, LookupError> {
         match host {
             "cluster" => Ok(self.0.iter().map(SocketAddr::ip).collect()),
             "broken" => Err(LookupError::Failed("SERVFAIL".into())),
-            _ => Err(LookupError::Absent),
+            _ => Err(LookupError::NoRecords),
         }
     }
 
     async fn srv_targets(&self, _: &str) -> Result<Vec<String>, LookupError> {
-        Err(LookupError::Absent)
+        Err(LookupError::NoRecords)
     }
 }
 
@@ -147,32 +147,32 @@ async fn cluster_is_found_by_dns_and_failed_lookup_is_reported() {
     let (listener, addr) = bind().await;
     let names = ["broken".to_owned(), format!("dns+cluster:{}", seed.addr.port())];
     let config = crate::harness::config("b", addr, &[]).joining(names.iter().map(String::as_str)).unwrap();
-    let node = Node::start_resolving(listener, config, Arc::new(Names(vec![seed.addr])));
+    let node = Node::start_with_dns(listener, config, Arc::new(MockDns(vec![seed.addr])));
     let (peer, cause, remedy) = failure(&node, Step::Dns).await;
     assert_eq!(peer, "broken");
     assert!(cause.contains("SERVFAIL") && remedy.contains("resolv.conf"), "{cause}: {remedy}");
-    within(BOUND, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
+    wait_until(TIMEOUT, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
 }
 
 #[tokio::test]
 async fn killed_node_is_detected_as_lost() {
-    let mut nodes = together(&["a", "b", "c"]).await;
+    let mut nodes = start_together(&["a", "b", "c"]).await;
     let dead = nodes.pop().unwrap();
     dead.kill();
-    within(BOUND, "c is lost", || all_see(&nodes, &["a", "b"])).await;
+    wait_until(TIMEOUT, "c is lost", || all_see(&nodes, &["a", "b"])).await;
     assert_eq!(nodes[0].metric("collector_cluster_members_lost_total"), Some(1.0));
 }
 
 #[tokio::test]
 async fn leaving_node_hands_over_all_keys() {
-    watch_for_standstills();
-    let nodes = together(&["a", "b", "c"]).await;
+    watch_for_stalls();
+    let nodes = start_together(&["a", "b", "c"]).await;
     let keys: Vec<u64> = (0..60).collect();
     let components: Vec<_> =
-        nodes.iter().map(|node| Component::claim(&node.cluster, "scrape", &keys, 10_000)).collect();
+        nodes.iter().map(|node| MockComponent::claim(&node.cluster, "scrape", &keys, 10_000)).collect();
     let all: Vec<_> = components.iter().collect();
     // The nodes that claimed first may briefly hold all keys.
-    within(BOUND, "each key has one owner and a holds its share", || {
+    wait_until(TIMEOUT, "each key has one owner and a holds its share", || {
         each_held_once(&all, &keys) && !components[0].keys().is_empty()
     })
     .await;
@@ -181,46 +181,46 @@ async fn leaving_node_hands_over_all_keys() {
     let report = nodes[0].cluster.leave(Duration::from_secs(30)).await;
     assert!(report.drained && report.keys_left == 0, "{report:?}");
     assert!(
-        each_held_once(&all[1..], &keys) || standstills() > 0,
+        each_held_once(&all[1..], &keys) || stall_count() > 0,
         "the other nodes must hold all keys when leave returns"
     );
-    within(BOUND, "the other nodes hold all keys", || each_held_once(&all[1..], &keys)).await;
-    within(BOUND, "a is gone", || all_see(&nodes[1..], &["b", "c"])).await;
+    wait_until(TIMEOUT, "the other nodes hold all keys", || each_held_once(&all[1..], &keys)).await;
+    wait_until(TIMEOUT, "a is gone", || all_see(&nodes[1..], &["b", "c"])).await;
     // After a long stall, a handover proceeds without the state.
-    for key in moving.into_iter().filter(|_| standstills() == 0) {
-        let got =
+    for key in moving.into_iter().filter(|_| stall_count() == 0) {
+        let actual =
             components[1..].iter().find_map(|component| component.state.lock().states.get(&key).cloned());
-        assert_eq!(got, Some(Bytes::from(format!("state of {key}"))), "the handover state must arrive");
+        assert_eq!(actual, Some(Bytes::from(format!("state of {key}"))), "the handover state must arrive");
     }
 }
 
 #[tokio::test]
 async fn keys_have_one_owner_and_fail_over_after_crash() {
-    let nodes = together(&["a", "b", "c"]).await;
+    let nodes = start_together(&["a", "b", "c"]).await;
     let keys: Vec<u64> = (0..100).collect();
     let components: Vec<_> =
-        nodes.iter().map(|node| Component::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
+        nodes.iter().map(|node| MockComponent::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
     let all: Vec<_> = components.iter().collect();
     // The nodes that claimed first may briefly hold all keys.
     let spread = || components.iter().all(|component| component.keys().len() > 10);
-    within(BOUND, "each key has one owner, and the keys are spread", || {
+    wait_until(TIMEOUT, "each key has one owner, and the keys are spread", || {
         each_held_once(&all, &keys) && spread()
     })
     .await;
     nodes[1].kill();
-    within(BOUND, "b's keys are taken over", || each_held_once(&[all[0], all[2]], &keys)).await;
+    wait_until(TIMEOUT, "b's keys are taken over", || each_held_once(&[all[0], all[2]], &keys)).await;
 }
 
 #[tokio::test]
 async fn same_name_at_new_address_replaces_old_process() {
-    let mut nodes = together(&["a", "b", "c"]).await;
+    let mut nodes = start_together(&["a", "b", "c"]).await;
     let dead = nodes.pop().unwrap();
     dead.kill();
-    let reborn = Node::start("c", &[nodes[0].addr]).await;
+    let restarted = Node::start("c", &[nodes[0].addr]).await;
     let is_new =
-        |node: &Node| node.cluster.peers().iter().any(|peer| peer.name == "c" && peer.addr == reborn.addr);
-    within(BOUND, "the new c has joined", || {
-        nodes.iter().all(&is_new) && participants(&reborn.cluster).len() == 3
+        |node: &Node| node.cluster.peers().iter().any(|peer| peer.name == "c" && peer.addr == restarted.addr);
+    wait_until(TIMEOUT, "the new c has joined", || {
+        nodes.iter().all(&is_new) && participants(&restarted.cluster).len() == 3
     })
     .await;
 }
@@ -228,14 +228,14 @@ async fn same_name_at_new_address_replaces_old_process() {
 #[tokio::test]
 async fn node_of_another_cluster_is_rejected_with_both_names() {
     let seed = Node::start("a", &[]).await;
-    let stranger = Node::start_with("b", &[seed.addr], |config| config.cluster_name = "other".into()).await;
-    let (peer, cause, remedy) = failure(&stranger, Step::Name).await;
+    let outsider = Node::start_with("b", &[seed.addr], |config| config.cluster_name = "other".into()).await;
+    let (peer, cause, remedy) = failure(&outsider, Step::Name).await;
     assert_eq!(peer, seed.addr.to_string());
     assert!(cause.contains("\"test\"") && cause.contains("\"other\""), "{cause}");
     assert!(remedy.contains("--cluster.name"), "{remedy}");
-    assert!(rejected(&seed, "name") >= 1.0);
+    assert!(rejection_count(&seed, "name") >= 1.0);
     assert_eq!(
-        names(&stranger.cluster, |peer| peer.state == State::Viewer),
+        names(&outsider.cluster, |peer| peer.state == State::Viewer),
         ["b"],
         "the node must not start its own cluster"
     );
@@ -253,16 +253,17 @@ async fn only_node_with_correct_key_is_admitted() {
     let bare = Node::start("c", &[seed.addr]).await;
     let (_, cause, _) = failure(&bare, Step::Key).await;
     assert!(cause.contains("requires a cluster key"), "{cause}");
-    assert!(rejected(&seed, "key") >= 2.0);
+    assert!(rejection_count(&seed, "key") >= 2.0);
 
     let node = Node::start_with("d", &[seed.addr], |config| config.key = key(good)).await;
-    within(BOUND, "d has joined", || {
+    wait_until(TIMEOUT, "d has joined", || {
         participants(&seed.cluster) == ["a", "d"] && participants(&node.cluster) == ["a", "d"]
     })
     .await;
     node.cluster.on_request("sum", |body| async move { Ok(Bytes::from(body.len().to_string())) });
     let big = Bytes::from(vec![7; 600_000]);
-    within(BOUND, "the stream to d is open", || seed.metric("cluster_transport_streams") == Some(2.0)).await;
+    wait_until(TIMEOUT, "the stream to d is open", || seed.metric("cluster_transport_streams") == Some(2.0))
+        .await;
     assert_eq!(
         seed.cluster.request("d", "sum", big).await,
         Ok(Bytes::from_static(b"600000")),
@@ -299,20 +300,27 @@ async fn non_cluster_port_fails_at_http_step() {
 
 #[tokio::test]
 async fn requests_between_nodes_return_responses_and_errors() {
-    let nodes = together(&["a", "b"]).await;
+    let nodes = start_together(&["a", "b"]).await;
     nodes[1].cluster.on_request("targets", |body| async move { Ok(body) });
     nodes[1].cluster.on_request("fails", |_| async { Err("not now".to_owned()) });
     nodes[0].cluster.on_request("targets", |_| async { Ok(Bytes::from_static(b"own")) });
-    let asker = &nodes[0].cluster;
-    within(BOUND, "streams are open", || nodes[0].metric("cluster_transport_streams") == Some(2.0)).await;
+    let requester = &nodes[0].cluster;
+    wait_until(TIMEOUT, "streams are open", || nodes[0].metric("cluster_transport_streams") == Some(2.0))
+        .await;
     let big = Bytes::from(vec![b'x'; 1_000_000]);
-    assert_eq!(asker.request("b", "targets", big.clone()).await, Ok(big));
-    assert_eq!(asker.request("a", "targets", Bytes::new()).await, Ok(Bytes::from_static(b"own")));
-    assert_eq!(asker.request("b", "fails", Bytes::new()).await, Err(RequestError::Failed("not now".into())));
-    assert_eq!(asker.request("z", "targets", Bytes::new()).await, Err(RequestError::UnknownPeer("z".into())));
+    assert_eq!(requester.request("b", "targets", big.clone()).await, Ok(big));
+    assert_eq!(requester.request("a", "targets", Bytes::new()).await, Ok(Bytes::from_static(b"own")));
+    assert_eq!(
+        requester.request("b", "fails", Bytes::new()).await,
+        Err(RequestError::Failed("not now".into()))
+    );
+    assert_eq!(
+        requester.request("z", "targets", Bytes::new()).await,
+        Err(RequestError::UnknownPeer("z".into()))
+    );
     let huge = Bytes::from(vec![0; cluster::MAX_BODY_BYTES + 1]);
     assert_eq!(
-        asker.request("b", "targets", huge).await,
+        requester.request("b", "targets", huge).await,
         Err(RequestError::TooLarge(cluster::MAX_BODY_BYTES + 1))
     );
 }
@@ -329,7 +337,7 @@ async fn http1_status(addr: SocketAddr, method: Method) -> (StatusCode, String) 
 }
 
 /// Opens a stream as an unauthenticated client, sends `bytes` and returns the response's status and body.
-async fn stranger(addr: SocketAddr, method: Method, content_type: &str, bytes: &[u8]) -> (StatusCode, Bytes) {
+async fn outsider(addr: SocketAddr, method: Method, content_type: &str, bytes: &[u8]) -> (StatusCode, Bytes) {
     let socket = TcpStream::connect(addr).await.unwrap();
     let (mut sender, connection) =
         http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.unwrap();
@@ -343,14 +351,14 @@ async fn stranger(addr: SocketAddr, method: Method, content_type: &str, bytes: &
     let response = sender.send_request(request).await.unwrap();
     let status = response.status();
     let mut body = response.into_body();
-    let mut answer = BytesMut::new();
+    let mut response = BytesMut::new();
     while let Some(Ok(frame)) = body.frame().await {
-        answer.extend_from_slice(&frame.into_data().unwrap_or_default());
+        response.extend_from_slice(&frame.into_data().unwrap_or_default());
     }
-    (status, answer.freeze())
+    (status, response.freeze())
 }
 
-const OURS: &str = "application/vnd.collector.cluster";
+const CLUSTER_CONTENT_TYPE: &str = "application/vnd.collector.cluster";
 
 #[tokio::test]
 async fn http1_request_gets_505_with_likely_cause() {
@@ -363,28 +371,34 @@ async fn http1_request_gets_505_with_likely_cause() {
 #[tokio::test]
 async fn wrong_method_or_content_type_gets_error_status() {
     let node = Node::start("a", &[]).await;
-    assert_eq!(stranger(node.addr, Method::GET, OURS, b"").await.0, StatusCode::METHOD_NOT_ALLOWED);
     assert_eq!(
-        stranger(node.addr, Method::POST, "text/plain", b"").await.0,
+        outsider(node.addr, Method::GET, CLUSTER_CONTENT_TYPE, b"").await.0,
+        StatusCode::METHOD_NOT_ALLOWED
+    );
+    assert_eq!(
+        outsider(node.addr, Method::POST, "text/plain", b"").await.0,
         StatusCode::UNSUPPORTED_MEDIA_TYPE
     );
 }
 
 #[tokio::test]
 async fn garbage_and_oversized_frames_are_rejected_and_counted() {
-    watch_for_standstills();
-    let nodes = together(&["a", "b"]).await;
-    let before = rejected(&nodes[0], "protocol");
+    watch_for_stalls();
+    let nodes = start_together(&["a", "b"]).await;
+    let before = rejection_count(&nodes[0], "protocol");
     for bytes in
         [&b"\x00\x00\x00\x04garbage"[..], &u32::MAX.to_be_bytes(), b"\x00\x00\x00\x02\x05\x00", b"\x00"]
     {
-        let (status, answer) = stranger(nodes[0].addr, Method::POST, OURS, bytes).await;
+        let (status, response) = outsider(nodes[0].addr, Method::POST, CLUSTER_CONTENT_TYPE, bytes).await;
         assert_eq!(status, StatusCode::OK);
-        assert_eq!(answer.get(4), Some(&4), "expected a rejection frame: {answer:?}");
+        assert_eq!(response.get(4), Some(&4), "expected a rejection frame: {response:?}");
     }
-    within(BOUND, "each violation is counted", || rejected(&nodes[0], "protocol") >= before + 4.0).await;
+    wait_until(TIMEOUT, "each violation is counted", || {
+        rejection_count(&nodes[0], "protocol") >= before + 4.0
+    })
+    .await;
     assert!(
-        rejected(&nodes[0], "protocol") == before + 4.0 || standstills() > 0,
+        rejection_count(&nodes[0], "protocol") == before + 4.0 || stall_count() > 0,
         "each violation must be counted once"
     );
     assert!(all_see(&nodes, &["a", "b"]));
@@ -406,13 +420,13 @@ async fn idle_unauthenticated_streams_do_not_block_joins() {
         let (mut sender, connection) =
             http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.unwrap();
         tokio::spawn(connection);
-        let request =
-            Request::post(format!("http://{}{STREAM_PATH}", seed.addr)).header("content-type", OURS);
+        let request = Request::post(format!("http://{}{STREAM_PATH}", seed.addr))
+            .header("content-type", CLUSTER_CONTENT_TYPE);
         let body = http_body_util::StreamBody::new(futures_util::stream::pending::<
             Result<Frame<Bytes>, Infallible>,
         >());
         silent.push((sender.send_request(request.body(body).unwrap()).await.unwrap(), sender));
     }
     let node = Node::start("b", &[seed.addr]).await;
-    within(BOUND, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
+    wait_until(TIMEOUT, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
 }

@@ -2,17 +2,17 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
+mod chaos;
 mod harness;
 mod hostile;
 mod http2;
 mod majority;
 mod memory;
 mod placement;
+mod raw_client;
 mod relay;
 mod scale;
 mod slots;
-mod storms;
-mod stranger;
 mod strangers;
 mod tls;
 mod without_gossip;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::harness::{Component, MemoryNode, clock, each_held_once, memory_addr as addr, participants};
+use crate::harness::{MemoryNode, MockComponent, clock, each_held_once, memory_addr as addr, participants};
 use cluster::{Clock, Config, PartitionPolicy, memory::Network};
 use tokio::time::Instant;
 
@@ -12,14 +12,14 @@ const QUORUM: &str = "collector_cluster_quorum";
 const ELECTORS: &str = "collector_cluster_electors";
 
 /// The interval between ownership checks.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A cluster whose nodes all claim the same keys.
 struct Cluster {
     network: Network,
     clock: Clock,
     keys: Vec<u64>,
-    nodes: Vec<Option<(MemoryNode, Component)>>,
+    nodes: Vec<Option<(MemoryNode, MockComponent)>>,
 }
 
 fn majority(config: &mut Config) {
@@ -27,24 +27,24 @@ fn majority(config: &mut Config) {
 }
 
 impl Cluster {
-    async fn of(size: usize) -> Self {
-        Self::of_with(size, majority).await
+    async fn start_cluster(size: usize) -> Self {
+        Self::start_cluster_with(size, majority).await
     }
 
     fn new() -> Self {
         Self { network: Network::new(), clock: clock(), keys: (0..40).collect(), nodes: Vec::new() }
     }
 
-    async fn of_with(size: usize, change: impl Fn(&mut Config)) -> Self {
+    async fn start_cluster_with(size: usize, change: impl Fn(&mut Config)) -> Self {
         let mut cluster = Self::new();
         let peers: Vec<_> = (1..=size as u8).map(addr).collect();
         for index in 0..size {
             cluster.start(index, &peers, &change);
         }
-        cluster.until(15, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
+        cluster.wait_until(15, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
         let complete =
             |cluster: &Self| (0..size).all(|index| cluster.node(index).metric(ELECTORS) == Some(size as f64));
-        cluster.until(10, "all nodes are voters", complete).await;
+        cluster.wait_until(10, "all nodes are voters", complete).await;
         cluster
     }
 
@@ -57,7 +57,7 @@ impl Cluster {
             peers,
             change,
         );
-        let component = Component::claim(&node.cluster, "scrape", &self.keys, 1_000);
+        let component = MockComponent::claim(&node.cluster, "scrape", &self.keys, 1_000);
         self.nodes.resize_with(self.nodes.len().max(index + 1), || None);
         self.nodes[index] = Some((node, component));
     }
@@ -94,7 +94,7 @@ impl Cluster {
         }
     }
 
-    fn components(&self) -> Vec<&Component> {
+    fn components(&self) -> Vec<&MockComponent> {
         self.nodes.iter().flatten().map(|(_, component)| component).collect()
     }
 
@@ -111,97 +111,104 @@ impl Cluster {
     }
 
     /// Waits for a condition while asserting that no key has two owners.
-    async fn until(&self, seconds: u64, what: &str, condition: impl Fn(&Self) -> bool) -> Duration {
+    async fn wait_until(
+        &self,
+        seconds: u64,
+        description: &str,
+        condition: impl Fn(&Self) -> bool,
+    ) -> Duration {
         let start = Instant::now();
         while !condition(self) {
             assert!(
                 start.elapsed() < Duration::from_secs(seconds),
-                "timed out after {seconds} s waiting until {what}"
+                "timed out after {seconds} s waiting until {description}"
             );
             self.check_no_key_has_two_owners();
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         start.elapsed()
     }
 
-    async fn pass(&self, seconds: u64) {
+    async fn advance(&self, seconds: u64) {
         let end = Instant::now() + Duration::from_secs(seconds);
         while Instant::now() < end {
             self.check_no_key_has_two_owners();
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn works(&self, index: usize) -> bool {
+    fn has_quorum(&self, index: usize) -> bool {
         self.node(index).metric(QUORUM) == Some(1.0) && self.node(index).cluster.has_majority()
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn new_cluster_creates_electorate_and_has_quorum() {
-    let cluster = Cluster::of(3).await;
+    let cluster = Cluster::start_cluster(3).await;
     cluster
-        .until(2, "all nodes report three voters and a quorum", |cluster| {
-            (0..3).all(|index| cluster.node(index).metric(ELECTORS) == Some(3.0) && cluster.works(index))
+        .wait_until(2, "all nodes report three voters and a quorum", |cluster| {
+            (0..3).all(|index| cluster.node(index).metric(ELECTORS) == Some(3.0) && cluster.has_quorum(index))
         })
         .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn minority_stops_before_majority_takes_over_and_then_heals() {
-    let cluster = Cluster::of(5).await;
+    let cluster = Cluster::start_cluster(5).await;
     let before: Vec<_> = (0..5).map(|index| cluster.held(index)).collect();
     cluster.cut(&[0, 1], &[2, 3, 4]);
     let stopped =
-        cluster.until(6, "the minority stops", |cluster| cluster.held(0) + cluster.held(1) == 0).await;
+        cluster.wait_until(6, "the minority stops", |cluster| cluster.held(0) + cluster.held(1) == 0).await;
     assert!(
         (2..5).all(|index| cluster.held(index) == before[index]),
         "the majority must not have taken over yet"
     );
     cluster
-        .until(11 - stopped.as_secs(), "the majority takes over", |cluster| {
+        .wait_until(11 - stopped.as_secs(), "the majority takes over", |cluster| {
             (2..5).map(|index| cluster.held(index)).sum::<usize>() == 40
         })
         .await;
-    assert!((2..5).all(|index| cluster.works(index)));
+    assert!((2..5).all(|index| cluster.has_quorum(index)));
     cluster
-        .until(2, "the minority reports no quorum", |cluster| {
+        .wait_until(2, "the minority reports no quorum", |cluster| {
             (0..2).all(|index| cluster.node(index).metric(QUORUM) == Some(0.0))
         })
         .await;
-    let trouble = cluster.node(0).cluster.trouble().unwrap();
-    assert!(trouble.contains("majority") && !cluster.node(0).cluster.has_majority(), "{trouble}");
-    cluster.pass(60).await;
+    let problem = cluster.node(0).cluster.problem().unwrap();
+    assert!(problem.contains("majority") && !cluster.node(0).cluster.has_majority(), "{problem}");
+    cluster.advance(60).await;
     cluster.heal();
     cluster
-        .until(10, "all nodes work again", |cluster| {
+        .wait_until(10, "all nodes work again", |cluster| {
             cluster.each_has_one_owner() && (0..5).all(|index| cluster.held(index) == before[index])
         })
         .await;
-    cluster.until(2, "all nodes report a quorum", |cluster| (0..5).all(|index| cluster.works(index))).await;
-    assert_eq!(cluster.node(0).cluster.trouble(), None);
+    cluster
+        .wait_until(2, "all nodes report a quorum", |cluster| (0..5).all(|index| cluster.has_quorum(index)))
+        .await;
+    assert_eq!(cluster.node(0).cluster.problem(), None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn even_split_stops_both_sides_until_healed() {
-    let cluster = Cluster::of(4).await;
+    let cluster = Cluster::start_cluster(4).await;
     cluster.cut(&[0, 1], &[2, 3]);
-    cluster.until(6, "all nodes stop", |cluster| (0..4).all(|index| cluster.held(index) == 0)).await;
-    cluster.pass(60).await;
+    cluster.wait_until(6, "all nodes stop", |cluster| (0..4).all(|index| cluster.held(index) == 0)).await;
+    cluster.advance(60).await;
     assert!((0..4).all(|index| cluster.held(index) == 0));
     cluster.heal();
-    cluster.until(10, "all nodes work again", |cluster| cluster.each_has_one_owner()).await;
+    cluster.wait_until(10, "all nodes work again", |cluster| cluster.each_has_one_owner()).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn partition_of_any_duration_never_causes_two_owners() {
     for seconds in [3, 5, 6, 8, 12] {
-        let cluster = Cluster::of(3).await;
+        let cluster = Cluster::start_cluster(3).await;
         cluster.cut(&[0], &[1, 2]);
-        cluster.pass(seconds).await;
+        cluster.advance(seconds).await;
         cluster.heal();
-        cluster.until(10, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
-        cluster.pass(5).await;
+        cluster.wait_until(10, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
+        cluster.advance(5).await;
     }
 }
 
@@ -212,63 +219,67 @@ async fn partition_during_startup_never_causes_two_owners() {
         let peers: Vec<_> = (1..=4).map(addr).collect();
         (0..4).for_each(|index| cluster.start(index, &peers, majority));
         cluster
-            .until(15, "some node holds keys", |cluster| {
+            .wait_until(15, "some node holds keys", |cluster| {
                 cluster.components().iter().any(|component| !component.keys().is_empty())
             })
             .await;
         tokio::time::sleep(Duration::from_millis(step * 100)).await;
         cluster.cut(&[0, 1], &[2, 3]);
-        cluster.pass(15).await;
+        cluster.advance(15).await;
         cluster.heal();
-        cluster.until(20, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
+        cluster.wait_until(20, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn single_link_failure_changes_nothing() {
-    let cluster = Cluster::of(3).await;
+    let cluster = Cluster::start_cluster(3).await;
     cluster.cut(&[0], &[1]);
     for _ in 0..60 {
-        cluster.pass(1).await;
+        cluster.advance(1).await;
         assert!(cluster.each_has_one_owner());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn crashes_do_not_shrink_electorate() {
-    let mut cluster = Cluster::of(5).await;
+    let mut cluster = Cluster::start_cluster(5).await;
     for index in [4, 3] {
         cluster.crash(index);
-        let took = cluster.until(12, "the others take over", |cluster| cluster.each_has_one_owner()).await;
-        assert!(took < Duration::from_secs(5), "a refused connection must be detected quickly: {took:?}");
-        cluster.pass(20).await;
+        let elapsed =
+            cluster.wait_until(12, "the others take over", |cluster| cluster.each_has_one_owner()).await;
+        assert!(
+            elapsed < Duration::from_secs(5),
+            "a refused connection must be detected quickly: {elapsed:?}"
+        );
+        cluster.advance(20).await;
     }
     assert_eq!(cluster.node(0).metric(ELECTORS), Some(5.0));
     cluster.crash(2);
-    cluster.until(6, "two of five stop", |cluster| cluster.held(0) + cluster.held(1) == 0).await;
-    cluster.pass(60).await;
+    cluster.wait_until(6, "two of five stop", |cluster| cluster.held(0) + cluster.held(1) == 0).await;
+    cluster.advance(60).await;
     assert_eq!(cluster.held(0) + cluster.held(1), 0);
     // A restarted voter has lost its state, so it cannot restore the majority alone.
     cluster.start(2, &[addr(1), addr(2)], majority);
-    cluster.pass(60).await;
+    cluster.advance(60).await;
     assert!(
-        !cluster.works(0),
+        !cluster.has_quorum(0),
         "the restarted voter may have promised a ballot to the crashed nodes, so it must not restore the \
          majority alone"
     );
     cluster.start(3, &[addr(1), addr(2)], majority);
     cluster.start(4, &[addr(1), addr(2)], majority);
-    cluster.until(12, "all nodes have returned", |cluster| cluster.each_has_one_owner()).await;
+    cluster.wait_until(12, "all nodes have returned", |cluster| cluster.each_has_one_owner()).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn graceful_leaves_shrink_electorate_without_interruption() {
-    let mut cluster = Cluster::of(5).await;
+    let mut cluster = Cluster::start_cluster(5).await;
     for index in [4, 0, 3, 1] {
         cluster.leave(index).await;
-        cluster.until(1, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
+        cluster.wait_until(1, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
         for _ in 0..10 {
-            cluster.pass(1).await;
+            cluster.advance(1).await;
             assert!(cluster.each_has_one_owner(), "after {index}");
         }
     }
@@ -277,17 +288,17 @@ async fn graceful_leaves_shrink_electorate_without_interruption() {
 
 #[tokio::test(start_paused = true)]
 async fn cluster_grows_to_six_and_shrinks_to_two_at_once() {
-    let mut cluster = Cluster::of(3).await;
+    let mut cluster = Cluster::start_cluster(3).await;
     for index in 3..6 {
         cluster.start(index, &[addr(1)], majority);
     }
     cluster
-        .until(5, "six nodes share the keys", |cluster| {
+        .wait_until(5, "six nodes share the keys", |cluster| {
             cluster.each_has_one_owner() && (0..6).all(|index| cluster.held(index) > 0)
         })
         .await;
     cluster
-        .until(20, "six nodes are voters", |cluster| {
+        .wait_until(20, "six nodes are voters", |cluster| {
             (0..6).all(|index| cluster.node(index).metric(ELECTORS) == Some(6.0))
         })
         .await;
@@ -306,22 +317,22 @@ async fn cluster_grows_to_six_and_shrinks_to_two_at_once() {
     }
     assert!(start.elapsed() < Duration::from_secs(12), "{:?}", start.elapsed());
     for _ in 0..20 {
-        cluster.until(1, "two nodes hold all keys", |cluster| cluster.each_has_one_owner()).await;
-        cluster.pass(1).await;
+        cluster.wait_until(1, "two nodes hold all keys", |cluster| cluster.each_has_one_owner()).await;
+        cluster.advance(1).await;
     }
     assert_eq!(cluster.node(1).metric(ELECTORS), Some(2.0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn rolling_restart_causes_no_interruption() {
-    let mut cluster = Cluster::of(3).await;
+    let mut cluster = Cluster::start_cluster(3).await;
     for index in [0, 1, 2, 0] {
         cluster.leave(index).await;
-        cluster.until(1, "the other nodes hold all keys", |cluster| cluster.each_has_one_owner()).await;
+        cluster.wait_until(1, "the other nodes hold all keys", |cluster| cluster.each_has_one_owner()).await;
         let peers: Vec<_> = (1..=3).map(addr).collect();
         cluster.start(index, &peers, majority);
         cluster
-            .until(5, "the restarted node holds keys", |cluster| {
+            .wait_until(5, "the restarted node holds keys", |cluster| {
                 cluster.held(index) > 0 && cluster.each_has_one_owner()
             })
             .await;
@@ -333,7 +344,7 @@ async fn policy_rolls_out_and_back_node_by_node() {
     let mut cluster = Cluster::new();
     let peers: Vec<_> = (1..=3).map(addr).collect();
     (0..3).for_each(|index| cluster.start(index, &peers, |_| {}));
-    cluster.until(10, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
+    cluster.wait_until(10, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
     for index in 0..3 {
         assert!(
             cluster.nodes.iter().flatten().all(|(node, _)| node.metric(ELECTORS).unwrap_or(0.0) == 0.0),
@@ -342,31 +353,31 @@ async fn policy_rolls_out_and_back_node_by_node() {
         cluster.leave(index).await;
         cluster.start(index, &peers, majority);
         cluster
-            .until(5, "the restarted node holds keys", |cluster| {
+            .wait_until(5, "the restarted node holds keys", |cluster| {
                 cluster.held(index) > 0 && cluster.each_has_one_owner()
             })
             .await;
         let mixed = if index == 2 { 0.0 } else { 1.0 };
         cluster
-            .until(2, "the node reports whether policies are mixed", |cluster| {
+            .wait_until(2, "the node reports whether policies are mixed", |cluster| {
                 cluster.node(index).metric("collector_cluster_policy_mixed") == Some(mixed)
             })
             .await;
     }
     cluster
-        .until(5, "`majority` is in force", |cluster| {
+        .wait_until(5, "`majority` is in force", |cluster| {
             (0..3).all(|index| cluster.node(index).metric(ELECTORS) == Some(3.0))
         })
         .await;
     cluster.cut(&[0], &[1, 2]);
-    cluster.until(6, "the isolated node stops", |cluster| cluster.held(0) == 0).await;
+    cluster.wait_until(6, "the isolated node stops", |cluster| cluster.held(0) == 0).await;
     cluster.heal();
-    cluster.until(10, "all nodes work again", |cluster| cluster.each_has_one_owner()).await;
-    cluster.pass(10).await;
+    cluster.wait_until(10, "all nodes work again", |cluster| cluster.each_has_one_owner()).await;
+    cluster.advance(10).await;
     cluster.leave(0).await;
     cluster.start(0, &peers, |_| {});
     cluster
-        .until(5, "the restarted node holds keys", |cluster| {
+        .wait_until(5, "the restarted node holds keys", |cluster| {
             cluster.held(0) > 0 && cluster.each_has_one_owner()
         })
         .await;
@@ -381,12 +392,12 @@ async fn absent_voters_are_removed_after_forget_after() {
         majority(config);
         config.forget_after = Duration::from_secs(900);
     };
-    let mut cluster = Cluster::of_with(3, change).await;
+    let mut cluster = Cluster::start_cluster_with(3, change).await;
     cluster.crash(2);
     tokio::time::sleep(Duration::from_secs(850)).await;
     assert_eq!(cluster.node(0).metric(ELECTORS), Some(3.0));
     cluster
-        .until(80, "two voters remain", |cluster| {
+        .wait_until(80, "two voters remain", |cluster| {
             (0..2).all(|index| cluster.node(index).metric(ELECTORS) == Some(2.0))
         })
         .await;
@@ -395,13 +406,13 @@ async fn absent_voters_are_removed_after_forget_after() {
 
 #[tokio::test(start_paused = true)]
 async fn name_at_new_address_waits_for_agreed_loss_of_old_process() {
-    let mut cluster = Cluster::of(3).await;
+    let mut cluster = Cluster::start_cluster(3).await;
     cluster.cut(&[2], &[0, 1, 8]);
     let (old, component) = cluster.nodes[2].take().unwrap();
-    let reborn =
+    let restarted =
         MemoryNode::start_with(&cluster.network, &cluster.clock, "c", addr(9), &[addr(1), addr(2)], majority);
-    let fresh = Component::claim(&reborn.cluster, "scrape", &cluster.keys, 1_000);
-    cluster.nodes.push(Some((reborn, fresh)));
+    let fresh = MockComponent::claim(&restarted.cluster, "scrape", &cluster.keys, 1_000);
+    cluster.nodes.push(Some((restarted, fresh)));
     let slot = cluster.nodes.len() - 1;
     while cluster.held(slot) == 0 {
         let held = component.keys();
@@ -412,26 +423,26 @@ async fn name_at_new_address_waits_for_agreed_loss_of_old_process() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert_eq!(component.keys(), [0; 0]);
-    cluster.until(10, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
+    cluster.wait_until(10, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
     assert_eq!(participants(&cluster.node(0).cluster), ["a", "b", "c"]);
     old.crash();
 }
 
 #[tokio::test(start_paused = true)]
 async fn restarted_minority_creates_no_electorate() {
-    let mut cluster = Cluster::of(5).await;
+    let mut cluster = Cluster::start_cluster(5).await;
     cluster.cut(&[0, 1], &[2, 3, 4]);
-    cluster.pass(15).await;
+    cluster.advance(15).await;
     let peers: Vec<_> = (1..=5).map(addr).collect();
     for index in [0, 1] {
         cluster.crash(index);
         cluster.start(index, &peers, majority);
     }
-    cluster.pass(180).await;
+    cluster.advance(180).await;
     assert_eq!(cluster.held(0) + cluster.held(1), 0);
     cluster.heal();
     cluster
-        .until(10, "all nodes work", |cluster| {
+        .wait_until(10, "all nodes work", |cluster| {
             cluster.each_has_one_owner() && cluster.held(0) > 0 && cluster.held(1) > 0
         })
         .await;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::harness::{
-    Component, MemoryNode, clock, each_held_once, memory_addr as addr, names, participants, within,
+    MemoryNode, MockComponent, clock, each_held_once, memory_addr as addr, names, participants, wait_until,
 };
 use cluster::{Clock, JoinEvent, State, Step, memory::Network, ownership::KeySpec};
 
@@ -15,8 +15,10 @@ async fn cluster(network: &Network, clock: &Clock, size: u8) -> Vec<MemoryNode> 
     let nodes: Vec<_> = (1..=size)
         .map(|last| MemoryNode::start(network, clock, NAMES[usize::from(last) - 1], addr(last), &peers))
         .collect();
-    within(Duration::from_secs(8), "all are participants", || all_see(&nodes, &NAMES[..usize::from(size)]))
-        .await;
+    wait_until(Duration::from_secs(8), "all are participants", || {
+        all_see(&nodes, &NAMES[..usize::from(size)])
+    })
+    .await;
     nodes
 }
 
@@ -41,10 +43,11 @@ async fn node_with_silent_peer_starts_alone_after_a_minute() {
     let clock = clock();
     network.stall(addr(2));
     let node = MemoryNode::start(&network, &clock, "a", addr(1), &[addr(1), addr(2)]);
-    let took =
-        within(Duration::from_secs(65), "the node starts a cluster", || participants(&node.cluster) == ["a"])
-            .await;
-    assert!(took >= Duration::from_secs(60), "the silent address may hide a cluster: {took:?}");
+    let elapsed = wait_until(Duration::from_secs(65), "the node starts a cluster", || {
+        participants(&node.cluster) == ["a"]
+    })
+    .await;
+    assert!(elapsed >= Duration::from_secs(60), "the silent address may hide a cluster: {elapsed:?}");
     assert_eq!(node.metric("cluster_ready_for_traffic"), Some(1.0));
 }
 
@@ -62,14 +65,15 @@ async fn separately_started_clusters_merge_when_reachable() {
         };
         let nodes = [start("a", 1), start("b", 2)];
         let keys: Vec<u64> = (0..20).collect();
-        let components = nodes.each_ref().map(|node| Component::claim(&node.cluster, "scrape", &keys, 1_000));
-        within(Duration::from_secs(70), "each node works alone", || {
+        let components =
+            nodes.each_ref().map(|node| MockComponent::claim(&node.cluster, "scrape", &keys, 1_000));
+        wait_until(Duration::from_secs(70), "each node works alone", || {
             components.iter().all(|component| component.keys() == keys)
         })
         .await;
         tokio::time::sleep(Duration::from_secs(300)).await;
         network.heal(addr(1), addr(2));
-        within(Duration::from_secs(20), "the nodes form one cluster", || {
+        wait_until(Duration::from_secs(20), "the nodes form one cluster", || {
             all_see(&nodes, &["a", "b"]) && each_held_once(&components.each_ref(), &keys)
         })
         .await;
@@ -87,12 +91,12 @@ async fn node_with_wrong_key_never_starts_alone() {
         })
     };
     let first = start("a", 1, "0123456789abcdef");
-    within(Duration::from_secs(10), "a works", || participants(&first.cluster) == ["a"]).await;
+    wait_until(Duration::from_secs(10), "a works", || participants(&first.cluster) == ["a"]).await;
     let second = start("b", 2, "fedcba9876543210");
     tokio::time::sleep(Duration::from_secs(600)).await;
     assert_eq!(names(&second.cluster, |peer| peer.state == State::Viewer), ["b"]);
     assert!(
-        second.cluster.trouble().is_some_and(|trouble| trouble.contains("step key")),
+        second.cluster.problem().is_some_and(|problem| problem.contains("step key")),
         "the cause must still be reported"
     );
 }
@@ -103,8 +107,10 @@ async fn duplicate_name_starts_alone_after_first_process_leaves() {
     let clock = clock();
     let both = [addr(1), addr(2)];
     let first = MemoryNode::start(&network, &clock, "same", addr(1), &both);
-    within(Duration::from_secs(10), "the first process works", || participants(&first.cluster) == ["same"])
-        .await;
+    wait_until(Duration::from_secs(10), "the first process works", || {
+        participants(&first.cluster) == ["same"]
+    })
+    .await;
     let second = MemoryNode::start(&network, &clock, "same", addr(2), &both);
     tokio::time::sleep(Duration::from_secs(300)).await;
     assert_eq!(
@@ -114,9 +120,11 @@ async fn duplicate_name_starts_alone_after_first_process_leaves() {
     );
     first.cluster.leave(Duration::from_secs(5)).await;
     first.crash();
-    within(Duration::from_secs(9), "the second process works", || participants(&second.cluster) == ["same"])
-        .await;
-    within(Duration::from_secs(2), "the name conflict is cleared", || {
+    wait_until(Duration::from_secs(9), "the second process works", || {
+        participants(&second.cluster) == ["same"]
+    })
+    .await;
+    wait_until(Duration::from_secs(2), "the name conflict is cleared", || {
         second.metric("collector_cluster_name_conflict") == Some(0.0)
     })
     .await;
@@ -131,12 +139,12 @@ async fn crashed_node_is_listed_as_lost_until_it_returns() {
         node.cluster.lost_nodes().into_iter().map(|node| (node.name, node.addr)).collect::<Vec<_>>()
     };
     nodes[1].crash();
-    within(Duration::from_secs(3), "b is lost", || lost(&nodes[0]) == [("b".to_owned(), addr(2))]).await;
+    wait_until(Duration::from_secs(3), "b is lost", || lost(&nodes[0]) == [("b".to_owned(), addr(2))]).await;
     tokio::time::sleep(Duration::from_secs(3_000)).await;
     assert!(nodes[0].cluster.lost_nodes()[0].ago >= Duration::from_secs(3_000));
     nodes[2].cluster.leave(Duration::from_secs(5)).await;
-    let _reborn = MemoryNode::start(&network, &clock, "b", addr(2), &[addr(1)]);
-    within(Duration::from_secs(3), "no node is lost", || lost(&nodes[0]).is_empty()).await;
+    let _restarted = MemoryNode::start(&network, &clock, "b", addr(2), &[addr(1)]);
+    wait_until(Duration::from_secs(3), "no node is lost", || lost(&nodes[0]).is_empty()).await;
     nodes[0].cluster.leave(Duration::from_secs(5)).await;
 }
 
@@ -146,17 +154,17 @@ async fn node_with_stopped_peers_starts_cluster_after_grace() {
     let clock = clock();
     let peers = [addr(1), addr(2), addr(3)];
     let first = MemoryNode::start(&network, &clock, "a", addr(1), &peers);
-    let took = within(Duration::from_secs(10), "the node starts a cluster", || {
+    let elapsed = wait_until(Duration::from_secs(10), "the node starts a cluster", || {
         participants(&first.cluster) == ["a"]
     })
     .await;
-    assert!(took >= Duration::from_secs(5), "the node must give peers time to appear: {took:?}");
+    assert!(elapsed >= Duration::from_secs(5), "the node must give peers time to appear: {elapsed:?}");
     let second = MemoryNode::start(&network, &clock, "b", addr(2), &peers);
-    let took = within(Duration::from_secs(2), "the second node joins", || {
+    let elapsed = wait_until(Duration::from_secs(2), "the second node joins", || {
         participants(&second.cluster) == ["a", "b"]
     })
     .await;
-    assert!(took < Duration::from_secs(1), "a running cluster must be joined immediately: {took:?}");
+    assert!(elapsed < Duration::from_secs(1), "a running cluster must be joined immediately: {elapsed:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -168,7 +176,7 @@ async fn node_does_not_dial_before_configuration_is_loaded() {
     tokio::time::sleep(Duration::from_secs(120)).await;
     assert_eq!(names(&seed.cluster, |_| true), ["a"]);
     node.cluster.participate();
-    within(Duration::from_secs(2), "the node joins", || participants(&seed.cluster) == ["a", "b"]).await;
+    wait_until(Duration::from_secs(2), "the node joins", || participants(&seed.cluster) == ["a", "b"]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -177,13 +185,13 @@ async fn peer_that_connected_before_configuration_is_accounted_for() {
     let clock = clock();
     let late = MemoryNode::start_idle(&network, &clock, "b", addr(2), &[addr(1), addr(2)], |_| {});
     let early = MemoryNode::start(&network, &clock, "a", addr(1), &[addr(1), addr(2)]);
-    within(Duration::from_secs(5), "the nodes see each other", || {
+    wait_until(Duration::from_secs(5), "the nodes see each other", || {
         [&early, &late].iter().all(|node| node.cluster.peers().len() == 2)
     })
     .await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     late.cluster.participate();
-    within(Duration::from_secs(10), "both form a cluster", || participants(&early.cluster) == ["a", "b"])
+    wait_until(Duration::from_secs(10), "both form a cluster", || participants(&early.cluster) == ["a", "b"])
         .await;
 }
 
@@ -191,24 +199,29 @@ async fn peer_that_connected_before_configuration_is_accounted_for() {
 async fn node_found_by_cluster_emits_reached_before_ring() {
     let network = Network::new();
     let clock = clock();
-    let soon = |config: &mut cluster::Config| config.rejoin_interval = Duration::from_secs(10);
-    let finder = MemoryNode::start_with(&network, &clock, "a", addr(1), &[addr(2)], soon);
-    within(Duration::from_secs(10), "the node starts a cluster", || participants(&finder.cluster) == ["a"])
-        .await;
+    let short_rejoin = |config: &mut cluster::Config| config.rejoin_interval = Duration::from_secs(10);
+    let finder = MemoryNode::start_with(&network, &clock, "a", addr(1), &[addr(2)], short_rejoin);
+    wait_until(Duration::from_secs(10), "the node starts a cluster", || {
+        participants(&finder.cluster) == ["a"]
+    })
+    .await;
     network.stall(addr(9));
     let found = MemoryNode::start(&network, &clock, "b", addr(2), &[addr(9)]);
     let mut events = found.cluster.join_events();
-    let mut told = Vec::new();
-    while told.last() != Some(&JoinEvent::Admitting) {
-        told.push(events.recv().await.unwrap());
+    let mut skews = Vec::new();
+    while skews.last() != Some(&JoinEvent::Admitting) {
+        skews.push(events.recv().await.unwrap());
     }
     let reached = JoinEvent::Reached { addr: addr(1), name: "a".into() };
     let ring = JoinEvent::Ring { nodes: 2, same_config: 2, new_cluster: false };
-    let place = |event: &JoinEvent| {
-        told.iter().position(|told| told == event).unwrap_or_else(|| panic!("{event:?} is not in {told:?}"))
+    let position = |event: &JoinEvent| {
+        skews
+            .iter()
+            .position(|skews| skews == event)
+            .unwrap_or_else(|| panic!("{event:?} is not in {skews:?}"))
     };
-    assert!(place(&reached) < place(&ring), "{told:?}");
-    assert_eq!(told.iter().filter(|event| **event == reached).count(), 1, "{told:?}");
+    assert!(position(&reached) < position(&ring), "{skews:?}");
+    assert_eq!(skews.iter().filter(|event| **event == reached).count(), 1, "{skews:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -218,10 +231,11 @@ async fn crash_is_detected_by_all_within_a_second() {
     let mut nodes = cluster(&network, &clock, 5).await;
     let dead = nodes.remove(2);
     dead.crash();
-    let took =
-        within(Duration::from_secs(2), "all nodes have lost c", || all_see(&nodes, &["a", "b", "d", "e"]))
-            .await;
-    assert!(took < Duration::from_secs(1), "{took:?}");
+    let elapsed = wait_until(Duration::from_secs(2), "all nodes have lost c", || {
+        all_see(&nodes, &["a", "b", "d", "e"])
+    })
+    .await;
+    assert!(elapsed < Duration::from_secs(1), "{elapsed:?}");
     assert_eq!(nodes[0].metric("collector_cluster_members_lost_total"), Some(1.0));
 }
 
@@ -231,7 +245,7 @@ async fn two_node_cluster_needs_no_witness() {
     let clock = clock();
     let nodes = cluster(&network, &clock, 2).await;
     nodes[1].crash();
-    within(Duration::from_secs(1), "a has lost b", || participants(&nodes[0].cluster) == ["a"]).await;
+    wait_until(Duration::from_secs(1), "a has lost b", || participants(&nodes[0].cluster) == ["a"]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -262,12 +276,12 @@ async fn silent_node_is_lost_within_ten_seconds_and_returns() {
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
     network.stall(addr(2));
-    within(Duration::from_secs(10), "b is lost", || {
+    wait_until(Duration::from_secs(10), "b is lost", || {
         participants(&nodes[0].cluster) == ["a", "c"] && participants(&nodes[2].cluster) == ["a", "c"]
     })
     .await;
     network.resume(addr(2));
-    within(Duration::from_secs(10), "b is back", || all_see(&nodes, &["a", "b", "c"])).await;
+    wait_until(Duration::from_secs(10), "b is back", || all_see(&nodes, &["a", "b", "c"])).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -280,8 +294,8 @@ async fn broken_stream_is_reopened_without_a_loss() {
         tokio::time::sleep(Duration::from_millis(100)).await;
         assert!(all_see(&nodes, &["a", "b", "c"]));
     }
-    let answer = || async { nodes[0].cluster.request("b", "none", bytes::Bytes::new()).await };
-    let error = answer().await.unwrap_err();
+    let response = || async { nodes[0].cluster.request("b", "none", bytes::Bytes::new()).await };
+    let error = response().await.unwrap_err();
     assert!(error.to_string().contains("no handler for requests of kind"), "the stream must work: {error}");
 }
 
@@ -304,21 +318,21 @@ async fn partitioned_sides_keep_working_and_merge() {
     let nodes = cluster(&network, &clock, 4).await;
     let keys: Vec<u64> = (0..40).collect();
     let components: Vec<_> =
-        nodes.iter().map(|node| Component::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
+        nodes.iter().map(|node| MockComponent::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
     let all: Vec<_> = components.iter().collect();
-    within(Duration::from_secs(10), "each key has one owner", || each_held_once(&all, &keys)).await;
+    wait_until(Duration::from_secs(10), "each key has one owner", || each_held_once(&all, &keys)).await;
     let sides = [(1, 3), (1, 4), (2, 3), (2, 4)];
     for (one, other) in sides {
         network.cut(addr(one), addr(other));
     }
-    within(Duration::from_secs(12), "the sides lose each other", || {
+    wait_until(Duration::from_secs(12), "the sides lose each other", || {
         all_see(&nodes[..2], &["a", "b"]) && all_see(&nodes[2..], &["c", "d"])
     })
     .await;
     for (one, other) in sides {
         network.heal(addr(one), addr(other));
     }
-    within(Duration::from_secs(10), "the sides merge and each key has one owner again", || {
+    wait_until(Duration::from_secs(10), "the sides merge and each key has one owner again", || {
         all_see(&nodes, &NAMES[..4]) && each_held_once(&all, &keys)
     })
     .await;
@@ -332,8 +346,10 @@ async fn graceful_leave_is_seen_immediately_and_is_not_a_loss() {
     let leaver = nodes.remove(0);
     let report = leaver.cluster.leave(Duration::from_secs(30)).await;
     assert!(report.drained);
-    within(Duration::from_millis(200), "all nodes have seen the leave", || all_see(&nodes, &["b", "c", "d"]))
-        .await;
+    wait_until(Duration::from_millis(200), "all nodes have seen the leave", || {
+        all_see(&nodes, &["b", "c", "d"])
+    })
+    .await;
     leaver.crash();
     tokio::time::sleep(Duration::from_secs(20)).await;
     assert!(all_see(&nodes, &["b", "c", "d"]), "gossip must not revive the node");
@@ -346,9 +362,9 @@ async fn same_name_at_new_address_replaces_old_process() {
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
     nodes[2].crash();
-    let reborn = MemoryNode::start(&network, &clock, "c", addr(9), &[addr(1), addr(2)]);
-    within(Duration::from_secs(3), "the new c has joined", || {
-        [&nodes[0], &nodes[1], &reborn].iter().all(|node| {
+    let restarted = MemoryNode::start(&network, &clock, "c", addr(9), &[addr(1), addr(2)]);
+    wait_until(Duration::from_secs(3), "the new c has joined", || {
+        [&nodes[0], &nodes[1], &restarted].iter().all(|node| {
             participants(&node.cluster) == ["a", "b", "c"]
                 && node.cluster.peers().iter().any(|peer| peer.name == "c" && peer.addr == addr(9))
         })
@@ -363,9 +379,9 @@ async fn name_is_reclaimed_after_clock_goes_back() {
     let nodes = cluster(&network, &cluster_clock, 2).await;
     nodes[1].crash();
     let yesterday = Clock::virtual_from(Duration::from_secs(1_600_000_000));
-    let reborn = MemoryNode::start(&network, &yesterday, "b", addr(2), &[addr(1)]);
-    within(Duration::from_secs(5), "b has rejoined", || {
-        participants(&nodes[0].cluster) == ["a", "b"] && participants(&reborn.cluster) == ["a", "b"]
+    let restarted = MemoryNode::start(&network, &yesterday, "b", addr(2), &[addr(1)]);
+    wait_until(Duration::from_secs(5), "b has rejoined", || {
+        participants(&nodes[0].cluster) == ["a", "b"] && participants(&restarted.cluster) == ["a", "b"]
     })
     .await;
 }
@@ -375,8 +391,8 @@ async fn duplicate_name_stays_viewer_until_first_process_is_gone() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 2).await;
-    let twin = MemoryNode::start(&network, &clock, "b", addr(7), &[addr(1)]);
-    let mut events = twin.cluster.join_events();
+    let duplicate = MemoryNode::start(&network, &clock, "b", addr(7), &[addr(1)]);
+    let mut events = duplicate.cluster.join_events();
     let cause = loop {
         if let JoinEvent::Failed { step: Step::Conflict, cause, remedy, .. } = events.recv().await.unwrap() {
             assert!(remedy.contains("--cluster.node-name"), "{remedy}");
@@ -385,8 +401,8 @@ async fn duplicate_name_stays_viewer_until_first_process_is_gone() {
     };
     assert!(cause.contains("\"b\"") && cause.contains("10.0.0.2"), "{cause}");
     tokio::time::sleep(Duration::from_secs(30)).await;
-    assert_eq!(names(&twin.cluster, |peer| peer.state == State::Viewer), ["b"]);
-    assert_eq!(twin.metric("collector_cluster_name_conflict"), Some(1.0));
+    assert_eq!(names(&duplicate.cluster, |peer| peer.state == State::Viewer), ["b"]);
+    assert_eq!(duplicate.metric("collector_cluster_name_conflict"), Some(1.0));
     assert!(all_see(&nodes, &["a", "b"]));
     assert!(
         nodes[0]
@@ -397,11 +413,11 @@ async fn duplicate_name_stays_viewer_until_first_process_is_gone() {
             > 0.0
     );
     nodes[1].crash();
-    within(Duration::from_secs(6), "the second process takes the name", || {
-        participants(&twin.cluster) == ["a", "b"] && participants(&nodes[0].cluster) == ["a", "b"]
+    wait_until(Duration::from_secs(6), "the second process takes the name", || {
+        participants(&duplicate.cluster) == ["a", "b"] && participants(&nodes[0].cluster) == ["a", "b"]
     })
     .await;
-    assert_eq!(twin.metric("collector_cluster_name_conflict"), Some(0.0));
+    assert_eq!(duplicate.metric("collector_cluster_name_conflict"), Some(0.0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -411,9 +427,9 @@ async fn duplicate_name_cannot_join_via_address_of_lost_node() {
     let nodes = cluster(&network, &clock, 3).await;
     nodes[2].crash();
     tokio::time::sleep(Duration::from_secs(20)).await;
-    let twin = MemoryNode::start(&network, &clock, "b", addr(3), &[addr(1), addr(2)]);
+    let duplicate = MemoryNode::start(&network, &clock, "b", addr(3), &[addr(1), addr(2)]);
     tokio::time::sleep(Duration::from_secs(60)).await;
-    assert_eq!(names(&twin.cluster, |peer| peer.state == State::Viewer), ["b"]);
+    assert_eq!(names(&duplicate.cluster, |peer| peer.state == State::Viewer), ["b"]);
     assert_eq!(nodes[1].metric("collector_cluster_name_conflict"), Some(0.0));
     assert!(all_see(&nodes[..2], &["a", "b"]));
 }
@@ -427,16 +443,17 @@ async fn minimum_size_delays_only_a_new_cluster() {
         MemoryNode::start_with(&network, &clock, name, addr(last), &peers, |config| config.wait_for_size = 2)
     };
     let first = start("a", 1);
-    let component = Component::claim(&first.cluster, "scrape", &[1, 2, 3], 1_000);
-    within(Duration::from_secs(10), "a participates", || participants(&first.cluster) == ["a"]).await;
+    let component = MockComponent::claim(&first.cluster, "scrape", &[1, 2, 3], 1_000);
+    wait_until(Duration::from_secs(10), "a participates", || participants(&first.cluster) == ["a"]).await;
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(first.metric("cluster_ready_for_traffic"), Some(0.0));
     assert_eq!(component.keys(), [0; 0]);
     let second = start("b", 2);
-    let other = Component::claim(&second.cluster, "scrape", &[1, 2, 3], 1_000);
-    within(Duration::from_secs(10), "both work", || each_held_once(&[&component, &other], &[1, 2, 3])).await;
+    let other = MockComponent::claim(&second.cluster, "scrape", &[1, 2, 3], 1_000);
+    wait_until(Duration::from_secs(10), "both work", || each_held_once(&[&component, &other], &[1, 2, 3]))
+        .await;
     second.crash();
-    within(Duration::from_secs(10), "a holds all keys", || component.keys() == [1, 2, 3]).await;
+    wait_until(Duration::from_secs(10), "a holds all keys", || component.keys() == [1, 2, 3]).await;
     assert_eq!(first.metric("cluster_ready_for_traffic"), Some(1.0));
 }
 
@@ -448,10 +465,10 @@ async fn undersized_cluster_starts_after_wait_timeout() {
         config.wait_for_size = 3;
         config.wait_timeout = Duration::from_secs(20);
     });
-    let component = Component::claim(&node.cluster, "scrape", &[1], 1_000);
+    let component = MockComponent::claim(&node.cluster, "scrape", &[1], 1_000);
     tokio::time::sleep(Duration::from_secs(19)).await;
     assert_eq!(component.keys(), [0; 0]);
-    within(Duration::from_secs(3), "the node holds the key", || component.keys() == [1]).await;
+    wait_until(Duration::from_secs(3), "the node holds the key", || component.keys() == [1]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -462,11 +479,11 @@ async fn viewer_owns_nothing_until_it_participates() {
     let registry = prometheus::Registry::new();
     let handle = tokio::runtime::Handle::current();
     let node = cluster::Cluster::start_in_memory(config, &network, clock, &registry, &handle).unwrap();
-    let component = Component::claim(&node, "scrape", &[1], 1_000);
+    let component = MockComponent::claim(&node, "scrape", &[1], 1_000);
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(component.keys(), [0; 0]);
     node.participate();
-    within(Duration::from_secs(3), "the node holds the key", || component.keys() == [1]).await;
+    wait_until(Duration::from_secs(3), "the node holds the key", || component.keys() == [1]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -476,9 +493,9 @@ async fn stalled_cluster_fences_resyncs_and_resumes() {
     let nodes = cluster(&network, &clock, 3).await;
     let keys: Vec<u64> = (0..30).collect();
     let components: Vec<_> =
-        nodes.iter().map(|node| Component::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
+        nodes.iter().map(|node| MockComponent::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
     let all: Vec<_> = components.iter().collect();
-    within(Duration::from_secs(10), "each key has one owner", || each_held_once(&all, &keys)).await;
+    wait_until(Duration::from_secs(10), "each key has one owner", || each_held_once(&all, &keys)).await;
     let before: Vec<_> = components.iter().flat_map(leases).collect();
     // All processes stall for 4 s. When they resume, none knows what the others did in the meantime.
     tokio::time::advance(Duration::from_secs(4)).await;
@@ -486,14 +503,19 @@ async fn stalled_cluster_fences_resyncs_and_resumes() {
         before.iter().all(|lease| !lease.begin(u64::MAX - 1)),
         "no slot may begin before the node has synchronized"
     );
-    within(Duration::from_secs(10), "each key has one owner again", || each_held_once(&all, &keys)).await;
+    wait_until(Duration::from_secs(10), "each key has one owner again", || each_held_once(&all, &keys)).await;
     assert!(before.iter().all(|lease| !lease.is_held()), "the old leases must be closed");
     assert_eq!(nodes[0].metric("collector_cluster_fences_total"), Some(1.0));
-    let fenced =
-        components[0].state.lock().stops.iter().filter(|(_, why)| *why == cluster::Stopping::Fenced).count();
+    let fenced = components[0]
+        .state
+        .lock()
+        .stops
+        .iter()
+        .filter(|(_, reason)| *reason == cluster::StopCause::Fenced)
+        .count();
     assert!(fenced > 0, "the component must receive stop events");
 
-    fn leases(component: &Component) -> Vec<cluster::Lease> {
+    fn leases(component: &MockComponent) -> Vec<cluster::Lease> {
         component.state.lock().leases.values().map(|(lease, _)| lease.clone()).collect()
     }
 }
@@ -503,14 +525,14 @@ async fn single_node_leaves_immediately_with_its_keys() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 1).await;
-    let component = Component::claim(&nodes[0].cluster, "scrape", &[1, 2], 1_000);
-    within(Duration::from_secs(5), "the node holds all keys", || component.keys() == [1, 2]).await;
+    let component = MockComponent::claim(&nodes[0].cluster, "scrape", &[1, 2], 1_000);
+    wait_until(Duration::from_secs(5), "the node holds all keys", || component.keys() == [1, 2]).await;
     let start = tokio::time::Instant::now();
     let report = nodes[0].cluster.leave(Duration::from_secs(60)).await;
     assert!(start.elapsed() < Duration::from_secs(1), "a single node must not wait: {:?}", start.elapsed());
     assert_eq!((report.drained, report.keys_left), (true, 2));
-    within(Duration::from_secs(1), "all leases are closed", || component.keys().is_empty()).await;
-    within(Duration::from_secs(1), "the component's event stream ends", || component.state.lock().ended)
+    wait_until(Duration::from_secs(1), "all leases are closed", || component.keys().is_empty()).await;
+    wait_until(Duration::from_secs(1), "the component's event stream ends", || component.state.lock().ended)
         .await;
 }
 
@@ -519,11 +541,11 @@ async fn newer_process_keeps_name_when_clusters_merge() {
     let network = Network::new();
     let clock = clock();
     let older = MemoryNode::start(&network, &clock, "b", addr(2), &[]);
-    let component = Component::claim(&older.cluster, "scrape", &[1, 2, 3], 1_000);
-    within(Duration::from_secs(5), "the older b scrapes", || component.keys() == [1, 2, 3]).await;
+    let component = MockComponent::claim(&older.cluster, "scrape", &[1, 2, 3], 1_000);
+    wait_until(Duration::from_secs(5), "the older b scrapes", || component.keys() == [1, 2, 3]).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     let newer = MemoryNode::start(&network, &clock, "b", addr(4), &[]);
-    within(Duration::from_secs(5), "the newer b starts another cluster", || {
+    wait_until(Duration::from_secs(5), "the newer b starts another cluster", || {
         participants(&newer.cluster) == ["b"]
     })
     .await;
@@ -531,19 +553,20 @@ async fn newer_process_keeps_name_when_clusters_merge() {
     // A node that meets the newer process first rejects the older one once they are in contact.
     network.cut(addr(2), addr(5));
     let bridge = MemoryNode::start(&network, &clock, "y", addr(5), &[addr(4)]);
-    within(Duration::from_secs(5), "y joins the newer b", || participants(&bridge.cluster) == ["b", "y"])
+    wait_until(Duration::from_secs(5), "y joins the newer b", || participants(&bridge.cluster) == ["b", "y"])
         .await;
     network.heal(addr(2), addr(5));
     let third = MemoryNode::start(&network, &clock, "z", addr(6), &[addr(2), addr(5)]);
-    within(Duration::from_secs(20), "the older b releases its keys", || component.keys().is_empty()).await;
+    wait_until(Duration::from_secs(20), "the older b releases its keys", || component.keys().is_empty())
+        .await;
     for node in [&newer, &bridge, &third] {
-        within(Duration::from_secs(20), "the newer b has the name", || {
+        wait_until(Duration::from_secs(20), "the newer b has the name", || {
             participants(&node.cluster) == ["b", "y", "z"]
                 && node.cluster.peers().iter().any(|peer| peer.name == "b" && peer.addr == addr(4))
         })
         .await;
     }
-    within(Duration::from_secs(1), "the older b reports the conflict", || {
+    wait_until(Duration::from_secs(1), "the older b reports the conflict", || {
         older.metric("collector_cluster_name_conflict") == Some(1.0)
             && names(&older.cluster, |peer| peer.is_self && peer.state == State::Viewer) == ["b"]
     })
@@ -578,12 +601,12 @@ async fn target_set_mismatch_is_reported_after_two_minutes() {
     let peer = |node: usize, name: &str| {
         nodes[node].cluster.peers().iter().find(|peer| peer.name == name).unwrap().clone()
     };
-    let shown: Vec<_> =
+    let observed: Vec<_> =
         NAMES[..3].iter().map(|name| (peer(0, name).keys, peer(0, name).keys_differ)).collect();
-    assert_eq!(shown, [(Some(49), false), (Some(49), false), (Some(38), true)]);
+    assert_eq!(observed, [(Some(49), false), (Some(49), false), (Some(38), true)]);
     assert!(peer(2, "a").keys_differ && !peer(2, "c").keys_differ, "c must see the other nodes as differing");
     nodes[2].cluster.set_config_hash("def");
-    within(Duration::from_secs(3), "a different configuration clears the mismatch", || {
+    wait_until(Duration::from_secs(3), "a different configuration clears the mismatch", || {
         mismatches() == [0.0; 3]
     })
     .await;
@@ -591,7 +614,7 @@ async fn target_set_mismatch_is_reported_after_two_minutes() {
     tokio::time::sleep(Duration::from_secs(125)).await;
     assert_eq!(mismatches(), [1.0, 1.0, 2.0]);
     set(&claims[2], 0..49);
-    within(Duration::from_secs(12), "the target sets match", || mismatches() == [0.0; 3]).await;
+    wait_until(Duration::from_secs(12), "the target sets match", || mismatches() == [0.0; 3]).await;
     assert!(!peer(0, "c").keys_differ);
     assert!(
         tokio::time::timeout(Duration::from_secs(5), claims[0].next_event()).await.is_ok(),
@@ -609,33 +632,36 @@ async fn clock_skew_is_reported_on_both_nodes() {
         MemoryNode::start(&network, &ahead, "b", addr(2), &peers),
         MemoryNode::start(&network, &clock(), "c", addr(3), &peers),
     ];
-    within(Duration::from_secs(8), "all are participants", || all_see(&nodes, &NAMES[..3])).await;
+    wait_until(Duration::from_secs(8), "all are participants", || all_see(&nodes, &NAMES[..3])).await;
     let skew = |node: &MemoryNode, peer: &str| {
         node.metric(&format!("collector_cluster_clock_skew_seconds{{cluster_name=\"test\",peer=\"{peer}\"}}"))
     };
-    within(Duration::from_secs(8), "all skews are known", || {
+    wait_until(Duration::from_secs(8), "all skews are known", || {
         [(0, "b"), (0, "c"), (1, "a"), (1, "c"), (2, "a"), (2, "b")]
             .iter()
             .all(|(node, peer)| skew(&nodes[*node], peer).is_some())
     })
     .await;
-    let near = |got: Option<f64>, expected: f64| got.is_some_and(|got| (got - expected).abs() < 0.05);
+    let near =
+        |actual: Option<f64>, expected: f64| actual.is_some_and(|actual| (actual - expected).abs() < 0.05);
     assert!(
         near(skew(&nodes[0], "b"), 3.0) && near(skew(&nodes[1], "a"), -3.0),
         "{:?}",
         skew(&nodes[0], "b")
     );
     assert!(near(skew(&nodes[0], "c"), 0.0));
-    let told: Vec<_> =
+    let skews: Vec<_> =
         nodes[0].cluster.peers().iter().map(|peer| (peer.name.clone(), peer.clock_ahead_ms)).collect();
     assert!(
-        matches!(&told[..], [(_, None), (b, Some(2_950..3_050)), (_, Some(-50..50))] if b == "b"),
-        "{told:?}"
+        matches!(&skews[..], [(_, None), (b, Some(2_950..3_050)), (_, Some(-50..50))] if b == "b"),
+        "{skews:?}"
     );
 
     nodes[1].crash();
-    within(Duration::from_secs(20), "the lost node's series is removed", || skew(&nodes[0], "b").is_none())
-        .await;
+    wait_until(Duration::from_secs(20), "the lost node's series is removed", || {
+        skew(&nodes[0], "b").is_none()
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -644,10 +670,10 @@ async fn missing_stream_raises_health_score() {
     let clock = clock();
     let nodes = cluster(&network, &clock, 3).await;
     let score = || nodes[0].metric("cluster_node_gossip_health_score").unwrap();
-    within(Duration::from_secs(4), "all streams are open", || score() == 0.0).await;
+    wait_until(Duration::from_secs(4), "all streams are open", || score() == 0.0).await;
     network.cut(addr(1), addr(2));
     network.reset(addr(1), addr(2));
-    within(Duration::from_secs(5), "the missing stream counts", || score() == 1.0).await;
+    wait_until(Duration::from_secs(5), "the missing stream counts", || score() == 1.0).await;
     network.heal(addr(1), addr(2));
-    within(Duration::from_secs(10), "the stream is open again", || score() == 0.0).await;
+    wait_until(Duration::from_secs(10), "the stream is open again", || score() == 0.0).await;
 }

@@ -6,7 +6,9 @@ use std::{
     time::Duration,
 };
 
-use crate::harness::{Component, MemoryNode, clock, each_held_once, memory_addr, participants, within};
+use crate::harness::{
+    MemoryNode, MockComponent, clock, each_held_once, memory_addr, participants, wait_until,
+};
 use cluster::{Basis, Clock, domain_of_rank, memory::Network};
 
 const DOMAIN: &str = "prometheus.scrape.pods";
@@ -14,7 +16,7 @@ const KEYS: u64 = 200;
 
 /// The time within which a table must be written and applied: membership stabilises, reports arrive and keys
 /// move.
-const BALANCED: Duration = Duration::from_secs(90);
+const BALANCE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Every tenth key is as heavy as all light ones of a node together.
 fn weight(key: u64) -> u64 {
@@ -25,57 +27,60 @@ fn keys() -> Vec<u64> {
     (0..KEYS).collect()
 }
 
-struct Running {
+struct TestNode {
     node: MemoryNode,
-    component: Component,
+    component: MockComponent,
 }
 
-fn running(network: &Network, clock: &Clock, index: u8, peers: &[std::net::SocketAddr]) -> Running {
+fn start_node(network: &Network, clock: &Clock, index: u8, peers: &[std::net::SocketAddr]) -> TestNode {
     let node = MemoryNode::start(network, clock, &format!("node-{index}"), memory_addr(index + 1), peers);
-    discovered(node, weight)
+    with_discovered_keys(node, weight)
 }
 
 /// Returns a node that has discovered the keys and weighs those that it holds.
-fn discovered(node: MemoryNode, weight: fn(u64) -> u64) -> Running {
+fn with_discovered_keys(node: MemoryNode, weight: fn(u64) -> u64) -> TestNode {
     let claims = node.cluster.claims(DOMAIN);
-    let component = Component::default();
+    let component = MockComponent::default();
     let weighed = component.clone();
-    claims.weigh_with(move || weighed.keys().into_iter().map(|key| (key, weight(key))).collect());
-    let component = Component::run_as(component, claims, &keys(), 10_000);
-    Running { node, component }
+    claims.set_weigher(move || weighed.keys().into_iter().map(|key| (key, weight(key))).collect());
+    let component = MockComponent::run_as(component, claims, &keys(), 10_000);
+    TestNode { node, component }
 }
 
-async fn cluster(network: &Network, clock: &Clock, size: u8) -> Vec<Running> {
+async fn cluster(network: &Network, clock: &Clock, size: u8) -> Vec<TestNode> {
     let peers: Vec<_> = (1..=size).map(memory_addr).collect();
-    let nodes: Vec<_> = (0..size).map(|index| running(network, clock, index, &peers)).collect();
-    within(Duration::from_secs(20), "all nodes see each other", || {
-        nodes.iter().all(|running| participants(&running.node.cluster).len() == usize::from(size))
+    let nodes: Vec<_> = (0..size).map(|index| start_node(network, clock, index, &peers)).collect();
+    wait_until(Duration::from_secs(20), "all nodes see each other", || {
+        nodes.iter().all(|start_node| participants(&start_node.node.cluster).len() == usize::from(size))
     })
     .await;
     nodes
 }
 
-fn owners(nodes: &[Running]) -> BTreeMap<u64, String> {
-    let named = |running: &Running| {
-        let name = running.node.cluster.peers().iter().find(|peer| peer.is_self).unwrap().name.clone();
-        running.component.keys().into_iter().map(move |key| (key, name.clone())).collect::<Vec<_>>()
+fn owners(nodes: &[TestNode]) -> BTreeMap<u64, String> {
+    let named = |start_node: &TestNode| {
+        let name = start_node.node.cluster.peers().iter().find(|peer| peer.is_self).unwrap().name.clone();
+        start_node.component.keys().into_iter().map(move |key| (key, name.clone())).collect::<Vec<_>>()
     };
     nodes.iter().flat_map(named).collect()
 }
 
 /// The largest load over the mean.
-fn ratio(nodes: &[Running]) -> f64 {
-    let load = |running: &Running| running.component.keys().into_iter().map(weight).sum::<u64>();
+fn ratio(nodes: &[TestNode]) -> f64 {
+    let load = |start_node: &TestNode| start_node.component.keys().into_iter().map(weight).sum::<u64>();
     let loads: Vec<_> = nodes.iter().map(load).collect();
     *loads.iter().max().unwrap() as f64 * loads.len() as f64 / loads.iter().sum::<u64>() as f64
 }
 
-fn settled(nodes: &[Running]) -> bool {
-    each_held_once(&nodes.iter().map(|running| &running.component).collect::<Vec<_>>(), &keys())
+fn each_key_has_one_owner(nodes: &[TestNode]) -> bool {
+    each_held_once(&nodes.iter().map(|start_node| &start_node.component).collect::<Vec<_>>(), &keys())
 }
 
-fn epochs(nodes: &[Running]) -> BTreeSet<u64> {
-    nodes.iter().map(|each| each.node.metric("collector_cluster_placement_epoch").unwrap() as u64).collect()
+fn epochs(nodes: &[TestNode]) -> BTreeSet<u64> {
+    nodes
+        .iter()
+        .map(|test_node| test_node.node.metric("collector_cluster_placement_epoch").unwrap() as u64)
+        .collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -83,14 +88,18 @@ async fn first_node_writes_balancing_table_that_all_use() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 4).await;
-    within(BALANCED, "the load is even", || settled(&nodes) && ratio(&nodes) <= 1.15).await;
-    within(BALANCED, "all nodes have the same table", || {
+    wait_until(BALANCE_TIMEOUT, "the load is even", || {
+        each_key_has_one_owner(&nodes) && ratio(&nodes) <= 1.15
+    })
+    .await;
+    wait_until(BALANCE_TIMEOUT, "all nodes have the same table", || {
         epochs(&nodes).len() == 1 && !epochs(&nodes).contains(&0)
     })
     .await;
-    let knows =
-        |each: &Running| (1.0..=1.25).contains(&each.node.metric("collector_cluster_load_ratio").unwrap());
-    within(BALANCED, "each node reports the load ratio", || nodes.iter().all(knows)).await;
+    let reports_ratio = |test_node: &TestNode| {
+        (1.0..=1.25).contains(&test_node.node.metric("collector_cluster_load_ratio").unwrap())
+    };
+    wait_until(BALANCE_TIMEOUT, "each node reports the load ratio", || nodes.iter().all(reports_ratio)).await;
     let bases: BTreeSet<_> =
         nodes[3].node.cluster.owners().await.into_iter().map(|owner| format!("{:?}", owner.basis)).collect();
     assert_eq!(bases, ["Ring".to_owned(), "Table".to_owned()].into());
@@ -106,13 +115,24 @@ async fn next_node_becomes_author_after_crash() {
     let network = Network::new();
     let clock = clock();
     let mut nodes = cluster(&network, &clock, 5).await;
-    within(BALANCED, "the load is even", || settled(&nodes) && ratio(&nodes) <= 1.15).await;
+    wait_until(BALANCE_TIMEOUT, "the load is even", || {
+        each_key_has_one_owner(&nodes) && ratio(&nodes) <= 1.15
+    })
+    .await;
     let before = epochs(&nodes);
     nodes.remove(0).node.crash();
-    within(Duration::from_secs(20), "the remaining nodes hold all keys", || settled(&nodes)).await;
-    within(BALANCED, "the load is even again", || settled(&nodes) && ratio(&nodes) <= 1.15).await;
-    within(BALANCED, "all nodes use a newer table", || epochs(&nodes).len() == 1 && epochs(&nodes) > before)
-        .await;
+    wait_until(Duration::from_secs(20), "the remaining nodes hold all keys", || {
+        each_key_has_one_owner(&nodes)
+    })
+    .await;
+    wait_until(BALANCE_TIMEOUT, "the load is even again", || {
+        each_key_has_one_owner(&nodes) && ratio(&nodes) <= 1.15
+    })
+    .await;
+    wait_until(BALANCE_TIMEOUT, "all nodes use a newer table", || {
+        epochs(&nodes).len() == 1 && epochs(&nodes) > before
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -120,17 +140,23 @@ async fn forecast_predicts_keys_of_new_node() {
     let network = Network::new();
     let clock = clock();
     let mut nodes = cluster(&network, &clock, 4).await;
-    within(BALANCED, "the load is even", || settled(&nodes) && ratio(&nodes) <= 1.15).await;
+    wait_until(BALANCE_TIMEOUT, "the load is even", || {
+        each_key_has_one_owner(&nodes) && ratio(&nodes) <= 1.15
+    })
+    .await;
     let forecast = nodes[2].node.cluster.forecast(&["node-4".to_owned()], &[]).await.unwrap();
     let before = owners(&nodes);
-    let peers: Vec<_> = nodes.iter().map(|running| running.node.addr).collect();
-    nodes.push(running(&network, &clock, 4, &peers));
+    let peers: Vec<_> = nodes.iter().map(|start_node| start_node.node.addr).collect();
+    nodes.push(start_node(&network, &clock, 4, &peers));
     let expected: BTreeMap<_, _> =
         forecast.moves.iter().map(|step| (step.key, step.to.to_string())).collect();
-    let moved = |nodes: &[Running]| -> BTreeMap<u64, String> {
+    let moved = |nodes: &[TestNode]| -> BTreeMap<u64, String> {
         owners(nodes).into_iter().filter(|(key, owner)| before[key] != *owner).collect()
     };
-    within(BALANCED, "the moves match the forecast", || settled(&nodes) && moved(&nodes) == expected).await;
+    wait_until(BALANCE_TIMEOUT, "the moves match the forecast", || {
+        each_key_has_one_owner(&nodes) && moved(&nodes) == expected
+    })
+    .await;
     tokio::time::sleep(Duration::from_secs(120)).await;
     assert_eq!(moved(&nodes), expected, "no further keys may move");
     assert_eq!(forecast.after.len(), 5);
@@ -143,13 +169,13 @@ fn giant(key: u64) -> u64 {
 }
 
 /// Returns whether the giant's node holds little else, and each other node its share of the rest.
-fn shared_beside_the_giant(nodes: &[Running]) -> bool {
+fn is_balanced_around_giant(nodes: &[TestNode]) -> bool {
     let share = (KEYS as usize - 1) / (nodes.len() - 1);
-    let is_fair = |running: &Running| match running.component.keys() {
+    let is_fair = |start_node: &TestNode| match start_node.component.keys() {
         keys if keys.contains(&0) => keys.len() <= 1 + share / 5,
         keys => keys.len().abs_diff(share) <= share / 5,
     };
-    settled(nodes) && nodes.iter().all(is_fair)
+    each_key_has_one_owner(nodes) && nodes.iter().all(is_fair)
 }
 
 #[tokio::test(start_paused = true)]
@@ -160,8 +186,9 @@ async fn new_node_gets_share_despite_giant_within_a_minute() {
     let start = |index: u8| {
         MemoryNode::start(&network, &clock, &format!("node-{index}"), memory_addr(index + 1), &peers)
     };
-    let mut nodes: Vec<_> = (0..4).map(|index| discovered(start(index), giant)).collect();
-    within(BALANCED, "the other nodes share the light keys", || shared_beside_the_giant(&nodes)).await;
+    let mut nodes: Vec<_> = (0..4).map(|index| with_discovered_keys(start(index), giant)).collect();
+    wait_until(BALANCE_TIMEOUT, "the other nodes share the light keys", || is_balanced_around_giant(&nodes))
+        .await;
     // Wait until the last table has been applied.
     tokio::time::sleep(Duration::from_secs(120)).await;
     let forecast = nodes[1].node.cluster.forecast(&["node-4".to_owned()], &[]).await.unwrap();
@@ -169,18 +196,19 @@ async fn new_node_gets_share_despite_giant_within_a_minute() {
     // The new participant has discovered nothing yet, so it gets no keys and the others stay balanced.
     let newcomer = start(4);
     tokio::time::sleep(Duration::from_secs(120)).await;
-    assert!(shared_beside_the_giant(&nodes));
-    nodes.push(discovered(newcomer, giant));
-    within(Duration::from_secs(60), "the newcomer has its share", || shared_beside_the_giant(&nodes)).await;
-    let foretold: BTreeMap<_, _> =
+    assert!(is_balanced_around_giant(&nodes));
+    nodes.push(with_discovered_keys(newcomer, giant));
+    wait_until(Duration::from_secs(60), "the newcomer has its share", || is_balanced_around_giant(&nodes))
+        .await;
+    let predicted: BTreeMap<_, _> =
         forecast.after.iter().map(|(node, (keys, _))| (node.to_string(), *keys)).collect();
-    let mut real = BTreeMap::new();
-    owners(&nodes).into_values().for_each(|node| *real.entry(node).or_default() += 1);
+    let mut actual = BTreeMap::new();
+    owners(&nodes).into_values().for_each(|node| *actual.entry(node).or_default() += 1);
     // Some of the ring's keys moved twice, because the new node had not discovered them at first.
     let is_close = |(node, keys): (&String, &usize)| {
-        foretold.get(node).is_some_and(|expected| expected.abs_diff(*keys) <= 2)
+        predicted.get(node).is_some_and(|expected| expected.abs_diff(*keys) <= 2)
     };
-    assert!(real.len() == 5 && real.iter().all(is_close), "{foretold:?} {real:?}");
+    assert!(actual.len() == 5 && actual.iter().all(is_close), "{predicted:?} {actual:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -206,13 +234,19 @@ async fn candidates_start_with_owner_and_include_basis() {
     let network = Network::new();
     let clock = clock();
     let nodes = cluster(&network, &clock, 4).await;
-    within(BALANCED, "the load is even", || settled(&nodes) && ratio(&nodes) <= 1.15).await;
+    wait_until(BALANCE_TIMEOUT, "the load is even", || {
+        each_key_has_one_owner(&nodes) && ratio(&nodes) <= 1.15
+    })
+    .await;
     let owners = owners(&nodes);
     for key in 0..KEYS {
-        let line = nodes[1].node.cluster.candidates(DOMAIN, key).await;
-        assert_eq!(*line[0].name, *owners[&key], "key {key}: {line:?}");
-        assert!(matches!(line[0].basis, Basis::Ring | Basis::Table) && line[0].knows);
-        assert!(line.len() == 4 && line[1..].iter().all(|candidacy| candidacy.basis == Basis::Fallback));
+        let candidates = nodes[1].node.cluster.candidates(DOMAIN, key).await;
+        assert_eq!(*candidates[0].name, *owners[&key], "key {key}: {candidates:?}");
+        assert!(matches!(candidates[0].basis, Basis::Ring | Basis::Table) && candidates[0].discovered);
+        assert!(
+            candidates.len() == 4
+                && candidates[1..].iter().all(|candidate| candidate.basis == Basis::Fallback)
+        );
     }
 }
 
@@ -235,19 +269,22 @@ async fn replicas_are_complete_and_in_different_zones() {
             )
         })
         .collect();
-    let claim = |rank: u32| -> Vec<Component> {
+    let claim = |rank: u32| -> Vec<MockComponent> {
         nodes
             .iter()
-            .map(|node| Component::claim(&node.cluster, &domain_of_rank(DOMAIN, rank), &keys(), 10_000))
+            .map(|node| MockComponent::claim(&node.cluster, &domain_of_rank(DOMAIN, rank), &keys(), 10_000))
             .collect()
     };
-    let copies = [claim(0), claim(1)];
-    let whole = |copies: &[Component]| each_held_once(&copies.iter().collect::<Vec<_>>(), &keys());
-    within(BALANCED, "each replica of each key has one owner", || whole(&copies[0]) && whole(&copies[1]))
-        .await;
+    let replicas = [claim(0), claim(1)];
+    let is_complete =
+        |replicas: &[MockComponent]| each_held_once(&replicas.iter().collect::<Vec<_>>(), &keys());
+    wait_until(BALANCE_TIMEOUT, "each replica of each key has one owner", || {
+        is_complete(&replicas[0]) && is_complete(&replicas[1])
+    })
+    .await;
     for key in keys() {
         let [first, second] =
-            [0, 1].map(|rank| copies[rank].iter().position(|node| node.keys().contains(&key)).unwrap());
+            [0, 1].map(|rank| replicas[rank].iter().position(|node| node.keys().contains(&key)).unwrap());
         assert_ne!(
             first % 2,
             second % 2,
@@ -256,9 +293,11 @@ async fn replicas_are_complete_and_in_different_zones() {
     }
     assert_eq!(nodes[0].cluster.peers()[3].zone, "south");
     nodes[2].crash();
-    let left = |copies: &[Component]| whole(&[copies[0].clone(), copies[1].clone(), copies[3].clone()]);
-    within(BALANCED, "the other nodes hold the crashed node's replicas", || {
-        left(&copies[0]) && left(&copies[1])
+    let left = |replicas: &[MockComponent]| {
+        is_complete(&[replicas[0].clone(), replicas[1].clone(), replicas[3].clone()])
+    };
+    wait_until(BALANCE_TIMEOUT, "the other nodes hold the crashed node's replicas", || {
+        left(&replicas[0]) && left(&replicas[1])
     })
     .await;
 }

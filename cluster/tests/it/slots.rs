@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use crate::harness::{MemoryNode, clock, memory_addr as addr, participants, within};
+use crate::harness::{MemoryNode, clock, memory_addr as addr, participants, wait_until};
 use bytes::Bytes;
 use cluster::{
     ClaimEvent, Claims, Clock, Lease, Protocols, StartEvent, memory::Network, ownership::KeySpec,
@@ -22,23 +22,23 @@ use tokio::task::{AbortHandle, JoinSet};
 const INTERVAL_MS: u64 = 1_000;
 
 /// By key and slot: the nodes that began it.
-type Begun = BTreeMap<(u64, u64), Vec<String>>;
+type StartedSlots = BTreeMap<(u64, u64), Vec<String>>;
 
 /// Records which node started each slot of each key.
 #[derive(Clone, Default)]
 struct Ledger {
-    begun: Arc<Mutex<Begun>>,
+    started: Arc<Mutex<StartedSlots>>,
 }
 
 impl Ledger {
-    fn note(&self, key: u64, slot: u64, node: &str) {
-        self.begun.lock().entry((key, slot)).or_default().push(node.to_owned());
+    fn record(&self, key: u64, slot: u64, node: &str) {
+        self.started.lock().entry((key, slot)).or_default().push(node.to_owned());
     }
 
     /// Slots begun more than once.
-    fn doubled(&self) -> Vec<((u64, u64), Vec<String>)> {
-        let begun = self.begun.lock();
-        begun
+    fn duplicated(&self) -> Vec<((u64, u64), Vec<String>)> {
+        let started = self.started.lock();
+        started
             .iter()
             .filter(|(_, nodes)| nodes.len() > 1)
             .map(|(slot, nodes)| (*slot, nodes.clone()))
@@ -47,9 +47,9 @@ impl Ledger {
 
     /// Returns the slots between a key's first and last that no node started.
     fn missed(&self) -> Vec<(u64, u64)> {
-        let begun = self.begun.lock();
+        let started = self.started.lock();
         let mut by_key: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
-        for (key, slot) in begun.keys() {
+        for (key, slot) in started.keys() {
             by_key.entry(*key).or_default().push(*slot);
         }
         let gaps = by_key.into_iter().flat_map(|(key, slots)| {
@@ -60,7 +60,7 @@ impl Ledger {
     }
 
     fn len(&self) -> usize {
-        self.begun.lock().len()
+        self.started.lock().len()
     }
 }
 
@@ -110,7 +110,7 @@ async fn scrape_loop(start: StartEvent, slots: SlotClock, clock: Clock, name: St
         let wait = slots.instant(slot).saturating_sub(clock.now().wall_ms);
         tokio::time::sleep(Duration::from_millis(wait)).await;
         if begin(&start.lease, slot) {
-            ledger.note(start.key, slot, &name);
+            ledger.record(start.key, slot, &name);
         }
         slot = slots.next_after(clock.now().wall_ms).max(slot + 1);
     }
@@ -139,7 +139,7 @@ impl Cluster {
         for last in 1..=size {
             cluster.join(last);
         }
-        cluster.settled().await;
+        cluster.wait_converged().await;
         cluster
     }
 
@@ -149,7 +149,7 @@ impl Cluster {
     }
 
     /// Joins a node that supports these protocol versions.
-    fn join_speaking(&mut self, last: u8, oldest: u32, newest: u32) {
+    fn join_with_protocols(&mut self, last: u8, oldest: u32, newest: u32) {
         let peers: Vec<_> = (1..=8).map(addr).collect();
         self.join_with(last, &peers, |config| config.protocols = Protocols::new(oldest, newest));
     }
@@ -169,15 +169,15 @@ impl Cluster {
     }
 
     /// Waits until every node sees all nodes.
-    async fn settled(&self) {
+    async fn wait_converged(&self) {
         let count = self.nodes.len();
-        within(Duration::from_secs(20), "all nodes see each other", || {
+        wait_until(Duration::from_secs(20), "all nodes see each other", || {
             self.nodes.values().all(|node| participants(&node.cluster).len() == count)
         })
         .await;
     }
 
-    async fn pass(&self, seconds: u64) {
+    async fn advance(&self, seconds: u64) {
         tokio::time::sleep(Duration::from_secs(seconds)).await;
     }
 
@@ -192,19 +192,19 @@ impl Cluster {
 #[tokio::test(start_paused = true)]
 async fn every_slot_starts_once_during_joins_and_leaves() {
     let mut cluster = Cluster::start(3, 60).await;
-    cluster.pass(5).await;
+    cluster.advance(5).await;
     let start = cluster.ledger.len();
     for last in 4..=6 {
         cluster.join(last);
-        cluster.pass(2).await;
+        cluster.advance(2).await;
     }
     for last in [2, 5, 1] {
         cluster.leave(last).await;
-        cluster.pass(1).await;
+        cluster.advance(1).await;
     }
     cluster.join(1);
-    cluster.pass(5).await;
-    assert_eq!(cluster.ledger.doubled(), []);
+    cluster.advance(5).await;
+    assert_eq!(cluster.ledger.duplicated(), []);
     assert_eq!(cluster.ledger.missed(), []);
     assert!(cluster.ledger.len() >= start + 60 * 13, "the cluster must have scraped throughout");
     let moved: f64 =
@@ -215,68 +215,71 @@ async fn every_slot_starts_once_during_joins_and_leaves() {
 #[tokio::test(start_paused = true)]
 async fn rolling_restart_misses_and_duplicates_no_slot() {
     let mut cluster = Cluster::start(4, 40).await;
-    cluster.pass(3).await;
+    cluster.advance(3).await;
     for last in [4, 3, 2, 1] {
         cluster.leave(last).await;
-        cluster.pass(1).await;
+        cluster.advance(1).await;
         cluster.join(last);
-        cluster.settled().await;
-        cluster.pass(2).await;
+        cluster.wait_converged().await;
+        cluster.advance(2).await;
     }
-    assert_eq!(cluster.ledger.doubled(), []);
+    assert_eq!(cluster.ledger.duplicated(), []);
     assert_eq!(cluster.ledger.missed(), []);
 }
 
 #[tokio::test(start_paused = true)]
 async fn rolling_protocol_upgrade_misses_and_duplicates_no_slot() {
     let mut cluster = Cluster::start(4, 40).await;
-    cluster.pass(3).await;
+    cluster.advance(3).await;
     // First roll out the release that supports both versions, then the one that drops the old version.
     for (oldest, newest) in [(1, 2), (2, 2)] {
         for last in [4, 3, 2, 1] {
             cluster.leave(last).await;
-            cluster.join_speaking(last, oldest, newest);
-            cluster.settled().await;
-            cluster.pass(2).await;
+            cluster.join_with_protocols(last, oldest, newest);
+            cluster.wait_converged().await;
+            cluster.advance(2).await;
         }
     }
-    assert_eq!(cluster.ledger.doubled(), []);
+    assert_eq!(cluster.ledger.duplicated(), []);
     assert_eq!(cluster.ledger.missed(), []);
-    let refusals = "collector_cluster_rejected_peers_total{cluster_name=\"test\",reason=\"version\"}";
-    let refused: f64 = cluster.nodes.values().map(|node| node.metric(refusals).unwrap()).sum();
-    assert_eq!(refused, 0.0, "no node may be rejected for its protocol version");
+    let metric_name = "collector_cluster_rejected_peers_total{cluster_name=\"test\",reason=\"version\"}";
+    let rejected: f64 = cluster.nodes.values().map(|node| node.metric(metric_name).unwrap()).sum();
+    assert_eq!(rejected, 0.0, "no node may be rejected for its protocol version");
 }
 
 #[tokio::test(start_paused = true)]
 async fn crash_duplicates_nothing_and_costs_only_detection_time() {
     let mut cluster = Cluster::start(4, 60).await;
-    cluster.pass(5).await;
-    assert_eq!((cluster.ledger.doubled().len(), cluster.ledger.missed().len()), (0, 0));
+    cluster.advance(5).await;
+    assert_eq!((cluster.ledger.duplicated().len(), cluster.ledger.missed().len()), (0, 0));
     cluster.nodes.remove(&2).unwrap().crash();
-    cluster.pass(10).await;
-    assert_eq!(cluster.ledger.doubled(), []);
+    cluster.advance(10).await;
+    assert_eq!(cluster.ledger.duplicated(), []);
     let missed = cluster.ledger.missed();
-    let most = missed.iter().fold(BTreeMap::<u64, usize>::new(), |mut by_key, (key, _)| {
+    let missed_by_key = missed.iter().fold(BTreeMap::<u64, usize>::new(), |mut by_key, (key, _)| {
         *by_key.entry(*key).or_default() += 1;
         by_key
     });
-    assert!(most.values().all(|count| *count <= 2), "a key misses at most two slots of one second: {most:?}");
+    assert!(
+        missed_by_key.values().all(|count| *count <= 2),
+        "a key misses at most two slots of one second: {missed_by_key:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn broken_streams_miss_and_duplicate_no_slot() {
     let mut cluster = Cluster::start(4, 60).await;
-    cluster.pass(3).await;
+    cluster.advance(3).await;
     for (one, other) in [(1, 2), (3, 4), (2, 3), (1, 4)] {
         cluster.join(5);
         tokio::time::sleep(Duration::from_millis(40)).await;
         cluster.network.reset(addr(one), addr(other));
         cluster.network.reset(addr(one), addr(5));
-        cluster.pass(3).await;
+        cluster.advance(3).await;
         cluster.leave(5).await;
-        cluster.pass(1).await;
+        cluster.advance(1).await;
     }
-    assert_eq!(cluster.ledger.doubled(), []);
+    assert_eq!(cluster.ledger.duplicated(), []);
     assert_eq!(cluster.ledger.missed(), []);
 }
 
@@ -284,22 +287,22 @@ async fn broken_streams_miss_and_duplicate_no_slot() {
 async fn node_found_by_cluster_learns_members_before_claiming() {
     let mut cluster = Cluster::start(2, 60).await;
     cluster.join_at(3, &[addr(1), addr(9)], Duration::from_secs(4));
-    cluster.settled().await;
-    cluster.pass(4).await;
+    cluster.wait_converged().await;
+    cluster.advance(4).await;
     // The new node's join address is silent, and only the third node has the new node as a join address.
     cluster.network.stall(addr(200));
     cluster.join_at(9, &[addr(200)], Duration::from_secs(60));
-    cluster.settled().await;
-    cluster.pass(5).await;
-    assert_eq!(cluster.ledger.doubled(), []);
+    cluster.wait_converged().await;
+    cluster.advance(5).await;
+    assert_eq!(cluster.ledger.duplicated(), []);
     assert_eq!(cluster.ledger.missed(), []);
 }
 
 /// Applies a seeded sequence of overlapping changes: joins, leaves, broken streams and optionally crashes.
-async fn changes(seed: u64, with_crashes: bool) -> Cluster {
+async fn run_random_changes(seed: u64, with_crashes: bool) -> Cluster {
     let mut random = StdRng::seed_from_u64(seed);
     let mut cluster = Cluster::start(4, 40).await;
-    cluster.pass(2).await;
+    cluster.advance(2).await;
     for _ in 0..10 {
         let present: Vec<u8> = cluster.nodes.keys().copied().collect();
         let absent: Vec<u8> = (1..=8).filter(|last| !present.contains(last)).collect();
@@ -313,8 +316,8 @@ async fn changes(seed: u64, with_crashes: bool) -> Cluster {
         }
         tokio::time::sleep(Duration::from_millis(random.random_range(0..2_500))).await;
     }
-    cluster.settled().await;
-    cluster.pass(12).await;
+    cluster.wait_converged().await;
+    cluster.advance(12).await;
     cluster
 }
 
@@ -326,8 +329,8 @@ fn seeds() -> std::ops::Range<u64> {
 #[tokio::test(start_paused = true)]
 async fn random_planned_changes_miss_and_duplicate_no_slot() {
     for seed in seeds() {
-        let cluster = changes(seed, false).await;
-        assert_eq!(cluster.ledger.doubled(), [], "seed {seed}");
+        let cluster = run_random_changes(seed, false).await;
+        assert_eq!(cluster.ledger.duplicated(), [], "seed {seed}");
         assert_eq!(cluster.ledger.missed(), [], "seed {seed}");
     }
 }
@@ -335,7 +338,7 @@ async fn random_planned_changes_miss_and_duplicate_no_slot() {
 #[tokio::test(start_paused = true)]
 async fn random_changes_with_crashes_duplicate_no_slot() {
     for seed in seeds() {
-        let cluster = changes(seed, true).await;
-        assert_eq!(cluster.ledger.doubled(), [], "seed {seed}");
+        let cluster = run_random_changes(seed, true).await;
+        assert_eq!(cluster.ledger.duplicated(), [], "seed {seed}");
     }
 }

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use crate::harness::{Node, bind, names, participants, within};
+use crate::harness::{Node, bind, names, participants, wait_until};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{DiscoveryError, JoinEvent, PeerDiscovery, State, Step};
@@ -22,29 +22,29 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
 /// The timeout for every wait, generous enough for a busy machine.
-const BOUND: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 
-type Answer = Result<Vec<(IpAddr, Option<u16>)>, DiscoveryError>;
+type DiscoveryResult = Result<Vec<(IpAddr, Option<u16>)>, DiscoveryError>;
 
 /// A mock peer source with a configurable response.
 #[derive(Debug)]
-struct Listing(Mutex<Answer>);
+struct MockDiscovery(Mutex<DiscoveryResult>);
 
 #[async_trait]
-impl PeerDiscovery for Listing {
+impl PeerDiscovery for MockDiscovery {
     fn name(&self) -> &str {
         "list"
     }
 
-    async fn peers(&self) -> Answer {
+    async fn peers(&self) -> DiscoveryResult {
         self.0.lock().clone()
     }
 }
 
-async fn discovering(name: &str, answer: Answer) -> (Node, Arc<Listing>) {
-    let listing = Arc::new(Listing(Mutex::new(answer)));
-    let discovery = listing.clone();
-    (Node::start_with(name, &[], |config| config.discovery = Some(discovery)).await, listing)
+async fn start_with_discovery(name: &str, result: DiscoveryResult) -> (Node, Arc<MockDiscovery>) {
+    let mock = Arc::new(MockDiscovery(Mutex::new(result)));
+    let discovery = mock.clone();
+    (Node::start_with(name, &[], |config| config.discovery = Some(discovery)).await, mock)
 }
 
 /// Returns the peer, cause and remedy of the first failure that a node reports at a step.
@@ -59,19 +59,22 @@ async fn failure(node: &Node, wanted: Step) -> (String, String, String) {
             }
         }
     };
-    tokio::time::timeout(BOUND, next).await.unwrap_or_else(|_| panic!("no failure at step {wanted:?}"))
+    tokio::time::timeout(TIMEOUT, next).await.unwrap_or_else(|_| panic!("no failure at step {wanted:?}"))
 }
 
 #[tokio::test]
 async fn node_waits_until_failing_source_recovers() {
     let seed = Node::start("a", &[]).await;
     let error = DiscoveryError { cause: "forbidden".into(), remedy: "let it".into() };
-    let (node, listing) = discovering("b", Err(error)).await;
-    let told = failure(&node, Step::Discovery).await;
-    assert_eq!(told, ("--cluster.discover-peers (list)".into(), "forbidden".into(), "let it".into()));
-    let trouble =
-        || node.cluster.trouble().is_some_and(|trouble| trouble.contains("at step discovery: forbidden"));
-    within(BOUND, "the node reports why it is not ready", trouble).await;
+    let (node, mock) = start_with_discovery("b", Err(error)).await;
+    let reported = failure(&node, Step::Discovery).await;
+    assert_eq!(reported, ("--cluster.discover-peers (list)".into(), "forbidden".into(), "let it".into()));
+    let reports_problem = || {
+        node.cluster
+            .problem()
+            .is_some_and(|reports_problem| reports_problem.contains("at step discovery: forbidden"))
+    };
+    wait_until(TIMEOUT, "the node reports why it is not ready", reports_problem).await;
     // Longer than a node waits when all its addresses are accounted for.
     tokio::time::sleep(Duration::from_secs(6)).await;
     assert_eq!(
@@ -84,13 +87,13 @@ async fn node_waits_until_failing_source_recovers() {
             .unwrap()
             >= 1.0
     );
-    *listing.0.lock() = Ok(vec![(seed.addr.ip(), Some(seed.addr.port())), (node.addr.ip(), None)]);
-    within(BOUND, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
+    *mock.0.lock() = Ok(vec![(seed.addr.ip(), Some(seed.addr.port())), (node.addr.ip(), None)]);
+    wait_until(TIMEOUT, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
 }
 
 #[tokio::test]
 async fn empty_discovery_result_is_an_error() {
-    let (node, _) = discovering("a", Ok(Vec::new())).await;
+    let (node, _) = start_with_discovery("a", Ok(Vec::new())).await;
     let (_, cause, remedy) = failure(&node, Step::Discovery).await;
     assert!(cause.contains("not even this node") && remedy.contains("selectors"), "{cause}; {remedy}");
     assert_eq!(participants(&node.cluster), Vec::<String>::new());
@@ -99,17 +102,17 @@ async fn empty_discovery_result_is_an_error() {
 #[tokio::test]
 async fn source_listing_only_this_node_starts_a_cluster() {
     let (listener, addr) = bind().await;
-    let listing = Arc::new(Listing(Mutex::new(Ok(vec![(addr.ip(), None)]))));
-    let node = Node::start_on(listener, "a", &[], |config| config.discovery = Some(listing));
-    within(BOUND, "a works", || participants(&node.cluster) == ["a"]).await;
+    let mock = Arc::new(MockDiscovery(Mutex::new(Ok(vec![(addr.ip(), None)]))));
+    let node = Node::start_on(listener, "a", &[], |config| config.discovery = Some(mock));
+    wait_until(TIMEOUT, "a works", || participants(&node.cluster) == ["a"]).await;
 }
 
 /// A mock of Alloy's listener that serves only its cluster paths.
 async fn alloy(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
-    let is_theirs = request.headers().get(CONTENT_TYPE).is_some_and(|value| value == "application/x.ckit");
+    let is_ckit = request.headers().get(CONTENT_TYPE).is_some_and(|value| value == "application/x.ckit");
     let status = match request.uri().path() {
         "/api/v1/ckit/transport/message" | "/api/v1/ckit/transport/stream" => {
-            match (request.version(), is_theirs) {
+            match (request.version(), is_ckit) {
                 (Version::HTTP_2, true) => StatusCode::OK,
                 (Version::HTTP_2, false) => StatusCode::BAD_REQUEST,
                 _ => StatusCode::HTTP_VERSION_NOT_SUPPORTED,
@@ -120,14 +123,14 @@ async fn alloy(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infa
     Ok(Response::builder().status(status).body(Full::default()).unwrap())
 }
 
-/// Starts the mock Alloy server, mapping each response status through `answer`.
-async fn server(answer: impl Fn(StatusCode) -> StatusCode + Copy + Send + Sync + 'static) -> SocketAddr {
+/// Starts the mock Alloy server, mapping each response status through `map_status`.
+async fn server(map_status: impl Fn(StatusCode) -> StatusCode + Copy + Send + Sync + 'static) -> SocketAddr {
     let (listener, addr) = bind().await;
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
             let service = service_fn(move |request| async move {
                 let mut response = alloy(request).await?;
-                *response.status_mut() = answer(response.status());
+                *response.status_mut() = map_status(response.status());
                 Ok::<_, Infallible>(response)
             });
             tokio::spawn(async move {

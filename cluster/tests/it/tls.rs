@@ -4,9 +4,9 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::harness::{
-    Component, Node, each_held_once, key,
-    papers::{Authority, Papers, anonymous},
-    participants, standstills, watch_for_standstills, within,
+    MockComponent, Node,
+    certificates::{Authority, Certificates, anonymous_client},
+    each_held_once, key, participants, stall_count, wait_until, watch_for_stalls,
 };
 use bytes::Bytes;
 use cluster::{Config, JoinEvent, Key, STREAM_PATH, Step};
@@ -19,15 +19,15 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 /// The timeout for every wait, generous enough for a busy machine.
-const BOUND: Duration = Duration::from_secs(40);
-const HERE: &str = "127.0.0.1";
+const TIMEOUT: Duration = Duration::from_secs(40);
+const LOCALHOST: &str = "127.0.0.1";
 
-fn as_it_is(_: &mut Config) {}
+fn default_config(_: &mut Config) {}
 
 /// Returns the cause and remedy of the first failure that a node reports at the step `wanted`.
 async fn failure(node: &Node, wanted: Step) -> (String, String) {
     let mut events = node.cluster.join_events();
-    tokio::time::timeout(BOUND, async {
+    tokio::time::timeout(TIMEOUT, async {
         loop {
             if let JoinEvent::Failed { step, cause, remedy, .. } = events.recv().await.unwrap()
                 && step == wanted
@@ -40,15 +40,15 @@ async fn failure(node: &Node, wanted: Step) -> (String, String) {
     .unwrap_or_else(|_| panic!("no failure at step {wanted:?}"))
 }
 
-fn rejected(node: &Node, reason: &str) -> f64 {
+fn rejection_count(node: &Node, reason: &str) -> f64 {
     let line = format!("collector_cluster_rejected_peers_total{{cluster_name=\"test\",reason=\"{reason}\"}}");
     node.metric(&line).unwrap()
 }
 
 /// Starts a seed and a node that must fail to join it. Returns the seed, and the node's cause and remedy.
-async fn refused(own: &Arc<Papers>, other: &Arc<Papers>) -> (Node, String, String) {
-    let seed = Node::start_tls("a", &[], own, as_it_is).await;
-    let node = Node::start_tls("b", &[seed.addr], other, as_it_is).await;
+async fn fail_to_join(own: &Arc<Certificates>, other: &Arc<Certificates>) -> (Node, String, String) {
+    let seed = Node::start_tls("a", &[], own, default_config).await;
+    let node = Node::start_tls("b", &[seed.addr], other, default_config).await;
     let (cause, remedy) = failure(&node, Step::Tls).await;
     assert_eq!(
         (participants(&seed.cluster), participants(&node.cluster)),
@@ -60,63 +60,82 @@ async fn refused(own: &Arc<Papers>, other: &Arc<Papers>) -> (Node, String, Strin
 #[tokio::test]
 async fn nodes_with_certificates_from_one_ca_share_keys() {
     let ca = Authority::new();
-    let seed = Node::start_tls("a", &[], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
+    let seed =
+        Node::start_tls("a", &[], &Certificates::new(&ca.sign(LOCALHOST), &[&ca]), default_config).await;
     let mut nodes = vec![seed];
     for name in ["b", "c"] {
         nodes.push(
-            Node::start_tls(name, &[nodes[0].addr], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await,
+            Node::start_tls(
+                name,
+                &[nodes[0].addr],
+                &Certificates::new(&ca.sign(LOCALHOST), &[&ca]),
+                default_config,
+            )
+            .await,
         );
     }
-    within(BOUND, "all nodes see each other", || {
+    wait_until(TIMEOUT, "all nodes see each other", || {
         nodes.iter().all(|node| participants(&node.cluster) == ["a", "b", "c"])
     })
     .await;
     let keys: Vec<u64> = (0..60).collect();
     let components: Vec<_> =
-        nodes.iter().map(|node| Component::claim(&node.cluster, "scrape", &keys, 10_000)).collect();
+        nodes.iter().map(|node| MockComponent::claim(&node.cluster, "scrape", &keys, 10_000)).collect();
     let all: Vec<_> = components.iter().collect();
-    within(BOUND, "each key has one owner", || each_held_once(&all, &keys)).await;
-    assert!(nodes.iter().all(|node| rejected(node, "tls") == 0.0));
+    wait_until(TIMEOUT, "each key has one owner", || each_held_once(&all, &keys)).await;
+    assert!(nodes.iter().all(|node| rejection_count(node, "tls") == 0.0));
 }
 
 #[tokio::test]
 async fn peer_from_another_ca_is_not_trusted() {
     let (ours, theirs) = (Authority::new(), Authority::new());
-    let (seed, cause, remedy) =
-        refused(&Papers::new(&ours.sign(HERE), &[&ours]), &Papers::new(&theirs.sign(HERE), &[&theirs])).await;
+    let (seed, cause, remedy) = fail_to_join(
+        &Certificates::new(&ours.sign(LOCALHOST), &[&ours]),
+        &Certificates::new(&theirs.sign(LOCALHOST), &[&theirs]),
+    )
+    .await;
     assert!(
         cause.contains("not issued by the CA") && remedy.contains("--cluster.tls-ca-path"),
         "{cause}; {remedy}"
     );
-    within(BOUND, "the rejection is counted", || rejected(&seed, "tls") >= 1.0).await;
+    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
 async fn node_with_certificate_from_another_ca_reports_rejection() {
     let (ours, theirs) = (Authority::new(), Authority::new());
-    let (seed, cause, remedy) =
-        refused(&Papers::new(&ours.sign(HERE), &[&ours]), &Papers::new(&theirs.sign(HERE), &[&ours])).await;
+    let (seed, cause, remedy) = fail_to_join(
+        &Certificates::new(&ours.sign(LOCALHOST), &[&ours]),
+        &Certificates::new(&theirs.sign(LOCALHOST), &[&ours]),
+    )
+    .await;
     assert!(cause.contains("does not accept this node's certificate"), "{cause}");
     assert!(remedy.contains("--cluster.tls-cert-path"), "{remedy}");
-    within(BOUND, "the rejection is counted", || rejected(&seed, "tls") >= 1.0).await;
+    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
 async fn expired_certificate_is_rejected_on_both_sides() {
     let ca = Authority::new();
-    let (good, expired) = (Papers::new(&ca.sign(HERE), &[&ca]), Papers::new(&ca.sign_expired(HERE), &[&ca]));
-    let (_, cause, remedy) = refused(&expired, &good).await;
+    let (good, expired) = (
+        Certificates::new(&ca.sign(LOCALHOST), &[&ca]),
+        Certificates::new(&ca.sign_expired(LOCALHOST), &[&ca]),
+    );
+    let (_, cause, remedy) = fail_to_join(&expired, &good).await;
     assert!(cause.contains("expired") && remedy.contains("renew"), "{cause}; {remedy}");
-    let (seed, cause, _) = refused(&good, &expired).await;
+    let (seed, cause, _) = fail_to_join(&good, &expired).await;
     assert!(cause.contains("CertificateExpired"), "{cause}");
-    within(BOUND, "the rejection is counted", || rejected(&seed, "tls") >= 1.0).await;
+    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
 async fn server_only_certificate_cannot_open_stream() {
     let ca = Authority::new();
-    let (_, cause, remedy) =
-        refused(&Papers::new(&ca.sign(HERE), &[&ca]), &Papers::new(&ca.sign_for_servers(HERE), &[&ca])).await;
+    let (_, cause, remedy) = fail_to_join(
+        &Certificates::new(&ca.sign(LOCALHOST), &[&ca]),
+        &Certificates::new(&ca.sign_for_servers(LOCALHOST), &[&ca]),
+    )
+    .await;
     assert!(
         cause.contains("does not accept this node's certificate") && remedy.contains("clientAuth"),
         "{cause}; {remedy}"
@@ -126,12 +145,12 @@ async fn server_only_certificate_cannot_open_stream() {
 #[tokio::test]
 async fn address_missing_from_certificate_suggests_server_name_flag() {
     let ca = Authority::new();
-    let papers = Papers::new(&ca.sign("collector.example"), &[&ca]);
-    let (_, cause, remedy) = refused(&papers, &papers).await;
-    assert!(cause.contains(HERE) && cause.contains("collector.example"), "{cause}");
+    let certificates = Certificates::new(&ca.sign("collector.example"), &[&ca]);
+    let (_, cause, remedy) = fail_to_join(&certificates, &certificates).await;
+    assert!(cause.contains(LOCALHOST) && cause.contains("collector.example"), "{cause}");
     assert!(remedy.contains("--cluster.tls-server-name"), "{remedy}");
-    let other = Papers::expecting(&ca.sign(HERE), &[&ca], "other.example");
-    let (_, cause, remedy) = refused(&papers, &other).await;
+    let other = Certificates::with_server_name(&ca.sign(LOCALHOST), &[&ca], "other.example");
+    let (_, cause, remedy) = fail_to_join(&certificates, &other).await;
     assert!(
         cause.contains("other.example") && remedy.contains("--cluster.tls-server-name"),
         "{cause}; {remedy}"
@@ -141,10 +160,11 @@ async fn address_missing_from_certificate_suggests_server_name_flag() {
 #[tokio::test]
 async fn server_name_replaces_address_verification() {
     let ca = Authority::new();
-    let papers = || Papers::expecting(&ca.sign("collector.example"), &[&ca], "collector.example");
-    let seed = Node::start_tls("a", &[], &papers(), as_it_is).await;
-    let node = Node::start_tls("b", &[seed.addr], &papers(), as_it_is).await;
-    within(BOUND, "b has joined", || {
+    let certificates =
+        || Certificates::with_server_name(&ca.sign("collector.example"), &[&ca], "collector.example");
+    let seed = Node::start_tls("a", &[], &certificates(), default_config).await;
+    let node = Node::start_tls("b", &[seed.addr], &certificates(), default_config).await;
+    wait_until(TIMEOUT, "b has joined", || {
         participants(&seed.cluster) == ["a", "b"] && participants(&node.cluster) == ["a", "b"]
     })
     .await;
@@ -154,24 +174,28 @@ async fn server_name_replaces_address_verification() {
 async fn seed_reports_wrong_address_in_new_nodes_certificate() {
     let ca = Authority::new();
     // Only the seed's certificate contains its address. The mismatch appears when the seed dials back.
-    let seed = Node::start_tls("a", &[], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
-    let node = Node::start_tls("b", &[seed.addr], &Papers::new(&ca.sign("10.0.0.9"), &[&ca]), as_it_is).await;
+    let seed =
+        Node::start_tls("a", &[], &Certificates::new(&ca.sign(LOCALHOST), &[&ca]), default_config).await;
+    let node =
+        Node::start_tls("b", &[seed.addr], &Certificates::new(&ca.sign("10.0.0.9"), &[&ca]), default_config)
+            .await;
     let (cause, _) = failure(&node, Step::Tls).await;
     assert!(
         cause.contains("cannot reach the advertised address") && cause.contains("--cluster.tls-server-name"),
         "{cause}"
     );
-    within(BOUND, "the rejection is counted", || rejected(&seed, "tls") >= 1.0).await;
+    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
 async fn plaintext_peer_is_rejected_by_tls_cluster() {
     let ca = Authority::new();
-    let seed = Node::start_tls("a", &[], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
+    let seed =
+        Node::start_tls("a", &[], &Certificates::new(&ca.sign(LOCALHOST), &[&ca]), default_config).await;
     let plain = Node::start("b", &[seed.addr]).await;
     let (cause, remedy) = failure(&plain, Step::Tls).await;
     assert!(cause.contains("only over TLS") && remedy.contains("--cluster.enable-tls"), "{cause}; {remedy}");
-    within(BOUND, "the rejection is counted", || rejected(&seed, "tls") >= 1.0).await;
+    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
     assert_eq!(participants(&seed.cluster), ["a"]);
 }
 
@@ -179,7 +203,9 @@ async fn plaintext_peer_is_rejected_by_tls_cluster() {
 async fn tls_node_reports_plaintext_cluster() {
     let ca = Authority::new();
     let seed = Node::start("a", &[]).await;
-    let node = Node::start_tls("b", &[seed.addr], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
+    let node =
+        Node::start_tls("b", &[seed.addr], &Certificates::new(&ca.sign(LOCALHOST), &[&ca]), default_config)
+            .await;
     let (cause, remedy) = failure(&node, Step::Tls).await;
     assert!(
         cause.contains("does not use TLS") && remedy.contains("--cluster.enable-tls"),
@@ -191,10 +217,11 @@ async fn tls_node_reports_plaintext_cluster() {
 #[tokio::test]
 async fn stream_without_client_certificate_is_rejected() {
     let ca = Authority::new();
-    let node = Node::start_tls("a", &[], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
+    let node =
+        Node::start_tls("a", &[], &Certificates::new(&ca.sign(LOCALHOST), &[&ca]), default_config).await;
     let socket = TcpStream::connect(node.addr).await.unwrap();
     let name = ServerName::IpAddress(node.addr.ip().into());
-    let stream = TlsConnector::from(anonymous(&ca)).connect(name, socket).await.unwrap();
+    let stream = TlsConnector::from(anonymous_client(&ca)).connect(name, socket).await.unwrap();
     let (mut sender, connection) =
         http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
     tokio::spawn(connection);
@@ -202,25 +229,37 @@ async fn stream_without_client_certificate_is_rejected() {
         .header("content-type", "application/vnd.collector.cluster");
     let response = sender.send_request(request.body(Full::new(Bytes::new())).unwrap()).await.unwrap();
     assert_eq!(response.status(), StatusCode::UPGRADE_REQUIRED);
-    assert_eq!(rejected(&node, "tls"), 1.0);
+    assert_eq!(rejection_count(&node, "tls"), 1.0);
 }
 
 #[tokio::test]
 async fn ca_is_rotated_without_restart() {
     let (old, new) = (Authority::new(), Authority::new());
-    let papers = [Papers::new(&old.sign(HERE), &[&old]), Papers::new(&old.sign(HERE), &[&old])];
-    let seed = Node::start_tls("a", &[], &papers[0], as_it_is).await;
-    let second = Node::start_tls("b", &[seed.addr], &papers[1], as_it_is).await;
-    within(BOUND, "b has joined", || participants(&seed.cluster) == ["a", "b"]).await;
+    let certificates =
+        [Certificates::new(&old.sign(LOCALHOST), &[&old]), Certificates::new(&old.sign(LOCALHOST), &[&old])];
+    let seed = Node::start_tls("a", &[], &certificates[0], default_config).await;
+    let second = Node::start_tls("b", &[seed.addr], &certificates[1], default_config).await;
+    wait_until(TIMEOUT, "b has joined", || participants(&seed.cluster) == ["a", "b"]).await;
     // First all nodes trust both CAs, then all present new certificates, then the old CA is removed.
-    papers.iter().for_each(|papers| papers.renew(&old.sign(HERE), &[&old, &new]));
-    papers.iter().for_each(|papers| papers.renew(&new.sign(HERE), &[&old, &new]));
-    let between =
-        Node::start_tls("c", &[seed.addr], &Papers::new(&new.sign(HERE), &[&new, &old]), as_it_is).await;
-    within(BOUND, "c has joined", || participants(&between.cluster) == ["a", "b", "c"]).await;
-    papers.iter().for_each(|papers| papers.renew(&new.sign(HERE), &[&new]));
-    let late = Node::start_tls("d", &[second.addr], &Papers::new(&new.sign(HERE), &[&new]), as_it_is).await;
-    within(BOUND, "d has joined", || {
+    certificates.iter().for_each(|certificates| certificates.renew(&old.sign(LOCALHOST), &[&old, &new]));
+    certificates.iter().for_each(|certificates| certificates.renew(&new.sign(LOCALHOST), &[&old, &new]));
+    let between = Node::start_tls(
+        "c",
+        &[seed.addr],
+        &Certificates::new(&new.sign(LOCALHOST), &[&new, &old]),
+        default_config,
+    )
+    .await;
+    wait_until(TIMEOUT, "c has joined", || participants(&between.cluster) == ["a", "b", "c"]).await;
+    certificates.iter().for_each(|certificates| certificates.renew(&new.sign(LOCALHOST), &[&new]));
+    let late = Node::start_tls(
+        "d",
+        &[second.addr],
+        &Certificates::new(&new.sign(LOCALHOST), &[&new]),
+        default_config,
+    )
+    .await;
+    wait_until(TIMEOUT, "d has joined", || {
         participants(&late.cluster).len() == 4 && participants(&seed.cluster).len() == 4
     })
     .await;
@@ -234,27 +273,28 @@ async fn ca_is_rotated_without_restart() {
 #[tokio::test]
 async fn certificate_and_key_are_both_required_when_configured() {
     let ca = Authority::new();
-    let papers = || Papers::new(&ca.sign(HERE), &[&ca]);
+    let certificates = || Certificates::new(&ca.sign(LOCALHOST), &[&ca]);
     let with = |text: &'static str| move |config: &mut Config| config.key = key(text);
-    let seed = Node::start_tls("a", &[], &papers(), with("a key of the cluster, long enough")).await;
-    let wrong = Node::start_tls("b", &[seed.addr], &papers(), with("another key, long enough too")).await;
+    let seed = Node::start_tls("a", &[], &certificates(), with("a key of the cluster, long enough")).await;
+    let wrong =
+        Node::start_tls("b", &[seed.addr], &certificates(), with("another key, long enough too")).await;
     let (cause, _) = failure(&wrong, Step::Key).await;
     assert!(cause.contains("differs"), "{cause}");
     let right =
-        Node::start_tls("c", &[seed.addr], &papers(), with("a key of the cluster, long enough")).await;
-    within(BOUND, "c has joined", || participants(&right.cluster) == ["a", "c"]).await;
+        Node::start_tls("c", &[seed.addr], &certificates(), with("a key of the cluster, long enough")).await;
+    wait_until(TIMEOUT, "c has joined", || participants(&right.cluster) == ["a", "c"]).await;
 }
 
 #[tokio::test]
 async fn key_is_rotated_without_restart() {
-    watch_for_standstills();
+    watch_for_stalls();
     let (old, new) = ("the old key of the cluster", "the new key of the cluster");
     let start = async |name: &str, peers: &[_], text: &str| {
         Node::start_with(name, peers, |config| config.key = key(text)).await
     };
     let seed = start("a", &[], old).await;
     let second = start("b", &[seed.addr], old).await;
-    within(BOUND, "b has joined", || participants(&seed.cluster) == ["a", "b"]).await;
+    wait_until(TIMEOUT, "b has joined", || participants(&seed.cluster) == ["a", "b"]).await;
     let renew = |text: String| {
         for node in [&seed, &second] {
             node.cluster.renew_key(Key::new(text.as_bytes()).unwrap());
@@ -262,11 +302,13 @@ async fn key_is_rotated_without_restart() {
     };
     renew(format!("{old}\n{new}"));
     let with_old = start("c", &[seed.addr], old).await;
-    within(BOUND, "a node with the old key joins", || participants(&with_old.cluster) == ["a", "b", "c"])
-        .await;
+    wait_until(TIMEOUT, "a node with the old key joins", || {
+        participants(&with_old.cluster) == ["a", "b", "c"]
+    })
+    .await;
     renew(format!("{new}\n{old}"));
     let with_both = start("d", &[seed.addr], &format!("{new}\n{old}")).await;
-    within(BOUND, "a node with the new key joins", || {
+    wait_until(TIMEOUT, "a node with the new key joins", || {
         participants(&with_both.cluster).contains(&"d".to_owned())
     })
     .await;
@@ -277,8 +319,8 @@ async fn key_is_rotated_without_restart() {
     let (cause, _) = failure(&late, Step::Key).await;
     assert!(cause.contains("differs"), "{cause}");
     let in_time = start("f", &[second.addr], new).await;
-    within(BOUND, "f has joined", || participants(&in_time.cluster).contains(&"f".to_owned())).await;
+    wait_until(TIMEOUT, "f has joined", || participants(&in_time.cluster).contains(&"f".to_owned())).await;
     // After a stall, the departed node's farewell may have arrived too late.
     let lost = seed.metric("collector_cluster_members_lost_total").unwrap();
-    assert!(lost <= f64::from(standstills()), "open streams must survive the rotation");
+    assert!(lost <= f64::from(stall_count()), "open streams must survive the rotation");
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::harness::{
-    Component, MemoryNode, clock, each_held_once, memory_addr as addr, participants, within,
+    MemoryNode, MockComponent, clock, each_held_once, memory_addr as addr, participants, wait_until,
 };
 use cluster::{Clock, memory::Network};
 use tokio::time::sleep;
@@ -24,7 +24,7 @@ impl Fixture {
         this.network.delay(Duration::from_millis(1));
         this.start(1, &[], true);
         (2..=size).for_each(|last| this.start(last, &[1], true));
-        this.complete_within(2).await;
+        this.wait_converged(2).await;
         this
     }
 
@@ -44,9 +44,9 @@ impl Fixture {
         self.nodes.push(node);
     }
 
-    async fn complete_within(&self, seconds: u32) {
+    async fn wait_converged(&self, seconds: u32) {
         let sees_all = |node: &MemoryNode| participants(&node.cluster).len() == self.nodes.len();
-        within(seconds * SECOND, "all nodes see each other", || self.nodes.iter().all(sees_all)).await;
+        wait_until(seconds * SECOND, "all nodes see each other", || self.nodes.iter().all(sees_all)).await;
     }
 
     /// The sum of `collector_cluster_<name>` over all nodes.
@@ -62,10 +62,10 @@ async fn clusters_merge_grow_and_detect_losses() {
     cluster.start(5, &[4], true);
     sleep(SECOND).await;
     cluster.start(6, &[1, 4], true);
-    cluster.complete_within(2).await;
+    cluster.wait_converged(2).await;
     cluster.start(7, &[2], true);
     cluster.start(8, &[5], true);
-    cluster.complete_within(1).await;
+    cluster.wait_converged(1).await;
     sleep(5 * SECOND).await;
     assert_eq!(
         cluster.sum("connections"),
@@ -74,13 +74,13 @@ async fn clusters_merge_grow_and_detect_losses() {
     );
     assert_eq!((cluster.sum("gossip_running"), cluster.sum("probes_total")), (0.0, 0.0));
     cluster.nodes.remove(3).crash();
-    cluster.complete_within(1).await;
+    cluster.wait_converged(1).await;
     let silent = cluster.nodes.remove(3);
     cluster.network.stall(silent.addr);
-    cluster.complete_within(10).await;
+    cluster.wait_converged(10).await;
     cluster.network.resume(silent.addr);
     cluster.nodes.push(silent);
-    cluster.complete_within(5).await;
+    cluster.wait_converged(5).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -91,7 +91,7 @@ async fn probes_bridge_failed_link_and_relay_updates() {
     sleep(60 * SECOND).await;
     assert_eq!(cluster.nodes[0].cluster.peers()[1].config_hash, "new");
     cluster.nodes.remove(1).cluster.leave(SECOND).await;
-    cluster.complete_within(5).await;
+    cluster.wait_converged(5).await;
     assert_eq!(cluster.sum("members_lost_total"), 0.0);
 }
 
@@ -112,16 +112,18 @@ async fn partitioned_halves_keep_working_and_merge() {
     let cluster = Fixture::of(10, 0).await;
     let keys: Vec<u64> = (0..120).collect();
     let components: Vec<_> =
-        cluster.nodes.iter().map(|node| Component::claim(&node.cluster, "d", &keys, 1_000)).collect();
+        cluster.nodes.iter().map(|node| MockComponent::claim(&node.cluster, "d", &keys, 1_000)).collect();
     let all: Vec<_> = components.iter().collect();
-    within(5 * SECOND, "all nodes share the keys", || each_held_once(&all, &keys)).await;
+    wait_until(5 * SECOND, "all nodes share the keys", || each_held_once(&all, &keys)).await;
     let pairs = || (1..=5).flat_map(|one| (6..=10).map(move |other| (addr(one), addr(other))));
     pairs().for_each(|(one, other)| cluster.network.cut(one, other));
-    within(11 * SECOND, "each half holds all keys", || all.chunks(5).all(|half| each_held_once(half, &keys)))
-        .await;
+    wait_until(11 * SECOND, "each half holds all keys", || {
+        all.chunks(5).all(|half| each_held_once(half, &keys))
+    })
+    .await;
     sleep(30 * SECOND).await;
     pairs().for_each(|(one, other)| cluster.network.heal(one, other));
-    within(10 * SECOND, "all nodes share the keys again", || each_held_once(&all, &keys)).await;
+    wait_until(10 * SECOND, "all nodes share the keys again", || each_held_once(&all, &keys)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -130,7 +132,7 @@ async fn gossip_runs_in_small_or_mixed_release_cluster() {
     sleep(20 * SECOND).await;
     assert_eq!(cluster.sum("gossip_running"), 0.0);
     cluster.start(6, &[1], false);
-    cluster.complete_within(1).await;
+    cluster.wait_converged(1).await;
     sleep(5 * SECOND).await;
     assert_eq!((cluster.sum("gossip_running"), cluster.sum("connections")), (6.0, 5.0 * 4.0 + 5.0 * 4.0));
     cluster.network.cut(addr(1), addr(6));

@@ -8,11 +8,11 @@ pub mod postgres;
 mod table;
 
 use component::Registration;
-use component::exporter::Exporting;
+use component::exporter::ExporterComponent;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
-    Registration::of::<Exporting<mongodb::MongoDb>>(),
-    Registration::of::<Exporting<mysql::Mysql>>(),
-    Registration::of::<Exporting<postgres::Postgres>>(),
+    Registration::of::<ExporterComponent<mongodb::MongoDb>>(),
+    Registration::of::<ExporterComponent<mysql::Mysql>>(),
+    Registration::of::<ExporterComponent<postgres::Postgres>>(),
 ];

@@ -30,12 +30,12 @@ impl Rows {
 impl<'a> Row<'a> {
     /// Returns the value of a column by case-insensitive name, or an empty string if it is missing or NULL.
     pub fn get(self, name: &str) -> &'a str {
-        let at = self.columns.iter().position(|column| column.eq_ignore_ascii_case(name));
-        at.map_or("", |at| self.at(at))
+        let index = self.columns.iter().position(|column| column.eq_ignore_ascii_case(name));
+        index.map_or("", |index| self.cell(index))
     }
 
-    pub fn at(self, at: usize) -> &'a str {
-        self.cells.get(at).and_then(Option::as_deref).unwrap_or_default()
+    pub fn cell(self, index: usize) -> &'a str {
+        self.cells.get(index).and_then(Option::as_deref).unwrap_or_default()
     }
 
     pub fn number(self, name: &str) -> Option<f64> {
@@ -59,53 +59,53 @@ pub fn number(text: &str) -> Option<f64> {
 
 /// A column that becomes a metric.
 #[derive(Clone, Copy, Debug)]
-pub struct Value {
+pub struct MetricColumn {
     name: &'static str,
     kind: Kind,
     divisor: f64,
     label: Option<(&'static str, &'static str)>,
 }
 
-impl Value {
+impl MetricColumn {
     /// Adds a constant label.
-    pub const fn of(mut self, name: &'static str, value: &'static str) -> Self {
+    pub const fn with_label(mut self, name: &'static str, value: &'static str) -> Self {
         self.label = Some((name, value));
         self
     }
 
     /// Divides the value by `divisor` to convert its unit.
-    pub const fn per(mut self, divisor: f64) -> Self {
+    pub const fn divided_by(mut self, divisor: f64) -> Self {
         self.divisor = divisor;
         self
     }
 }
 
-pub const fn counter(name: &'static str) -> Value {
-    Value { name, kind: Kind::Counter, divisor: 1.0, label: None }
+pub const fn counter(name: &'static str) -> MetricColumn {
+    MetricColumn { name, kind: Kind::Counter, divisor: 1.0, label: None }
 }
 
-pub const fn gauge(name: &'static str) -> Value {
-    Value { name, kind: Kind::Gauge, ..counter(name) }
+pub const fn gauge(name: &'static str) -> MetricColumn {
+    MetricColumn { name, kind: Kind::Gauge, ..counter(name) }
 }
 
 /// Maps rows to metrics: the first columns are labels and the rest are values. NULL values are skipped.
 #[derive(Clone, Copy, Debug)]
 pub struct Table {
     pub labels: &'static [&'static str],
-    pub values: &'static [Value],
+    pub values: &'static [MetricColumn],
 }
 
 impl Table {
-    pub fn show(&self, prefix: &str, rows: &Rows, out: &mut Families) {
+    pub fn add_metrics(&self, prefix: &str, rows: &Rows, out: &mut Families) {
         for row in rows.iter() {
             let labels: Vec<(&'static str, &str)> =
-                self.labels.iter().enumerate().map(|(at, name)| (*name, row.at(at))).collect();
-            for (at, value) in self.values.iter().enumerate() {
-                let Some(number) = number(row.at(self.labels.len() + at)) else { continue };
+                self.labels.iter().enumerate().map(|(index, name)| (*name, row.cell(index))).collect();
+            for (index, value) in self.values.iter().enumerate() {
+                let Some(number) = number(row.cell(self.labels.len() + index)) else { continue };
                 let name = format!("{prefix}_{}", value.name);
                 let help = format!("{} of the server.", value.name.replace('_', " "));
                 let labels: Vec<_> = labels.iter().copied().chain(value.label).collect();
-                out.more(name, help, value.kind).add(&labels, number / value.divisor);
+                out.get_or_create(name, help, value.kind).add(&labels, number / value.divisor);
             }
         }
     }
@@ -121,7 +121,7 @@ mod tests {
     fn maps_columns_to_metrics_and_skips_null() {
         const TABLE: Table = Table {
             labels: &["user"],
-            values: &[counter("a_total").per(1000.0), gauge("b").of("mode", "x")],
+            values: &[counter("a_total").divided_by(1000.0), gauge("b").with_label("mode", "x")],
         };
         let cell = |text: &str| Some(text.to_owned());
         let rows = Rows {
@@ -129,7 +129,7 @@ mod tests {
             rows: vec![vec![cell("me"), cell("1500"), cell("t")], vec![cell("you"), None, cell("x")]],
         };
         let mut out = Families::default();
-        TABLE.show("db", &rows, &mut out);
+        TABLE.add_metrics("db", &rows, &mut out);
         let text = text(&out.0);
         let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(lines, ["db_a_total{user=\"me\"} 1.5", "db_b{user=\"me\",mode=\"x\"} 1"]);

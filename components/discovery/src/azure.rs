@@ -11,14 +11,14 @@ use component::Target;
 use component::discovery::check_interval;
 use http::StatusCode;
 use net::{
-    Api, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, ClientOptions, CloudAuthConfig, HttpClientConfig,
-    ManagedIdentity, Missing, NoAnswer,
+    Api, ApiError, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, ClientOptions, CloudAuthConfig,
+    FetchError, HttpClientConfig, ManagedIdentity,
 };
 use serde_json::Value;
 use syntax::Block;
 
-use crate::found::{Found, at};
-use crate::polled::{Answered, Polled, all, cloud_api, patience};
+use crate::polled::{PollResult, Polled, all_items, cloud_api, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at};
 
 /// API versions (<https://learn.microsoft.com/en-us/rest/api/azure/>).
 const COMPUTE: &str = "api-version=2024-07-01";
@@ -76,15 +76,15 @@ pub struct PodIdentity {}
 
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
-        let ways = [
+        let methods = [
             self.oauth.is_some(),
             self.managed_identity.is_some(),
             self.sdk_auth.is_some(),
             self.workload_identity.is_some(),
         ];
-        if ways.into_iter().filter(|given| *given).count() != 1 {
-            let ways = "oauth, managed_identity, sdk_auth, or workload_identity";
-            return Err(format!("exactly one of {ways} must be specified"));
+        if methods.into_iter().filter(|is_set| *is_set).count() != 1 {
+            let methods = "oauth, managed_identity, sdk_auth, or workload_identity";
+            return Err(format!("exactly one of {methods} must be specified"));
         }
         self.cloud().map(drop)?;
         self.credentials()?.check_with(&self.client)?;
@@ -150,25 +150,25 @@ impl Polled for Azure {
         format!("subscription {}", self.arguments.subscription_id)
     }
 
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let compute = "Microsoft.Compute";
-        let machines = self.group(compute, "virtualMachines", COMPUTE).await?;
-        let sets = self.group(compute, "virtualMachineScaleSets", COMPUTE).await?;
+        let machines = self.list_in_group(compute, "virtualMachines", COMPUTE).await?;
+        let sets = self.list_in_group(compute, "virtualMachineScaleSets", COMPUTE).await?;
         let mut networks = Networks::default();
         networks.add(&self.network("networkInterfaces").await?);
-        networks.add_public(&if_allowed(self.network("publicIPAddresses").await)?);
+        networks.add_public(&empty_if_forbidden(self.network("publicIPAddresses").await)?);
         let mut targets: Vec<Target> =
             machines.iter().filter_map(|machine| self.target(machine, None, &networks)).collect();
         // The machines of flexible scale sets are already in the list of virtual machines.
-        for set in sets.iter().filter(|set| at(set, "/properties/orchestrationMode") != "Flexible") {
-            let id = at(set, "/id");
+        for set in sets.iter().filter(|set| string_at(set, "/properties/orchestrationMode") != "Flexible") {
+            let id = string_at(set, "/id");
             let mut networks = Networks::default();
             networks.add(&self.list(&format!("{id}/networkInterfaces"), SCALE_SET_NETWORK).await?);
             let public = self.list(&format!("{id}/publicipaddresses"), SCALE_SET_NETWORK).await;
-            networks.add_public(&if_allowed(public)?);
+            networks.add_public(&empty_if_forbidden(public)?);
             let machines = self.list(&format!("{id}/virtualMachines"), COMPUTE).await?;
-            let name = at(set, "/name");
-            targets.extend(machines.iter().filter_map(|one| self.target(one, Some(&name), &networks)));
+            let name = string_at(set, "/name");
+            targets.extend(machines.iter().filter_map(|item| self.target(item, Some(&name), &networks)));
         }
         Ok(targets)
     }
@@ -184,44 +184,46 @@ struct Networks {
 
 impl Networks {
     fn add(&mut self, interfaces: &[Value]) {
-        self.interfaces.extend(interfaces.iter().map(|one| (id(one), one.clone())));
+        self.interfaces.extend(interfaces.iter().map(|item| (id(item), item.clone())));
     }
 
     fn add_public(&mut self, addresses: &[Value]) {
-        self.public.extend(addresses.iter().map(|one| (id(one), at(one, "/properties/ipAddress"))));
+        self.public.extend(addresses.iter().map(|item| (id(item), string_at(item, "/properties/ipAddress"))));
     }
 }
 
 fn id(resource: &Value) -> String {
-    at(resource, "/id").to_lowercase()
+    string_at(resource, "/id").to_lowercase()
 }
 
 /// The result of a list request.
-type Listed = Result<Vec<Value>, Missing>;
+type ListResult = Result<Vec<Value>, ApiError>;
 
-fn is_forbidden(list: &Listed) -> bool {
-    matches!(list, Err(Missing::NoAnswer(NoAnswer::Refused { status: StatusCode::FORBIDDEN, .. })))
+fn is_forbidden(list: &ListResult) -> bool {
+    matches!(list, Err(ApiError::Request(FetchError::Rejected { status: StatusCode::FORBIDDEN, .. })))
 }
 
 /// Treats a 403 response as an empty list. Public addresses only provide a label, and the permissions that
 /// Prometheus documents for `azure_sd_config` do not allow listing them.
-fn if_allowed(list: Listed) -> Listed {
+fn empty_if_forbidden(list: ListResult) -> ListResult {
     if is_forbidden(&list) { Ok(Vec::new()) } else { list }
 }
 
 impl Azure {
     /// Returns the path that lists a resource type across the subscription.
-    fn all(&self, provider: &str, what: &str) -> String {
-        format!("/subscriptions/{}/providers/{provider}/{what}", self.arguments.subscription_id)
+    fn subscription_path(&self, provider: &str, resource_type: &str) -> String {
+        format!("/subscriptions/{}/providers/{provider}/{resource_type}", self.arguments.subscription_id)
     }
 
     /// Lists resources in the configured resource group, or in the subscription if no group is set.
-    async fn group(&self, provider: &str, what: &str, version: &str) -> Listed {
+    async fn list_in_group(&self, provider: &str, resource_type: &str, version: &str) -> ListResult {
         let Arguments { subscription_id, resource_group, .. } = &self.arguments;
         let path = match &**resource_group {
-            "" => self.all(provider, what),
-            group => {
-                format!("/subscriptions/{subscription_id}/resourceGroups/{group}/providers/{provider}/{what}")
+            "" => self.subscription_path(provider, resource_type),
+            list_in_group => {
+                format!(
+                    "/subscriptions/{subscription_id}/resourceGroups/{list_in_group}/providers/{provider}/{resource_type}"
+                )
             }
         };
         self.list(&path, version).await
@@ -229,20 +231,21 @@ impl Azure {
 
     /// Lists network resources across the subscription, because they may be in a different resource group
     /// than their machines. Falls back to the configured group if the role is limited to it.
-    async fn network(&self, what: &str) -> Listed {
+    async fn network(&self, resource_type: &str) -> ListResult {
         let provider = "Microsoft.Network";
-        let everywhere = self.list(&self.all(provider, what), NETWORK).await;
-        if is_forbidden(&everywhere) && !self.arguments.resource_group.is_empty() {
-            return self.group(provider, what, NETWORK).await;
+        let subscription_wide = self.list(&self.subscription_path(provider, resource_type), NETWORK).await;
+        if is_forbidden(&subscription_wide) && !self.arguments.resource_group.is_empty() {
+            return self.list_in_group(provider, resource_type, NETWORK).await;
         }
-        everywhere
+        subscription_wide
     }
 
-    async fn list(&self, path: &str, version: &str) -> Listed {
+    async fn list(&self, path: &str, version: &str) -> ListResult {
         let path: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
-        let next = |_: &_, _: &_, page: &Value| at(page, "/nextLink").parse().ok();
-        let pages = self.api.pages(self.api.below(&path, version), patience(self.interval()), next).await?;
-        Ok(all(&pages, "value").map_err(Missing::NoJson)?.into_iter().cloned().collect())
+        let next = |_: &_, _: &_, page: &Value| string_at(page, "/nextLink").parse().ok();
+        let pages =
+            self.api.pages(self.api.url_for(&path, version), request_timeout(self.interval()), next).await?;
+        Ok(all_items(&pages, "value").map_err(ApiError::Invalid)?.into_iter().cloned().collect())
     }
 
     /// Builds the target for a machine. Returns `None` for a stopped machine, which has no primary interface.
@@ -253,20 +256,20 @@ impl Azure {
             .filter_map(|reference| networks.interfaces.get(&id(reference)))
             .find(|interface| interface["properties"]["primary"] == true)?;
         let address = interface.pointer("/properties/ipConfigurations/0/properties")?;
-        let private = Some(at(address, "/privateIPAddress")).filter(|address| !address.is_empty())?;
+        let private = Some(string_at(address, "/privateIPAddress")).filter(|address| !address.is_empty())?;
         let public = address.get("publicIPAddress").and_then(|public| networks.public.get(&id(public)));
-        let machine_id = at(machine, "/id");
-        let flexible = at(machine, "/properties/virtualMachineScaleSet/id");
-        let mut found = Found::new("__meta_azure_");
-        found.set("subscription_id", &self.arguments.subscription_id);
+        let machine_id = string_at(machine, "/id");
+        let flexible = string_at(machine, "/properties/virtualMachineScaleSet/id");
+        let mut builder = TargetBuilder::new("__meta_azure_");
+        builder.set("subscription_id", &self.arguments.subscription_id);
         let tenant = self.arguments.oauth.as_ref().map(|oauth| &oauth.tenant_id);
         let tenant = tenant.or(self.arguments.sdk_auth.as_ref().map(|sdk| &sdk.tenant_id));
-        found.set("tenant_id", tenant.map_or("", |tenant| tenant));
-        found.set("machine_resource_group", machine_id.split('/').nth(4).unwrap_or_default());
-        found.set("machine_scale_set", scale_set.or(flexible.rsplit('/').next()).unwrap_or_default());
-        found.set("machine_public_ip", public.map_or("", |address| address));
-        found.set("machine_private_ip", &private);
-        found.take(
+        builder.set("tenant_id", tenant.map_or("", |tenant| tenant));
+        builder.set("machine_resource_group", machine_id.split('/').nth(4).unwrap_or_default());
+        builder.set("machine_scale_set", scale_set.or(flexible.rsplit('/').next()).unwrap_or_default());
+        builder.set("machine_public_ip", public.map_or("", |address| address));
+        builder.set("machine_private_ip", &private);
+        builder.set_from_json(
             machine,
             &[
                 ("machine_id", "/id"),
@@ -277,25 +280,25 @@ impl Azure {
                 ("machine_size", "/properties/hardwareProfile/vmSize"),
             ],
         );
-        found.map("machine_tag_", machine.get("tags"));
-        Some(found.at(&private, self.arguments.port))
+        builder.set_map("machine_tag_", machine.get("tags"));
+        Some(builder.build(&private, self.arguments.port))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use testkit::server::{Server, answer};
+    use testkit::server::{Server, build_response};
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_machines_including_scale_sets() {
         let machine = |id: &str, nic: &str| json!({"id": id, "name": "m", "tags": {"a b": "c"}, "properties": {"networkProfile": {"networkInterfaces": [{"id": nic}]}}});
         let nic = |id: &str, ip: &str| json!({"id": id, "properties": {"primary": true, "ipConfigurations": [{"properties": {"privateIPAddress": ip, "publicIPAddress": {"id": "/PIP"}}}]}});
-        let server = served(move |path| {
-            let found = match path.split('?').next().unwrap() {
+        let server = mock_service(move |path| {
+            let builder = match path.split('?').next().unwrap() {
                 "/subscriptions/s/resourceGroups/g/providers/Microsoft.Compute/virtualMachines" => {
                     machine("/subscriptions/s/resourceGroups/G/x", "/NIC/1")
                 }
@@ -311,7 +314,7 @@ mod tests {
                 "/set/virtualMachines" => machine("/vm", "/nic/2"),
                 _ => return Value::Null,
             };
-            json!({"value": [found]})
+            json!({"value": [builder]})
         })
         .await;
         let text = "subscription_id = \"s\"\nresource_group = \"g\"\noauth {\n client_id = \"00000000-0000-0000-0000-000000000000\"\n client_secret = \"s\"\n tenant_id = \"t\"\n}";
@@ -319,7 +322,7 @@ mod tests {
         // Use a client without credentials, so that the test does not request a token from Azure.
         azure.api = crate::polled::api(&HttpClientConfig::default(), &server.url("")).unwrap();
         assert_eq!(
-            shown(azure.find().await),
+            formatted(azure.find().await),
             [
                 r#"{__address__="10.0.0.1:80", __meta_azure_machine_id="/subscriptions/s/resourceGroups/G/x", __meta_azure_machine_name="m", __meta_azure_machine_private_ip="10.0.0.1", __meta_azure_machine_public_ip="203.0.113.1", __meta_azure_machine_resource_group="G", __meta_azure_machine_tag_a_b="c", __meta_azure_subscription_id="s", __meta_azure_tenant_id="t"}"#,
                 r#"{__address__="10.0.0.2:80", __meta_azure_machine_id="/vm", __meta_azure_machine_name="m", __meta_azure_machine_private_ip="10.0.0.2", __meta_azure_machine_scale_set="pool", __meta_azure_machine_tag_a_b="c", __meta_azure_subscription_id="s", __meta_azure_tenant_id="t"}"#
@@ -331,7 +334,7 @@ mod tests {
     async fn works_with_role_limited_to_one_resource_group() {
         let server = Server::start(|request| {
             let path = request.uri().path().strip_prefix("/subscriptions/s/resourceGroups/g/providers/");
-            let found = match path {
+            let builder = match path {
                 Some("Microsoft.Compute/virtualMachines") => {
                     json!([{"properties": {"networkProfile": {"networkInterfaces": [{"id": "/nic"}]}}}])
                 }
@@ -340,15 +343,15 @@ mod tests {
                     let address = json!({"properties": {"privateIPAddress": "10.0.0.1"}});
                     json!([{"id": "/nic", "properties": {"primary": true, "ipConfigurations": [address]}}])
                 }
-                _ => return answer(403, "AuthorizationFailed"),
+                _ => return build_response(403, "AuthorizationFailed"),
             };
-            answer(200, json!({"value": found}).to_string())
+            build_response(200, json!({"value": builder}).to_string())
         })
         .await;
         let text = "subscription_id = \"s\"\nresource_group = \"g\"\nworkload_identity {\n}";
         let mut azure = Azure::new(arguments(text)).unwrap();
         azure.api = crate::polled::api(&HttpClientConfig::default(), &server.url("")).unwrap();
-        let found = shown(azure.find().await);
-        assert!(found.len() == 1 && found[0].contains("10.0.0.1:80"), "{found:?}");
+        let builder = formatted(azure.find().await);
+        assert!(builder.len() == 1 && builder[0].contains("10.0.0.1:80"), "{builder:?}");
     }
 }

@@ -8,8 +8,8 @@ use net::{Api, HttpClientConfig};
 use serde_json::Value;
 use syntax::Block;
 
-use crate::found::{Found, at, texts};
-use crate::polled::{Answered, Polled, all, api, patience};
+use crate::polled::{PollResult, Polled, all_items, api, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 /// Discovers DigitalOcean droplets. To authenticate, set `bearer_token` to a personal access token.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -57,11 +57,11 @@ impl Polled for DigitalOcean {
 
     /// Lists droplets at the maximum page size of 200
     /// (<https://docs.digitalocean.com/reference/api/reference/droplets/>).
-    async fn find(&mut self) -> Answered {
-        let first = self.api.below(&["v2", "droplets"], "per_page=200");
-        let next = |_: &_, _: &_, page: &Value| at(page, "/links/pages/next").parse().ok();
-        let pages = self.api.pages(first, patience(self.interval()), next).await?;
-        Ok(all(&pages, "droplets")?.into_iter().filter_map(|droplet| self.target(droplet)).collect())
+    async fn find(&mut self) -> PollResult {
+        let first = self.api.url_for(&["v2", "droplets"], "per_page=200");
+        let next = |_: &_, _: &_, page: &Value| string_at(page, "/links/pages/next").parse().ok();
+        let pages = self.api.pages(first, request_timeout(self.interval()), next).await?;
+        Ok(all_items(&pages, "droplets")?.into_iter().filter_map(|droplet| self.target(droplet)).collect())
     }
 }
 
@@ -70,16 +70,16 @@ impl DigitalOcean {
     fn target(&self, droplet: &Value) -> Option<Target> {
         let address = |version: &str, kind: &str| {
             let networks = droplet.pointer(version).and_then(Value::as_array).into_iter().flatten();
-            let mut addresses = networks.filter(|network| at(network, "/type") == kind);
-            addresses.next().map(|network| at(network, "/ip_address"))
+            let mut addresses = networks.filter(|network| string_at(network, "/type") == kind);
+            addresses.next().map(|network| string_at(network, "/ip_address"))
         };
         let public = address("/networks/v4", "public");
         let private = address("/networks/v4", "private");
         if public.is_none() && private.is_none() {
             return None;
         }
-        let mut found = Found::new("__meta_digitalocean_");
-        found.take(
+        let mut builder = TargetBuilder::new("__meta_digitalocean_");
+        builder.set_from_json(
             droplet,
             &[
                 ("droplet_id", "/id"),
@@ -93,11 +93,15 @@ impl DigitalOcean {
             ],
         );
         let public = public.unwrap_or_default();
-        found.set("public_ipv4", &public);
-        found.set("private_ipv4", &private.unwrap_or_default());
-        found.set("public_ipv6", &address("/networks/v6", "public").unwrap_or_default());
-        found.join("features", texts(droplet, "/features"), ",").join("tags", texts(droplet, "/tags"), ",");
-        Some(found.at(&public, self.arguments.port))
+        builder.set("public_ipv4", &public);
+        builder.set("private_ipv4", &private.unwrap_or_default());
+        builder.set("public_ipv6", &address("/networks/v6", "public").unwrap_or_default());
+        builder.set_list("features", strings_at(droplet, "/features"), ",").set_list(
+            "tags",
+            strings_at(droplet, "/tags"),
+            ",",
+        );
+        Some(builder.build(&public, self.arguments.port))
     }
 }
 
@@ -106,7 +110,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_droplets_across_pages() {
@@ -114,7 +118,7 @@ mod tests {
             let droplet = json!({"id": id, "name": "web", "image": {"slug": null, "name": "Debian"}, "region": {"slug": "fra1"}, "networks": networks, "tags": ["a", "b"]});
             json!({"droplets": [droplet], "links": {"pages": {"next": next}}})
         };
-        let server = served(move |path| match path {
+        let server = mock_service(move |path| match path {
             "/v2/droplets?per_page=200" => page("https://127.0.0.1/v2/droplets?page=2", 1, json!({"v4": []})),
             "/v2/droplets?page=2" => page("", 2, json!({"v4": [{"ip_address": "10.0.0.1", "type": "private"}, {"ip_address": "203.0.113.1", "type": "public"}]})),
             _ => Value::Null,
@@ -123,7 +127,7 @@ mod tests {
         let mut discovery = DigitalOcean::new(arguments("bearer_token = \"t\"")).unwrap();
         discovery.api.url = server.url("").parse().unwrap();
         assert_eq!(
-            shown(discovery.find().await),
+            formatted(discovery.find().await),
             [
                 r#"{__address__="203.0.113.1:80", __meta_digitalocean_droplet_id="2", __meta_digitalocean_droplet_name="web", __meta_digitalocean_image_name="Debian", __meta_digitalocean_private_ipv4="10.0.0.1", __meta_digitalocean_public_ipv4="203.0.113.1", __meta_digitalocean_region="fra1", __meta_digitalocean_tags=",a,b,"}"#
             ]

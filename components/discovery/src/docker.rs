@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use component::Target;
-use component::discovery::{Discovery, Refreshed, check_interval};
+use component::discovery::{Discovery, RefreshResult, check_interval};
 use docker::{Container, Engine, Network, Networks};
 use model::LabelsBuilder;
 use model::labels::sanitized;
@@ -13,7 +13,7 @@ use net::HttpClientConfig;
 use prometheus::Registry;
 use syntax::Block;
 
-use crate::found::joined;
+use crate::target_builder::host_port;
 
 /// Discovers the containers of a Docker Engine. Each TCP port in each network produces one target.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -91,15 +91,15 @@ impl Discovery for Docker {
         self.arguments.host.clone()
     }
 
-    async fn refresh(&mut self, (): &()) -> Refreshed {
-        let found =
+    async fn refresh(&mut self, (): &()) -> RefreshResult {
+        let listing =
             async { Ok((self.engine.containers(&self.filters).await?, self.engine.networks().await?)) };
-        match found.await {
+        match listing.await {
             Ok((containers, networks)) => {
                 let targets = self.targets(&containers, &networks).into_iter().map(Target).collect();
-                Refreshed { targets: Some(targets), ..Refreshed::default() }
+                RefreshResult { targets: Some(targets), ..RefreshResult::default() }
             }
-            Err::<_, String>(error) => Refreshed::failed(error),
+            Err::<_, String>(error) => RefreshResult::failed(error),
         }
     }
 }
@@ -150,14 +150,14 @@ impl Docker {
                 labels.set("__meta_docker_port_public", &port.public_port.to_string());
                 labels.set("__meta_docker_port_public_ip", &port.ip);
             }
-            labels.set("__address__", &joined(ip, port.private_port));
+            labels.set("__address__", &host_port(ip, port.private_port));
             targets.push(labels.build());
         }
         if targets.len() == count {
             let mut labels = labels.clone();
             let address = match container.host_config.network_mode.as_str() {
                 "host" => self.arguments.host_networking_host.clone(),
-                _ => joined(ip, self.arguments.port),
+                _ => host_port(ip, self.arguments.port),
             };
             labels.set("__address__", &address);
             targets.push(labels.build());
@@ -190,9 +190,9 @@ fn add_network(network: &Network, labels: &mut LabelsBuilder) {
 }
 
 /// Groups filter values by name, as the engine's API expects.
-pub fn filters(given: &[Filter]) -> BTreeMap<String, Vec<String>> {
+pub fn filters(configured: &[Filter]) -> BTreeMap<String, Vec<String>> {
     let mut filters: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for Filter { name, values } in given {
+    for Filter { name, values } in configured {
         filters.entry(name.clone()).or_default().extend(values.iter().cloned());
     }
     filters

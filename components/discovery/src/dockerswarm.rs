@@ -12,8 +12,8 @@ use serde_json::Value;
 use syntax::Block;
 
 use crate::docker::Filter;
-use crate::found::{Found, at};
-use crate::polled::{Answered, Polled};
+use crate::polled::{PollResult, Polled};
+use crate::target_builder::{TargetBuilder, string_at};
 
 syntax::text_enum! {
     /// The kind of resource to discover.
@@ -83,16 +83,17 @@ impl Polled for DockerSwarm {
         self.arguments.host.clone()
     }
 
-    async fn find(&mut self) -> Answered {
-        let found = self.engine.swarm(self.arguments.role.as_str(), &self.filters).await?;
+    async fn find(&mut self) -> PollResult {
+        let resources = self.engine.swarm(self.arguments.role.as_str(), &self.filters).await?;
         let port = self.arguments.port;
         Ok(match self.arguments.role {
-            Role::Nodes => {
-                found.iter().map(|node| node_labels(node, true).at(&at(node, "/Status/Addr"), port)).collect()
-            }
+            Role::Nodes => resources
+                .iter()
+                .map(|node| node_labels(node, true).build(&string_at(node, "/Status/Addr"), port))
+                .collect(),
             Role::Services => {
                 let networks = networks(&self.engine.networks().await?);
-                found.iter().flat_map(|service| services(service, &networks, port)).collect()
+                resources.iter().flat_map(|service| services(service, &networks, port)).collect()
             }
             Role::Tasks => {
                 let all = BTreeMap::new();
@@ -101,13 +102,13 @@ impl Polled for DockerSwarm {
                     services: by_id(self.engine.swarm("services", &all).await?),
                     networks: networks(&self.engine.networks().await?),
                 };
-                found.iter().flat_map(|task| swarm.tasks(task, port)).collect()
+                resources.iter().flat_map(|task| swarm.tasks(task, port)).collect()
             }
         })
     }
 }
 
-type Networks = HashMap<String, Found>;
+type Networks = HashMap<String, TargetBuilder>;
 
 /// The nodes, services and networks that tasks refer to.
 struct Swarm {
@@ -117,27 +118,27 @@ struct Swarm {
 }
 
 fn by_id(all: Vec<Value>) -> HashMap<String, Value> {
-    all.into_iter().map(|one| (at(&one, "/ID"), one)).collect()
+    all.into_iter().map(|item| (string_at(&item, "/ID"), item)).collect()
 }
 
 /// Returns the labels of each network, keyed by network ID.
 fn networks(all: &[Network]) -> Networks {
     let labels = |network: &Network| {
-        let mut found = Found::new("__meta_dockerswarm_network_");
-        found.set("id", &network.id).set("name", &network.name).set("scope", &network.scope);
-        found.set("internal", &network.internal.to_string()).set("ingress", &network.ingress.to_string());
+        let mut builder = TargetBuilder::new("__meta_dockerswarm_network_");
+        builder.set("id", &network.id).set("name", &network.name).set("scope", &network.scope);
+        builder.set("internal", &network.internal.to_string()).set("ingress", &network.ingress.to_string());
         for (name, value) in &network.labels {
-            found.set(&format!("label_{}", model::labels::sanitized(name)), value);
+            builder.set(&format!("label_{}", model::labels::sanitized(name)), value);
         }
-        (network.id.clone(), found)
+        (network.id.clone(), builder)
     };
     all.iter().map(labels).collect()
 }
 
-/// Returns a node's labels. `in_full` adds the labels that node targets have but task targets do not.
-fn node_labels(node: &Value, in_full: bool) -> Found {
-    let mut found = Found::new("__meta_dockerswarm_node_");
-    found.take(
+/// Returns a node's labels. `include_details` adds the labels that node targets have but task targets do not.
+fn node_labels(node: &Value, include_details: bool) -> TargetBuilder {
+    let mut builder = TargetBuilder::new("__meta_dockerswarm_node_");
+    builder.set_from_json(
         node,
         &[
             ("id", "/ID"),
@@ -150,30 +151,33 @@ fn node_labels(node: &Value, in_full: bool) -> Found {
             ("address", "/Status/Addr"),
         ],
     );
-    found.map("label_", node.pointer("/Spec/Labels"));
-    if in_full {
-        found.set("engine_version", &at(node, "/Description/Engine/EngineVersion"));
+    builder.set_map("label_", node.pointer("/Spec/Labels"));
+    if include_details {
+        builder.set("engine_version", &string_at(node, "/Description/Engine/EngineVersion"));
         // The engine omits fields whose value is false.
         if let Some(manager) = node.get("ManagerStatus").filter(|manager| manager.is_object()) {
-            found.set("manager_leader", if manager["Leader"] == true { "true" } else { "false" });
-            found.take(manager, &[("manager_reachability", "/Reachability"), ("manager_address", "/Addr")]);
+            builder.set("manager_leader", if manager["Leader"] == true { "true" } else { "false" });
+            builder.set_from_json(
+                manager,
+                &[("manager_reachability", "/Reachability"), ("manager_address", "/Addr")],
+            );
         }
     }
-    found
+    builder
 }
 
-fn service_labels(service: &Value) -> Found {
-    let mut found = Found::new("__meta_dockerswarm_service_");
-    found.take(service, &[("id", "/ID"), ("name", "/Spec/Name")]);
+fn service_labels(service: &Value) -> TargetBuilder {
+    let mut builder = TargetBuilder::new("__meta_dockerswarm_service_");
+    builder.set_from_json(service, &[("id", "/ID"), ("name", "/Spec/Name")]);
     let mode = ["Global", "Replicated"].into_iter().find(|mode| !service["Spec"]["Mode"][*mode].is_null());
-    found.set("mode", &mode.unwrap_or_default().to_lowercase());
-    found.map("label_", service.pointer("/Spec/Labels"));
-    found
+    builder.set("mode", &mode.unwrap_or_default().to_lowercase());
+    builder.set_map("label_", service.pointer("/Spec/Labels"));
+    builder
 }
 
 /// Returns the published TCP ports of a service or task.
-fn ports<'a>(owner: &'a Value, place: &str) -> Vec<&'a Value> {
-    let ports = owner.pointer(place).and_then(Value::as_array).into_iter().flatten();
+fn ports<'a>(owner: &'a Value, pointer: &str) -> Vec<&'a Value> {
+    let ports = owner.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
     ports.filter(|port| port["Protocol"] == "tcp").collect()
 }
 
@@ -189,7 +193,7 @@ fn ip(address: &str) -> &str {
 /// Builds a target for each published port at each virtual IP, or one per virtual IP if no port is published.
 fn services(service: &Value, networks: &Networks, port: u16) -> Vec<Target> {
     let mut common = service_labels(service);
-    common.take(
+    common.set_from_json(
         service,
         &[
             ("updating_status", "/UpdateStatus/State"),
@@ -201,18 +205,18 @@ fn services(service: &Value, networks: &Networks, port: u16) -> Vec<Target> {
     let mut targets = Vec::new();
     for address in service.pointer("/Endpoint/VirtualIPs").and_then(Value::as_array).into_iter().flatten() {
         let mut labels = common.clone();
-        labels.add(networks.get(&at(address, "/NetworkID")));
-        let address = at(address, "/Addr");
+        labels.add(networks.get(&string_at(address, "/NetworkID")));
+        let address = string_at(address, "/Addr");
         for port in &published_ports {
             let mut labels = labels.clone();
-            labels.take(
+            labels.set_from_json(
                 port,
                 &[("endpoint_port_name", "/Name"), ("endpoint_port_publish_mode", "/PublishMode")],
             );
-            targets.push(labels.at(ip(&address), published(port)));
+            targets.push(labels.build(ip(&address), published(port)));
         }
         if published_ports.is_empty() {
-            targets.push(labels.at(ip(&address), port));
+            targets.push(labels.build(ip(&address), port));
         }
     }
     targets
@@ -222,8 +226,8 @@ impl Swarm {
     /// Builds a target for each port that a task publishes on its node, and for each port of its service in
     /// each of its networks.
     fn tasks(&self, task: &Value, port: u16) -> Vec<Target> {
-        let mut common = Found::new("__meta_dockerswarm_");
-        common.take(
+        let mut common = TargetBuilder::new("__meta_dockerswarm_");
+        common.set_from_json(
             task,
             &[
                 ("task_id", "/ID"),
@@ -233,29 +237,29 @@ impl Swarm {
             ],
         );
         common.set("task_slot", &task["Slot"].as_u64().unwrap_or_default().to_string());
-        common.map("container_label_", task.pointer("/Spec/ContainerSpec/Labels"));
+        common.set_map("container_label_", task.pointer("/Spec/ContainerSpec/Labels"));
         let (service, node) =
-            (self.services.get(&at(task, "/ServiceID")), self.nodes.get(&at(task, "/NodeID")));
+            (self.services.get(&string_at(task, "/ServiceID")), self.nodes.get(&string_at(task, "/NodeID")));
         common
             .add(service.map(service_labels).as_ref())
             .add(node.map(|node| node_labels(node, false)).as_ref());
         let mut targets = Vec::new();
-        let mut add = |labels: &Found, host: &str, port: &Value| {
+        let mut add = |labels: &TargetBuilder, host: &str, port: &Value| {
             let mut labels = labels.clone();
-            labels.set("task_port_publish_mode", &at(port, "/PublishMode"));
-            targets.push(labels.at(host, published(port)));
+            labels.set("task_port_publish_mode", &string_at(port, "/PublishMode"));
+            targets.push(labels.build(host, published(port)));
         };
-        let host = node.map(|node| at(node, "/Status/Addr")).unwrap_or_default();
+        let host = node.map(|node| string_at(node, "/Status/Addr")).unwrap_or_default();
         ports(task, "/Status/PortStatus/Ports").iter().for_each(|port| add(&common, &host, port));
         let service_ports = service.map(|service| ports(service, "/Endpoint/Ports")).unwrap_or_default();
         let mut without_ports = Vec::new();
         for network in task["NetworksAttachments"].as_array().into_iter().flatten() {
             let mut labels = common.clone();
-            labels.add(self.networks.get(&at(network, "/Network/ID")));
-            for address in crate::found::texts(network, "/Addresses") {
+            labels.add(self.networks.get(&string_at(network, "/Network/ID")));
+            for address in crate::target_builder::strings_at(network, "/Addresses") {
                 service_ports.iter().for_each(|port| add(&labels, ip(&address), port));
                 if service_ports.is_empty() {
-                    without_ports.push(labels.clone().at(ip(&address), port));
+                    without_ports.push(labels.clone().build(ip(&address), port));
                 }
             }
         }
@@ -269,11 +273,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_nodes_services_and_tasks() {
-        let server = served(|path| match path.split('?').next().unwrap() {
+        let server = mock_service(|path| match path.split('?').next().unwrap() {
             "/nodes" => json!([{"ID": "n", "Spec": {"Role": "manager"}, "Description": {"Hostname": "h"}, "Status": {"Addr": "192.168.0.1"}, "ManagerStatus": {"Leader": true}}]),
             "/services" => json!([{"ID": "s", "Spec": {"Name": "web", "Mode": {"Replicated": {}}}, "Endpoint": {
                 "Ports": [{"Protocol": "tcp", "PublishedPort": 8080, "PublishMode": "ingress"}, {"Protocol": "udp"}],
@@ -284,13 +288,13 @@ mod tests {
             _ => Value::Null,
         })
         .await;
-        let mut found = Vec::new();
+        let mut builder = Vec::new();
         for role in ["nodes", "services", "tasks"] {
             let text = format!("host = \"tcp://{}\"\nrole = \"{role}\"", server.address());
-            found.extend(shown(DockerSwarm::new(arguments(&text)).unwrap().find().await));
+            builder.extend(formatted(DockerSwarm::new(arguments(&text)).unwrap().find().await));
         }
         assert_eq!(
-            found,
+            builder,
             [
                 r#"{__address__="192.168.0.1:80", __meta_dockerswarm_node_address="192.168.0.1", __meta_dockerswarm_node_hostname="h", __meta_dockerswarm_node_id="n", __meta_dockerswarm_node_manager_leader="true", __meta_dockerswarm_node_role="manager"}"#,
                 r#"{__address__="10.0.0.2:8080", __meta_dockerswarm_network_id="i", __meta_dockerswarm_network_ingress="true", __meta_dockerswarm_network_internal="false", __meta_dockerswarm_network_name="ingress", __meta_dockerswarm_network_scope="swarm", __meta_dockerswarm_service_endpoint_port_publish_mode="ingress", __meta_dockerswarm_service_id="s", __meta_dockerswarm_service_mode="replicated", __meta_dockerswarm_service_name="web"}"#,

@@ -11,8 +11,8 @@ use model::labels::sanitized;
 use net::{Api, HttpClientConfig, HttpUrl};
 use syntax::Block;
 
-use crate::found::Found;
-use crate::polled::{Answered, Polled, api, patience};
+use crate::polled::{PollResult, Polled, api, request_timeout};
+use crate::target_builder::TargetBuilder;
 use net::xml::{self, Node};
 
 /// Discovers the application instances that are registered with a Eureka server.
@@ -59,26 +59,32 @@ impl Polled for Eureka {
     }
 
     /// <https://github.com/Netflix/eureka/wiki/Eureka-REST-operations>
-    async fn find(&mut self) -> Answered {
-        let request = Request::get(self.api.below(&["apps"], "").as_str()).header(ACCEPT, "application/xml");
-        let answer =
-            self.api.client.ask(request.body(Default::default())?, patience(self.interval())).await?;
-        let text = xml::text(&answer.body)?;
-        let document = xml::read(&text)?;
+    async fn find(&mut self) -> PollResult {
+        let request =
+            Request::get(self.api.url_for(&["apps"], "").as_str()).header(ACCEPT, "application/xml");
+        let response = self
+            .api
+            .client
+            .fetch(request.body(Default::default())?, request_timeout(self.interval()))
+            .await?;
+        let text = xml::text(&response.body)?;
+        let document = xml::parse(&text)?;
         let root = document.root_element();
         if root.tag_name().name() != "applications" {
             return Err("the response is not a list of applications".into());
         }
-        let applications = xml::all(root, "application");
+        let applications = xml::children(root, "application");
         let instances =
-            applications.flat_map(|app| xml::all(app, "instance").map(move |one| target(app, one)));
+            applications.flat_map(|app| xml::children(app, "instance").map(move |item| target(app, item)));
         Ok(instances.collect())
     }
 }
 
 fn target(application: Node<'_>, instance: Node<'_>) -> Target {
-    let mut found = Found::new("__meta_eureka_app_");
-    found.set("name", xml::at(application, "name")).own("instance", xml::at(instance, "instanceId"));
+    let mut builder = TargetBuilder::new("__meta_eureka_app_");
+    builder
+        .set("name", xml::text_at(application, "name"))
+        .set_unprefixed("instance", xml::text_at(instance, "instanceId"));
     for (label, name) in [
         ("hostname", "hostName"),
         ("homepage_url", "homePageUrl"),
@@ -94,39 +100,39 @@ fn target(application: Node<'_>, instance: Node<'_>) -> Target {
         ("secure_port", "securePort"),
         ("datacenterinfo_name", "dataCenterInfo/name"),
     ] {
-        found.set(&format!("instance_{label}"), xml::at(instance, name));
+        builder.set(&format!("instance_{label}"), xml::text_at(instance, name));
     }
     for (label, name) in [("port_enabled", "port"), ("secure_port_enabled", "securePort")] {
         let enabled = xml::child(instance, name).and_then(|port| port.attribute("enabled"));
-        found.set(&format!("instance_{label}"), enabled.unwrap_or_default());
+        builder.set(&format!("instance_{label}"), enabled.unwrap_or_default());
     }
     for (prefix, name) in [("datacenterinfo_metadata", "dataCenterInfo/metadata"), ("metadata", "metadata")] {
         let items = xml::child(instance, name).into_iter().flat_map(|node| node.children());
         for item in items.filter(Node::is_element) {
             let name = format!("instance_{prefix}_{}", sanitized(item.tag_name().name()));
-            found.set(&name, item.text().unwrap_or_default());
+            builder.set(&name, item.text().unwrap_or_default());
         }
     }
-    let port: u16 = xml::at(instance, "port").trim().parse().unwrap_or(80);
-    found.at(xml::at(instance, "hostName"), port)
+    let port: u16 = xml::text_at(instance, "port").trim().parse().unwrap_or(80);
+    builder.build(xml::text_at(instance, "hostName"), port)
 }
 
 #[cfg(test)]
 mod tests {
-    use testkit::server::{Server, answer};
+    use testkit::server::{Server, build_response};
 
     use super::*;
-    use crate::tried::{arguments, shown};
+    use crate::test_support::{arguments, formatted};
 
     #[tokio::test]
     async fn discovers_instances() {
-        let answered = r#"<applications><versions__delta>1</versions__delta><application><name>WEB</name><instance>
+        let response_body = r#"<applications><versions__delta>1</versions__delta><application><name>WEB</name><instance>
             <instanceId>web-1</instanceId><hostName>h</hostName><status>UP</status><port enabled="true">8080</port>
             <dataCenterInfo class="x"><name>MyOwn</name><metadata><zone>a</zone></metadata></dataCenterInfo>
             <metadata><management.port>9</management.port></metadata></instance></application></applications>"#;
         let server = Server::start(move |request| match request.uri().path() {
-            "/eureka/apps" => answer(200, answered),
-            _ => answer(200, "<html/>"),
+            "/eureka/apps" => build_response(200, response_body),
+            _ => build_response(200, "<html/>"),
         })
         .await;
         let find = async |path| {
@@ -134,7 +140,7 @@ mod tests {
             Eureka::new(arguments(&text)).unwrap().find().await
         };
         assert_eq!(
-            shown(find("/eureka/").await),
+            formatted(find("/eureka/").await),
             [
                 r#"{__address__="h:8080", __meta_eureka_app_instance_datacenterinfo_metadata_zone="a", __meta_eureka_app_instance_datacenterinfo_name="MyOwn", __meta_eureka_app_instance_hostname="h", __meta_eureka_app_instance_id="web-1", __meta_eureka_app_instance_metadata_management_port="9", __meta_eureka_app_instance_port="8080", __meta_eureka_app_instance_port_enabled="true", __meta_eureka_app_instance_status="UP", __meta_eureka_app_name="WEB", instance="web-1"}"#
             ]

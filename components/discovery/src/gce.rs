@@ -8,8 +8,8 @@ use net::{Api, ClientOptions, CloudAuthConfig, GoogleIamConfig, HttpClientConfig
 use serde_json::Value;
 use syntax::Block;
 
-use crate::found::{Found, at, texts};
-use crate::polled::{Answered, Polled, cloud_api, patience, query};
+use crate::polled::{PollResult, Polled, cloud_api, query, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 /// The OAuth scope of the access token.
 const SCOPE: &str = "https://www.googleapis.com/auth/compute.readonly";
@@ -71,17 +71,17 @@ impl Polled for Gce {
         format!("{} in {}", self.arguments.project, self.arguments.zone)
     }
 
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let Arguments { project, zone, filter, .. } = &self.arguments;
         let query = query([("maxResults", "500"), ("filter", filter)]);
-        let first = self.api.below(&["projects", project, "zones", zone, "instances"], &query);
+        let first = self.api.url_for(&["projects", project, "zones", zone, "instances"], &query);
         let next = |url: &_, _: &_, page: &Value| {
-            let token = at(page, "/nextPageToken");
+            let token = string_at(page, "/nextPageToken");
             (!token.is_empty()).then(|| with_parameter(url, "pageToken", &token))
         };
-        let pages = self.api.pages(first, patience(self.interval()), next).await?;
+        let pages = self.api.pages(first, request_timeout(self.interval()), next).await?;
         // The API omits an empty list, so validate the response by its `kind`.
-        if pages.iter().any(|page| at(page, "/kind") != "compute#instanceList") {
+        if pages.iter().any(|page| string_at(page, "/kind") != "compute#instanceList") {
             return Err("the response is not a list of instances".into());
         }
         let instances = pages.iter().filter_map(|page| page["items"].as_array()).flatten();
@@ -94,9 +94,9 @@ impl Gce {
     fn target(&self, instance: &Value) -> Option<Target> {
         let interfaces =
             instance["networkInterfaces"].as_array().filter(|interfaces| !interfaces.is_empty())?;
-        let mut found = Found::new("__meta_gce_");
-        found.set("project", &self.arguments.project);
-        found.take(
+        let mut builder = TargetBuilder::new("__meta_gce_");
+        builder.set("project", &self.arguments.project);
+        builder.set_from_json(
             instance,
             &[
                 ("zone", "/zone"),
@@ -110,16 +110,16 @@ impl Gce {
             ],
         );
         for interface in interfaces {
-            let name = model::labels::sanitized(&at(interface, "/name"));
-            found.set(&format!("interface_ipv4_{name}"), &at(interface, "/networkIP"));
+            let name = model::labels::sanitized(&string_at(interface, "/name"));
+            builder.set(&format!("interface_ipv4_{name}"), &string_at(interface, "/networkIP"));
         }
-        if at(&interfaces[0], "/accessConfigs/0/type") == "ONE_TO_ONE_NAT" {
-            found.set("public_ip", &at(&interfaces[0], "/accessConfigs/0/natIP"));
+        if string_at(&interfaces[0], "/accessConfigs/0/type") == "ONE_TO_ONE_NAT" {
+            builder.set("public_ip", &string_at(&interfaces[0], "/accessConfigs/0/natIP"));
         }
-        found.join("tags", texts(instance, "/tags/items"), &self.arguments.tag_separator);
-        found.pairs("metadata_", instance.pointer("/metadata/items"), "/key", "/value");
-        found.map("label_", instance.get("labels"));
-        Some(found.at(&at(&interfaces[0], "/networkIP"), self.arguments.port))
+        builder.set_list("tags", strings_at(instance, "/tags/items"), &self.arguments.tag_separator);
+        builder.set_pairs("metadata_", instance.pointer("/metadata/items"), "/key", "/value");
+        builder.set_map("label_", instance.get("labels"));
+        Some(builder.build(&string_at(&interfaces[0], "/networkIP"), self.arguments.port))
     }
 }
 
@@ -128,11 +128,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_instances_across_pages() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/projects/p/zones/z/instances?maxResults=500&filter=labels.a%3D1" => json!({"kind": "compute#instanceList", "nextPageToken": "t"}),
             "/projects/p/zones/z/instances?maxResults=500&filter=labels.a%3D1&pageToken=t" => json!({"kind": "compute#instanceList", "items": [{
                 "id": "12345678901234567890", "name": "web", "zone": "https://x/zones/z", "labels": {"a": "1"}, "tags": {"items": ["http"]},
@@ -146,7 +146,7 @@ mod tests {
         // Use a client without credentials, so that the test does not search the machine for them.
         gce.api = crate::polled::api(&HttpClientConfig::default(), &server.url("")).unwrap();
         assert_eq!(
-            shown(gce.find().await),
+            formatted(gce.find().await),
             [
                 r#"{__address__="10.0.0.1:80", __meta_gce_instance_id="12345678901234567890", __meta_gce_instance_name="web", __meta_gce_interface_ipv4_nic0="10.0.0.1", __meta_gce_label_a="1", __meta_gce_metadata_my_key="v", __meta_gce_private_ip="10.0.0.1", __meta_gce_project="p", __meta_gce_public_ip="203.0.113.1", __meta_gce_tags=",http,", __meta_gce_zone="https://x/zones/z"}"#
             ]

@@ -9,8 +9,8 @@ use net::{Api, HttpClientConfig, with_parameter};
 use serde_json::Value;
 use syntax::Block;
 
-use crate::found::{Found, at};
-use crate::polled::{Answered, Polled, all, api, patience};
+use crate::polled::{PollResult, Polled, all_items, api, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at};
 
 syntax::text_enum! {
     /// The Hetzner product to query.
@@ -73,39 +73,44 @@ impl Polled for Hetzner {
         format!("Hetzner ({})", self.arguments.role)
     }
 
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         match self.arguments.role {
-            Role::Cloud => self.of_cloud().await,
-            Role::Robot => self.of_robot().await,
+            Role::Cloud => self.cloud_targets().await,
+            Role::Robot => self.robot_targets().await,
         }
     }
 }
 
 impl Hetzner {
     /// Lists cloud servers at the maximum page size of 50 (<https://docs.hetzner.cloud/reference/cloud>).
-    async fn of_cloud(&self) -> Answered {
+    async fn cloud_targets(&self) -> PollResult {
         let pages = async |path: &str| {
             let next = |url: &_, _: &_, page: &Value| {
-                let number = at(page, "/meta/pagination/next_page");
+                let number = string_at(page, "/meta/pagination/next_page");
                 (!number.is_empty()).then(|| with_parameter(url, "page", &number))
             };
-            let first = self.api.below(&[path], "per_page=50");
-            self.api.pages(first, patience(self.interval()), next).await
+            let first = self.api.url_for(&[path], "per_page=50");
+            self.api.pages(first, request_timeout(self.interval()), next).await
         };
         let (servers, networks) = (pages("servers").await?, pages("networks").await?);
-        let networks = all(&networks, "networks")?;
-        let networks: HashMap<String, String> =
-            networks.into_iter().map(|network| (at(network, "/id"), at(network, "/name"))).collect();
-        Ok(all(&servers, "servers")?.into_iter().map(|server| self.cloud_target(server, &networks)).collect())
+        let networks = all_items(&networks, "networks")?;
+        let networks: HashMap<String, String> = networks
+            .into_iter()
+            .map(|network| (string_at(network, "/id"), string_at(network, "/name")))
+            .collect();
+        Ok(all_items(&servers, "servers")?
+            .into_iter()
+            .map(|server| self.cloud_target(server, &networks))
+            .collect())
     }
 
     fn cloud_target(&self, server: &Value, networks: &HashMap<String, String>) -> Target {
         // Until 2026, the API nested the location in `datacenter`.
         let location = server.get("location").or_else(|| server.pointer("/datacenter/location"));
         let location = location.unwrap_or(&Value::Null);
-        let mut found = Found::new("__meta_hetzner_");
-        found.set("role", "hcloud");
-        found.take(
+        let mut builder = TargetBuilder::new("__meta_hetzner_");
+        builder.set("role", "hcloud");
+        builder.set_from_json(
             server,
             &[
                 ("server_id", "/id"),
@@ -126,40 +131,44 @@ impl Hetzner {
             ],
         );
         for prefix in ["hcloud_location", "hcloud_datacenter_location"] {
-            found.set(prefix, &at(location, "/name"));
-            found.set(&format!("{prefix}_network_zone"), &at(location, "/network_zone"));
+            builder.set(prefix, &string_at(location, "/name"));
+            builder.set(&format!("{prefix}_network_zone"), &string_at(location, "/network_zone"));
         }
         for net in server.get("private_net").and_then(Value::as_array).into_iter().flatten() {
-            if let Some(name) = networks.get(&at(net, "/network")) {
-                found
-                    .set(&format!("hcloud_private_ipv4_{}", model::labels::sanitized(name)), &at(net, "/ip"));
+            if let Some(name) = networks.get(&string_at(net, "/network")) {
+                builder.set(
+                    &format!("hcloud_private_ipv4_{}", model::labels::sanitized(name)),
+                    &string_at(net, "/ip"),
+                );
             }
         }
         let labels = server.get("labels").and_then(Value::as_object);
         for name in labels.into_iter().flat_map(|labels| labels.keys()) {
-            found.set(&format!("hcloud_labelpresent_{}", model::labels::sanitized(name)), "true");
+            builder.set(&format!("hcloud_labelpresent_{}", model::labels::sanitized(name)), "true");
         }
-        found.map("hcloud_label_", server.get("labels"));
-        found.at(&at(server, "/public_net/ipv4/ip"), self.arguments.port)
+        builder.set_map("hcloud_label_", server.get("labels"));
+        builder.build(&string_at(server, "/public_net/ipv4/ip"), self.arguments.port)
     }
 
     /// Lists dedicated servers in a single request
     /// (<https://robot.hetzner.com/doc/webservice/en.html#get-server>).
-    async fn of_robot(&self) -> Answered {
-        let servers = self.api.get(&["server"], "", patience(self.interval())).await?;
+    async fn robot_targets(&self) -> PollResult {
+        let servers = self.api.get(&["server"], "", request_timeout(self.interval())).await?;
         let servers = servers.as_array().ok_or("the response is not a list of servers")?;
         Ok(servers.iter().filter_map(|server| server.get("server")).map(|s| self.robot_target(s)).collect())
     }
 
     fn robot_target(&self, server: &Value) -> Target {
-        let datacenter = at(server, "/dc").to_lowercase();
+        let datacenter = string_at(server, "/dc").to_lowercase();
         let subnets = server.get("subnet").and_then(Value::as_array).into_iter().flatten();
-        let ipv6 =
-            subnets.map(|subnet| (at(subnet, "/ip"), at(subnet, "/mask"))).find(|(ip, _)| ip.contains(':'));
-        let mut found = Found::new("__meta_hetzner_");
-        found.set("role", "robot").set("datacenter", &datacenter).set("robot_datacenter", &datacenter);
-        found.set("public_ipv6_network", &ipv6.map(|(ip, mask)| format!("{ip}/{mask}")).unwrap_or_default());
-        found.take(
+        let ipv6 = subnets
+            .map(|subnet| (string_at(subnet, "/ip"), string_at(subnet, "/mask")))
+            .find(|(ip, _)| ip.contains(':'));
+        let mut builder = TargetBuilder::new("__meta_hetzner_");
+        builder.set("role", "robot").set("datacenter", &datacenter).set("robot_datacenter", &datacenter);
+        builder
+            .set("public_ipv6_network", &ipv6.map(|(ip, mask)| format!("{ip}/{mask}")).unwrap_or_default());
+        builder.set_from_json(
             server,
             &[
                 ("server_id", "/server_number"),
@@ -170,7 +179,7 @@ impl Hetzner {
                 ("robot_cancelled", "/cancelled"),
             ],
         );
-        found.at(&at(server, "/server_ip"), self.arguments.port)
+        builder.build(&string_at(server, "/server_ip"), self.arguments.port)
     }
 }
 
@@ -179,11 +188,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_cloud_and_robot_servers() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/servers?per_page=50" => json!({"servers": [], "meta": {"pagination": {"next_page": 2}}}),
             "/servers?per_page=50&page=2" => json!({"servers": [{
                 "id": 42, "name": "web", "status": "running", "labels": {"my-key": "v"},
@@ -196,14 +205,14 @@ mod tests {
             _ => Value::Null,
         })
         .await;
-        let mut found = Vec::new();
+        let mut builder = Vec::new();
         for role in ["hcloud", "robot"] {
             let mut discovery = Hetzner::new(arguments(&format!("role = \"{role}\""))).unwrap();
             discovery.api.url = server.url("").parse().unwrap();
-            found.extend(shown(discovery.find().await));
+            builder.extend(formatted(discovery.find().await));
         }
         assert_eq!(
-            found,
+            builder,
             [
                 r#"{__address__="203.0.113.1:80", __meta_hetzner_hcloud_cpu_cores="2", __meta_hetzner_hcloud_datacenter_location="fsn1", __meta_hetzner_hcloud_datacenter_location_network_zone="eu-central", __meta_hetzner_hcloud_disk_size_gb="40", __meta_hetzner_hcloud_label_my_key="v", __meta_hetzner_hcloud_labelpresent_my_key="true", __meta_hetzner_hcloud_location="fsn1", __meta_hetzner_hcloud_location_network_zone="eu-central", __meta_hetzner_hcloud_memory_size_gb="4", __meta_hetzner_hcloud_private_ipv4_my_net="10.0.0.2", __meta_hetzner_hcloud_server_type="cx22", __meta_hetzner_public_ipv4="203.0.113.1", __meta_hetzner_public_ipv6_network="2001:db8::/64", __meta_hetzner_role="hcloud", __meta_hetzner_server_id="42", __meta_hetzner_server_name="web", __meta_hetzner_server_status="running"}"#,
                 r#"{__address__="203.0.113.9:80", __meta_hetzner_datacenter="nbg1-dc1", __meta_hetzner_public_ipv4="203.0.113.9", __meta_hetzner_public_ipv6_network="2001:db8::/64", __meta_hetzner_robot_cancelled="false", __meta_hetzner_robot_datacenter="nbg1-dc1", __meta_hetzner_role="robot", __meta_hetzner_server_id="9"}"#

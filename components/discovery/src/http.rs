@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use component::discovery::{Discovery, Refreshed, check_interval, counter};
+use component::discovery::{Discovery, RefreshResult, check_interval, counter};
 use net::{HttpClientConfig, HttpUrl};
 use prometheus::{IntCounter, Registry};
 use syntax::Block;
@@ -61,12 +61,12 @@ impl Discovery for Http {
         self.arguments.url.to_string()
     }
 
-    async fn refresh(&mut self, failures: &IntCounter) -> Refreshed {
+    async fn refresh(&mut self, failures: &IntCounter) -> RefreshResult {
         match self.list.fetch().await {
-            Ok(targets) => Refreshed { targets: Some(targets), ..Refreshed::default() },
+            Ok(targets) => RefreshResult { targets: Some(targets), ..RefreshResult::default() },
             Err(error) => {
                 failures.inc();
-                Refreshed::failed(error)
+                RefreshResult::failed(error)
             }
         }
     }

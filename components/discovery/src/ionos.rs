@@ -10,8 +10,8 @@ use net::{Api, HttpClientConfig, with_parameter};
 use serde_json::Value;
 use syntax::Block;
 
-use crate::found::{Found, at, texts};
-use crate::polled::{Answered, Polled, api, patience, sparse};
+use crate::polled::{PollResult, Polled, api, optional_list, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 /// Discovers the servers of an IONOS Cloud virtual data center. Authenticate with a user name and password
 /// (`basic_auth`) or with a token (`bearer_token`).
@@ -66,17 +66,22 @@ impl Polled for Ionos {
     /// Lists servers at a depth of 3, which includes their interfaces
     /// (<https://api.ionos.com/docs/cloud/v6/>). Each page links to the next by offset and limit
     /// (`PaginationLinks` in IONOS' sdk-go).
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let path = ["datacenters", &self.arguments.datacenter_id, "servers"];
         let next = |_: &_, _: &_, page: &Value| {
-            let next: url::Url = at(page, "/_links/next").parse().ok()?;
+            let next: url::Url = string_at(page, "/_links/next").parse().ok()?;
             Some(with_parameter(&next, "depth", "3"))
         };
-        let pages = self.api.pages(self.api.below(&path, "depth=3"), patience(self.interval()), next).await?;
+        let pages = self
+            .api
+            .pages(self.api.url_for(&path, "depth=3"), request_timeout(self.interval()), next)
+            .await?;
         let mut targets = Vec::new();
         for page in &pages {
-            let id = at(page, "/id");
-            targets.extend(sparse(page, "items", "id")?.iter().filter_map(|server| self.target(server, &id)));
+            let id = string_at(page, "/id");
+            targets.extend(
+                optional_list(page, "items", "id")?.iter().filter_map(|server| self.target(server, &id)),
+            );
         }
         Ok(targets)
     }
@@ -90,17 +95,17 @@ impl Ionos {
         let (mut all, mut by_name) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
         for interface in interfaces.into_iter().flatten().rev() {
             let name = interface.pointer("/properties/name").and_then(Value::as_str).unwrap_or("unnamed");
-            let addresses = texts(interface, "/properties/ips");
+            let addresses = strings_at(interface, "/properties/ips");
             by_name.entry(name.to_owned()).or_default().extend(addresses.iter().cloned());
             all.extend(addresses);
         }
         let first = all.first()?.clone();
-        let mut found = Found::new("__meta_ionos_server_");
-        found.join("ip", &all, ",").set("servers_id", servers);
+        let mut builder = TargetBuilder::new("__meta_ionos_server_");
+        builder.set_list("ip", &all, ",").set("servers_id", servers);
         for (name, addresses) in by_name {
-            found.join(&format!("nic_ip_{}", model::labels::sanitized(&name)), addresses, ",");
+            builder.set_list(&format!("nic_ip_{}", model::labels::sanitized(&name)), addresses, ",");
         }
-        found.take(
+        builder.set_from_json(
             server,
             &[
                 ("id", "/id"),
@@ -115,7 +120,7 @@ impl Ionos {
                 ("boot_image_id", "/entities/volumes/items/0/properties/image"),
             ],
         );
-        Some(found.at(&first, self.arguments.port))
+        Some(builder.build(&first, self.arguments.port))
     }
 }
 
@@ -124,30 +129,30 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_servers_that_have_an_address() {
         let nic = |name: Value, ips: Value| json!({"properties": {"name": name, "ips": ips}});
-        let answer = json!({"id": "dc/servers", "items": [
+        let response = json!({"id": "dc/servers", "items": [
             {"id": "a", "metadata": {"state": "AVAILABLE"}, "properties": {"name": "web", "bootCdrom": null}, "entities": {
                 "nics": {"items": [nic(json!("nic 1"), json!(["10.0.0.1"])), nic(Value::Null, json!(["10.0.0.2", "10.0.0.3"]))]},
                 "volumes": {"items": [{"properties": {"image": "i"}}]},
             }},
             {"id": "b", "entities": {}},
         ]});
-        let server = served(move |path| match path {
+        let server = mock_service(move |path| match path {
             "/datacenters/d%2F1/servers?depth=3" => {
                 json!({"id": "dc/servers", "_links": {"next": "https://127.0.0.1/servers?offset=1000"}})
             }
-            "/servers?offset=1000&depth=3" => answer.clone(),
+            "/servers?offset=1000&depth=3" => response.clone(),
             _ => Value::Null,
         })
         .await;
         let mut discovery = Ionos::new(arguments("datacenter_id = \"d/1\"")).unwrap();
         discovery.api.url = server.url("").parse().unwrap();
         assert_eq!(
-            shown(discovery.find().await),
+            formatted(discovery.find().await),
             [
                 r#"{__address__="10.0.0.2:80", __meta_ionos_server_boot_image_id="i", __meta_ionos_server_id="a", __meta_ionos_server_ip=",10.0.0.2,10.0.0.3,10.0.0.1,", __meta_ionos_server_lifecycle="AVAILABLE", __meta_ionos_server_name="web", __meta_ionos_server_nic_ip_nic_1=",10.0.0.1,", __meta_ionos_server_nic_ip_unnamed=",10.0.0.2,10.0.0.3,", __meta_ionos_server_servers_id="dc/servers"}"#
             ]

@@ -3,29 +3,29 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use component::discovery::{Discovery, Refreshed, check_interval};
-use component::{Permission, Place, Target};
+use component::discovery::{Discovery, RefreshResult, check_interval};
+use component::{Permission, PermissionScope, Target};
 use http::{Request, StatusCode};
 use http_body_util::Full;
 use kubernetes::object::Pod;
-use kubernetes::target::of_pods;
+use kubernetes::target::pod_targets;
 use net::{Client, ClientOptions, HttpClientConfig, HttpUrl};
 use prometheus::Registry;
 use syntax::Block;
 
-use crate::polled::constant;
+use crate::polled::default_url;
 
 /// The request timeout, which is the same as in Alloy.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum response size in bytes. A node runs at most a few hundred pods of 5 to 30 KiB each.
-const MAX_ANSWER: usize = 64 << 20;
+const MAX_RESPONSE_SIZE: usize = 64 << 20;
 
 /// Discovers the pods on a node by querying its kubelet.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// Base URL of the kubelet. The path `/pods` is appended.
-    #[syntax(default = constant("https://localhost:10250"))]
+    #[syntax(default = default_url("https://localhost:10250"))]
     pub url: HttpUrl,
     /// How often to list the pods. Must be greater than 0.
     #[syntax(default = Duration::from_secs(5))]
@@ -63,12 +63,12 @@ impl Discovery for Kubelet {
     fn permissions(_: Option<&Arguments>) -> Vec<Permission> {
         let note =
             "before Kubernetes 1.33, use nodes/proxy, which also allows running commands in containers";
-        let pods = Permission::watch("", "nodes/pods", Place::Everywhere);
+        let pods = Permission::watch("", "nodes/pods", PermissionScope::Cluster);
         vec![Permission { verbs: &["get"], note, ..pods }]
     }
 
     fn new(arguments: Arguments) -> Result<Self, String> {
-        let options = ClientOptions { timeout: Some(PATIENCE), ..ClientOptions::default() };
+        let options = ClientOptions { timeout: Some(TIMEOUT), ..ClientOptions::default() };
         let client = Client::new(&arguments.client, options).map_err(|error| error.to_string())?;
         Ok(Self { arguments, client })
     }
@@ -81,18 +81,18 @@ impl Discovery for Kubelet {
         self.arguments.url.to_string()
     }
 
-    async fn refresh(&mut self, (): &()) -> Refreshed {
-        let pods = tokio::time::timeout(PATIENCE, self.pods()).await;
-        match pods.unwrap_or_else(|_| Err(format!("no response within {PATIENCE:?}"))) {
+    async fn refresh(&mut self, (): &()) -> RefreshResult {
+        let pods = tokio::time::timeout(TIMEOUT, self.pods()).await;
+        match pods.unwrap_or_else(|_| Err(format!("no response within {TIMEOUT:?}"))) {
             Ok(pods) => {
                 let namespaces = &self.arguments.namespaces;
-                let is_wanted = |pod: &&Pod| {
+                let is_selected = |pod: &&Pod| {
                     namespaces.is_empty() || namespaces.iter().any(|name| **name == *pod.metadata.namespace)
                 };
-                let targets = of_pods(pods.iter().filter(is_wanted)).into_iter().map(Target).collect();
-                Refreshed { targets: Some(targets), ..Refreshed::default() }
+                let targets = pod_targets(pods.iter().filter(is_selected)).into_iter().map(Target).collect();
+                RefreshResult { targets: Some(targets), ..RefreshResult::default() }
             }
-            Err(error) => Refreshed::failed(format!("{}: {error}", self.arguments.url)),
+            Err(error) => RefreshResult::failed(format!("{}: {error}", self.arguments.url)),
         }
     }
 }
@@ -117,7 +117,7 @@ impl Kubelet {
             }
             status => return Err(format!("the kubelet returned {status}")),
         }
-        let body = net::read_body(response, MAX_ANSWER).await.map_err(|error| error.to_string())?;
+        let body = net::read_body(response, MAX_RESPONSE_SIZE).await.map_err(|error| error.to_string())?;
         kubernetes::object::list(&body)
             .map_err(|error| format!("the response is not a list of pods: {error}"))
     }

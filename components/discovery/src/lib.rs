@@ -13,7 +13,6 @@ pub mod docker;
 pub mod dockerswarm;
 pub mod eureka;
 pub mod file;
-mod found;
 pub mod gce;
 pub mod hetzner;
 pub mod http;
@@ -31,49 +30,50 @@ pub mod process;
 pub mod puppetdb;
 pub mod relabel;
 pub mod scaleway;
+mod target_builder;
 #[cfg(test)]
-mod tried;
+mod test_support;
 pub mod triton;
 pub mod uyuni;
 mod xml_rpc;
 pub mod zookeeper;
 
 use component::Registration;
-use component::discovery::Discoverer;
+use component::discovery::DiscoveryComponent;
 use polled::Poll;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
-    Registration::of::<Discoverer<Poll<aws::any::Aws>>>(),
-    Registration::of::<Discoverer<Poll<azure::Azure>>>(),
-    Registration::of::<Discoverer<Poll<consul::Consul>>>(),
-    Registration::of::<Discoverer<Poll<consul::agent::ConsulAgent>>>(),
-    Registration::of::<Discoverer<Poll<digitalocean::DigitalOcean>>>(),
-    Registration::of::<Discoverer<dns::Dns>>(),
-    Registration::of::<Discoverer<docker::Docker>>(),
-    Registration::of::<Discoverer<Poll<dockerswarm::DockerSwarm>>>(),
-    Registration::of::<Discoverer<Poll<aws::ec2::Ec2>>>(),
-    Registration::of::<Discoverer<Poll<eureka::Eureka>>>(),
-    Registration::of::<Discoverer<file::Files>>(),
-    Registration::of::<Discoverer<Poll<gce::Gce>>>(),
-    Registration::of::<Discoverer<Poll<hetzner::Hetzner>>>(),
-    Registration::of::<Discoverer<http::Http>>(),
-    Registration::of::<Discoverer<Poll<ionos::Ionos>>>(),
-    Registration::of::<Discoverer<kubelet::Kubelet>>(),
-    Registration::of::<Discoverer<kubernetes::Kubernetes>>(),
-    Registration::of::<Discoverer<Poll<kuma::Kuma>>>(),
-    Registration::of::<Discoverer<Poll<aws::lightsail::Lightsail>>>(),
-    Registration::of::<Discoverer<Poll<linode::Linode>>>(),
-    Registration::of::<Discoverer<Poll<marathon::Marathon>>>(),
-    Registration::of::<Discoverer<Poll<zookeeper::Tree<zookeeper::Nerve>>>>(),
-    Registration::of::<Discoverer<Poll<nomad::Nomad>>>(),
-    Registration::of::<Discoverer<Poll<openstack::OpenStack>>>(),
-    Registration::of::<Discoverer<Poll<ovhcloud::OvhCloud>>>(),
-    Registration::of::<Discoverer<process::Processes>>(),
-    Registration::of::<Discoverer<Poll<puppetdb::PuppetDb>>>(),
+    Registration::of::<DiscoveryComponent<Poll<aws::any::Aws>>>(),
+    Registration::of::<DiscoveryComponent<Poll<azure::Azure>>>(),
+    Registration::of::<DiscoveryComponent<Poll<consul::Consul>>>(),
+    Registration::of::<DiscoveryComponent<Poll<consul::agent::ConsulAgent>>>(),
+    Registration::of::<DiscoveryComponent<Poll<digitalocean::DigitalOcean>>>(),
+    Registration::of::<DiscoveryComponent<dns::Dns>>(),
+    Registration::of::<DiscoveryComponent<docker::Docker>>(),
+    Registration::of::<DiscoveryComponent<Poll<dockerswarm::DockerSwarm>>>(),
+    Registration::of::<DiscoveryComponent<Poll<aws::ec2::Ec2>>>(),
+    Registration::of::<DiscoveryComponent<Poll<eureka::Eureka>>>(),
+    Registration::of::<DiscoveryComponent<file::Files>>(),
+    Registration::of::<DiscoveryComponent<Poll<gce::Gce>>>(),
+    Registration::of::<DiscoveryComponent<Poll<hetzner::Hetzner>>>(),
+    Registration::of::<DiscoveryComponent<http::Http>>(),
+    Registration::of::<DiscoveryComponent<Poll<ionos::Ionos>>>(),
+    Registration::of::<DiscoveryComponent<kubelet::Kubelet>>(),
+    Registration::of::<DiscoveryComponent<kubernetes::Kubernetes>>(),
+    Registration::of::<DiscoveryComponent<Poll<kuma::Kuma>>>(),
+    Registration::of::<DiscoveryComponent<Poll<aws::lightsail::Lightsail>>>(),
+    Registration::of::<DiscoveryComponent<Poll<linode::Linode>>>(),
+    Registration::of::<DiscoveryComponent<Poll<marathon::Marathon>>>(),
+    Registration::of::<DiscoveryComponent<Poll<zookeeper::Tree<zookeeper::Nerve>>>>(),
+    Registration::of::<DiscoveryComponent<Poll<nomad::Nomad>>>(),
+    Registration::of::<DiscoveryComponent<Poll<openstack::OpenStack>>>(),
+    Registration::of::<DiscoveryComponent<Poll<ovhcloud::OvhCloud>>>(),
+    Registration::of::<DiscoveryComponent<process::Processes>>(),
+    Registration::of::<DiscoveryComponent<Poll<puppetdb::PuppetDb>>>(),
     Registration::of::<relabel::Relabel>(),
-    Registration::of::<Discoverer<Poll<scaleway::Scaleway>>>(),
-    Registration::of::<Discoverer<Poll<zookeeper::Tree<zookeeper::Serverset>>>>(),
-    Registration::of::<Discoverer<Poll<triton::Triton>>>(),
-    Registration::of::<Discoverer<Poll<uyuni::Uyuni>>>(),
+    Registration::of::<DiscoveryComponent<Poll<scaleway::Scaleway>>>(),
+    Registration::of::<DiscoveryComponent<Poll<zookeeper::Tree<zookeeper::Serverset>>>>(),
+    Registration::of::<DiscoveryComponent<Poll<triton::Triton>>>(),
+    Registration::of::<DiscoveryComponent<Poll<uyuni::Uyuni>>>(),
 ];

@@ -10,8 +10,8 @@ use net::{Api, HttpClientConfig, with_parameter};
 use serde_json::{Value, json};
 use syntax::Block;
 
-use crate::found::{Found, at, text, texts};
-use crate::polled::{Answered, Polled, all, api, patience};
+use crate::polled::{PollResult, Polled, all_items, api, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at, text};
 
 /// Discovers Linode instances. To authenticate, set `bearer_token` to a personal access token with the
 /// `linodes:read_only` and `ips:read_only` scopes.
@@ -69,32 +69,34 @@ impl Polled for Linode {
         "Linode".to_owned()
     }
 
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let instances = self.pages(&["linode", "instances"]).await?;
         let addresses = self.pages(&["networking", "ips"]).await?;
         let ranges = self.pages(&["networking", "ipv6", "ranges"]).await?;
-        let addresses: HashMap<String, &Value> =
-            all(&addresses, "data")?.into_iter().map(|address| (at(address, "/address"), address)).collect();
+        let addresses: HashMap<String, &Value> = all_items(&addresses, "data")?
+            .into_iter()
+            .map(|address| (string_at(address, "/address"), address))
+            .collect();
         let mut by_route = HashMap::<String, Vec<String>>::new();
-        for range in all(&ranges, "data")? {
-            let written = format!("{}/{}", at(range, "/range"), at(range, "/prefix"));
-            by_route.entry(at(range, "/route_target")).or_default().push(written);
+        for range in all_items(&ranges, "data")? {
+            let formatted = format!("{}/{}", string_at(range, "/range"), string_at(range, "/prefix"));
+            by_route.entry(string_at(range, "/route_target")).or_default().push(formatted);
         }
-        let instances = all(&instances, "data")?;
-        Ok(instances.into_iter().filter_map(|one| self.target(one, &addresses, &by_route)).collect())
+        let instances = all_items(&instances, "data")?;
+        Ok(instances.into_iter().filter_map(|item| self.target(item, &addresses, &by_route)).collect())
     }
 }
 
 impl Linode {
     /// Fetches all pages at the maximum page size of 500
     /// (<https://techdocs.akamai.com/linode-api/reference/pagination>).
-    async fn pages(&self, path: &[&str]) -> Result<Vec<Value>, net::Missing> {
+    async fn pages(&self, path: &[&str]) -> Result<Vec<Value>, net::ApiError> {
         let next = |url: &_, _: &_, page: &Value| {
             let number = |name| page.get(name).and_then(Value::as_u64).unwrap_or_default();
             (number("page") < number("pages"))
                 .then(|| with_parameter(url, "page", &(number("page") + 1).to_string()))
         };
-        self.api.pages(self.api.below(path, "page_size=500"), patience(self.interval()), next).await
+        self.api.pages(self.api.url_for(path, "page_size=500"), request_timeout(self.interval()), next).await
     }
 
     /// Builds the target for an instance. Returns `None` if the instance has no address yet.
@@ -105,35 +107,39 @@ impl Linode {
         ranges: &HashMap<String, Vec<String>>,
     ) -> Option<Target> {
         let separator = &self.arguments.tag_separator;
-        let mut found = Found::new("__meta_linode_");
+        let mut builder = TargetBuilder::new("__meta_linode_");
         let (mut public, mut private, mut extra) = (String::new(), String::new(), Vec::new());
-        let own = texts(instance, "/ipv4");
-        for address in own.iter().filter_map(|own| addresses.get(own)) {
-            let (written, is_public) = (at(address, "/address"), address["public"] == true);
-            let (kind, known) = match is_public {
+        let ipv4 = strings_at(instance, "/ipv4");
+        for address in ipv4.iter().filter_map(|ipv4| addresses.get(ipv4)) {
+            let (formatted, is_public) = (string_at(address, "/address"), address["public"] == true);
+            let (kind, primary) = match is_public {
                 true => ("public", &mut public),
                 false => ("private", &mut private),
             };
-            if known.is_empty() {
-                found.set(&format!("{kind}_ipv4"), &written);
-                found.set(&format!("{kind}_ipv4_rdns"), &name_of(address));
-                *known = written;
+            if primary.is_empty() {
+                builder.set(&format!("{kind}_ipv4"), &formatted);
+                builder.set(&format!("{kind}_ipv4_rdns"), &reverse_dns(address));
+                *primary = formatted;
             } else {
-                extra.push(written);
+                extra.push(formatted);
             }
         }
-        if own.is_empty() {
+        if ipv4.is_empty() {
             return None;
         }
-        let ipv6 = at(instance, "/ipv6");
+        let ipv6 = string_at(instance, "/ipv6");
         let ipv6 = ipv6.split('/').next().unwrap_or_default();
         if let Some(address) = addresses.get(ipv6) {
-            found.set("public_ipv6", ipv6).set("public_ipv6_rdns", &name_of(address));
+            builder.set("public_ipv6", ipv6).set("public_ipv6_rdns", &reverse_dns(address));
         }
-        found.join("ipv6_ranges", ranges.get(ipv6).into_iter().flatten(), separator);
-        found.join("extra_ips", extra, separator).join("tags", texts(instance, "/tags"), separator);
-        found.set("backups", if instance["backups"]["enabled"] == true { "enabled" } else { "disabled" });
-        found.take(
+        builder.set_list("ipv6_ranges", ranges.get(ipv6).into_iter().flatten(), separator);
+        builder.set_list("extra_ips", extra, separator).set_list(
+            "tags",
+            strings_at(instance, "/tags"),
+            separator,
+        );
+        builder.set("backups", if instance["backups"]["enabled"] == true { "enabled" } else { "disabled" });
+        builder.set_from_json(
             instance,
             &[
                 ("instance_id", "/id"),
@@ -149,26 +155,26 @@ impl Linode {
             ],
         );
         // The API reports sizes in MiB.
-        for (name, place) in [("disk", "disk"), ("memory", "memory"), ("transfer", "transfer")] {
-            let bytes = instance["specs"][place].as_u64().unwrap_or_default() << 20;
-            found.set(&format!("specs_{name}_bytes"), &bytes.to_string());
+        for (name, field) in [("disk", "disk"), ("memory", "memory"), ("transfer", "transfer")] {
+            let bytes = instance["specs"][field].as_u64().unwrap_or_default() << 20;
+            builder.set(&format!("specs_{name}_bytes"), &bytes.to_string());
         }
-        Some(found.at(&public, self.arguments.port))
+        Some(builder.build(&public, self.arguments.port))
     }
 }
 
-fn name_of(address: &Value) -> String {
+fn reverse_dns(address: &Value) -> String {
     address.get("rdns").map(text).filter(|name| name != "null").unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn instances_have_address_details() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/linode/instances?page_size=500" => json!({"data": [], "page": 1, "pages": 2}),
             "/linode/instances?page_size=500&page=2" => json!({"page": 2, "pages": 2, "data": [{
                 "id": 5, "label": "web", "ipv4": ["203.0.113.1", "192.168.1.1", "203.0.113.2"], "ipv6": "2001:db8::1/128",
@@ -185,7 +191,7 @@ mod tests {
         let mut discovery = Linode::new(arguments("region = \"eu\"\ntag_separator = \";\"")).unwrap();
         discovery.api.url = server.url("").parse().unwrap();
         assert_eq!(
-            shown(discovery.find().await),
+            formatted(discovery.find().await),
             [
                 r#"{__address__="203.0.113.1:80", __meta_linode_backups="enabled", __meta_linode_extra_ips=";203.0.113.2;", __meta_linode_gpus="0", __meta_linode_instance_id="5", __meta_linode_instance_label="web", __meta_linode_ipv6_ranges=";2001:db8:1::/64;", __meta_linode_private_ipv4="192.168.1.1", __meta_linode_public_ipv4="203.0.113.1", __meta_linode_public_ipv4_rdns="web.example", __meta_linode_public_ipv6="2001:db8::1", __meta_linode_specs_disk_bytes="1048576", __meta_linode_specs_memory_bytes="2147483648", __meta_linode_specs_transfer_bytes="1048576000", __meta_linode_specs_vcpus="1", __meta_linode_tags=";a;"}"#
             ]

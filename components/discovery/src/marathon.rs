@@ -9,8 +9,8 @@ use net::{Api, HttpClientConfig, HttpUrl};
 use serde_json::Value;
 use syntax::{Block, Secret};
 
-use crate::found::{Found, at};
-use crate::polled::{Answered, Polled, api, list, patience};
+use crate::polled::{PollResult, Polled, api, list, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at};
 
 /// Discovers the tasks of Marathon applications. Each port of a task produces one target.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -76,10 +76,10 @@ impl Polled for Marathon {
     }
 
     /// <https://mesosphere.github.io/marathon/api-console/index.html>
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let token = match &*self.arguments.auth_token_file {
             "" => self.arguments.auth_token.clone(),
-            path => net::secret_in(path)?,
+            path => net::secret_from_file(path)?,
         };
         let token = token.expose();
         self.api.headers.clear();
@@ -89,8 +89,8 @@ impl Polled for Marathon {
         let mut failures = Vec::new();
         for _ in 0..self.arguments.servers.len() {
             self.api.url = self.arguments.servers[self.current].clone();
-            match self.api.get(&["v2", "apps"], "embed=apps.tasks", patience(self.interval())).await {
-                Ok(answer) => return Ok(list(&answer, "apps")?.iter().flat_map(targets).collect()),
+            match self.api.get(&["v2", "apps"], "embed=apps.tasks", request_timeout(self.interval())).await {
+                Ok(response) => return Ok(list(&response, "apps")?.iter().flat_map(targets).collect()),
                 Err(error) => failures.push(error.to_string()),
             }
             self.current = (self.current + 1) % self.arguments.servers.len();
@@ -108,43 +108,43 @@ struct Port<'a> {
 
 /// Returns the ports that an application declares, and the prefix for their labels.
 fn ports(app: &Value, in_container: bool) -> (Vec<Port<'_>>, &'static str) {
-    let named = |place: &str, field: &str, counts: bool| {
-        let ports = app.pointer(place).and_then(Value::as_array).into_iter().flatten();
-        let number = |port: &Value| port[field].as_u64().filter(|port| counts && *port > 0);
+    let declared = |pointer: &str, field: &str, is_fixed: bool| {
+        let ports = app.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
+        let number = |port: &Value| port[field].as_u64().filter(|port| is_fixed && *port > 0);
         ports.map(|port| Port { number: number(port), labels: port.get("labels") }).collect::<Vec<_>>()
     };
     let field = if in_container { "containerPort" } else { "hostPort" };
-    for place in ["/container/portMappings", "/container/docker/portMappings"] {
-        let mappings = named(place, field, true);
+    for pointer in ["/container/portMappings", "/container/docker/portMappings"] {
+        let mappings = declared(pointer, field, true);
         if !mappings.is_empty() {
             return (mappings, "port_mapping_label_");
         }
     }
-    (named("/portDefinitions", "port", app["requirePorts"] == true), "port_definition_label_")
+    (declared("/portDefinitions", "port", app["requirePorts"] == true), "port_definition_label_")
 }
 
 /// Builds a target for each port of each task.
 fn targets(app: &Value) -> Vec<Target> {
-    let in_container = at(app, "/networks/0/mode") == "container";
-    let (named, prefix) = ports(app, in_container);
-    let mut common = Found::new("__meta_marathon_");
-    common.take(app, &[("app", "/id"), ("image", "/container/docker/image")]);
-    common.map("app_label_", app.get("labels"));
+    let in_container = string_at(app, "/networks/0/mode") == "container";
+    let (declared, prefix) = ports(app, in_container);
+    let mut common = TargetBuilder::new("__meta_marathon_");
+    common.set_from_json(app, &[("app", "/id"), ("image", "/container/docker/image")]);
+    common.set_map("app_label_", app.get("labels"));
     let mut targets = Vec::new();
     for task in app.get("tasks").and_then(Value::as_array).into_iter().flatten() {
-        let own: Vec<u64> =
+        let task_ports: Vec<u64> =
             task["ports"].as_array().into_iter().flatten().filter_map(Value::as_u64).collect();
-        let host = match at(task, "/ipAddresses/0/ipAddress") {
+        let host = match string_at(task, "/ipAddresses/0/ipAddress") {
             address if in_container && !address.is_empty() => address,
-            _ => at(task, "/host"),
+            _ => string_at(task, "/host"),
         };
-        for index in 0..if named.is_empty() { own.len() } else { named.len() } {
-            let port = named.get(index);
-            let number = port.and_then(|port| port.number).or_else(|| own.get(index).copied());
-            let mut found = common.clone();
-            found.set("task", &at(task, "/id")).set("port_index", &index.to_string());
-            found.map(prefix, port.and_then(|port| port.labels));
-            targets.push(found.at(&host, number.unwrap_or_default()));
+        for index in 0..if declared.is_empty() { task_ports.len() } else { declared.len() } {
+            let port = declared.get(index);
+            let number = port.and_then(|port| port.number).or_else(|| task_ports.get(index).copied());
+            let mut builder = common.clone();
+            builder.set("task", &string_at(task, "/id")).set("port_index", &index.to_string());
+            builder.set_map(prefix, port.and_then(|port| port.labels));
+            targets.push(builder.build(&host, number.unwrap_or_default()));
         }
     }
     targets
@@ -155,11 +155,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_each_port_of_each_task() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/v2/apps?embed=apps.tasks" => json!({"apps": [
                 {"id": "/own", "labels": {"a": "b"}, "tasks": [{"id": "t1", "host": "h1", "ports": [31000]}, {"id": "t2", "host": "h2", "ports": [32000]}]},
                 {"id": "/net", "networks": [{"mode": "container"}], "container": {"docker": {"image": "i"}, "portMappings": [{"containerPort": 80, "labels": {"m": "1"}}]},
@@ -170,7 +170,7 @@ mod tests {
         .await;
         let text = format!("servers = [\"http://127.0.0.1:1\", \"{}\"]\nauth_token = \"s\"", server.url(""));
         assert_eq!(
-            shown(Marathon::new(arguments(&text)).unwrap().find().await),
+            formatted(Marathon::new(arguments(&text)).unwrap().find().await),
             [
                 r#"{__address__="h1:31000", __meta_marathon_app="/own", __meta_marathon_app_label_a="b", __meta_marathon_port_index="0", __meta_marathon_task="t1"}"#,
                 r#"{__address__="h2:32000", __meta_marathon_app="/own", __meta_marathon_app_label_a="b", __meta_marathon_port_index="0", __meta_marathon_task="t2"}"#,

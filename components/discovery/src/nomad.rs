@@ -9,11 +9,11 @@ use net::{Api, HttpClientConfig, HttpUrl};
 use serde_json::Value;
 use syntax::Block;
 
-use crate::found::{Found, at, texts};
-use crate::polled::{Answered, Polled, api, constant, patience, query};
+use crate::polled::{PollResult, Polled, api, default_url, query, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 /// The maximum number of services that are queried concurrently.
-const AT_ONCE: usize = 8;
+const MAX_CONCURRENCY: usize = 8;
 
 /// Discovers the service instances that are registered with Nomad.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -32,7 +32,7 @@ pub struct Arguments {
     #[syntax(default = "global")]
     pub region: String,
     /// URL of the Nomad server.
-    #[syntax(default = constant("http://localhost:4646"))]
+    #[syntax(default = default_url("http://localhost:4646"))]
     pub server: HttpUrl,
     /// Separator that surrounds each tag in `__meta_nomad_tags`.
     #[syntax(default = ",")]
@@ -72,7 +72,7 @@ impl Polled for Nomad {
     }
 
     /// <https://developer.hashicorp.com/nomad/api-docs/services>
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let this = &*self;
         let lists = self.get(&["v1", "services"], &self.arguments.namespace).await?;
         let lists = lists.as_array().ok_or("the response is not a list of services")?;
@@ -80,27 +80,28 @@ impl Polled for Nomad {
             .iter()
             .flat_map(|list| {
                 let services = list.get("Services").and_then(Value::as_array).into_iter().flatten();
-                services.map(move |service| (at(list, "/Namespace"), at(service, "/ServiceName")))
+                services
+                    .map(move |service| (string_at(list, "/Namespace"), string_at(service, "/ServiceName")))
             })
             .collect();
         let instances = stream::iter(names)
             .map(|(namespace, name)| async move { this.get(&["v1", "service", &name], &namespace).await });
-        let instances: Vec<Value> = instances.buffered(AT_ONCE).try_collect().await?;
+        let instances: Vec<Value> = instances.buffered(MAX_CONCURRENCY).try_collect().await?;
         let instances = instances.iter().filter_map(Value::as_array).flatten();
         Ok(instances.map(|instance| self.target(instance)).collect())
     }
 }
 
 impl Nomad {
-    async fn get(&self, path: &[&str], namespace: &str) -> Result<Value, net::Missing> {
+    async fn get(&self, path: &[&str], namespace: &str) -> Result<Value, net::ApiError> {
         let stale = if self.arguments.allow_stale { "true" } else { "" };
         let query = query([("namespace", namespace), ("region", &self.arguments.region), ("stale", stale)]);
-        self.api.get(path, &query, patience(self.interval())).await
+        self.api.get(path, &query, request_timeout(self.interval())).await
     }
 
     fn target(&self, instance: &Value) -> Target {
-        let mut found = Found::new("__meta_nomad_");
-        found.take(
+        let mut builder = TargetBuilder::new("__meta_nomad_");
+        builder.set_from_json(
             instance,
             &[
                 ("address", "/Address"),
@@ -113,8 +114,8 @@ impl Nomad {
                 ("service", "/ServiceName"),
             ],
         );
-        found.join("tags", texts(instance, "/Tags"), &self.arguments.tag_separator);
-        found.at(&at(instance, "/Address"), instance["Port"].as_u64().unwrap_or_default())
+        builder.set_list("tags", strings_at(instance, "/Tags"), &self.arguments.tag_separator);
+        builder.build(&string_at(instance, "/Address"), instance["Port"].as_u64().unwrap_or_default())
     }
 }
 
@@ -123,11 +124,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_instances_of_each_service() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/v1/services?namespace=*&region=global&stale=true" => {
                 json!([{"Namespace": "shop", "Services": [{"ServiceName": "my web", "Tags": []}]}])
             }
@@ -139,7 +140,7 @@ mod tests {
         .await;
         let text = format!("namespace = \"*\"\nserver = \"{}\"", server.url(""));
         assert_eq!(
-            shown(Nomad::new(arguments(&text)).unwrap().find().await),
+            formatted(Nomad::new(arguments(&text)).unwrap().find().await),
             [
                 r#"{__address__="10.0.0.1:9", __meta_nomad_address="10.0.0.1", __meta_nomad_dc="dc1", __meta_nomad_namespace="shop", __meta_nomad_node_id="n", __meta_nomad_service="my web", __meta_nomad_service_address="10.0.0.1", __meta_nomad_service_id="i", __meta_nomad_service_port="9", __meta_nomad_tags=",a,"}"#
             ]

@@ -11,8 +11,8 @@ use net::{Api, HttpClientConfig, TlsConfig};
 use serde_json::{Value, json};
 use syntax::{Block, Secret};
 
-use crate::found::{Found, at, texts};
-use crate::polled::{Answered, Polled, all, api, patience};
+use crate::polled::{PollResult, Polled, all_items, api, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 syntax::text_enum! {
     /// The kind of resource to discover.
@@ -119,16 +119,17 @@ impl Arguments {
 
     /// Builds the body of the token request
     /// (<https://docs.openstack.org/api-ref/identity/v3/#authentication-and-token-management>).
-    fn who(&self) -> Value {
-        let named =
+    fn auth_request(&self) -> Value {
+        let id_or_name =
             |id: &str, name: &str| if id.is_empty() { json!({"name": name}) } else { json!({"id": id}) };
-        let domain = named(&self.domain_id, &self.domain_name);
-        let mut user = named(&self.userid, &self.username);
+        let domain = id_or_name(&self.domain_id, &self.domain_name);
+        let mut user = id_or_name(&self.userid, &self.username);
         if self.userid.is_empty() {
             user["domain"] = domain.clone();
         }
         if !self.application_credential_secret.is_empty() {
-            let mut credential = named(&self.application_credential_id, &self.application_credential_name);
+            let mut credential =
+                id_or_name(&self.application_credential_id, &self.application_credential_name);
             if self.application_credential_id.is_empty() {
                 credential["user"] = user;
             }
@@ -178,7 +179,7 @@ impl Polled for OpenStack {
         self.identity.url.to_string()
     }
 
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let cloud = self.cloud().await?;
         match self.arguments.role {
             Role::Instance => cloud.instances().await,
@@ -194,14 +195,15 @@ impl OpenStack {
         let has_version = self.identity.url.parsed().path().trim_end_matches('/').ends_with("/v3");
         let path: &[&str] = if has_version { &["auth", "tokens"] } else { &["v3", "auth", "tokens"] };
         let request =
-            Request::post(self.identity.below(path, "").as_str()).header(CONTENT_TYPE, "application/json");
-        let request =
-            request.body(self.arguments.who().to_string().into()).map_err(|error| error.to_string())?;
-        let answer = self.identity.client.ask(request, patience(self.interval())).await;
-        let answer = answer.map_err(|error| format!("authentication failed: {error}"))?;
-        let token = answer.headers.get("x-subject-token").and_then(|token| token.to_str().ok());
+            Request::post(self.identity.url_for(path, "").as_str()).header(CONTENT_TYPE, "application/json");
+        let request = request
+            .body(self.arguments.auth_request().to_string().into())
+            .map_err(|error| error.to_string())?;
+        let response = self.identity.client.fetch(request, request_timeout(self.interval())).await;
+        let response = response.map_err(|error| format!("authentication failed: {error}"))?;
+        let token = response.headers.get("x-subject-token").and_then(|token| token.to_str().ok());
         let token = token.ok_or("the identity service returned no token")?.to_owned();
-        let catalog = serde_json::from_slice(&answer.body).map_err(|error| error.to_string())?;
+        let catalog = serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
         let headers = vec![(HeaderName::from_static("x-auth-token"), token)];
         let api = Api { client: self.identity.client.clone(), url: self.identity.url.clone(), headers };
         Ok(Cloud { arguments: &self.arguments, catalog, api })
@@ -221,39 +223,43 @@ impl Cloud<'_> {
         let links = format!("{name}_links");
         let next = |_: &_, _: &_, page: &Value| {
             let mut links = page[&links].as_array().into_iter().flatten();
-            links.find(|link| at(link, "/rel") == "next").and_then(|link| at(link, "/href").parse().ok())
+            links
+                .find(|link| string_at(link, "/rel") == "next")
+                .and_then(|link| string_at(link, "/href").parse().ok())
         };
-        let pages = api.pages(api.below(path, query), patience(self.arguments.refresh_interval), next).await;
+        let pages =
+            api.pages(api.url_for(path, query), request_timeout(self.arguments.refresh_interval), next).await;
         let pages = pages.map_err(|error| error.to_string())?;
-        Ok(all(&pages, name)?.into_iter().cloned().collect())
+        Ok(all_items(&pages, name)?.into_iter().cloned().collect())
     }
 
     fn service(&self, kind: &str) -> Result<net::HttpUrl, String> {
         let Arguments { availability, region, .. } = self.arguments;
         let catalog = self.catalog.pointer("/token/catalog").and_then(Value::as_array).into_iter().flatten();
-        let services = catalog.filter(|service| at(service, "/type") == kind);
+        let services = catalog.filter(|service| string_at(service, "/type") == kind);
         let mut endpoints = services.filter_map(|service| service["endpoints"].as_array()).flatten();
-        let found = endpoints.find(|endpoint| {
-            at(endpoint, "/interface") == availability.as_str()
-                && [at(endpoint, "/region_id"), at(endpoint, "/region")].contains(region)
+        let matched = endpoints.find(|endpoint| {
+            string_at(endpoint, "/interface") == availability.as_str()
+                && [string_at(endpoint, "/region_id"), string_at(endpoint, "/region")].contains(region)
         });
-        let found = found.ok_or_else(|| format!("no {availability} {kind} service in region {region:?}"))?;
+        let matched =
+            matched.ok_or_else(|| format!("no {availability} {kind} service in region {region:?}"))?;
         // Some clouds include the API version in the endpoint URL.
-        let url = at(found, "/url");
+        let url = string_at(matched, "/url");
         let url = url.trim_end_matches('/');
         url.strip_suffix("/v2.0").unwrap_or(url).parse()
     }
 
     /// <https://docs.openstack.org/api-ref/compute/#list-servers-detailed>
-    async fn instances(&self) -> Answered {
+    async fn instances(&self) -> PollResult {
         let floating = self.floating().await?;
         let public: HashSet<&String> = floating.values().collect();
         let query = if self.arguments.all_tenants { "all_tenants=true" } else { "" };
         let servers = self.list("compute", &["servers", "detail"], "servers", query).await?;
         let mut targets = Vec::new();
         for server in &servers {
-            let mut common = Found::new("__meta_openstack_");
-            common.take(
+            let mut common = TargetBuilder::new("__meta_openstack_");
+            common.set_from_json(
                 server,
                 &[
                     ("instance_id", "/id"),
@@ -264,20 +270,21 @@ impl Cloud<'_> {
                     ("user_id", "/user_id"),
                 ],
             );
-            let flavor = ["/flavor/original_name", "/flavor/id"].map(|place| at(server, place));
+            let flavor = ["/flavor/original_name", "/flavor/id"].map(|pointer| string_at(server, pointer));
             common
                 .set("instance_flavor", flavor.iter().find(|name| !name.is_empty()).map_or("", |name| name));
-            common.map("tag_", server.get("metadata"));
+            common.set_map("tag_", server.get("metadata"));
             for (pool, addresses) in server["addresses"].as_object().into_iter().flatten() {
-                for address in addresses.as_array().into_iter().flatten().map(|address| at(address, "/addr"))
+                for address in
+                    addresses.as_array().into_iter().flatten().map(|address| string_at(address, "/addr"))
                 {
                     // A floating IP is not a target. It becomes a label on the fixed address that it maps to.
                     if !public.contains(&address) {
-                        let mut found = common.clone();
-                        found.set("address_pool", pool).set("private_ip", &address);
-                        let floating = floating.get(&(at(server, "/id"), address.clone()));
-                        found.set("public_ip", floating.map_or("", |address| address));
-                        targets.push(found.at(&address, self.arguments.port));
+                        let mut builder = common.clone();
+                        builder.set("address_pool", pool).set("private_ip", &address);
+                        let floating = floating.get(&(string_at(server, "/id"), address.clone()));
+                        builder.set("public_ip", floating.map_or("", |address| address));
+                        targets.push(builder.build(&address, self.arguments.port));
                     }
                 }
             }
@@ -289,21 +296,24 @@ impl Cloud<'_> {
     async fn floating(&self) -> Result<HashMap<(String, String), String>, String> {
         let ports = self.list("network", &["v2.0", "ports"], "ports", "").await?;
         let devices: HashMap<String, String> =
-            ports.iter().map(|port| (at(port, "/id"), at(port, "/device_id"))).collect();
+            ports.iter().map(|port| (string_at(port, "/id"), string_at(port, "/device_id"))).collect();
         let addresses = self.list("network", &["v2.0", "floatingips"], "floatingips", "").await?;
         let by_device = |address: &Value| {
-            let device = devices.get(&at(address, "/port_id"))?.clone();
-            Some(((device, at(address, "/fixed_ip_address")), at(address, "/floating_ip_address")))
+            let device = devices.get(&string_at(address, "/port_id"))?.clone();
+            Some((
+                (device, string_at(address, "/fixed_ip_address")),
+                string_at(address, "/floating_ip_address"),
+            ))
         };
         Ok(addresses.iter().filter_map(by_device).collect())
     }
 
     /// <https://docs.openstack.org/api-ref/compute/#list-hypervisors-details>
-    async fn hypervisors(&self) -> Answered {
+    async fn hypervisors(&self) -> PollResult {
         let hypervisors = self.list("compute", &["os-hypervisors", "detail"], "hypervisors", "").await?;
         let target = |hypervisor: &Value| {
-            let mut found = Found::new("__meta_openstack_hypervisor_");
-            found.take(
+            let mut builder = TargetBuilder::new("__meta_openstack_hypervisor_");
+            builder.set_from_json(
                 hypervisor,
                 &[
                     ("id", "/id"),
@@ -314,31 +324,33 @@ impl Cloud<'_> {
                     ("type", "/hypervisor_type"),
                 ],
             );
-            found.at(&at(hypervisor, "/host_ip"), self.arguments.port)
+            builder.build(&string_at(hypervisor, "/host_ip"), self.arguments.port)
         };
         Ok(hypervisors.iter().map(target).collect())
     }
 
     /// <https://docs.openstack.org/api-ref/load-balancer/v2/>
-    async fn load_balancers(&self) -> Answered {
+    async fn load_balancers(&self) -> PollResult {
         let balancers =
             self.list("load-balancer", &["v2.0", "lbaas", "loadbalancers"], "loadbalancers", "").await?;
         let listeners = self.list("load-balancer", &["v2.0", "lbaas", "listeners"], "listeners", "").await?;
         let addresses = self.list("network", &["v2.0", "floatingips"], "floatingips", "").await?;
-        let floating: HashMap<String, String> =
-            addresses.iter().map(|one| (at(one, "/port_id"), at(one, "/floating_ip_address"))).collect();
+        let floating: HashMap<String, String> = addresses
+            .iter()
+            .map(|item| (string_at(item, "/port_id"), string_at(item, "/floating_ip_address")))
+            .collect();
         let mut ports = HashMap::new();
-        for listener in listeners.iter().filter(|listener| at(listener, "/protocol") == "PROMETHEUS") {
+        for listener in listeners.iter().filter(|listener| string_at(listener, "/protocol") == "PROMETHEUS") {
             for balancer in listener["loadbalancers"].as_array().into_iter().flatten() {
                 ports
-                    .entry(at(balancer, "/id"))
+                    .entry(string_at(balancer, "/id"))
                     .or_insert(listener["protocol_port"].as_u64().unwrap_or_default());
             }
         }
         let target = |balancer: &Value| {
-            let port = *ports.get(&at(balancer, "/id"))?;
-            let mut found = Found::new("__meta_openstack_");
-            found.take(
+            let port = *ports.get(&string_at(balancer, "/id"))?;
+            let mut builder = TargetBuilder::new("__meta_openstack_");
+            builder.set_from_json(
                 balancer,
                 &[
                     ("loadbalancer_id", "/id"),
@@ -351,10 +363,10 @@ impl Cloud<'_> {
                     ("project_id", "/project_id"),
                 ],
             );
-            found.set("loadbalancer_tags", &texts(balancer, "/tags").join(","));
-            let floating = floating.get(&at(balancer, "/vip_port_id"));
-            found.set("loadbalancer_floating_ip", floating.map_or("", |address| address));
-            Some(found.at(&at(balancer, "/vip_address"), port))
+            builder.set("loadbalancer_tags", &strings_at(balancer, "/tags").join(","));
+            let floating = floating.get(&string_at(balancer, "/vip_port_id"));
+            builder.set("loadbalancer_floating_ip", floating.map_or("", |address| address));
+            Some(builder.build(&string_at(balancer, "/vip_address"), port))
         };
         Ok(balancers.iter().filter_map(target).collect())
     }
@@ -363,10 +375,10 @@ impl Cloud<'_> {
 #[cfg(test)]
 mod tests {
     use http::Response;
-    use testkit::server::{Server, answer};
+    use testkit::server::{Server, build_response};
 
     use super::*;
-    use crate::tried::{arguments, shown};
+    use crate::test_support::{arguments, formatted};
 
     #[tokio::test]
     async fn discovers_targets_for_each_role() {
@@ -376,12 +388,12 @@ mod tests {
                 let version = if kind == "load-balancer" { "/v2.0" } else { "" };
                 json!({"type": kind, "endpoints": [{"interface": "public", "region": "r", "url": format!("http://{host}/{kind}{version}")}]})
             };
-            let found = match request.uri().path() {
+            let builder = match request.uri().path() {
                 "/v3/auth/tokens" => {
                     let catalog = json!({"token": {"catalog": [service("compute"), service("network"), service("load-balancer")]}});
                     return Response::builder().status(201).header("x-subject-token", "t").body(catalog.to_string().into()).unwrap();
                 }
-                _ if request.headers().get("x-auth-token").is_none_or(|token| token != "t") => return answer(401, ""),
+                _ if request.headers().get("x-auth-token").is_none_or(|token| token != "t") => return build_response(401, ""),
                 "/compute/servers/detail" if request.uri().query() == Some("marker=1") => json!({"servers": [{
                     "id": "s", "name": "web", "flavor": {"original_name": "m1"}, "image": "", "metadata": {"a-b": "c"},
                     "addresses": {"private": [{"addr": "10.0.0.1"}, {"addr": "203.0.113.1"}]},
@@ -392,21 +404,21 @@ mod tests {
                 "/network/v2.0/floatingips" => json!({"floatingips": [{"port_id": "p", "fixed_ip_address": "10.0.0.1", "floating_ip_address": "203.0.113.1"}]}),
                 "/load-balancer/v2.0/lbaas/loadbalancers" => json!({"loadbalancers": [{"id": "l", "vip_address": "10.0.0.9", "vip_port_id": "p", "tags": ["x", "y"]}, {"id": "m"}]}),
                 "/load-balancer/v2.0/lbaas/listeners" => json!({"listeners": [{"protocol": "PROMETHEUS", "protocol_port": 8088, "loadbalancers": [{"id": "l"}]}]}),
-                _ => return answer(404, ""),
+                _ => return build_response(404, ""),
             };
-            answer(200, found.to_string())
+            build_response(200, builder.to_string())
         })
         .await;
-        let mut found = Vec::new();
+        let mut builder = Vec::new();
         for role in ["instance", "hypervisor", "loadbalancer"] {
             let text = format!(
                 "identity_endpoint = \"{}\"\nregion = \"r\"\nusername = \"u\"\ndomain_name = \"d\"\npassword = \"p\"\nproject_name = \"x\"\nrole = \"{role}\"",
                 server.url("")
             );
-            found.extend(shown(OpenStack::new(arguments(&text)).unwrap().find().await));
+            builder.extend(formatted(OpenStack::new(arguments(&text)).unwrap().find().await));
         }
         assert_eq!(
-            found,
+            builder,
             [
                 r#"{__address__="10.0.0.1:80", __meta_openstack_address_pool="private", __meta_openstack_instance_flavor="m1", __meta_openstack_instance_id="s", __meta_openstack_instance_name="web", __meta_openstack_private_ip="10.0.0.1", __meta_openstack_public_ip="203.0.113.1", __meta_openstack_tag_a_b="c"}"#,
                 r#"{__address__="192.168.0.1:80", __meta_openstack_hypervisor_host_ip="192.168.0.1", __meta_openstack_hypervisor_id="1", __meta_openstack_hypervisor_state="up"}"#,

@@ -8,16 +8,16 @@ use component::Target;
 use component::discovery::check_interval;
 use futures_util::{StreamExt as _, stream};
 use http::Request;
-use net::{Api, HttpClientConfig, Missing, NoAnswer};
+use net::{Api, ApiError, FetchError, HttpClientConfig};
 use serde_json::Value;
 use sha1::{Digest as _, Sha1};
 use syntax::{Block, Secret};
 
-use crate::found::{Found, at, text, texts};
-use crate::polled::{Answered, Polled, api, patience};
+use crate::polled::{PollResult, Polled, api, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at, text};
 
 /// The maximum number of servers that are queried concurrently.
-const AT_ONCE: usize = 4;
+const MAX_CONCURRENCY: usize = 4;
 /// API URLs by endpoint name (<https://github.com/ovh/go-ovh#supported-apis>).
 const ENDPOINTS: &[(&str, &str)] = &[
     ("ovh-eu", "https://eu.api.ovh.com/1.0"),
@@ -74,8 +74,8 @@ impl Arguments {
         if self.endpoint.contains("://") {
             return Ok(&self.endpoint);
         }
-        let known = ENDPOINTS.iter().find(|(name, _)| *name == self.endpoint);
-        known.map(|(_, url)| *url).ok_or_else(|| {
+        let entry = ENDPOINTS.iter().find(|(name, _)| *name == self.endpoint);
+        entry.map(|(_, url)| *url).ok_or_else(|| {
             let names: Vec<&str> = ENDPOINTS.iter().map(|(name, _)| *name).collect();
             format!("endpoint {:?} must be a URL or one of {}", self.endpoint, names.join(", "))
         })
@@ -104,21 +104,21 @@ impl Polled for OvhCloud {
         format!("OVHcloud ({}, {})", self.arguments.endpoint, self.arguments.service)
     }
 
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let path: &[&str] = match self.arguments.service {
             Service::Vps => &["vps"],
             Service::Dedicated => &["dedicated", "server"],
         };
         // Requests are signed with the server's time, because the local clock may differ.
-        let now = self.api.get(&["auth", "time"], "", patience(self.interval())).await?;
+        let now = self.api.get(&["auth", "time"], "", request_timeout(self.interval())).await?;
         let now = text(&now);
         let names = self.get(path, &now).await?;
-        let names = texts(&names, "");
+        let names = strings_at(&names, "");
         let server = async |name: String| {
             let path = [path, &[&name]].concat();
             let server = match self.get(&path, &now).await {
                 // The list can include servers that have expired or been deleted.
-                Err(Missing::NoAnswer(NoAnswer::Refused { status, .. }))
+                Err(ApiError::Request(FetchError::Rejected { status, .. }))
                     if matches!(status.as_u16(), 404 | 460) =>
                 {
                     return Ok(None);
@@ -126,11 +126,11 @@ impl Polled for OvhCloud {
                 server => server?,
             };
             let addresses = self.get(&[&path[..], &["ips"]].concat(), &now).await?;
-            Ok::<_, Missing>(self.target(&server, &texts(&addresses, "")))
+            Ok::<_, ApiError>(self.target(&server, &strings_at(&addresses, "")))
         };
-        let mut found = stream::iter(names).map(server).buffered(AT_ONCE);
+        let mut results = stream::iter(names).map(server).buffered(MAX_CONCURRENCY);
         let mut targets = Vec::new();
-        while let Some(target) = found.next().await {
+        while let Some(target) = results.next().await {
             targets.extend(target?);
         }
         Ok(targets)
@@ -140,9 +140,9 @@ impl Polled for OvhCloud {
 impl OvhCloud {
     /// Sends a GET request, signed as described in
     /// <https://help.ovhcloud.com/csm/en-api-getting-started-ovhcloud-api>.
-    async fn get(&self, path: &[&str], now: &str) -> Result<Value, Missing> {
+    async fn get(&self, path: &[&str], now: &str) -> Result<Value, ApiError> {
         let Arguments { application_key, application_secret, consumer_key, .. } = &self.arguments;
-        let url = self.api.below(path, "");
+        let url = self.api.url_for(path, "");
         let signed = format!("{}+{}+GET+{url}++{now}", application_secret.expose(), consumer_key.expose());
         let signature: String = Sha1::digest(signed).iter().map(|byte| format!("{byte:02x}")).collect();
         let request = Request::get(url.as_str())
@@ -150,30 +150,35 @@ impl OvhCloud {
             .header("x-ovh-consumer", consumer_key.expose())
             .header("x-ovh-timestamp", now)
             .header("x-ovh-signature", format!("$1${signature}"));
-        let request = request.body(Default::default()).map_err(|error| Missing::NoJson(error.to_string()))?;
-        let answer = self.api.client.ask(request, patience(self.interval())).await?;
-        serde_json::from_slice(&answer.body)
-            .map_err(|error| Missing::NoJson(format!("{}: invalid JSON: {error}", url.path())))
+        let request =
+            request.body(Default::default()).map_err(|error| ApiError::Invalid(error.to_string()))?;
+        let response = self.api.client.fetch(request, request_timeout(self.interval())).await?;
+        serde_json::from_slice(&response.body)
+            .map_err(|error| ApiError::Invalid(format!("{}: invalid JSON: {error}", url.path())))
     }
 
     /// Builds the target for a server. Returns `None` if the server has no address yet.
     fn target(&self, server: &Value, addresses: &[String]) -> Option<Target> {
         // Keep only single addresses. The API returns IPv6 addresses as ranges.
-        let own = |address: &String| address.strip_suffix("/32").unwrap_or(address).parse::<IpAddr>().ok();
-        let addresses: Vec<IpAddr> = addresses.iter().filter_map(own).collect();
-        let of = |is_v6| addresses.iter().rfind(|address| address.is_ipv6() == is_v6).map(IpAddr::to_string);
-        let address = of(false).or_else(|| of(true))?;
-        let (mut found, fields): (_, &[_]) = match self.arguments.service {
-            Service::Vps => (Found::new("__meta_ovhcloud_vps_"), VPS),
-            Service::Dedicated => (Found::new("__meta_ovhcloud_dedicated_server_"), DEDICATED),
+        let parse_single =
+            |address: &String| address.strip_suffix("/32").unwrap_or(address).parse::<IpAddr>().ok();
+        let addresses: Vec<IpAddr> = addresses.iter().filter_map(parse_single).collect();
+        let last_address =
+            |is_v6| addresses.iter().rfind(|address| address.is_ipv6() == is_v6).map(IpAddr::to_string);
+        let address = last_address(false).or_else(|| last_address(true))?;
+        let (mut builder, fields): (_, &[_]) = match self.arguments.service {
+            Service::Vps => (TargetBuilder::new("__meta_ovhcloud_vps_"), VPS),
+            Service::Dedicated => (TargetBuilder::new("__meta_ovhcloud_dedicated_server_"), DEDICATED),
         };
-        found.take(server, fields).own("instance", &at(server, "/name"));
-        found.set("ipv4", &of(false).unwrap_or_default()).set("ipv6", &of(true).unwrap_or_default());
+        builder.set_from_json(server, fields).set_unprefixed("instance", &string_at(server, "/name"));
+        builder
+            .set("ipv4", &last_address(false).unwrap_or_default())
+            .set("ipv6", &last_address(true).unwrap_or_default());
         if self.arguments.service == Service::Vps {
             // Format the list as Go does.
-            found.set("datacenter", &format!("[{}]", texts(server, "/model/datacenter").join(" ")));
+            builder.set("datacenter", &format!("[{}]", strings_at(server, "/model/datacenter").join(" ")));
         }
-        Some(found.reached(&address))
+        Some(builder.build_with_address(&address))
     }
 }
 
@@ -215,11 +220,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_vps_and_dedicated_servers() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/auth/time" => json!(1_700_000_000),
             "/vps" => json!(["a"]),
             "/vps/a" => json!({"name": "a", "vcore": 1, "model": {"datacenter": ["x", "y"], "disk": 40}}),
@@ -232,16 +237,16 @@ mod tests {
             _ => Value::Null,
         })
         .await;
-        let mut found = Vec::new();
+        let mut builder = Vec::new();
         for service in ["vps", "dedicated_server"] {
             let text = format!(
                 "endpoint = \"{}\"\napplication_key = \"k\"\napplication_secret = \"s\"\nconsumer_key = \"c\"\nservice = \"{service}\"",
                 server.url("")
             );
-            found.extend(shown(OvhCloud::new(arguments(&text)).unwrap().find().await));
+            builder.extend(formatted(OvhCloud::new(arguments(&text)).unwrap().find().await));
         }
         assert_eq!(
-            found,
+            builder,
             [
                 r#"{__address__="203.0.113.1", __meta_ovhcloud_vps_datacenter="[x y]", __meta_ovhcloud_vps_disk="40", __meta_ovhcloud_vps_ipv4="203.0.113.1", __meta_ovhcloud_vps_ipv6="2001:db8::1", __meta_ovhcloud_vps_name="a", __meta_ovhcloud_vps_vcore="1", instance="a"}"#,
                 r#"{__address__="203.0.113.2", __meta_ovhcloud_dedicated_server_ipv4="203.0.113.2", __meta_ovhcloud_dedicated_server_link_speed="100", __meta_ovhcloud_dedicated_server_name="b", __meta_ovhcloud_dedicated_server_no_intervention="false", instance="b"}"#

@@ -7,7 +7,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use component::Target;
-use component::discovery::{Discovery, Refreshed, counter};
+use component::discovery::{Discovery, RefreshResult, counter};
 use net::{Api, Client, ClientOptions, CloudAuthConfig, HttpClientConfig, HttpUrl};
 use prometheus::{IntCounter, Registry};
 use serde_json::Value;
@@ -15,10 +15,10 @@ use syntax::Block;
 use url::form_urlencoded::Serializer;
 
 /// The upper limit of the request timeout.
-const PATIENCE: Duration = Duration::from_secs(120);
+const MAX_REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The result of one poll.
-pub type Answered = Result<Vec<Target>, Box<dyn Error + Send + Sync>>;
+pub type PollResult = Result<Vec<Target>, Box<dyn Error + Send + Sync>>;
 
 /// A discovery mechanism that polls a service for targets.
 pub trait Polled: Sized + Send + 'static {
@@ -43,7 +43,7 @@ pub trait Polled: Sized + Send + 'static {
     fn source(&self) -> String;
 
     /// Fetches the current targets.
-    fn find(&mut self) -> impl Future<Output = Answered> + Send;
+    fn find(&mut self) -> impl Future<Output = PollResult> + Send;
 }
 
 /// Adapts a [`Polled`] service to the `Discovery` trait.
@@ -71,20 +71,20 @@ impl<P: Polled> Discovery for Poll<P> {
         self.0.source()
     }
 
-    async fn refresh(&mut self, failures: &Self::Metrics) -> Refreshed {
+    async fn refresh(&mut self, failures: &Self::Metrics) -> RefreshResult {
         match self.0.find().await {
-            Ok(targets) => Refreshed { targets: Some(targets), ..Refreshed::default() },
+            Ok(targets) => RefreshResult { targets: Some(targets), ..RefreshResult::default() },
             Err(error) => {
                 failures.iter().for_each(IntCounter::inc);
-                Refreshed::failed(error)
+                RefreshResult::failed(error)
             }
         }
     }
 }
 
 /// Returns the request timeout for a refresh interval.
-pub fn patience(interval: Duration) -> Duration {
-    interval.min(PATIENCE)
+pub fn request_timeout(interval: Duration) -> Duration {
+    interval.min(MAX_REQUEST_TIMEOUT)
 }
 
 /// Creates a client for the API at `url`.
@@ -106,36 +106,36 @@ pub fn cloud_api(
 
 /// Parses the constant URL that is an argument's default.
 #[allow(clippy::unwrap_used, reason = "the URL is a constant that the tests parse")]
-pub fn constant(url: &'static str) -> HttpUrl {
+pub fn default_url(url: &'static str) -> HttpUrl {
     url.parse().unwrap()
 }
 
 /// Encodes a query string, omitting parameters with empty values.
 pub fn query<K: AsRef<str>, V: AsRef<str>>(parameters: impl IntoIterator<Item = (K, V)>) -> String {
-    let given = parameters.into_iter().filter(|(_, value)| !value.as_ref().is_empty());
-    Serializer::new(String::new()).extend_pairs(given).finish()
+    let non_empty = parameters.into_iter().filter(|(_, value)| !value.as_ref().is_empty());
+    Serializer::new(String::new()).extend_pairs(non_empty).finish()
 }
 
 /// Returns the list in the field `name`. As in Go, null is an empty list. A missing field is an error,
 /// because the response then comes from a different service.
-pub fn list<'a>(answer: &'a Value, name: &str) -> Result<&'a [Value], String> {
-    match answer.get(name) {
+pub fn list<'a>(response: &'a Value, name: &str) -> Result<&'a [Value], String> {
+    match response.get(name) {
         Some(Value::Array(items)) => Ok(items),
         Some(Value::Null) => Ok(&[]),
         _ => Err(format!("the response has no list {name:?}")),
     }
 }
 
-/// Returns a list that the API omits when it is empty. `mark` is a field that every valid response has.
-pub fn sparse<'a>(answer: &'a Value, name: &str, mark: &str) -> Result<&'a [Value], String> {
-    match answer.get(name) {
-        None if answer.get(mark).is_some() => Ok(&[]),
-        _ => list(answer, name),
+/// Returns a list that the API omits when it is empty. `marker_field` is a field that every valid response has.
+pub fn optional_list<'a>(response: &'a Value, name: &str, marker_field: &str) -> Result<&'a [Value], String> {
+    match response.get(name) {
+        None if response.get(marker_field).is_some() => Ok(&[]),
+        _ => list(response, name),
     }
 }
 
 /// Concatenates the items of a paginated list.
-pub fn all<'a>(pages: &'a [Value], name: &str) -> Result<Vec<&'a Value>, String> {
+pub fn all_items<'a>(pages: &'a [Value], name: &str) -> Result<Vec<&'a Value>, String> {
     let lists: Result<Vec<&[Value]>, String> = pages.iter().map(|page| list(page, name)).collect();
     Ok(lists?.into_iter().flatten().collect())
 }

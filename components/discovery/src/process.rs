@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use component::Target;
-use component::discovery::{Discovery, Refreshed, check_interval};
+use component::discovery::{Discovery, RefreshResult, check_interval};
 use model::{Labels, LabelsBuilder};
 use prometheus::Registry;
 use syntax::Block;
 
 /// The label that holds a container ID, followed by the equivalent labels of other discoveries.
 const CONTAINER: &str = "__container_id__";
-const IN_KUBERNETES: &str = "__meta_kubernetes_pod_container_id";
-const IN_DOCKER: &str = "__meta_docker_container_id";
+const KUBERNETES_CONTAINER: &str = "__meta_kubernetes_pod_container_id";
+const DOCKER_CONTAINER: &str = "__meta_docker_container_id";
 /// The number of hexadecimal digits in a container ID.
-const ID: usize = 64;
+const ID_LENGTH: usize = 64;
 
 /// Discovers the processes on the local machine. Discovering the processes of other users requires root or
 /// the `SYS_PTRACE` capability.
@@ -91,19 +91,19 @@ impl Discovery for Processes {
         self.proc.display().to_string()
     }
 
-    async fn refresh(&mut self, (): &()) -> Refreshed {
+    async fn refresh(&mut self, (): &()) -> RefreshResult {
         let (proc, config) = (self.proc.clone(), self.arguments.discover_config.clone());
         match tokio::task::spawn_blocking(move || processes(&proc, &config)).await {
-            Ok(Ok((processes, hidden))) => Refreshed {
-                targets: Some(joined(processes, &self.arguments.join)),
-                remark: match hidden {
+            Ok(Ok((processes, inaccessible))) => RefreshResult {
+                targets: Some(join_containers(processes, &self.arguments.join)),
+                warning: match inaccessible {
                     0 => String::new(),
                     count => format!("no permission to inspect {count} processes of other users"),
                 },
-                ..Refreshed::default()
+                ..RefreshResult::default()
             },
-            Ok(Err(error)) => Refreshed::failed(format!("{}: {error}", self.proc.display())),
-            Err(error) => Refreshed::failed(error),
+            Ok(Err(error)) => RefreshResult::failed(format!("{}: {error}", self.proc.display())),
+            Err(error) => RefreshResult::failed(error),
         }
     }
 }
@@ -111,30 +111,29 @@ impl Discovery for Processes {
 /// Returns the readable processes, and the number of processes that were skipped for lack of permission.
 fn processes(proc: &Path, config: &Config) -> io::Result<(Vec<Labels>, usize)> {
     let users = if config.username { users() } else { HashMap::new() };
-    let (mut found, mut hidden) = (Vec::new(), 0);
+    let (mut discovered, mut inaccessible) = (Vec::new(), 0);
     for entry in fs::read_dir(proc)?.flatten() {
         let Ok(name) = entry.file_name().into_string() else { continue };
         let Ok(pid) = name.parse::<u32>() else { continue };
         match process(&entry.path(), config, &users) {
             Ok(mut labels) => {
                 labels.set("__process_pid__", &name);
-                found.push((pid, labels.build()));
+                discovered.push((pid, labels.build()));
             }
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => hidden += 1,
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => inaccessible += 1,
             // The process has exited or is a kernel thread.
             Err(_) => {}
         }
     }
-    found.sort_by_key(|(pid, _)| *pid);
-    Ok((found.into_iter().map(|(_, labels)| labels).collect(), hidden))
+    discovered.sort_by_key(|(pid, _)| *pid);
+    Ok((discovered.into_iter().map(|(_, labels)| labels).collect(), inaccessible))
 }
 
-fn process(folder: &Path, config: &Config, users: &HashMap<String, String>) -> io::Result<LabelsBuilder> {
+fn process(dir: &Path, config: &Config, users: &HashMap<String, String>) -> io::Result<LabelsBuilder> {
     let mut labels = LabelsBuilder::default();
-    let link =
-        |name: &str| Ok::<_, io::Error>(fs::read_link(folder.join(name))?.to_string_lossy().into_owned());
+    let link = |name: &str| Ok::<_, io::Error>(fs::read_link(dir.join(name))?.to_string_lossy().into_owned());
     let text =
-        |name: &str| Ok::<_, io::Error>(String::from_utf8_lossy(&fs::read(folder.join(name))?).into_owned());
+        |name: &str| Ok::<_, io::Error>(String::from_utf8_lossy(&fs::read(dir.join(name))?).into_owned());
     if config.exe {
         labels.set("__meta_process_exe", &link("exe")?);
     }
@@ -184,30 +183,32 @@ fn users() -> HashMap<String, String> {
 /// Extracts the container ID from a cgroup entry such as `0::/kubepods.slice/cri-containerd-<ID>.scope`.
 fn container(line: &str) -> Option<&str> {
     let mut parts = line.rsplit('/').enumerate();
-    parts.find_map(|(at, part)| {
+    parts.find_map(|(index, part)| {
         let name = part.rsplit_once('-').map_or(part, |(_, name)| name).trim_end();
-        let (id, rest) = name.split_at_checked(ID)?;
+        let (id, rest) = name.split_at_checked(ID_LENGTH)?;
         let is_id = id.bytes().all(|byte| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte));
-        let ends = rest.starts_with('.') || rest.is_empty() && at == 0;
-        (is_id && ends).then_some(id)
+        let is_complete = rest.starts_with('.') || rest.is_empty() && index == 0;
+        (is_id && is_complete).then_some(id)
     })
 }
 
 /// Returns the container ID of a target.
-fn id_of(target: &Labels) -> Option<&str> {
+fn container_id(target: &Labels) -> Option<&str> {
     let in_kubernetes = || {
-        let id = target.get(IN_KUBERNETES)?;
+        let id = target.get(KUBERNETES_CONTAINER)?;
         ["docker://", "containerd://", "cri-o://"].iter().find_map(|runtime| id.strip_prefix(runtime))
     };
-    target.get(CONTAINER).or_else(in_kubernetes).or_else(|| target.get(IN_DOCKER))
+    target.get(CONTAINER).or_else(in_kubernetes).or_else(|| target.get(DOCKER_CONTAINER))
 }
 
 /// Returns the processes, with the labels of their containers added, followed by the containers.
-fn joined(processes: Vec<Labels>, containers: &[Target]) -> Vec<Target> {
+fn join_containers(processes: Vec<Labels>, containers: &[Target]) -> Vec<Target> {
     let by_id: HashMap<&str, &Labels> =
-        containers.iter().filter_map(|Target(labels)| Some((id_of(labels)?, labels))).collect();
+        containers.iter().filter_map(|Target(labels)| Some((container_id(labels)?, labels))).collect();
     let with_container = |process: Labels| {
-        let Some(container) = id_of(&process).and_then(|id| by_id.get(id)) else { return Target(process) };
+        let Some(container) = container_id(&process).and_then(|id| by_id.get(id)) else {
+            return Target(process);
+        };
         let mut labels = process.to_builder();
         for (name, value) in container.iter() {
             labels.set(name, value);
@@ -227,13 +228,13 @@ mod tests {
     async fn discovers_current_process() {
         let config = "discover_config {\nuid = true\nusername = true\ncgroup_path = true\n}";
         let arguments = syntax::decode_str(config, &syntax::Scope::new()).unwrap();
-        let found = Processes::new(arguments).unwrap().refresh(&()).await.targets.unwrap();
+        let discovered = Processes::new(arguments).unwrap().refresh(&()).await.targets.unwrap();
         let pid = std::process::id().to_string();
-        let own = found.iter().find(|target| target.0.get("__process_pid__") == Some(&pid)).unwrap();
+        let current = discovered.iter().find(|target| target.0.get("__process_pid__") == Some(&pid)).unwrap();
         let program = std::env::current_exe().unwrap().display().to_string();
-        assert_eq!(own.0.get("__meta_process_exe"), Some(program.as_str()));
+        assert_eq!(current.0.get("__meta_process_exe"), Some(program.as_str()));
         for label in ["cwd", "commandline", "uid", "cgroup_path"] {
-            assert!(own.0.get(&format!("__meta_process_{label}")).is_some(), "{label} in {own:?}");
+            assert!(current.0.get(&format!("__meta_process_{label}")).is_some(), "{label} in {current:?}");
         }
     }
 
@@ -258,13 +259,13 @@ mod tests {
         let labels = |pairs: &[(&str, &str)]| pairs.iter().copied().collect::<Labels>();
         let in_pod = format!("containerd://{A}");
         let containers = [
-            Target(labels(&[(IN_KUBERNETES, &in_pod), ("pod", "web")])),
+            Target(labels(&[(KUBERNETES_CONTAINER, &in_pod), ("pod", "web")])),
             Target(labels(&[("__address__", "other")])),
         ];
         let processes =
             vec![labels(&[("__process_pid__", "1"), (CONTAINER, A)]), labels(&[("__process_pid__", "2")])];
-        let found = joined(processes, &containers);
-        assert_eq!(found.len(), 4);
-        assert_eq!((found[0].0.get("pod"), found[1].0.get("pod")), (Some("web"), None));
+        let discovered = join_containers(processes, &containers);
+        assert_eq!(discovered.len(), 4);
+        assert_eq!((discovered[0].0.get("pod"), discovered[1].0.get("pod")), (Some("web"), None));
     }
 }

@@ -11,8 +11,8 @@ use net::{Api, HttpClientConfig, HttpUrl};
 use serde_json::{Value, json};
 use syntax::Block;
 
-use crate::found::{Found, at, text, texts};
-use crate::polled::{Answered, Polled, api, patience};
+use crate::polled::{PollResult, Polled, api, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at, text};
 
 /// Discovers targets from the resources that a PuppetDB query returns.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -71,23 +71,23 @@ impl Polled for PuppetDb {
     }
 
     /// <https://help.puppet.com/pdb/current/topics/api_query_v4_entities.htm>
-    async fn find(&mut self) -> Answered {
-        let url = self.api.below(&["pdb", "query", "v4"], "");
+    async fn find(&mut self) -> PollResult {
+        let url = self.api.url_for(&["pdb", "query", "v4"], "");
         let request = Request::post(url.as_str()).header(ACCEPT, "application/json");
         let request = request.header(CONTENT_TYPE, "application/json");
         let body = json!({"query": self.arguments.query}).to_string().into();
-        let answer = self.api.client.ask(request.body(body)?, patience(self.interval())).await?;
-        let found: Vec<Value> = serde_json::from_slice(&answer.body)
+        let response = self.api.client.fetch(request.body(body)?, request_timeout(self.interval())).await?;
+        let resources: Vec<Value> = serde_json::from_slice(&response.body)
             .map_err(|error| format!("the response is not a list of resources: {error}"))?;
-        Ok(found.iter().map(|resource| self.target(resource)).collect())
+        Ok(resources.iter().map(|resource| self.target(resource)).collect())
     }
 }
 
 impl PuppetDb {
     fn target(&self, resource: &Value) -> Target {
-        let mut found = Found::new("__meta_puppetdb_");
-        found.set("query", &self.arguments.query);
-        found.take(
+        let mut builder = TargetBuilder::new("__meta_puppetdb_");
+        builder.set("query", &self.arguments.query);
+        builder.set_from_json(
             resource,
             &[
                 ("certname", "/certname"),
@@ -99,38 +99,38 @@ impl PuppetDb {
                 ("environment", "/environment"),
             ],
         );
-        found.join("tags", texts(resource, "/tags"), ",");
+        builder.set_list("tags", strings_at(resource, "/tags"), ",");
         if self.arguments.include_parameters {
-            add_parameters("parameter_", &resource["parameters"], &mut found);
+            add_parameters("parameter_", &resource["parameters"], &mut builder);
         }
-        found.at(&at(resource, "/certname"), self.arguments.port)
+        builder.build(&string_at(resource, "/certname"), self.arguments.port)
     }
 }
 
 /// Adds parameters as labels. Nested names are joined with `_`, and list items with commas.
-fn add_parameters(prefix: &str, parameters: &Value, found: &mut Found) {
+fn add_parameters(prefix: &str, parameters: &Value, builder: &mut TargetBuilder) {
     for (name, value) in parameters.as_object().into_iter().flatten() {
         let name = format!("{prefix}{}", sanitized(name));
         let value = match value {
             Value::Object(_) => {
-                add_parameters(&format!("{name}_"), value, found);
+                add_parameters(&format!("{name}_"), value, builder);
                 continue;
             }
             Value::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(","),
             value => text(value),
         };
-        found.set(&name, &value);
+        builder.set(&name, &value);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_resources_with_parameters() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/db/pdb/query/v4" => json!([{"certname": "web.example", "type": "Class", "title": "Apache", "exported": false, "tags": ["a", "b"],
                 "parameters": {"port": 80, "mod::ssl": {"on": true}, "names": ["x", "y"], "none": null}}]),
             _ => Value::Null,
@@ -141,7 +141,7 @@ mod tests {
             server.url("/db/")
         );
         assert_eq!(
-            shown(PuppetDb::new(arguments(&text)).unwrap().find().await),
+            formatted(PuppetDb::new(arguments(&text)).unwrap().find().await),
             [
                 r#"{__address__="web.example:80", __meta_puppetdb_certname="web.example", __meta_puppetdb_exported="false", __meta_puppetdb_parameter_mod__ssl_on="true", __meta_puppetdb_parameter_names="x,y", __meta_puppetdb_parameter_port="80", __meta_puppetdb_query="resources {}", __meta_puppetdb_tags=",a,b,", __meta_puppetdb_title="Apache", __meta_puppetdb_type="Class"}"#
             ]

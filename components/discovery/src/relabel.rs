@@ -43,7 +43,7 @@ pub struct Relabel {
     rules: Arc<Rules>,
     /// The cached result for each current target, or `None` if it was dropped. An update usually changes only
     /// a few targets out of thousands.
-    known: HashMap<Labels, Option<Target>>,
+    cache: HashMap<Labels, Option<Target>>,
     info: DebugInfo,
 }
 
@@ -64,7 +64,7 @@ impl Component for Relabel {
     fn build(arguments: Arguments, _: &Setup) -> Result<(Self, Exports), BuildError> {
         let rules = Arc::new(RuleBlock::compile(&arguments.rule).map_err(BuildError::new)?);
         let mut this =
-            Self { blocks: arguments.rule, rules, known: HashMap::new(), info: DebugInfo::default() };
+            Self { blocks: arguments.rule, rules, cache: HashMap::new(), info: DebugInfo::default() };
         let exports = this.apply(&arguments.targets);
         Ok((this, exports))
     }
@@ -96,25 +96,25 @@ impl Relabel {
         if arguments.rule != self.blocks {
             self.rules = Arc::new(RuleBlock::compile(&arguments.rule)?);
             self.blocks = arguments.rule;
-            self.known.clear();
+            self.cache.clear();
         }
         Ok(self.apply(&arguments.targets))
     }
 
     fn apply(&mut self, targets: &[Target]) -> Exports {
-        let mut before = std::mem::take(&mut self.known);
+        let mut previous = std::mem::take(&mut self.cache);
         let mut output = Vec::with_capacity(targets.len());
         for target in targets {
-            let known = before.remove(&target.0).or_else(|| self.known.get(&target.0).cloned());
-            let relabelled = known.unwrap_or_else(|| self.relabelled(target));
-            output.extend(relabelled.clone());
-            self.known.insert(target.0.clone(), relabelled);
+            let cached = previous.remove(&target.0).or_else(|| self.cache.get(&target.0).cloned());
+            let relabeled = cached.unwrap_or_else(|| self.relabeled(target));
+            output.extend(relabeled.clone());
+            self.cache.insert(target.0.clone(), relabeled);
         }
         self.info = DebugInfo { targets: targets.len(), dropped: targets.len() - output.len() };
         Exports { output, rules: RelabelRules(self.rules.clone()) }
     }
 
-    fn relabelled(&self, target: &Target) -> Option<Target> {
+    fn relabeled(&self, target: &Target) -> Option<Target> {
         if self.rules.is_empty() {
             return Some(target.clone());
         }

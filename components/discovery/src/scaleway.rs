@@ -7,15 +7,15 @@ use std::time::Duration;
 use component::Target;
 use component::discovery::check_interval;
 use http::HeaderName;
-use net::{Api, HttpClientConfig, HttpUrl, Missing, with_parameter};
+use net::{Api, ApiError, HttpClientConfig, HttpUrl, with_parameter};
 use serde_json::Value;
 use syntax::{Block, Secret};
 
-use crate::found::{Found, at, texts};
-use crate::polled::{Answered, Polled, all, api, constant, patience, query};
+use crate::polled::{PollResult, Polled, all_items, api, default_url, query, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 /// The maximum number of interfaces per address lookup, which limits the URL length.
-const AT_ONCE: usize = 50;
+const BATCH_SIZE: usize = 50;
 
 syntax::text_enum! {
     /// The kind of resource to discover.
@@ -45,7 +45,7 @@ pub struct Arguments {
     /// Path of a file that contains the secret key. The file is read on every refresh.
     pub secret_key_file: String,
     /// Base URL of the Scaleway API.
-    #[syntax(default = constant("https://api.scaleway.com"))]
+    #[syntax(default = default_url("https://api.scaleway.com"))]
     pub api_url: HttpUrl,
     /// Availability zone to query.
     #[syntax(default = "fr-par-1")]
@@ -96,11 +96,11 @@ impl Polled for Scaleway {
         format!("Scaleway ({}, {})", self.arguments.role, self.arguments.zone)
     }
 
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let path = &self.arguments.secret_key_file;
         let key = match &**path {
             "" => self.arguments.secret_key.clone(),
-            path => net::secret_in(path)?,
+            path => net::secret_from_file(path)?,
         };
         self.api.headers = vec![(HeaderName::from_static("x-auth-token"), key.expose().trim().to_owned())];
         match self.arguments.role {
@@ -114,23 +114,25 @@ impl Scaleway {
     /// Fetches all items of a paginated list. The APIs name the page size parameter differently, but all of
     /// them return the total count (<https://www.scaleway.com/en/developers/api/>).
     async fn list(&self, path: &[&str], name: &str, query: &str) -> Result<Vec<Value>, String> {
-        let (size, most) = if path[0] == "instance" { ("per_page", 100) } else { ("page_size", 100) };
-        let first = self.api.below(path, query);
-        let first = with_parameter(&with_parameter(&first, size, &most.to_string()), "page", "1");
-        let next = |url: &url::Url, answer: &net::Answer, page: &Value| {
-            let told =
-                answer.headers.get("x-total-count").and_then(|count| count.to_str().ok()?.parse().ok());
-            let total = told.or_else(|| page["total_count"].as_u64()).unwrap_or_default();
+        let (size_parameter, page_size) =
+            if path[0] == "instance" { ("per_page", 100) } else { ("page_size", 100) };
+        let first = self.api.url_for(path, query);
+        let first =
+            with_parameter(&with_parameter(&first, size_parameter, &page_size.to_string()), "page", "1");
+        let next = |url: &url::Url, response: &net::BufferedResponse, page: &Value| {
+            let header_total =
+                response.headers.get("x-total-count").and_then(|count| count.to_str().ok()?.parse().ok());
+            let total = header_total.or_else(|| page["total_count"].as_u64()).unwrap_or_default();
             let number = url.query_pairs().find(|(name, _)| name == "page");
             let number = number.and_then(|(_, number)| number.parse::<u64>().ok()).unwrap_or(1);
-            (number * most < total).then(|| with_parameter(url, "page", &(number + 1).to_string()))
+            (number * page_size < total).then(|| with_parameter(url, "page", &(number + 1).to_string()))
         };
-        let pages: Result<_, Missing> = self.api.pages(first, patience(self.interval()), next).await;
+        let pages: Result<_, ApiError> = self.api.pages(first, request_timeout(self.interval()), next).await;
         let pages = pages.map_err(|error| error.to_string())?;
-        Ok(all(&pages, name)?.into_iter().cloned().collect())
+        Ok(all_items(&pages, name)?.into_iter().cloned().collect())
     }
 
-    async fn instances(&self) -> Answered {
+    async fn instances(&self) -> PollResult {
         let Arguments { project_id, name_filter, tags_filter, zone, .. } = &self.arguments;
         let query = query([("project", project_id), ("name", name_filter), ("tags", &tags_filter.join(","))]);
         let servers = self.list(&["instance", "v1", "zones", zone, "servers"], "servers", &query).await?;
@@ -140,56 +142,64 @@ impl Scaleway {
 
     /// Looks up the private addresses of instances that report no address, keyed by interface ID.
     async fn private_addresses(&self, servers: &[Value]) -> Result<HashMap<String, String>, String> {
-        let has_none =
+        let has_no_address =
             |server: &&Value| ["private_ip", "public_ip", "ipv6"].iter().all(|name| server[*name].is_null());
         let interfaces =
-            servers.iter().filter(has_none).filter_map(|server| server["private_nics"].as_array());
-        let interfaces: Vec<String> = interfaces.flatten().map(|interface| at(interface, "/id")).collect();
-        let mut found = HashMap::new();
-        for interfaces in interfaces.chunks(AT_ONCE) {
+            servers.iter().filter(has_no_address).filter_map(|server| server["private_nics"].as_array());
+        let interfaces: Vec<String> =
+            interfaces.flatten().map(|interface| string_at(interface, "/id")).collect();
+        let mut by_interface = HashMap::new();
+        for interfaces in interfaces.chunks(BATCH_SIZE) {
             let ids = interfaces.iter().map(|id| ("resource_ids", id.as_str()));
             let query = query([("resource_types", "instance_private_nic")].into_iter().chain(ids));
             let path = ["ipam", "v1", "regions", region(&self.arguments.zone), "ips"];
             let addresses = self.list(&path, "ips", &query).await?;
             let addresses = addresses.iter().filter(|address| address["is_ipv6"] != true);
-            found.extend(addresses.map(|one| (at(one, "/resource/id"), without_mask(&at(one, "/address")))));
+            by_interface.extend(
+                addresses.map(|item| {
+                    (string_at(item, "/resource/id"), without_mask(&string_at(item, "/address")))
+                }),
+            );
         }
-        Ok(found)
+        Ok(by_interface)
     }
 
     /// Builds the target for an instance. Returns `None` if the instance has no address yet.
     fn instance(&self, server: &Value, private: &HashMap<String, String>) -> Option<Target> {
-        let mut found = Found::new("__meta_scaleway_instance_");
-        found.take(server, INSTANCE).set("region", region(&self.arguments.zone));
-        found.join("tags", texts(server, "/tags"), ",");
+        let mut builder = TargetBuilder::new("__meta_scaleway_instance_");
+        builder.set_from_json(server, INSTANCE).set("region", region(&self.arguments.zone));
+        builder.set_list("tags", strings_at(server, "/tags"), ",");
         for (name, family) in [("public_ipv4_addresses", "inet"), ("public_ipv6_addresses", "inet6")] {
             let addresses = server["public_ips"].as_array().into_iter().flatten();
-            let addresses = addresses.filter(|address| at(address, "/family") == family);
-            found.join(name, addresses.map(|address| at(address, "/address")), ",");
+            let addresses = addresses.filter(|address| string_at(address, "/family") == family);
+            builder.set_list(name, addresses.map(|address| string_at(address, "/address")), ",");
         }
-        let public = at(server, "/public_ip/address");
-        found.set("public_ipv4", if at(server, "/public_ip/family") == "inet6" { "" } else { &public });
-        let mut own = at(server, "/private_ip");
-        let mut candidates = vec![own.clone(), public, at(server, "/ipv6/address")];
+        let public = string_at(server, "/public_ip/address");
+        builder
+            .set("public_ipv4", if string_at(server, "/public_ip/family") == "inet6" { "" } else { &public });
+        let mut private_ip = string_at(server, "/private_ip");
+        let mut candidates = vec![private_ip.clone(), public, string_at(server, "/ipv6/address")];
         if candidates.iter().all(String::is_empty) {
             let interfaces = server["private_nics"].as_array().into_iter().flatten();
-            own = interfaces.filter_map(|interface| private.get(&at(interface, "/id"))).next()?.clone();
-            candidates.push(own.clone());
+            private_ip =
+                interfaces.filter_map(|interface| private.get(&string_at(interface, "/id"))).next()?.clone();
+            candidates.push(private_ip.clone());
         }
-        found.set("private_ipv4", &own);
+        builder.set("private_ipv4", &private_ip);
         let address = candidates.into_iter().find(|address| !address.is_empty())?;
-        Some(found.at(&address, self.arguments.port))
+        Some(builder.build(&address, self.arguments.port))
     }
 
-    async fn servers(&self) -> Answered {
+    async fn servers(&self) -> PollResult {
         let Arguments { project_id, name_filter, tags_filter, zone, .. } = &self.arguments;
         let tags = tags_filter.iter().map(|tag| ("tags", tag));
         let query = query([("project_id", project_id), ("name", name_filter)].into_iter().chain(tags));
         let base = ["baremetal", "v1", "zones", zone];
         let list = async |name, query: &str| self.list(&[&base[..], &[name]].concat(), name, query).await;
         let servers = list("servers", &query).await?;
-        let by_id =
-            |all: Vec<Value>| all.into_iter().map(|one| (at(&one, "/id"), one)).collect::<HashMap<_, _>>();
+        let by_id = |all: Vec<Value>| {
+            all.into_iter().map(|item| (string_at(&item, "/id"), item)).collect::<HashMap<_, _>>()
+        };
         let (offers, systems) = (by_id(list("offers", "").await?), by_id(list("os", "").await?));
         Ok(servers.iter().filter_map(|server| self.server(server, &offers, &systems)).collect())
     }
@@ -203,12 +213,12 @@ impl Scaleway {
         let address = |version: &str| {
             let mut addresses = server["ips"].as_array().into_iter().flatten();
             addresses
-                .find(|address| at(address, "/version") == version)
-                .map(|address| at(address, "/address"))
+                .find(|address| string_at(address, "/version") == version)
+                .map(|address| string_at(address, "/address"))
         };
         let (ipv4, ipv6) = (address("IPv4"), address("IPv6"));
-        let mut found = Found::new("__meta_scaleway_baremetal_");
-        found.take(
+        let mut builder = TargetBuilder::new("__meta_scaleway_baremetal_");
+        builder.set_from_json(
             server,
             &[
                 ("id", "/id"),
@@ -218,16 +228,16 @@ impl Scaleway {
                 ("project_id", "/project_id"),
             ],
         );
-        found.join("tags", texts(server, "/tags"), ",");
-        found.set("public_ipv4", ipv4.as_deref().unwrap_or_default());
-        found.set("public_ipv6", ipv6.as_deref().unwrap_or_default());
-        if let Some(offer) = offers.get(&at(server, "/offer_id")) {
-            found.set("type", &at(offer, "/name"));
+        builder.set_list("tags", strings_at(server, "/tags"), ",");
+        builder.set("public_ipv4", ipv4.as_deref().unwrap_or_default());
+        builder.set("public_ipv6", ipv6.as_deref().unwrap_or_default());
+        if let Some(offer) = offers.get(&string_at(server, "/offer_id")) {
+            builder.set("type", &string_at(offer, "/name"));
         }
-        if let Some(system) = systems.get(&at(server, "/install/os_id")) {
-            found.take(system, &[("os_name", "/name"), ("os_version", "/version")]);
+        if let Some(system) = systems.get(&string_at(server, "/install/os_id")) {
+            builder.set_from_json(system, &[("os_name", "/name"), ("os_version", "/version")]);
         }
-        Some(found.at(&ipv4.or(ipv6)?, self.arguments.port))
+        Some(builder.build(&ipv4.or(ipv6)?, self.arguments.port))
     }
 }
 
@@ -266,11 +276,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_instances_and_bare_metal_servers() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/instance/v1/zones/fr-par-1/servers?project=p&tags=a%2Cb&per_page=100&page=1" => json!({"servers": [
                 {"id": "1", "name": "web", "zone": "fr-par-1", "public_ip": {"address": "203.0.113.1", "family": "inet"}, "public_ips": [{"address": "203.0.113.1", "family": "inet"}], "tags": ["a", "b"]},
                 {"id": "2", "private_nics": [{"id": "nic"}]}, {"id": "3"},
@@ -287,16 +297,16 @@ mod tests {
             _ => Value::Null,
         })
         .await;
-        let mut found = Vec::new();
+        let mut builder = Vec::new();
         for role in ["instance", "baremetal"] {
             let text = format!(
                 "api_url = \"{}\"\nproject_id = \"p\"\naccess_key = \"k\"\nsecret_key = \"s\"\ntags_filter = [\"a\", \"b\"]\nrole = \"{role}\"",
                 server.url("")
             );
-            found.extend(shown(Scaleway::new(arguments(&text)).unwrap().find().await));
+            builder.extend(formatted(Scaleway::new(arguments(&text)).unwrap().find().await));
         }
         assert_eq!(
-            found,
+            builder,
             [
                 r#"{__address__="203.0.113.1:80", __meta_scaleway_instance_id="1", __meta_scaleway_instance_name="web", __meta_scaleway_instance_public_ipv4="203.0.113.1", __meta_scaleway_instance_public_ipv4_addresses=",203.0.113.1,", __meta_scaleway_instance_region="fr-par", __meta_scaleway_instance_tags=",a,b,", __meta_scaleway_instance_zone="fr-par-1"}"#,
                 r#"{__address__="172.16.0.2:80", __meta_scaleway_instance_id="2", __meta_scaleway_instance_private_ipv4="172.16.0.2", __meta_scaleway_instance_region="fr-par"}"#,

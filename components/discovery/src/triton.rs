@@ -9,8 +9,8 @@ use net::{Api, HttpClientConfig, TlsConfig};
 use serde_json::Value;
 use syntax::Block;
 
-use crate::found::{Found, at, texts};
-use crate::polled::{Answered, Polled, api, list, patience, query};
+use crate::polled::{PollResult, Polled, api, list, query, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 syntax::text_enum! {
     /// The kind of resource to discover.
@@ -87,23 +87,23 @@ impl Polled for Triton {
     }
 
     /// <https://github.com/TritonDataCenter/triton-cmon/blob/master/docs/README.md>
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let (path, name): (&[&str], _) = match self.arguments.role {
             Role::Container => (&["discover"], "containers"),
             Role::ComputeNode => (&["gz", "discover"], "cns"),
         };
         let query = query([("groups", self.arguments.groups.join(","))]);
-        let answer = self.api.get(path, &query, patience(self.interval())).await?;
-        Ok(list(&answer, name)?.iter().map(|machine| self.target(machine)).collect())
+        let response = self.api.get(path, &query, request_timeout(self.interval())).await?;
+        Ok(list(&response, name)?.iter().map(|machine| self.target(machine)).collect())
     }
 }
 
 impl Triton {
     fn target(&self, machine: &Value) -> Target {
-        let mut found = Found::new("__meta_triton_");
+        let mut builder = TargetBuilder::new("__meta_triton_");
         let id = match self.arguments.role {
             Role::Container => {
-                found.take(
+                builder.set_from_json(
                     machine,
                     &[
                         ("machine_alias", "/vm_alias"),
@@ -112,16 +112,16 @@ impl Triton {
                         ("server_id", "/server_uuid"),
                     ],
                 );
-                found.join("groups", texts(machine, "/groups"), ",");
-                at(machine, "/vm_uuid")
+                builder.set_list("groups", strings_at(machine, "/groups"), ",");
+                string_at(machine, "/vm_uuid")
             }
             Role::ComputeNode => {
-                found.set("machine_alias", &at(machine, "/server_hostname"));
-                at(machine, "/server_uuid")
+                builder.set("machine_alias", &string_at(machine, "/server_hostname"));
+                string_at(machine, "/server_uuid")
             }
         };
-        found.set("machine_id", &id);
-        found.at(&format!("{id}.{}", self.arguments.dns_suffix), self.arguments.port)
+        builder.set("machine_id", &id);
+        builder.build(&format!("{id}.{}", self.arguments.dns_suffix), self.arguments.port)
     }
 }
 
@@ -130,11 +130,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_containers_and_compute_nodes() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/discover?groups=a%2Cb" => {
                 json!({"containers": [{"vm_uuid": "1", "vm_alias": "web", "groups": ["a"]}]})
             }
@@ -142,17 +142,17 @@ mod tests {
             _ => Value::Null,
         })
         .await;
-        let mut found = Vec::new();
+        let mut builder = Vec::new();
         for role in ["container", "cn"] {
             let text = format!(
                 "account = \"a\"\ndns_suffix = \"x.example\"\nendpoint = \"cmon\"\ngroups = [\"a\", \"b\"]\nrole = \"{role}\""
             );
             let mut discovery = Triton::new(arguments(&text)).unwrap();
             discovery.api.url = server.url("").parse().unwrap();
-            found.extend(shown(discovery.find().await));
+            builder.extend(formatted(discovery.find().await));
         }
         assert_eq!(
-            found,
+            builder,
             [
                 r#"{__address__="1.x.example:9163", __meta_triton_groups=",a,", __meta_triton_machine_alias="web", __meta_triton_machine_id="1"}"#,
                 r#"{__address__="2.x.example:9163", __meta_triton_machine_alias="node", __meta_triton_machine_id="2"}"#

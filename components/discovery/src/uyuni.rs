@@ -12,13 +12,13 @@ use net::{Api, HttpClientConfig, HttpUrl};
 use serde_json::{Value, json};
 use syntax::{Block, Secret};
 
-use crate::found::{Found, at};
-use crate::polled::{Answered, Polled, api, patience};
+use crate::polled::{PollResult, Polled, api, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at};
 use crate::xml_rpc;
 use net::xml;
 
 /// The requested session lifetime in seconds. The session is replaced after half of this time.
-const SESSION: u64 = 600;
+const SESSION_SECONDS: u64 = 600;
 
 /// Discovers the monitoring endpoints of systems that Uyuni manages.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -76,31 +76,31 @@ impl Polled for Uyuni {
         self.arguments.server.to_string()
     }
 
-    async fn find(&mut self) -> Answered {
-        let found = self.systems().await;
-        if found.is_err() {
+    async fn find(&mut self) -> PollResult {
+        let result = self.systems().await;
+        if result.is_err() {
             self.session = None; // The session may have expired on the server.
         }
-        found
+        result
     }
 }
 
 impl Uyuni {
     /// <https://www.uyuni-project.org/uyuni-docs-api/uyuni/index.html>
-    async fn systems(&mut self) -> Answered {
+    async fn systems(&mut self) -> PollResult {
         let session = self.session().await?;
         let entitlement = json!(self.arguments.entitlement);
         let groups = self
             .call("system.listSystemGroupsForSystemsWithEntitlement", &[session.clone(), entitlement])
             .await?;
-        let groups: HashMap<String, &Value> = by(&groups, "/id");
+        let groups: HashMap<String, &Value> = index_by(&groups, "/id");
         let ids: Value = groups.values().map(|system| system["id"].clone()).collect();
         let endpoints = self.call("system.monitoring.listEndpoints", &[session.clone(), ids.clone()]).await?;
         let networks = self.call("system.getNetworkForSystems", &[session, ids]).await?;
-        let networks = by(&networks, "/system_id");
+        let networks = index_by(&networks, "/system_id");
         let endpoints = endpoints.as_array().ok_or("the response is not a list of endpoints")?;
         let target = |endpoint: &Value| {
-            let id = at(endpoint, "/system_id");
+            let id = string_at(endpoint, "/system_id");
             let (network, groups) = (networks.get(&id), groups.get(&id));
             self.target(
                 endpoint,
@@ -112,9 +112,10 @@ impl Uyuni {
     }
 
     fn target(&self, endpoint: &Value, network: &Value, system: &Value) -> Target {
-        let mut found = Found::new("__meta_uyuni_");
-        found.take(network, &[("minion_hostname", "/hostname"), ("primary_fqdn", "/primary_fqdn")]);
-        found.take(
+        let mut builder = TargetBuilder::new("__meta_uyuni_");
+        builder
+            .set_from_json(network, &[("minion_hostname", "/hostname"), ("primary_fqdn", "/primary_fqdn")]);
+        builder.set_from_json(
             endpoint,
             &[
                 ("system_id", "/system_id"),
@@ -124,10 +125,11 @@ impl Uyuni {
                 ("metrics_path", "/path"),
             ],
         );
-        found.set("scheme", if endpoint["tls_enabled"] == true { "https" } else { "http" });
-        let groups = system["system_groups"].as_array().into_iter().flatten().map(|group| at(group, "/name"));
-        found.set("groups", &groups.collect::<Vec<_>>().join(&self.arguments.separator));
-        found.at(&at(network, "/hostname"), endpoint["port"].as_u64().unwrap_or_default())
+        builder.set("scheme", if endpoint["tls_enabled"] == true { "https" } else { "http" });
+        let groups =
+            system["system_groups"].as_array().into_iter().flatten().map(|group| string_at(group, "/name"));
+        builder.set("groups", &groups.collect::<Vec<_>>().join(&self.arguments.separator));
+        builder.build(&string_at(network, "/hostname"), endpoint["port"].as_u64().unwrap_or_default())
     }
 
     async fn session(&mut self) -> Result<Value, String> {
@@ -137,35 +139,38 @@ impl Uyuni {
             return Ok(session.clone());
         }
         let Arguments { username, password, .. } = &self.arguments;
-        let who = [json!(username), json!(password.expose()), json!(SESSION)];
-        let session =
-            self.call("auth.login", &who).await.map_err(|error| format!("authentication failed: {error}"))?;
-        self.session = Some((session.clone(), Instant::now() + Duration::from_secs(SESSION / 2)));
+        let credentials = [json!(username), json!(password.expose()), json!(SESSION_SECONDS)];
+        let session = self
+            .call("auth.login", &credentials)
+            .await
+            .map_err(|error| format!("authentication failed: {error}"))?;
+        self.session = Some((session.clone(), Instant::now() + Duration::from_secs(SESSION_SECONDS / 2)));
         Ok(session)
     }
 
     async fn call(&self, method: &str, arguments: &[Value]) -> Result<Value, String> {
-        let url = self.api.below(&["rpc", "api"], "");
+        let url = self.api.url_for(&["rpc", "api"], "");
         let request = Request::post(url.as_str()).header(CONTENT_TYPE, "text/xml");
-        let request =
-            request.body(xml_rpc::call(method, arguments).into()).map_err(|error| error.to_string())?;
-        let answer = self.api.client.ask(request, patience(self.interval())).await;
-        let answer = answer.map_err(|error| error.to_string())?;
-        xml_rpc::answer(&xml::text(&answer.body)?).map_err(|error| format!("{method}: {error}"))
+        let request = request
+            .body(xml_rpc::encode_call(method, arguments).into())
+            .map_err(|error| error.to_string())?;
+        let response = self.api.client.fetch(request, request_timeout(self.interval())).await;
+        let response = response.map_err(|error| error.to_string())?;
+        xml_rpc::decode_response(&xml::text(&response.body)?).map_err(|error| format!("{method}: {error}"))
     }
 }
 
 /// Indexes the items of a list by one of their fields.
-fn by<'a>(list: &'a Value, place: &str) -> HashMap<String, &'a Value> {
-    list.as_array().into_iter().flatten().map(|item| (at(item, place), item)).collect()
+fn index_by<'a>(list: &'a Value, pointer: &str) -> HashMap<String, &'a Value> {
+    list.as_array().into_iter().flatten().map(|item| (string_at(item, pointer), item)).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use testkit::server::{Server, answer};
+    use testkit::server::{Server, build_response};
 
     use super::*;
-    use crate::tried::{arguments, shown};
+    use crate::test_support::{arguments, formatted};
 
     fn reply(value: &str) -> String {
         format!(
@@ -187,7 +192,7 @@ mod tests {
         );
         let server = Server::start(move |request| {
             let body = String::from_utf8_lossy(request.body()).into_owned();
-            answer(
+            build_response(
                 200,
                 match &body {
                     body if body.contains("auth.login") => reply("key"),
@@ -209,7 +214,7 @@ mod tests {
         let mut uyuni = Uyuni::new(arguments(&text)).unwrap();
         for _ in 0..2 {
             assert_eq!(
-                shown(uyuni.find().await),
+                formatted(uyuni.find().await),
                 [
                     r#"{__address__="h.example:9100", __meta_uyuni_exporter="node", __meta_uyuni_groups="a & b", __meta_uyuni_minion_hostname="h.example", __meta_uyuni_scheme="https", __meta_uyuni_system_id="1000"}"#
                 ]

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use net::xml::{self, Node};
 
 /// Encodes a method call.
-pub fn call(method: &str, arguments: &[Value]) -> String {
+pub fn encode_call(method: &str, arguments: &[Value]) -> String {
     let mut text = format!("<?xml version=\"1.0\"?><methodCall><methodName>{method}</methodName><params>");
     for argument in arguments {
         text.push_str("<param>");
@@ -37,8 +37,8 @@ fn write(value: &Value, out: &mut String) {
 ///
 /// # Errors
 /// Fails if the server returned a fault or the response is malformed.
-pub fn answer(text: &str) -> Result<Value, String> {
-    let document = xml::read(text)?;
+pub fn decode_response(text: &str) -> Result<Value, String> {
+    let document = xml::parse(text)?;
     let root = document.root_element();
     if let Some(fault) = xml::child(root, "fault/value") {
         return Err(read(fault)["faultString"].as_str().unwrap_or("the server rejected the call").to_owned());
@@ -56,14 +56,14 @@ fn read(value: Node<'_>) -> Value {
         "double" => text.trim().parse::<f64>().map_or(Value::Null, Value::from),
         "boolean" => (text.trim() == "1").into(),
         "array" => {
-            let items = xml::child(kind, "data").into_iter().flat_map(|data| xml::all(data, "value"));
+            let items = xml::child(kind, "data").into_iter().flat_map(|data| xml::children(data, "value"));
             items.map(read).collect()
         }
         "struct" => {
-            let members = xml::all(kind, "member");
+            let members = xml::children(kind, "member");
             let member = |member| {
                 let value = xml::child(member, "value").map_or(Value::Null, read);
-                (xml::at(member, "name").to_owned(), value)
+                (xml::text_at(member, "name").to_owned(), value)
             };
             Value::Object(members.map(member).collect::<Map<_, _>>())
         }
@@ -80,11 +80,11 @@ mod tests {
     #[test]
     fn encodes_call_and_decodes_fault() {
         assert_eq!(
-            call("m", &[json!("a<&"), json!([1])]),
+            encode_call("m", &[json!("a<&"), json!([1])]),
             "<?xml version=\"1.0\"?><methodCall><methodName>m</methodName><params><param><value><string>a&lt;&amp;</string></value></param>\
              <param><value><array><data><value><int>1</int></value></data></array></value></param></params></methodCall>"
         );
         let fault = "<methodResponse><fault><value><struct><member><name>faultString</name><value>no such user</value></member></struct></value></fault></methodResponse>";
-        assert_eq!(answer(fault).unwrap_err(), "no such user");
+        assert_eq!(decode_response(fault).unwrap_err(), "no such user");
     }
 }

@@ -20,7 +20,7 @@ fn scrape(bencher: divan::Bencher<'_, '_>, arguments: &str) {
     let exporter = Unix::new(&syntax::decode_str(arguments, &Scope::new()).unwrap(), &setup).unwrap();
     bencher.bench_local(|| {
         let mut families = Families::default();
-        let scrape = Scrape::within(std::time::Duration::from_secs(10));
+        let scrape = Scrape::with_timeout(std::time::Duration::from_secs(10));
         runtime.block_on(exporter.collect(&scrape, &mut families)).unwrap();
         families.into_text()
     });

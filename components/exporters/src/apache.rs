@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use component::exporter::{Exporter, Families, Kind, Scrape};
 use component::{BuildError, Setup};
 use http::{Request, header};
-use net::{Client, ClientOptions, HttpClientConfig, HttpUrl, NoAnswer, TlsConfig};
+use net::{Client, ClientOptions, FetchError, HttpClientConfig, HttpUrl, TlsConfig};
 use parking_lot::Mutex;
 use syntax::Block;
 
@@ -66,24 +66,25 @@ impl Exporter for Apache {
             request = request.header(header::HOST, &self.arguments.host_override);
         }
         let request = request.body(Default::default()).map_err(|error| error.to_string())?;
-        let answer = self.client.ask(request, crate::left(scrape)).await;
+        let response = self.client.fetch(request, crate::time_remaining(scrape)).await;
         // A server that responds with an error status still counts as up.
-        let is_up = !matches!(answer, Err(NoAnswer::Failed(_)));
-        out.gauge("apache_up", "Whether the Apache server responded.").one(f64::from(u8::from(is_up)));
-        match answer {
-            Ok(answer) => {
-                let page = String::from_utf8_lossy(&answer.body);
+        let is_up = !matches!(response, Err(FetchError::Failed(_)));
+        out.gauge("apache_up", "Whether the Apache server responded.")
+            .add_unlabeled(f64::from(u8::from(is_up)));
+        match response {
+            Ok(response) => {
+                let page = String::from_utf8_lossy(&response.body);
                 if page.trim_start().starts_with('<') {
-                    out.trouble(format!("{} returned HTML; add ?auto to scrape_uri", self.url));
+                    out.report_error(format!("{} returned HTML; add ?auto to scrape_uri", self.url));
                 }
-                show(&page, out);
+                write_metrics(&page, out);
             }
             Err(error) => {
-                out.trouble(format!("failed to read the Apache status page: {error}"));
+                out.report_error(format!("failed to read the Apache status page: {error}"));
                 let mut failures = self.failures.lock();
                 *failures += 1.0;
                 out.counter("apache_exporter_scrape_failures_total", "Total number of failed scrapes.")
-                    .one(*failures);
+                    .add_unlabeled(*failures);
             }
         }
         component::exporter::build_info("apache_http", out);
@@ -91,10 +92,10 @@ impl Exporter for Apache {
     }
 }
 
-type Line = (&'static str, &'static str, Kind, Option<(&'static str, &'static str)>);
+type StatusField = (&'static str, &'static str, Kind, Option<(&'static str, &'static str)>);
 
 /// Fields of the status page, each with its metric name, type and optional label.
-const LINES: &[Line] = &[
+const STATUS_FIELDS: &[StatusField] = &[
     ("ParentServerConfigGeneration", "generation", Kind::Gauge, Some(("type", "config"))),
     ("ParentServerMPMGeneration", "generation", Kind::Gauge, Some(("type", "mpm"))),
     ("Load1", "load", Kind::Gauge, Some(("interval", "1min"))),
@@ -115,7 +116,7 @@ const LINES: &[Line] = &[
 ];
 
 /// The scoreboard characters and their states (<https://httpd.apache.org/docs/2.4/mod/mod_status.html>).
-const WORKERS: [(char, &str); 11] = [
+const WORKER_STATES: [(char, &str); 11] = [
     ('_', "idle"),
     ('S', "startup"),
     ('R', "read"),
@@ -129,7 +130,7 @@ const WORKERS: [(char, &str); 11] = [
     ('.', "open_slot"),
 ];
 
-fn show(page: &str, out: &mut Families) {
+fn write_metrics(page: &str, out: &mut Families) {
     let fields: BTreeMap<&str, &str> = page
         .lines()
         .filter_map(|line| line.split_once(':'))
@@ -138,9 +139,9 @@ fn show(page: &str, out: &mut Families) {
     let number = |name: &str| fields.get(name)?.parse::<f64>().ok();
     let mut add = |name: &str, kind, labels: &[(&'static str, &str)], value: f64| {
         let help = format!("{} of the server.", name.replace('_', " "));
-        out.more(format!("apache_{name}"), help, kind).add(labels, value);
+        out.get_or_create(format!("apache_{name}"), help, kind).add(labels, value);
     };
-    for (field, name, kind, label) in LINES {
+    for (field, name, kind, label) in STATUS_FIELDS {
         if let Some(value) = number(field) {
             add(name, *kind, &label.map(|label| vec![label]).unwrap_or_default(), value);
         }
@@ -161,12 +162,12 @@ fn show(page: &str, out: &mut Families) {
         add("version", Kind::Gauge, &[], version);
     }
     if let Some(board) = fields.get("Scoreboard") {
-        for (letter, state) in WORKERS {
+        for (letter, state) in WORKER_STATES {
             let count = board.chars().filter(|worker| *worker == letter).count();
             add("scoreboard", Kind::Gauge, &[("state", state)], count as f64);
         }
     }
-    balancers(page, &mut add);
+    write_balancer_metrics(page, &mut add);
 }
 
 /// Encodes a version as a number: `Apache/2.4.72 (Debian)` becomes 2.04072.
@@ -179,7 +180,7 @@ fn version(text: &str) -> Option<f64> {
 
 /// Parses the proxy balancer lines: `ProxyBalancer[0]Name: balancer://a`, then for each worker
 /// `ProxyBalancer[0]Worker[0]Name: https://b:1`, `…Status: Init Ok` and so on.
-fn balancers(page: &str, add: &mut impl FnMut(&str, Kind, &[(&'static str, &str)], f64)) {
+fn write_balancer_metrics(page: &str, add: &mut impl FnMut(&str, Kind, &[(&'static str, &str)], f64)) {
     let (mut balancer, mut worker) = ("UNKNOWN", "UNKNOWN");
     for line in page.lines().filter_map(|line| line.strip_prefix("ProxyBalancer[")) {
         let Some((name, value)) = line.split_once(':') else { continue };
@@ -218,7 +219,7 @@ mod tests {
             ProxyBalancer[0]Worker[0]Name: https://b:1\nProxyBalancer[0]Worker[0]Status: Init Ok\n\
             ProxyBalancer[0]Worker[0]Sent: 12K\n";
         let mut out = Families::default();
-        show(page, &mut out);
+        write_metrics(page, &mut out);
         let text = component::exporter::text(&out.0);
         for line in [
             "apache_version 2.04072",

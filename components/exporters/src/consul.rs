@@ -12,13 +12,13 @@ use component::{BuildError, Setup};
 use futures_util::StreamExt as _;
 use http::HeaderName;
 use model::re2;
-use net::{Api, Client, ClientOptions, HttpClientConfig, HttpUrl, Missing, NoAnswer, TlsConfig};
+use net::{Api, ApiError, Client, ClientOptions, FetchError, HttpClientConfig, HttpUrl, TlsConfig};
 use regex::Regex;
 use serde_json::Value;
 use syntax::Block;
 
 /// The number of concurrent service health requests if no limit is configured.
-const AT_ONCE: usize = 50;
+const MAX_CONCURRENCY: usize = 50;
 
 /// Exposes the metrics of a Consul cluster as a scrape target. The ACL token is read from the environment
 /// variable `CONSUL_HTTP_TOKEN`, or from the file in `CONSUL_HTTP_TOKEN_FILE`.
@@ -99,7 +99,7 @@ impl Exporter for Consul {
         };
         let config = HttpClientConfig { tls_config, ..HttpClientConfig::default() };
         let client = Client::new(&config, ClientOptions::default()).map_err(BuildError::new)?;
-        let token = net::secret_of("CONSUL_HTTP_TOKEN");
+        let token = net::secret_from_env("CONSUL_HTTP_TOKEN");
         let token = token.map(|token| (HeaderName::from_static("x-consul-token"), token.expose().to_owned()));
         let headers = token.into_iter().collect();
         let api = Api { client, url: arguments.url().map_err(BuildError::new)?, headers };
@@ -120,19 +120,20 @@ impl Exporter for Consul {
             self.keys(scrape, out).await,
         ];
         for error in parts.iter().filter_map(|part| part.as_ref().err()) {
-            out.trouble(format!("failed to collect some Consul metrics: {error}"));
+            out.report_error(format!("failed to collect some Consul metrics: {error}"));
         }
         let is_up = parts.iter().all(Result::is_ok);
-        out.gauge("consul_up", "Whether all requests to Consul succeeded.").one(f64::from(u8::from(is_up)));
+        out.gauge("consul_up", "Whether all requests to Consul succeeded.")
+            .add_unlabeled(f64::from(u8::from(is_up)));
         component::exporter::build_info("consul_exporter", out);
         Ok(())
     }
 }
 
 impl Consul {
-    async fn get(&self, path: &[&str], query: &str, scrape: &Scrape) -> Result<Value, Missing> {
+    async fn get(&self, path: &[&str], query: &str, scrape: &Scrape) -> Result<Value, ApiError> {
         let path: Vec<&str> = std::iter::once("v1").chain(path.iter().copied()).collect();
-        self.api.get(&path, query, self.arguments.timeout.min(crate::left(scrape))).await
+        self.api.get(&path, query, self.arguments.timeout.min(crate::time_remaining(scrape))).await
     }
 
     /// Returns the query parameter that selects the consistency mode.
@@ -144,72 +145,78 @@ impl Consul {
         }
     }
 
-    async fn cluster(&self, scrape: &Scrape, out: &mut Families) -> Result<(), Missing> {
+    async fn cluster(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         let peers = self.get(&["status", "peers"], "", scrape).await?;
-        out.gauge("consul_raft_peers", "Number of Raft peers (servers) in the cluster.").one(len(&peers));
+        out.gauge("consul_raft_peers", "Number of Raft peers (servers) in the cluster.")
+            .add_unlabeled(len(&peers));
         let leader = self.get(&["status", "leader"], "", scrape).await?;
         let has_leader = leader.as_str().is_some_and(|leader| !leader.is_empty());
         out.gauge("consul_raft_leader", "Whether the cluster has a leader.")
-            .one(f64::from(u8::from(has_leader)));
+            .add_unlabeled(f64::from(u8::from(has_leader)));
         let nodes = self.get(&["catalog", "nodes"], self.consistency(), scrape).await?;
-        out.gauge("consul_serf_lan_members", "Number of nodes in the cluster.").one(len(&nodes));
+        out.gauge("consul_serf_lan_members", "Number of nodes in the cluster.").add_unlabeled(len(&nodes));
         Ok(())
     }
 
-    async fn members(&self, scrape: &Scrape, out: &mut Families) -> Result<(), Missing> {
+    async fn members(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         let help = "Status of the member: 1 alive, 2 leaving, 3 left, 4 failed.";
         let members = self.get(&["agent", "members"], "", scrape).await?;
         let family = out.gauge("consul_serf_lan_member_status", help);
-        for member in all(&members) {
+        for member in as_array(&members) {
             family.add(&[("member", text(member, "Name"))], member["Status"].as_f64().unwrap_or_default());
         }
         let members = self.get(&["agent", "members"], "wan=1", scrape).await?;
         let family = out.gauge("consul_serf_wan_member_status", help);
-        for member in all(&members) {
+        for member in as_array(&members) {
             let labels = [("member", text(member, "Name")), ("dc", text(&member["Tags"], "dc"))];
             family.add(&labels, member["Status"].as_f64().unwrap_or_default());
         }
         Ok(())
     }
 
-    async fn services(&self, scrape: &Scrape, out: &mut Families) -> Result<(), Missing> {
+    async fn services(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         let services = self.get(&["catalog", "services"], self.consistency(), scrape).await?;
         let names: Vec<&String> =
             services.as_object().into_iter().flat_map(|services| services.keys()).collect();
-        out.gauge("consul_catalog_services", "Number of services in the cluster.").one(names.len() as f64);
+        out.gauge("consul_catalog_services", "Number of services in the cluster.")
+            .add_unlabeled(names.len() as f64);
         if !self.arguments.generate_health_summary {
             return Ok(());
         }
-        let limit =
-            Some(self.arguments.concurrent_request_limit).filter(|limit| *limit > 0).unwrap_or(AT_ONCE);
-        let asked = names.into_iter().filter(|name| !name.starts_with('/')).cloned();
-        let asked: Vec<_> = asked.map(|name| self.health(name, scrape)).collect();
-        let mut answers = futures_util::stream::iter(asked).buffered(limit);
+        let limit = Some(self.arguments.concurrent_request_limit)
+            .filter(|limit| *limit > 0)
+            .unwrap_or(MAX_CONCURRENCY);
+        let requests = names.into_iter().filter(|name| !name.starts_with('/')).cloned();
+        let requests: Vec<_> = requests.map(|name| self.health(name, scrape)).collect();
+        let mut responses = futures_util::stream::iter(requests).buffered(limit);
         let mut result = Ok(());
-        while let Some(answer) = answers.next().await {
-            match answer {
-                Ok(answer) => all(&answer).iter().for_each(|entry| show_service(entry, out)),
+        while let Some(response) = responses.next().await {
+            match response {
+                Ok(response) => {
+                    as_array(&response).iter().for_each(|entry| write_service_metrics(entry, out))
+                }
                 Err(error) => result = Err(error),
             }
         }
         result
     }
 
-    async fn health(&self, service: String, scrape: &Scrape) -> Result<Value, Missing> {
+    async fn health(&self, service: String, scrape: &Scrape) -> Result<Value, ApiError> {
         self.get(&["health", "service", &service], self.consistency(), scrape).await
     }
 
-    async fn checks(&self, scrape: &Scrape, out: &mut Families) -> Result<(), Missing> {
+    async fn checks(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         let checks = self.get(&["health", "state", "any"], self.consistency(), scrape).await?;
-        for check in all(&checks) {
+        for check in as_array(&checks) {
             let (id, node) = (text(check, "CheckID"), text(check, "Node"));
             let (service, service_name) = (text(check, "ServiceID"), text(check, "ServiceName"));
             for status in ["passing", "warning", "critical", "maintenance"] {
-                let is_so = f64::from(u8::from(text(check, "Status") == status));
+                let flag_value = f64::from(u8::from(text(check, "Status") == status));
                 if service.is_empty() {
                     let labels = [("check", id), ("node", node), ("status", status)];
                     let help = "Whether the node health check has this status.";
-                    out.more("consul_health_node_status", help, Kind::Gauge).add(&labels, is_so);
+                    out.get_or_create("consul_health_node_status", help, Kind::Gauge)
+                        .add(&labels, flag_value);
                 } else {
                     let labels = [
                         ("check", id),
@@ -219,7 +226,8 @@ impl Consul {
                         ("status", status),
                     ];
                     let help = "Whether the service health check has this status.";
-                    out.more("consul_health_service_status", help, Kind::Gauge).add(&labels, is_so);
+                    out.get_or_create("consul_health_service_status", help, Kind::Gauge)
+                        .add(&labels, flag_value);
                 }
             }
             if !service.is_empty() {
@@ -230,14 +238,18 @@ impl Consul {
                     ("check_name", text(check, "Name")),
                     ("node", node),
                 ];
-                out.more("consul_service_checks", "Checks of a service; the value is 1.", Kind::Gauge)
-                    .add(&labels, 1.0);
+                out.get_or_create(
+                    "consul_service_checks",
+                    "Checks of a service; the value is 1.",
+                    Kind::Gauge,
+                )
+                .add(&labels, 1.0);
             }
         }
         Ok(())
     }
 
-    async fn keys(&self, scrape: &Scrape, out: &mut Families) -> Result<(), Missing> {
+    async fn keys(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         if self.arguments.kv_prefix.is_empty() {
             return Ok(());
         }
@@ -245,11 +257,11 @@ impl Consul {
         let prefix: Vec<&str> = std::iter::once("kv").chain(self.arguments.kv_prefix.split('/')).collect();
         let pairs = match self.get(&prefix, &query, scrape).await {
             // No key has this prefix.
-            Err(Missing::NoAnswer(NoAnswer::Refused { status, .. })) if status == 404 => return Ok(()),
+            Err(ApiError::Request(FetchError::Rejected { status, .. })) if status == 404 => return Ok(()),
             pairs => pairs?,
         };
         let family = out.gauge("consul_catalog_kv", "Numeric values in the key-value store.");
-        for pair in all(&pairs) {
+        for pair in as_array(&pairs) {
             let value = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, text(pair, "Value"));
             let value = value.ok().and_then(|value| String::from_utf8(value).ok()?.parse().ok());
             if let Some(value) = value.filter(|_| self.filter.is_match(text(pair, "Key"))) {
@@ -261,27 +273,28 @@ impl Consul {
 }
 
 /// Writes the health and tags of one service instance.
-fn show_service(entry: &Value, out: &mut Families) {
+fn write_service_metrics(entry: &Value, out: &mut Families) {
     let (service, node) = (&entry["Service"], text(&entry["Node"], "Node"));
-    let is_passing = all(&entry["Checks"]).iter().all(|check| text(check, "Status") == "passing");
+    let is_passing = as_array(&entry["Checks"]).iter().all(|check| text(check, "Status") == "passing");
     let labels =
         [("service_id", text(service, "ID")), ("node", node), ("service_name", text(service, "Service"))];
     let help = "Whether all checks of a service on a node pass.";
-    out.more("consul_catalog_service_node_healthy", help, Kind::Gauge)
+    out.get_or_create("consul_catalog_service_node_healthy", help, Kind::Gauge)
         .add(&labels, f64::from(u8::from(is_passing)));
-    let tags: BTreeSet<&str> = all(&service["Tags"]).iter().filter_map(Value::as_str).collect();
+    let tags: BTreeSet<&str> = as_array(&service["Tags"]).iter().filter_map(Value::as_str).collect();
     for tag in tags {
         let labels = [("service_id", text(service, "ID")), ("node", node), ("tag", tag)];
-        out.more("consul_service_tag", "Tags of a service; the value is 1.", Kind::Gauge).add(&labels, 1.0);
+        out.get_or_create("consul_service_tag", "Tags of a service; the value is 1.", Kind::Gauge)
+            .add(&labels, 1.0);
     }
 }
 
-fn all(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], |all| all)
+fn as_array(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], |items| items)
 }
 
 fn len(value: &Value) -> f64 {
-    all(value).len() as f64
+    as_array(value).len() as f64
 }
 
 fn text<'a>(value: &'a Value, name: &str) -> &'a str {

@@ -29,7 +29,7 @@ pub struct Arguments {
 /// The `prometheus.exporter.dnsmasq` component.
 pub struct Dnsmasq(Arguments);
 
-const NUMBERS: [(&str, &str); 6] = [
+const CACHE_STATS: [(&str, &str); 6] = [
     ("cachesize", "Configured size of the DNS cache."),
     ("insertions", "Number of DNS cache insertions."),
     ("evictions", "Number of cache entries evicted before they expired."),
@@ -51,14 +51,14 @@ impl Exporter for Dnsmasq {
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
-        let asked = tokio::time::timeout_at(scrape.deadline.into(), self.ask(out)).await;
-        if let Err(error) = asked.unwrap_or_else(|_| Err("request timed out".to_owned())) {
-            out.trouble(format!("failed to query dnsmasq at {}: {error}", self.0.address));
+        let result = tokio::time::timeout_at(scrape.deadline.into(), self.query_stats(out)).await;
+        if let Err(error) = result.unwrap_or_else(|_| Err("request timed out".to_owned())) {
+            out.report_error(format!("failed to query dnsmasq at {}: {error}", self.0.address));
         }
         match tokio::fs::read_to_string(&self.0.leases_file).await {
-            Ok(text) => self.show_leases(&text, out),
-            Err(error) if error.kind() == ErrorKind::NotFound => self.show_leases("", out),
-            Err(error) => out.trouble(format!("leases_file {}: {error}", self.0.leases_file)),
+            Ok(text) => self.write_lease_metrics(&text, out),
+            Err(error) if error.kind() == ErrorKind::NotFound => self.write_lease_metrics("", out),
+            Err(error) => out.report_error(format!("leases_file {}: {error}", self.0.leases_file)),
         }
         component::exporter::build_info("dnsmasq_exporter", out);
         Ok(())
@@ -66,37 +66,38 @@ impl Exporter for Dnsmasq {
 }
 
 impl Dnsmasq {
-    async fn ask(&self, out: &mut Families) -> Result<(), String> {
-        for (name, help) in NUMBERS {
-            for text in texts(&self.0.address, &format!("{name}.bind.")).await? {
+    async fn query_stats(&self, out: &mut Families) -> Result<(), String> {
+        for (name, help) in CACHE_STATS {
+            for text in query_txt(&self.0.address, &format!("{name}.bind.")).await? {
                 let value = text.parse().map_err(|_| format!("{name}: {text:?} is not a number"))?;
-                out.gauge(format!("dnsmasq_{name}"), help).one(value);
+                out.gauge(format!("dnsmasq_{name}"), help).add_unlabeled(value);
             }
         }
         // Each record has the server, queries and failures, as in `8.8.8.8#53 12 0`.
-        for text in texts(&self.0.address, "servers.bind.").await? {
+        for text in query_txt(&self.0.address, "servers.bind.").await? {
             let mut words = text.split_whitespace();
-            let (Some(server), Some(Ok(queries)), Some(Ok(failed))) =
+            let (Some(server), Some(Ok(queries)), Some(Ok(failures))) =
                 (words.next(), words.next().map(str::parse), words.next().map(str::parse))
             else {
                 continue;
             };
             let labels = [("server", server)];
             let help = "Number of queries sent to the upstream server.";
-            out.more("dnsmasq_servers_queries", help, component::exporter::Kind::Gauge).add(&labels, queries);
+            out.get_or_create("dnsmasq_servers_queries", help, component::exporter::Kind::Gauge)
+                .add(&labels, queries);
             let help = "Number of failed queries to the upstream server.";
-            out.more("dnsmasq_servers_queries_failed", help, component::exporter::Kind::Gauge)
-                .add(&labels, failed);
+            out.get_or_create("dnsmasq_servers_queries_failed", help, component::exporter::Kind::Gauge)
+                .add(&labels, failures);
         }
         Ok(())
     }
 
     /// Writes the lease metrics. Lines look like `1697052534 00:00:00:00:00:00 10.10.10.10 host-1
     /// 01:00:00:00:00:00:00`.
-    fn show_leases(&self, text: &str, out: &mut Families) {
+    fn write_lease_metrics(&self, text: &str, out: &mut Families) {
         let lines = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         let leases: Vec<Vec<&str>> = lines.filter(|words| words.len() == 5).collect();
-        out.gauge("dnsmasq_leases", "Number of active DHCP leases.").one(leases.len() as f64);
+        out.gauge("dnsmasq_leases", "Number of active DHCP leases.").add_unlabeled(leases.len() as f64);
         if self.0.expose_leases {
             let family = out.gauge("dnsmasq_lease_expiry", "Unix time at which the lease expires.");
             for lease in leases {
@@ -110,35 +111,36 @@ impl Dnsmasq {
 }
 
 /// Queries the TXT records of a name in the CHAOS class, with up to three attempts.
-async fn texts(address: &str, name: &str) -> Result<Vec<String>, String> {
+async fn query_txt(address: &str, name: &str) -> Result<Vec<String>, String> {
     /// The timeout of each attempt, as in the Go client.
-    const PATIENCE: Duration = Duration::from_secs(2);
-    let failed = |error: &dyn std::fmt::Display| error.to_string();
-    let mut query = Query::query(Name::from_ascii(name).map_err(|error| failed(&error))?, RecordType::TXT);
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    let to_message = |error: &dyn std::fmt::Display| error.to_string();
+    let mut query =
+        Query::query(Name::from_ascii(name).map_err(|error| to_message(&error))?, RecordType::TXT);
     query.set_query_class(DNSClass::CH);
     let mut message = Message::new(rand::random(), MessageType::Query, OpCode::Query);
     message.metadata.recursion_desired = true;
     message.add_query(query);
-    let question = message.to_vec().map_err(|error| failed(&error))?;
-    let found = tokio::net::lookup_host(address).await.map_err(|error| failed(&error))?;
+    let request = message.to_vec().map_err(|error| to_message(&error))?;
+    let addresses = tokio::net::lookup_host(address).await.map_err(|error| to_message(&error))?;
     let address =
-        found.into_iter().next().ok_or_else(|| format!("{address} did not resolve to an IP address"))?;
-    let own = if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
-    let socket = UdpSocket::bind(own).await.map_err(|error| failed(&error))?;
-    socket.connect(address).await.map_err(|error| failed(&error))?;
+        addresses.into_iter().next().ok_or_else(|| format!("{address} did not resolve to an IP address"))?;
+    let bind_address = if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+    let socket = UdpSocket::bind(bind_address).await.map_err(|error| to_message(&error))?;
+    socket.connect(address).await.map_err(|error| to_message(&error))?;
     let mut buffer = vec![0; 4096];
     for _ in 0..3 {
-        socket.send(&question).await.map_err(|error| failed(&error))?;
-        let Ok(read) = tokio::time::timeout(PATIENCE, socket.recv(&mut buffer)).await else { continue };
-        let length = read.map_err(|error| failed(&error))?;
-        let answer = Message::from_vec(&buffer[..length]).map_err(|error| failed(&error))?;
-        let texts = answer.answers.iter().filter_map(|record| match &record.data {
+        socket.send(&request).await.map_err(|error| to_message(&error))?;
+        let Ok(read) = tokio::time::timeout(TIMEOUT, socket.recv(&mut buffer)).await else { continue };
+        let length = read.map_err(|error| to_message(&error))?;
+        let response = Message::from_vec(&buffer[..length]).map_err(|error| to_message(&error))?;
+        let records = response.answers.iter().filter_map(|record| match &record.data {
             RData::TXT(text) => {
                 Some(text.txt_data.iter().map(|part| String::from_utf8_lossy(part).into_owned()))
             }
             _ => None,
         });
-        return Ok(texts.flatten().collect());
+        return Ok(records.flatten().collect());
     }
     Err("no response".to_owned())
 }

@@ -10,19 +10,19 @@ use component::exporter::{Exporter, Families, Kind, Scrape};
 use component::{BuildError, Setup};
 use futures_util::StreamExt as _;
 use http::{Request, header};
-use net::{Answer, Api, Client, ClientOptions, HttpClientConfig, HttpUrl, Missing};
+use net::{Api, ApiError, BufferedResponse, Client, ClientOptions, HttpClientConfig, HttpUrl};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use syntax::{Block, Secret};
 use url::Url;
 
 /// The request timeout, as in the reference exporter.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of concurrent requests. GitHub recommends keeping it low
 /// (<https://docs.github.com/en/rest/using-the-rest-api/best-practices-for-using-the-rest-api>).
-const AT_ONCE: usize = 4;
+const MAX_CONCURRENCY: usize = 4;
 /// How long a GitHub App token is reused. It expires after an hour.
-const TOKEN: Duration = Duration::from_secs(50 * 60);
+const TOKEN_TTL: Duration = Duration::from_secs(50 * 60);
 
 /// Exposes the statistics of GitHub repositories, and the remaining API rate limit, as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -99,26 +99,27 @@ impl Exporter for Github {
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
-        let limit = PATIENCE.min(crate::left(scrape));
-        let token = self.token(limit).await?;
+        let timeout = TIMEOUT.min(crate::time_remaining(scrape));
+        let token = self.token(timeout).await?;
         let mut headers = vec![(header::ACCEPT, "application/vnd.github+json".to_owned())];
         headers.extend((!token.is_empty()).then(|| (header::AUTHORIZATION, format!("token {token}"))));
-        let api = Source { api: Api { client: self.client.clone(), url: self.url.clone(), headers }, limit };
+        let api =
+            ApiSession { api: Api { client: self.client.clone(), url: self.url.clone(), headers }, timeout };
         let Arguments { repositories, organizations, users, .. } = &self.arguments;
         let lists =
             organizations.iter().map(|name| ("orgs", name)).chain(users.iter().map(|name| ("users", name)));
-        let wanted = repositories.iter().map(|name| ("repos", name)).chain(lists);
-        let asked: Vec<_> = wanted.map(|(kind, name)| api.of(kind, name)).collect();
-        let mut answers = futures_util::stream::iter(asked).buffered(AT_ONCE);
-        while let Some((name, answer)) = answers.next().await {
-            match answer {
-                Ok(found) => found.iter().for_each(|repository| repository.show(out)),
-                Err(error) => out.trouble(format!("failed to fetch {name} from GitHub: {error}")),
+        let sources = repositories.iter().map(|name| ("repos", name)).chain(lists);
+        let requests: Vec<_> = sources.map(|(kind, name)| api.fetch_repositories(kind, name)).collect();
+        let mut responses = futures_util::stream::iter(requests).buffered(MAX_CONCURRENCY);
+        while let Some((name, response)) = responses.next().await {
+            match response {
+                Ok(fetched) => fetched.iter().for_each(|repository| repository.write_metrics(out)),
+                Err(error) => out.report_error(format!("failed to fetch {name} from GitHub: {error}")),
             }
         }
         // GitHub Enterprise may have rate limiting disabled.
-        if let Err(error) = api.rates(out).await {
-            out.trouble(format!("failed to fetch the GitHub rate limits: {error}"));
+        if let Err(error) = api.write_rate_limits(out).await {
+            out.report_error(format!("failed to fetch the GitHub rate limits: {error}"));
         }
         component::exporter::build_info("github_exporter", out);
         Ok(())
@@ -126,18 +127,18 @@ impl Exporter for Github {
 }
 
 impl Github {
-    async fn token(&self, limit: Duration) -> Result<String, String> {
+    async fn token(&self, timeout: Duration) -> Result<String, String> {
         let Arguments { api_token, api_token_file, github_app_key_path: path, .. } = &self.arguments;
         let read = async |path: &str| {
             tokio::fs::read_to_string(path).await.map_err(|error| format!("{path}: {error}"))
         };
         if !self.arguments.has_app() {
-            let of_file = !api_token_file.is_empty() && api_token.is_empty();
-            let token = if of_file { net::secret_in(api_token_file)? } else { api_token.clone() };
+            let from_file = !api_token_file.is_empty() && api_token.is_empty();
+            let token = if from_file { net::secret_from_file(api_token_file)? } else { api_token.clone() };
             return Ok(token.expose().to_owned());
         }
-        if let Some((since, token)) = &*self.token.lock()
-            && since.elapsed() < TOKEN
+        if let Some((issued_at, token)) = &*self.token.lock()
+            && issued_at.elapsed() < TOKEN_TTL
         {
             return Ok(token.clone());
         }
@@ -154,45 +155,49 @@ impl Github {
         }
         let request = Request::post(url.as_str()).header(header::AUTHORIZATION, format!("Bearer {signed}"));
         let request = request.body(Default::default()).map_err(|error| error.to_string())?;
-        let answer = self.client.ask(request, limit).await.map_err(|error| error.to_string())?;
-        let answer: Value = serde_json::from_slice(&answer.body).map_err(|error| error.to_string())?;
+        let response = self.client.fetch(request, timeout).await.map_err(|error| error.to_string())?;
+        let response: Value = serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
         let token =
-            answer["token"].as_str().ok_or("the GitHub App token response contains no token")?.to_owned();
+            response["token"].as_str().ok_or("the GitHub App token response contains no token")?.to_owned();
         *self.token.lock() = Some((Instant::now(), token.clone()));
         Ok(token)
     }
 }
 
 /// An authenticated API client for one scrape.
-struct Source {
+struct ApiSession {
     api: Api,
-    limit: Duration,
+    timeout: Duration,
 }
 
-impl Source {
+impl ApiSession {
     /// Fetches one repository, or all repositories of an organization or user.
-    async fn of<'a>(&self, kind: &str, name: &'a str) -> (&'a str, Result<Vec<Repository>, Missing>) {
+    async fn fetch_repositories<'a>(
+        &self,
+        kind: &str,
+        name: &'a str,
+    ) -> (&'a str, Result<Vec<Repository>, ApiError>) {
         let parts: Vec<&str> = std::iter::once(kind).chain(name.split('/')).collect();
-        let found = async {
+        let fetched = async {
             if kind != "repos" {
                 let all = self.pages(&[&*parts, &["repos"]].concat()).await?;
-                return Ok(all.into_iter().map(Repository::alone).collect());
+                return Ok(all.into_iter().map(Repository::without_activity).collect());
             }
             Ok(vec![Repository {
-                facts: self.api.get(&parts, "", self.limit).await?,
+                details: self.api.get(&parts, "", self.timeout).await?,
                 releases: self.pages(&[&*parts, &["releases"]].concat()).await?,
                 pulls: self.pages(&[&*parts, &["pulls"]].concat()).await?.len() as f64,
             }])
         };
-        (name, found.await)
+        (name, fetched.await)
     }
 
     /// Fetches all pages of a list.
-    async fn pages(&self, path: &[&str]) -> Result<Vec<Value>, Missing> {
-        let next = |_: &Url, answer: &Answer, _: &Value| {
-            answer.headers.get(header::LINK).and_then(|links| next_page(links.to_str().ok()?))
+    async fn pages(&self, path: &[&str]) -> Result<Vec<Value>, ApiError> {
+        let next = |_: &Url, response: &BufferedResponse, _: &Value| {
+            response.headers.get(header::LINK).and_then(|links| next_page(links.to_str().ok()?))
         };
-        let pages = self.api.pages(self.api.below(path, "per_page=100"), self.limit, next).await?;
+        let pages = self.api.pages(self.api.url_for(path, "per_page=100"), self.timeout, next).await?;
         let lists = pages.into_iter().filter_map(|page| match page {
             Value::Array(items) => Some(items),
             _ => None,
@@ -200,22 +205,23 @@ impl Source {
         Ok(lists.flatten().collect())
     }
 
-    async fn rates(&self, out: &mut Families) -> Result<(), Missing> {
+    async fn write_rate_limits(&self, out: &mut Families) -> Result<(), ApiError> {
         let url = format!("{}/rate_limit", self.api.url.as_written().trim_end_matches('/'));
-        let url = url.parse().map_err(|_| Missing::NoJson(format!("{} is not a valid URL", self.api.url)))?;
-        let (answer, _) = self.api.at(url, self.limit).await?;
+        let url =
+            url.parse().map_err(|_| ApiError::Invalid(format!("{} is not a valid URL", self.api.url)))?;
+        let (response, _) = self.api.get_url(url, self.timeout).await?;
         let names = [
             ("limit", "Number of API requests allowed per hour."),
             ("remaining", "Number of API requests remaining in the current window."),
             ("reset", "Unix time at which the rate limit resets."),
         ];
         for (name, help) in names {
-            let value = answer
+            let value = response
                 .headers
                 .get(format!("x-ratelimit-{name}"))
                 .and_then(|value| value.to_str().ok()?.parse().ok());
             if let Some(value) = value {
-                out.gauge(format!("github_rate_{name}"), help).one(value);
+                out.gauge(format!("github_rate_{name}"), help).add_unlabeled(value);
             }
         }
         Ok(())
@@ -231,32 +237,32 @@ fn next_page(links: &str) -> Option<Url> {
 }
 
 struct Repository {
-    facts: Value,
+    details: Value,
     releases: Vec<Value>,
     pulls: f64,
 }
 
 impl Repository {
-    fn alone(facts: Value) -> Self {
-        Self { facts, releases: Vec::new(), pulls: 0.0 }
+    fn without_activity(details: Value) -> Self {
+        Self { details, releases: Vec::new(), pulls: 0.0 }
     }
 
-    fn show(&self, out: &mut Families) {
-        let text = |name: &str| self.facts[name].as_str().unwrap_or_default();
-        let flag = |name: &str| if self.facts[name] == true { "true" } else { "false" };
-        let number = |name: &str| self.facts[name].as_f64().unwrap_or_default();
-        let owner = self.facts["owner"]["login"].as_str().unwrap_or_default();
-        let short = [("repo", text("name")), ("user", owner)];
-        let more = [
+    fn write_metrics(&self, out: &mut Families) {
+        let text = |name: &str| self.details[name].as_str().unwrap_or_default();
+        let flag = |name: &str| if self.details[name] == true { "true" } else { "false" };
+        let number = |name: &str| self.details[name].as_f64().unwrap_or_default();
+        let owner = self.details["owner"]["login"].as_str().unwrap_or_default();
+        let base_labels = [("repo", text("name")), ("user", owner)];
+        let detail_labels = [
             ("private", flag("private")),
             ("fork", flag("fork")),
             ("archived", flag("archived")),
-            ("license", self.facts["license"]["key"].as_str().unwrap_or_default()),
+            ("license", self.details["license"]["key"].as_str().unwrap_or_default()),
             ("language", text("language")),
         ];
-        let labels = [&short[..], &more].concat();
+        let labels = [&base_labels[..], &detail_labels].concat();
         let mut add = |name: &str, help: &'static str, labels: &[(&'static str, &str)], value: f64| {
-            out.more(format!("github_repo_{name}"), help, Kind::Gauge).add(labels, value);
+            out.get_or_create(format!("github_repo_{name}"), help, Kind::Gauge).add(labels, value);
         };
         add("stars", "Stars.", &labels, number("stargazers_count"));
         add("forks", "Forks.", &labels, number("forks"));
@@ -264,22 +270,22 @@ impl Repository {
         add("size_kb", "Size in KiB.", &labels, number("size"));
         // GitHub's count of open issues includes pull requests.
         add("open_issues", "Number of open issues.", &labels, number("open_issues") - self.pulls);
-        add("pull_request_count", "Number of open pull requests.", &short, self.pulls);
+        add("pull_request_count", "Number of open pull requests.", &base_labels, self.pulls);
         for release in &self.releases {
-            let of = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
+            let field = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
             for asset in release["assets"].as_array().into_iter().flatten() {
-                let own = [
-                    ("release", of(release, "name")),
-                    ("name", of(asset, "name")),
-                    ("tag", of(release, "tag_name")),
-                    ("created_at", of(asset, "created_at")),
+                let asset_labels = [
+                    ("release", field(release, "name")),
+                    ("name", field(asset, "name")),
+                    ("tag", field(release, "tag_name")),
+                    ("created_at", field(asset, "created_at")),
                 ];
-                let own = own.each_ref().map(|(name, value)| (*name, &**value));
+                let asset_labels = asset_labels.each_ref().map(|(name, value)| (*name, &**value));
                 let count = asset["download_count"].as_f64().unwrap_or_default();
                 add(
                     "release_downloads",
                     "Number of downloads of the release asset.",
-                    &[&short[..], &own].concat(),
+                    &[&base_labels[..], &asset_labels].concat(),
                     count,
                 );
             }

@@ -1,7 +1,6 @@
 //! The `prometheus.exporter.*` components, which expose metrics of machines and services.
 
 pub mod apache;
-mod asked;
 pub mod blackbox;
 pub mod cadvisor;
 pub mod cloudwatch;
@@ -12,52 +11,53 @@ pub mod github;
 pub mod kafka;
 pub mod memcached;
 mod mounts;
-pub mod own;
+mod multi_target;
 pub mod process;
 pub mod redis;
+pub mod self_metrics;
 pub mod snmp;
 pub mod squid;
 pub mod statsd;
 pub mod text;
-pub mod unbuilt;
 pub mod unix;
+pub mod unsupported;
 pub mod windows;
 
 use std::time::{Duration, Instant};
 
 use component::Registration;
-use component::exporter::{Exporting, Scrape};
+use component::exporter::{ExporterComponent, Scrape};
 use net::HttpUrl;
-use unbuilt::Nothing;
+use unsupported::Placeholder;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
-    Registration::of::<own::ExporterSelf>(),
-    Registration::of::<Exporting<apache::Apache>>(),
-    Registration::of::<Exporting<blackbox::Blackbox>>(),
-    Registration::of::<Exporting<cadvisor::Cadvisor>>(),
-    Registration::of::<Exporting<cloudwatch::CloudWatch>>(),
-    Registration::of::<Exporting<consul::Consul>>(),
-    Registration::of::<Exporting<dnsmasq::Dnsmasq>>(),
-    Registration::of::<Exporting<elasticsearch::Elasticsearch>>(),
-    Registration::of::<Exporting<github::Github>>(),
-    Registration::of::<Exporting<kafka::Kafka>>(),
-    Registration::of::<Exporting<memcached::Memcached>>(),
-    Registration::of::<Exporting<process::Processes>>(),
-    Registration::of::<Exporting<redis::Redis>>(),
-    Registration::of::<Exporting<snmp::Snmp>>(),
-    Registration::of::<Exporting<squid::Squid>>(),
-    Registration::of::<Exporting<statsd::Statsd>>(),
-    Registration::of::<Exporting<text::ExporterStatic>>(),
-    Registration::of::<Exporting<unix::Unix>>(),
-    Registration::of::<Exporting<Nothing<unbuilt::Azure>>>(),
-    Registration::of::<Exporting<Nothing<unbuilt::Catchpoint>>>(),
-    Registration::of::<Exporting<Nothing<unbuilt::Databricks>>>(),
-    Registration::of::<Exporting<Nothing<unbuilt::Gcp>>>(),
-    Registration::of::<Exporting<Nothing<unbuilt::MsSql>>>(),
-    Registration::of::<Exporting<Nothing<unbuilt::OracleDb>>>(),
-    Registration::of::<Exporting<Nothing<unbuilt::Snowflake>>>(),
-    Registration::of::<Exporting<windows::Windows>>(),
+    Registration::of::<self_metrics::ExporterSelf>(),
+    Registration::of::<ExporterComponent<apache::Apache>>(),
+    Registration::of::<ExporterComponent<blackbox::Blackbox>>(),
+    Registration::of::<ExporterComponent<cadvisor::Cadvisor>>(),
+    Registration::of::<ExporterComponent<cloudwatch::CloudWatch>>(),
+    Registration::of::<ExporterComponent<consul::Consul>>(),
+    Registration::of::<ExporterComponent<dnsmasq::Dnsmasq>>(),
+    Registration::of::<ExporterComponent<elasticsearch::Elasticsearch>>(),
+    Registration::of::<ExporterComponent<github::Github>>(),
+    Registration::of::<ExporterComponent<kafka::Kafka>>(),
+    Registration::of::<ExporterComponent<memcached::Memcached>>(),
+    Registration::of::<ExporterComponent<process::Processes>>(),
+    Registration::of::<ExporterComponent<redis::Redis>>(),
+    Registration::of::<ExporterComponent<snmp::Snmp>>(),
+    Registration::of::<ExporterComponent<squid::Squid>>(),
+    Registration::of::<ExporterComponent<statsd::Statsd>>(),
+    Registration::of::<ExporterComponent<text::ExporterStatic>>(),
+    Registration::of::<ExporterComponent<unix::Unix>>(),
+    Registration::of::<ExporterComponent<Placeholder<unsupported::Azure>>>(),
+    Registration::of::<ExporterComponent<Placeholder<unsupported::Catchpoint>>>(),
+    Registration::of::<ExporterComponent<Placeholder<unsupported::Databricks>>>(),
+    Registration::of::<ExporterComponent<Placeholder<unsupported::Gcp>>>(),
+    Registration::of::<ExporterComponent<Placeholder<unsupported::MsSql>>>(),
+    Registration::of::<ExporterComponent<Placeholder<unsupported::OracleDb>>>(),
+    Registration::of::<ExporterComponent<Placeholder<unsupported::Snowflake>>>(),
+    Registration::of::<ExporterComponent<windows::Windows>>(),
 ];
 
 /// Returns `HOSTNAME` if it is set, and the kernel's hostname otherwise, as Alloy does.
@@ -67,34 +67,34 @@ fn hostname() -> String {
 }
 
 /// Removes the username and password from an address, so that it can be used in a label.
-fn without_login(address: &str) -> String {
+fn strip_userinfo(address: &str) -> String {
     let (scheme, rest) = address.split_once("://").map_or(("", address), |(scheme, rest)| (scheme, rest));
     let end = rest.find('/').unwrap_or(rest.len());
     let host = rest[..end].rfind('@').map_or(rest, |at| &rest[at + 1..]);
     if scheme.is_empty() { host.to_owned() } else { format!("{scheme}://{host}") }
 }
 
-/// Splits an address into host and port. The port defaults to `usual`.
-fn host_and_port(address: &str, usual: u16) -> Result<(String, u16), String> {
-    let wrong = || format!("invalid address {address:?}; expected host:{usual}");
+/// Splits an address into host and port. The port defaults to `default_port`.
+fn host_and_port(address: &str, default_port: u16) -> Result<(String, u16), String> {
+    let invalid = || format!("invalid address {address:?}; expected host:{default_port}");
     let (host, port) = match address.rsplit_once(':') {
         Some((host, port)) if !host.contains(':') || host.ends_with(']') => {
-            (host, port.parse().map_err(|_| wrong())?)
+            (host, port.parse().map_err(|_| invalid())?)
         }
-        _ => (address, usual),
+        _ => (address, default_port),
     };
     let host = host.trim_matches(['[', ']']);
-    if host.is_empty() { Err(wrong()) } else { Ok((host.to_owned(), port)) }
+    if host.is_empty() { Err(invalid()) } else { Ok((host.to_owned(), port)) }
 }
 
 /// Returns the host and port of a URL as they were written.
 fn host_of(url: &HttpUrl) -> String {
-    let text = without_login(url.as_written());
+    let text = strip_userinfo(url.as_written());
     let host = text.split_once("://").map_or(&*text, |(_, rest)| rest);
     host.split(['/', '?', '#']).next().unwrap_or_default().to_owned()
 }
 
 /// Returns the time until the scrape's deadline.
-fn left(scrape: &Scrape) -> Duration {
+fn time_remaining(scrape: &Scrape) -> Duration {
     scrape.deadline.saturating_duration_since(Instant::now())
 }

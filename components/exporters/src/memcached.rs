@@ -51,20 +51,21 @@ impl Exporter for Memcached {
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let deadline = tokio::time::Instant::now() + self.arguments.timeout;
-        let asked = tokio::time::timeout_at(deadline.min(scrape.deadline.into()), self.ask(deadline)).await;
-        let asked = asked.unwrap_or_else(|_| Err("request timed out".to_owned()));
+        let result =
+            tokio::time::timeout_at(deadline.min(scrape.deadline.into()), self.fetch_stats(deadline)).await;
+        let result = result.unwrap_or_else(|_| Err("request timed out".to_owned()));
         let up = out.gauge("memcached_up", "Whether the memcached server responded.");
-        match asked {
+        match result {
             Ok([general, settings, items, slabs]) => {
-                up.one(1.0);
-                show(&general, out);
-                show_settings(&settings, out);
-                show_items(&items, out);
-                show_slabs(&slabs, out);
+                up.add_unlabeled(1.0);
+                write_metrics(&general, out);
+                write_settings(&settings, out);
+                write_items(&items, out);
+                write_slabs(&slabs, out);
             }
             Err(error) => {
-                up.one(0.0);
-                out.trouble(format!("failed to query memcached at {}: {error}", self.arguments.address));
+                up.add_unlabeled(0.0);
+                out.report_error(format!("failed to query memcached at {}: {error}", self.arguments.address));
             }
         }
         component::exporter::build_info("memcached_exporter", out);
@@ -73,18 +74,18 @@ impl Exporter for Memcached {
 }
 
 impl Memcached {
-    async fn ask(&self, deadline: tokio::time::Instant) -> Result<[Stats; 4], String> {
-        let wire = self.connect(deadline).await?;
-        let mut io = BufReader::new(wire);
-        let mut answers = [const { Stats::new() }; 4];
-        for (command, answer) in
-            ["stats", "stats settings", "stats items", "stats slabs"].iter().zip(&mut answers)
+    async fn fetch_stats(&self, deadline: tokio::time::Instant) -> Result<[Stats; 4], String> {
+        let stream = self.connect(deadline).await?;
+        let mut io = BufReader::new(stream);
+        let mut responses = [const { Stats::new() }; 4];
+        for (command, response) in
+            ["stats", "stats settings", "stats items", "stats slabs"].iter().zip(&mut responses)
         {
             let sent = io.get_mut().write_all(format!("{command}\r\n").as_bytes()).await;
             sent.map_err(|error| error.to_string())?;
-            *answer = read(&mut io).await?;
+            *response = read_stats(&mut io).await?;
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     async fn connect(&self, deadline: tokio::time::Instant) -> Result<Wire, String> {
@@ -93,20 +94,20 @@ impl Memcached {
             return Dialer::connect_unix(address.as_ref()).await.map_err(|error| error.to_string());
         }
         let (host, port) = crate::host_and_port(address, 11211)?;
-        let wire = self.dialer.connect(&host, port, deadline).await.map_err(|error| error.to_string())?;
+        let stream = self.dialer.connect(&host, port, deadline).await.map_err(|error| error.to_string())?;
         if self.arguments.tls_config.is_none() {
-            return Ok(wire);
+            return Ok(stream);
         }
         self.dialer
-            .secure(wire, &host, &[], deadline)
+            .start_tls(stream, &host, &[], deadline)
             .await
-            .map(|(wire, _)| wire)
+            .map(|(stream, _)| stream)
             .map_err(|error| error.to_string())
     }
 }
 
 /// Reads lines such as `STAT pid 1234` until `END`.
-async fn read(io: &mut BufReader<Wire>) -> Result<Stats, String> {
+async fn read_stats(io: &mut BufReader<Wire>) -> Result<Stats, String> {
     /// The response size limit. It allows hundreds of thousands of lines; servers send a few hundred.
     const MAX_BYTES: u64 = 16 << 20;
     let (mut stats, mut line, mut io) = (Stats::new(), String::new(), io.take(MAX_BYTES));
@@ -118,8 +119,12 @@ async fn read(io: &mut BufReader<Wire>) -> Result<Stats, String> {
             return Ok(stats);
         }
         let Some((name, value)) = text.strip_prefix("STAT ").and_then(|rest| rest.split_once(' ')) else {
-            let shown: String = text.chars().take(80).collect();
-            return Err(if shown.is_empty() { "the server closed the connection".to_owned() } else { shown });
+            let excerpt: String = text.chars().take(80).collect();
+            return Err(if excerpt.is_empty() {
+                "the server closed the connection".to_owned()
+            } else {
+                excerpt
+            });
         };
         stats.insert(name.to_owned(), value.to_owned());
     }
@@ -221,7 +226,7 @@ const SLABS: &[(&str, &str, Kind)] = &[
 ];
 
 /// Commands that have hit and miss counters.
-const FINDING: [&str; 6] = ["get", "delete", "incr", "decr", "cas", "touch"];
+const LOOKUP_COMMANDS: [&str; 6] = ["get", "delete", "incr", "decr", "cas", "touch"];
 
 fn number(stats: &Stats, name: &str) -> Option<f64> {
     match &**stats.get(name)? {
@@ -234,7 +239,7 @@ fn number(stats: &Stats, name: &str) -> Option<f64> {
 fn add(out: &mut Families, name: &str, kind: Kind, labels: &[(&'static str, &str)], value: Option<f64>) {
     if let Some(value) = value {
         let help = format!("{} of the server.", name.replace('_', " "));
-        out.more(format!("memcached_{name}"), help, kind).add(labels, value);
+        out.get_or_create(format!("memcached_{name}"), help, kind).add(labels, value);
     }
 }
 
@@ -244,13 +249,13 @@ fn add_all(table: &[(&str, &str, Kind)], labels: &[(&'static str, &str)], stats:
     }
 }
 
-fn show(stats: &Stats, out: &mut Families) {
+fn write_metrics(stats: &Stats, out: &mut Families) {
     let version = stats.get("version").map(String::as_str).unwrap_or_default();
     add(out, "version", GAUGE, &[("version", version)], Some(1.0));
     let mut command = |command, status, value| {
         add(out, "commands_total", COUNTER, &[("command", command), ("status", status)], value);
     };
-    for name in FINDING {
+    for name in LOOKUP_COMMANDS {
         command(name, "hit", number(stats, &format!("{name}_hits")));
         command(name, "miss", number(stats, &format!("{name}_misses")));
     }
@@ -263,7 +268,7 @@ fn show(stats: &Stats, out: &mut Families) {
     add_all(GENERAL, &[], stats, out);
 }
 
-fn show_settings(settings: &Stats, out: &mut Families) {
+fn write_settings(settings: &Stats, out: &mut Families) {
     add(out, "max_connections", GAUGE, &[], number(settings, "maxconns"));
     if number(settings, "lru_crawler") == Some(1.0) {
         add_all(CRAWLER, &[], settings, out);
@@ -274,15 +279,15 @@ fn show_settings(settings: &Stats, out: &mut Families) {
 fn by_slab(stats: &Stats) -> BTreeMap<u32, Stats> {
     let mut slabs: BTreeMap<u32, Stats> = BTreeMap::new();
     for (name, value) in stats {
-        let found = name.trim_start_matches("items:").split_once(':');
-        if let Some((slab, name)) = found.and_then(|(slab, name)| Some((slab.parse().ok()?, name))) {
+        let parts = name.trim_start_matches("items:").split_once(':');
+        if let Some((slab, name)) = parts.and_then(|(slab, name)| Some((slab.parse().ok()?, name))) {
             slabs.entry(slab).or_default().insert(name.to_owned(), value.clone());
         }
     }
     slabs
 }
 
-fn show_items(stats: &Stats, out: &mut Families) {
+fn write_items(stats: &Stats, out: &mut Families) {
     for (slab, stats) in by_slab(stats) {
         let slab = slab.to_string();
         add_all(ITEMS, &[("slab", &slab)], &stats, out);
@@ -297,7 +302,7 @@ fn show_items(stats: &Stats, out: &mut Families) {
     }
 }
 
-fn show_slabs(stats: &Stats, out: &mut Families) {
+fn write_slabs(stats: &Stats, out: &mut Families) {
     add(out, "malloced_bytes", GAUGE, &[], number(stats, "total_malloced"));
     for (slab, stats) in by_slab(stats) {
         let slab = slab.to_string();
@@ -305,7 +310,7 @@ fn show_slabs(stats: &Stats, out: &mut Families) {
             let labels = [("slab", &*slab), ("command", command), ("status", status)];
             add(out, "slab_commands_total", COUNTER, &labels, value);
         };
-        for name in FINDING {
+        for name in LOOKUP_COMMANDS {
             command(name, "hit", number(&stats, &format!("{name}_hits")));
         }
         command("cas", "badval", number(&stats, "cas_badval"));

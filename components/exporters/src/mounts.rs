@@ -10,10 +10,11 @@ use parking_lot::Mutex;
 use rustix::fs::StatFs;
 
 /// Type prefixes of network and FUSE file systems, on which `statfs` can block for a long time.
-const REMOTE: [&str; 9] = ["nfs", "cifs", "smb", "fuse", "ceph", "gluster", "9p", "afs", "lustre"];
+const REMOTE_TYPES: [&str; 9] = ["nfs", "cifs", "smb", "fuse", "ceph", "gluster", "9p", "afs", "lustre"];
 
 /// File system types that serve `statfs` from memory, without I/O.
-const PROMPT: [&str; 8] = ["ext2", "ext3", "ext4", "tmpfs", "ramfs", "rootfs", "erofs", "squashfs"];
+const NON_BLOCKING_TYPES: [&str; 8] =
+    ["ext2", "ext3", "ext4", "tmpfs", "ramfs", "rootfs", "erofs", "squashfs"];
 
 /// A mounted file system.
 #[derive(Debug, PartialEq)]
@@ -24,68 +25,68 @@ pub struct Mount {
     pub point: String,
     pub kind: String,
     pub is_read_only: bool,
-    /// Whether `statfs` cannot block: this file system and all those above it are of a `PROMPT` type.
-    is_prompt: bool,
+    /// Whether `statfs` cannot block: this file system and all those above it are of a `NON_BLOCKING_TYPES` type.
+    is_non_blocking: bool,
 }
 
 impl Mount {
     /// Parses a whole mount table.
-    pub fn all(table: &str, root: &Path) -> Vec<Self> {
-        let mut mounts: Vec<Self> = table.lines().filter_map(|line| Self::read(line, root)).collect();
-        let slow = mounts.iter().filter(|mount| !PROMPT.contains(&&*mount.kind));
+    pub fn parse_table(table: &str, root: &Path) -> Vec<Self> {
+        let mut mounts: Vec<Self> = table.lines().filter_map(|line| Self::parse(line, root)).collect();
+        let slow = mounts.iter().filter(|mount| !NON_BLOCKING_TYPES.contains(&&*mount.kind));
         let slow: HashSet<PathBuf> = slow.map(|mount| PathBuf::from(&mount.point)).collect();
         for mount in &mut mounts {
-            mount.is_prompt = !Path::new(&mount.point).ancestors().any(|folder| slow.contains(folder));
+            mount.is_non_blocking = !Path::new(&mount.point).ancestors().any(|dir| slow.contains(dir));
         }
         mounts
     }
 
     /// Parses a line such as `36 35 98:0 / /mnt rw,noatime shared:1 - ext4 /dev/sda1 rw`
     /// (<https://man7.org/linux/man-pages/man5/proc_pid_mountinfo.5.html>).
-    pub fn read(line: &str, root: &Path) -> Option<Self> {
+    pub fn parse(line: &str, root: &Path) -> Option<Self> {
         let (first, last) = line.split_once(" - ")?;
         let mut first = first.split(' ').skip(2);
         let number = first.next()?.to_owned();
         let mut first = first.skip(1);
-        let (point, options) = (decoded(first.next()?), first.next()?);
+        let (point, options) = (unescape(first.next()?), first.next()?);
         let mut last = last.splitn(3, ' ');
-        let (kind, device, own_options) = (last.next()?, last.next()?, last.next().unwrap_or_default());
+        let (kind, device, super_options) = (last.next()?, last.next()?, last.next().unwrap_or_default());
         // In a container, the host's root is mounted at `root`, so strip that prefix.
         let point = match Path::new(&point).strip_prefix(root) {
             Ok(rest) => format!("/{}", rest.display()),
             Err(_) => point,
         };
-        let mut options = options.split(',').chain(own_options.split(','));
+        let mut options = options.split(',').chain(super_options.split(','));
         let is_read_only = options.any(|option| ["ro", "emergency_ro"].contains(&option));
         Some(Self {
             number,
-            device: decoded(device),
+            device: unescape(device),
             point,
             kind: kind.to_owned(),
             is_read_only,
-            is_prompt: false,
+            is_non_blocking: false,
         })
     }
 }
 
 /// The result of `statfs`.
-pub type State = Result<StatFs, String>;
+pub type StatfsResult = Result<StatFs, String>;
 
 /// A job for a worker thread: mount points with their indexes, and the channel for the results.
-type Question = (Vec<(usize, PathBuf)>, mpsc::Sender<(usize, State)>);
+type StatfsJob = (Vec<(usize, PathBuf)>, mpsc::Sender<(usize, StatfsResult)>);
 
 /// Calls `statfs` on mount points with a timeout.
-pub struct Asked {
+pub struct StatfsRunner {
     timeout: Duration,
     /// Mount points on which a `statfs` call is still running.
     stuck: Arc<Mutex<HashSet<PathBuf>>>,
     /// An idle worker thread. It is reused because spawning one takes longer than most calls.
-    idle: Mutex<Option<mpsc::Sender<Question>>>,
+    idle: Mutex<Option<mpsc::Sender<StatfsJob>>>,
 }
 
-impl Asked {
+impl StatfsRunner {
     /// Creates an instance whose `timeout` applies to all mount points together.
-    pub fn within(timeout: Duration) -> Self {
+    pub fn with_timeout(timeout: Duration) -> Self {
         Self { timeout, stuck: Arc::default(), idle: Mutex::default() }
     }
 
@@ -93,34 +94,35 @@ impl Asked {
     ///
     /// Each remote file system gets its own thread, and the other mounts that could block share one. A mount
     /// whose call hangs is skipped until that call returns.
-    pub fn states(&self, mounts: &[Mount], root: &Path) -> Vec<State> {
+    pub fn states(&self, mounts: &[Mount], root: &Path) -> Vec<StatfsResult> {
         let paths = mounts.iter().map(|mount| root.join(mount.point.trim_start_matches('/')));
-        let mut states: Vec<State> = mounts.iter().map(|_| Err("mountpoint timeout".to_owned())).collect();
+        let mut states: Vec<StatfsResult> =
+            mounts.iter().map(|_| Err("mountpoint timeout".to_owned())).collect();
         let (mut local, mut groups) = (Vec::new(), Vec::new());
-        for (at, path) in paths.enumerate() {
+        for (index, path) in paths.enumerate() {
             if self.stuck.lock().contains(&path) {
                 continue;
             }
-            if mounts[at].is_prompt {
-                states[at] = state_of(&path);
-            } else if REMOTE.iter().any(|kind| mounts[at].kind.starts_with(kind)) {
-                groups.push(vec![(at, path)]);
+            if mounts[index].is_non_blocking {
+                states[index] = stat_filesystem(&path);
+            } else if REMOTE_TYPES.iter().any(|kind| mounts[index].kind.starts_with(kind)) {
+                groups.push(vec![(index, path)]);
             } else {
-                local.push((at, path));
+                local.push((index, path));
             }
         }
         groups.push(local);
-        let (sender, answers) = mpsc::channel();
+        let (sender, results) = mpsc::channel();
         let mut threads = Vec::new();
         for group in groups.into_iter().filter(|group| !group.is_empty()) {
-            let before = self.idle.lock().take();
-            threads.push(self.hand_on((group, sender.clone()), before));
+            let idle_worker = self.idle.lock().take();
+            threads.push(self.dispatch((group, sender.clone()), idle_worker));
         }
         drop(sender);
-        let until = Instant::now() + self.timeout;
+        let deadline = Instant::now() + self.timeout;
         let end = loop {
-            match answers.recv_timeout(until.saturating_duration_since(Instant::now())) {
-                Ok((at, state)) => states[at] = state,
+            match results.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+                Ok((index, state)) => states[index] = state,
                 Err(end) => break end,
             }
         };
@@ -132,58 +134,54 @@ impl Asked {
     }
 
     /// Sends a job to the idle worker, or to a new one. Returns that worker's channel.
-    fn hand_on(
-        &self,
-        mut question: Question,
-        idle: Option<mpsc::Sender<Question>>,
-    ) -> mpsc::Sender<Question> {
+    fn dispatch(&self, mut job: StatfsJob, idle: Option<mpsc::Sender<StatfsJob>>) -> mpsc::Sender<StatfsJob> {
         if let Some(idle) = idle {
-            match idle.send(question) {
+            match idle.send(job) {
                 Ok(()) => return idle,
-                Err(mpsc::SendError(back)) => question = back,
+                Err(mpsc::SendError(returned)) => job = returned,
             }
         }
-        let (sender, questions) = mpsc::channel::<Question>();
+        let (sender, jobs) = mpsc::channel::<StatfsJob>();
         let stuck = self.stuck.clone();
         std::thread::spawn(move || {
-            questions.into_iter().for_each(|(group, answers)| ask(group, &stuck, &answers));
+            jobs.into_iter().for_each(|(group, results)| run_job(group, &stuck, &results));
         });
-        let _ = sender.send(question); // Cannot fail: the new thread holds the receiver.
+        let _ = sender.send(job); // Cannot fail: the new thread holds the receiver.
         sender
     }
 }
 
 /// Calls `statfs` on each mount point in turn, until the result channel is closed.
-fn ask(
+fn run_job(
     group: Vec<(usize, PathBuf)>,
     stuck: &Mutex<HashSet<PathBuf>>,
-    answers: &mpsc::Sender<(usize, State)>,
+    results: &mpsc::Sender<(usize, StatfsResult)>,
 ) {
-    for (at, path) in group {
+    for (index, path) in group {
         stuck.lock().insert(path.clone());
-        let state = state_of(&path);
+        let state = stat_filesystem(&path);
         stuck.lock().remove(&path);
-        if answers.send((at, state)).is_err() {
+        if results.send((index, state)).is_err() {
             return;
         }
     }
 }
 
-fn state_of(path: &Path) -> State {
-    rustix::fs::statfs(path).map_err(|error| told(&error.into()))
+fn stat_filesystem(path: &Path) -> StatfsResult {
+    rustix::fs::statfs(path).map_err(|error| describe_os_error(&error.into()))
 }
 
 /// Formats an OS error in lower case, without the error number.
-fn told(error: &io::Error) -> String {
+fn describe_os_error(error: &io::Error) -> String {
     let text = error.to_string().to_lowercase();
     text.split(" (os error").next().unwrap_or_default().to_owned()
 }
 
 /// Decodes the octal escapes in a mount table, such as `\040` for a space.
-fn decoded(text: &str) -> String {
+fn unescape(text: &str) -> String {
     [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")]
         .iter()
-        .fold(text.to_owned(), |text, (code, meant)| text.replace(code, meant))
+        .fold(text.to_owned(), |text, (code, replacement)| text.replace(code, replacement))
 }
 
 #[cfg(test)]
@@ -201,28 +199,29 @@ mod tests {
             ("/b", "fuse"),
         ];
         let table = mounts.map(|(point, kind)| format!("1 1 8:1 / {point} rw - {kind} x rw\n")).concat();
-        let prompt = Mount::all(&table, Path::new("/")).into_iter().filter(|mount| mount.is_prompt);
-        assert_eq!(prompt.map(|mount| mount.point).collect::<Vec<_>>(), ["/", "/netto"]);
+        let non_blocking =
+            Mount::parse_table(&table, Path::new("/")).into_iter().filter(|mount| mount.is_non_blocking);
+        assert_eq!(non_blocking.map(|mount| mount.point).collect::<Vec<_>>(), ["/", "/netto"]);
     }
 
     #[test]
     fn mount_points_are_relative_to_the_host_root() {
         let line =
             "36 35 98:0 / /host/my\\040disk rw,noatime shared:1 master:2 - ext4 /dev/sda1 ro,errors=continue";
-        let found = Mount::read(line, Path::new("/host")).unwrap();
+        let found = Mount::parse(line, Path::new("/host")).unwrap();
         let expected = Mount {
             number: "98:0".to_owned(),
             device: "/dev/sda1".to_owned(),
             point: "/my disk".to_owned(),
             kind: "ext4".to_owned(),
             is_read_only: true,
-            is_prompt: false,
+            is_non_blocking: false,
         };
         assert_eq!(found, expected);
         assert_eq!(
-            Mount::read("36 35 98:0 / /host rw - ext4 /dev/sda1 rw", Path::new("/host")).unwrap().point,
+            Mount::parse("36 35 98:0 / /host rw - ext4 /dev/sda1 rw", Path::new("/host")).unwrap().point,
             "/"
         );
-        assert_eq!(Mount::read("36 35 98:0 / / rw - ext4 /dev/sda1 rw", Path::new("/")).unwrap().point, "/");
+        assert_eq!(Mount::parse("36 35 98:0 / / rw - ext4 /dev/sda1 rw", Path::new("/")).unwrap().point, "/");
     }
 }

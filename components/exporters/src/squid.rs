@@ -60,17 +60,17 @@ impl Exporter for Squid {
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
-        let counters = self.page("counters", scrape).await;
+        let counters = self.fetch_page("counters", scrape).await;
         if let Err(error) = &counters {
-            out.trouble(format!("failed to query the Squid cache manager: {error}"));
+            out.report_error(format!("failed to query the Squid cache manager: {error}"));
         }
         let host = self.arguments.address.rsplit_once(':').map_or("", |(host, _)| host);
         let is_up = f64::from(u8::from(counters.is_ok()));
         out.gauge("squid_up", "Whether the cache manager responded.").add(&[("host", host)], is_up);
-        if let Ok(page) = counters {
-            show_counters(&page, out);
-            show_service_times(&self.page("service_times", scrape).await.unwrap_or_default(), out);
-            show_info(&self.page("info", scrape).await.unwrap_or_default(), out);
+        if let Ok(fetch_page) = counters {
+            write_counters(&fetch_page, out);
+            write_service_times(&self.fetch_page("service_times", scrape).await.unwrap_or_default(), out);
+            write_info(&self.fetch_page("info", scrape).await.unwrap_or_default(), out);
         }
         component::exporter::build_info("squid", out);
         Ok(())
@@ -78,12 +78,15 @@ impl Exporter for Squid {
 }
 
 impl Squid {
-    async fn page(&self, name: &str, scrape: &Scrape) -> Result<String, String> {
+    async fn fetch_page(&self, name: &str, scrape: &Scrape) -> Result<String, String> {
         let url = format!("http://{}/squid-internal-mgr/{name}", self.arguments.address);
         let request = Request::get(url).body(Default::default()).map_err(|error| error.to_string())?;
-        let answer =
-            self.client.ask(request, crate::left(scrape)).await.map_err(|error| error.to_string())?;
-        Ok(String::from_utf8_lossy(&answer.body).into_owned())
+        let response = self
+            .client
+            .fetch(request, crate::time_remaining(scrape))
+            .await
+            .map_err(|error| error.to_string())?;
+        Ok(String::from_utf8_lossy(&response.body).into_owned())
     }
 }
 
@@ -100,7 +103,7 @@ const COUNTERS: &[(&str, &str, &str)] = &[
     ("swap", "files_cleaned", "total"),
 ];
 const SERVERS: [&str; 4] = ["server.http", "server.all", "server.ftp", "server.other"];
-const OF_SERVERS: [(&str, &str); 4] = [
+const SERVER_COUNTERS: [(&str, &str); 4] = [
     ("requests", "total"),
     ("errors", "total"),
     ("kbytes_in", "kbytes_total"),
@@ -108,25 +111,26 @@ const OF_SERVERS: [(&str, &str); 4] = [
 ];
 
 /// Converts lines such as `client_http.requests = 12`.
-fn show_counters(page: &str, out: &mut Families) {
-    let of_servers =
-        SERVERS.iter().flat_map(|section| OF_SERVERS.iter().map(|(name, suffix)| (*section, *name, *suffix)));
-    for (section, name, suffix) in COUNTERS.iter().copied().chain(of_servers) {
+fn write_counters(page: &str, out: &mut Families) {
+    let server_counters = SERVERS
+        .iter()
+        .flat_map(|section| SERVER_COUNTERS.iter().map(|(name, suffix)| (*section, *name, *suffix)));
+    for (section, name, suffix) in COUNTERS.iter().copied().chain(server_counters) {
         let field = format!("{section}.{name}");
         let value = page.lines().find_map(|line| {
-            let (found, value) = line.split_once('=')?;
-            if found.trim() == field { first_number(value) } else { None }
+            let (key, value) = line.split_once('=')?;
+            if key.trim() == field { first_number(value) } else { None }
         });
         if let Some(value) = value {
             let metric = format!("squid_{}_{name}_{suffix}", section.replace('.', "_"));
-            out.counter(metric, format!("Counter {field} of the cache manager.")).one(value);
+            out.counter(metric, format!("Counter {field} of the cache manager.")).add_unlabeled(value);
         }
     }
 }
 
 /// Converts lines such as `HTTP Requests (All): 5% 0.00000 0.00000`, and continuation lines such as `10%
 /// 0.00000 0.00000`.
-fn show_service_times(page: &str, out: &mut Families) {
+fn write_service_times(page: &str, out: &mut Families) {
     const KINDS: [&str; 5] = ["HTTP_Requests_All", "Cache_Misses", "Cache_Hits", "Near_Hits", "DNS_Lookups"];
     let mut kind = String::new();
     for line in page.lines().filter(|line| !line.ends_with(':')) {
@@ -140,20 +144,20 @@ fn show_service_times(page: &str, out: &mut Families) {
         let Some((percentile, values)) = values.trim().split_once('%') else { continue };
         if let Some(seconds) = first_number(values).filter(|_| KINDS.contains(&&*kind)) {
             let help = "Service time percentile over the last five minutes, in seconds.";
-            out.gauge(format!("squid_{kind}_{percentile}"), help).one(seconds);
+            out.gauge(format!("squid_{kind}_{percentile}"), help).add_unlabeled(seconds);
         }
     }
 }
 
 /// Converts lines such as `Number of clients accessing cache: 1` and, at the end of the page, `54
 /// StoreEntries`.
-fn show_info(page: &str, out: &mut Families) {
+fn write_info(page: &str, out: &mut Families) {
     let mut service: Vec<(&'static str, String)> = Vec::new();
     let mut add = |name: &str, value: Option<f64>| {
         if let Some(value) = value {
             let name = name.replace('%', "pct");
             let help = format!("{} in the cache manager's info.", name.replace('_', " "));
-            out.more(format!("squid_info_{name}"), help, Kind::Gauge).one(value);
+            out.get_or_create(format!("squid_info_{name}"), help, Kind::Gauge).add_unlabeled(value);
         }
     };
     let mut section = "";
@@ -162,7 +166,7 @@ fn show_info(page: &str, out: &mut Families) {
             section = line;
             continue;
         }
-        // `show_service_times` exposes these in more detail.
+        // `write_service_times` exposes these in more detail.
         if section.starts_with("Median Service Times") {
             continue;
         }

@@ -18,7 +18,7 @@ pub struct Arguments {
     pub dfsr: Dfsr,
     /// Has no effect.
     #[syntax(block)]
-    pub exchange: Listed,
+    pub exchange: EnabledList,
     /// Has no effect.
     #[syntax(block)]
     pub iis: Iis,
@@ -33,40 +33,40 @@ pub struct Arguments {
     pub mssql: Mssql,
     /// Has no effect.
     #[syntax(block)]
-    pub network: ChosenOrListed,
+    pub network: LegacyIncludeExclude,
     /// Has no effect.
     #[syntax(block)]
-    pub physical_disk: Chosen,
+    pub physical_disk: IncludeExclude,
     /// Has no effect.
     #[syntax(block)]
-    pub printer: Chosen,
+    pub printer: IncludeExclude,
     /// Has no effect.
     #[syntax(block)]
     pub process: Process,
     /// Has no effect.
     #[syntax(block)]
-    pub scheduled_task: Chosen,
+    pub scheduled_task: IncludeExclude,
     /// Has no effect.
     #[syntax(block)]
     pub service: Service,
     /// Has no effect.
     #[syntax(block)]
-    pub smb: Listed,
+    pub smb: EnabledList,
     /// Has no effect.
     #[syntax(block)]
-    pub smb_client: Listed,
+    pub smb_client: EnabledList,
     /// Has no effect.
     #[syntax(block)]
-    pub smtp: ChosenOrListed,
+    pub smtp: LegacyIncludeExclude,
     /// Has no effect.
     #[syntax(block)]
-    pub text_file: Folders,
+    pub text_file: TextfileDirectories,
     /// Has no effect.
     #[syntax(block)]
-    pub textfile: Folders,
+    pub textfile: TextfileDirectories,
     /// Has no effect.
     #[syntax(block)]
-    pub tcp: Listed,
+    pub tcp: EnabledList,
     /// Has no effect.
     #[syntax(block)]
     pub update: Update,
@@ -78,19 +78,19 @@ pub struct Arguments {
     pub performancecounter: Performancecounter,
     /// Has no effect.
     #[syntax(block)]
-    pub mscluster: Listed,
+    pub mscluster: EnabledList,
     /// Has no effect.
     #[syntax(block)]
-    pub netframework: Listed,
+    pub netframework: EnabledList,
     /// Has no effect.
     #[syntax(block)]
-    pub dns: Listed,
+    pub dns: EnabledList,
     /// Has no effect.
     #[syntax(block)]
     pub net: Net,
     /// Has no effect.
     #[syntax(block)]
-    pub time: Listed,
+    pub time: EnabledList,
 }
 
 /// Has no effect.
@@ -102,7 +102,7 @@ pub struct Dfsr {
 
 /// Has no effect.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
-pub struct Listed {
+pub struct EnabledList {
     /// Has no effect.
     pub enabled_list: Vec<String>,
 }
@@ -159,7 +159,7 @@ pub struct Mssql {
 
 /// Has no effect.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
-pub struct ChosenOrListed {
+pub struct LegacyIncludeExclude {
     /// Has no effect.
     pub exclude: String,
     /// Has no effect.
@@ -172,7 +172,7 @@ pub struct ChosenOrListed {
 
 /// Has no effect.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
-pub struct Chosen {
+pub struct IncludeExclude {
     /// Has no effect.
     pub exclude: String,
     /// Has no effect.
@@ -213,7 +213,7 @@ pub struct Service {
 
 /// Has no effect.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
-pub struct Folders {
+pub struct TextfileDirectories {
     /// Has no effect.
     pub text_file_directory: String,
     /// Has no effect.
@@ -259,7 +259,7 @@ pub struct Windows;
 
 impl Exporter for Windows {
     const NAME: &'static str = "prometheus.exporter.windows";
-    const INSTEAD: Option<&'static str> =
+    const ALTERNATIVE: Option<&'static str> =
         Some("run windows_exporter on Windows hosts and scrape it with prometheus.scrape");
     type Arguments = Arguments;
 
@@ -271,7 +271,7 @@ impl Exporter for Windows {
         crate::hostname()
     }
 
-    fn trouble(&self) -> Option<String> {
+    fn degradation(&self) -> Option<String> {
         Some("this host does not run Windows; the target has no metrics".to_owned())
     }
 

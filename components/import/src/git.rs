@@ -16,7 +16,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use component::remote::Remote;
-use component::{Offer, Setup, Verdict};
+use component::{ModuleSource, Setup, SourceStatus};
 use net::{Environment, HttpUrl};
 use syntax::{Block, Secret};
 
@@ -24,7 +24,7 @@ use crate::Exports;
 use fetch::Repository;
 
 /// The timeout for resolving and fetching a revision.
-const PATIENCE: Duration = Duration::from_secs(60);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Imports custom components from a Git repository, and polls it for changes.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -77,10 +77,10 @@ pub struct SshKey {
 
 /// The location of a repository.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RepositoryUrl(Place);
+pub struct RepositoryUrl(Location);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Place {
+enum Location {
     Http(HttpUrl),
     Ssh(ssh::Address),
 }
@@ -90,15 +90,15 @@ impl FromStr for RepositoryUrl {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let is_http = text.starts_with("http://") || text.starts_with("https://");
-        Ok(Self(if is_http { Place::Http(text.parse()?) } else { Place::Ssh(text.parse()?) }))
+        Ok(Self(if is_http { Location::Http(text.parse()?) } else { Location::Ssh(text.parse()?) }))
     }
 }
 
 impl fmt::Display for RepositoryUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Place::Http(url) => url.fmt(f),
-            Place::Ssh(address) => f.write_str(&address.written),
+            Location::Http(url) => url.fmt(f),
+            Location::Ssh(address) => f.write_str(&address.original),
         }
     }
 }
@@ -107,9 +107,9 @@ syntax::impl_text_value!(RepositoryUrl);
 
 impl Arguments {
     fn check(&self) -> Result<(), String> {
-        let wrong = match (&self.repository.0, &self.ssh_key) {
-            (Place::Http(_), Some(_)) => "ssh_key is for SSH; write the repository as USER@HOST:PATH.git",
-            (Place::Ssh(_), _) if self.basic_auth.is_some() => {
+        let problem = match (&self.repository.0, &self.ssh_key) {
+            (Location::Http(_), Some(_)) => "ssh_key is for SSH; write the repository as USER@HOST:PATH.git",
+            (Location::Ssh(_), _) if self.basic_auth.is_some() => {
                 "basic_auth is for HTTP; write the repository as https://HOST/PATH.git, or use ssh_key"
             }
             (_, Some(SshKey { username, .. })) if !ssh::is_user(username) => {
@@ -117,7 +117,7 @@ impl Arguments {
             }
             _ => return Ok(()),
         };
-        Err(wrong.to_owned())
+        Err(problem.to_owned())
     }
 }
 
@@ -127,75 +127,75 @@ pub struct Git {
     repository: Repository,
     /// The directory of checkouts. Each commit has its own, so that a module and the files next to it change
     /// together.
-    folder: PathBuf,
+    dir: PathBuf,
     /// The most recently exported commit and its offer, which holds the runtime's result.
-    last: Option<(String, Offer)>,
+    last: Option<(String, ModuleSource)>,
     /// The commit that the runtime is running, if known.
     running: Option<String>,
 }
 
 impl Remote for Git {
     const NAME: &'static str = "import.git";
-    const WHAT: &'static str = "definitions";
+    const VALUE_DESCRIPTION: &'static str = "definitions";
     type Arguments = Arguments;
     type Exports = Exports;
 
     fn new(arguments: Arguments, setup: &Setup) -> Result<Self, String> {
         let basic_auth =
             arguments.basic_auth.clone().map(|GitAuth { username, password }| (username, password));
-        let folder = setup.data_path().to_owned();
+        let dir = setup.data_path().to_owned();
         let repository = match &arguments.repository.0 {
-            Place::Http(url) => Repository::Http(http::Http::new(url.parsed(), basic_auth)?),
-            Place::Ssh(address) => Repository::Ssh(ssh::Ssh {
+            Location::Http(url) => Repository::Http(http::Http::new(url.parsed(), basic_auth)?),
+            Location::Ssh(address) => Repository::Ssh(ssh::Ssh {
                 address: address.clone(),
                 key: arguments.ssh_key.clone(),
-                folder: folder.join("ssh"),
-                environment: Environment::of_process(),
+                dir: dir.join("ssh"),
+                environment: Environment::from_process(),
             }),
         };
-        Ok(Self { arguments, repository, folder, last: None, running: None })
+        Ok(Self { arguments, repository, dir, last: None, running: None })
     }
 
     fn interval(&self) -> Option<Duration> {
-        Some(self.arguments.pull_frequency).filter(|every| !every.is_zero())
+        Some(self.arguments.pull_frequency).filter(|interval| !interval.is_zero())
     }
 
     async fn read(&mut self) -> Result<Option<Exports>, String> {
-        let read = tokio::time::timeout(PATIENCE, self.update()).await;
-        let read = read.unwrap_or_else(|_| Err(format!("fetch timed out after {PATIENCE:?}")));
-        read.map_err(|error| format!("{}: {error}", self.repository.place()))
+        let read = tokio::time::timeout(FETCH_TIMEOUT, self.update()).await;
+        let read = read.unwrap_or_else(|_| Err(format!("fetch timed out after {FETCH_TIMEOUT:?}")));
+        read.map_err(|error| format!("{}: {error}", self.repository.redacted_url()))
     }
 }
 
 impl Git {
     async fn update(&mut self) -> Result<Option<Exports>, String> {
-        let found = self.repository.find(&self.arguments.revision).await?;
+        let revision = self.repository.resolve(&self.arguments.revision).await?;
         if let Some((commit, offer)) = &self.last {
-            if *offer.0.verdict.borrow() == Verdict::Adopted {
+            if *offer.0.status.borrow() == SourceStatus::Accepted {
                 self.running = Some(commit.clone());
             }
-            if *commit == found.commit {
+            if *commit == revision.commit {
                 return Ok(None);
             }
         }
-        let folder = self.folder.join(&found.commit);
-        let cached = folder.clone();
+        let dir = self.dir.join(&revision.commit);
+        let cached = dir.clone();
         let verified = tokio::task::spawn_blocking(move || checksum::remove_if_corrupt(&cached)).await;
         verified
             .map_err(|error| error.to_string())?
-            .map_err(|error| format!("{}: {error}", folder.display()))?;
-        if !folder.is_dir() {
-            let objects = self.repository.fetch(&found).await?;
+            .map_err(|error| format!("{}: {error}", dir.display()))?;
+        if !dir.is_dir() {
+            let objects = self.repository.fetch(&revision).await?;
             // Delete no checkout until the running commit is known, because any of them may be in use.
             let last = self.last.as_ref().map(|(commit, _)| commit.clone());
             let keep =
                 self.running.clone().map(|running| [Some(running), last].into_iter().flatten().collect());
-            let (commit, into) = (found.commit.clone(), folder.clone());
+            let (commit, into) = (revision.commit.clone(), dir.clone());
             let write = move || tree::check_out(&objects, &commit, &into, keep);
             tokio::task::spawn_blocking(write).await.map_err(|error| error.to_string())??;
         }
-        let exports = Exports::of(files(&folder, &self.arguments.path)?, folder.display().to_string());
-        self.last = Some((found.commit, exports.definitions.clone()));
+        let exports = Exports::from_files(files(&dir, &self.arguments.path)?, dir.display().to_string());
+        self.last = Some((revision.commit, exports.definitions.clone()));
         Ok(Some(exports))
     }
 }
@@ -211,8 +211,8 @@ fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, String> {
     let mut names = vec![relative.to_owned()];
     if at.is_dir() {
         let entries = std::fs::read_dir(&at).map_err(|error| format!("{path}: {error}"))?;
-        let named = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
-        names = named.filter(|name| name.ends_with(".alloy") && !name.starts_with('.')).collect();
+        let file_names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
+        names = file_names.filter(|name| name.ends_with(".alloy") && !name.starts_with('.')).collect();
         names.sort();
         names.iter_mut().for_each(|name| {
             *name = format!("{relative}/{name}").trim_start_matches("./").trim_start_matches('/').to_owned()

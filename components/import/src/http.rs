@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use component::Setup;
 use component::remote::Remote;
-use net::{Page, PageConfig};
+use net::{UrlPoller, UrlPollerConfig};
 use syntax::Block;
 
 use crate::Exports;
@@ -14,20 +14,20 @@ use crate::Exports;
 pub struct Arguments {
     /// The URL and the request settings.
     #[syntax(squash)]
-    pub page: PageConfig,
+    pub page: UrlPollerConfig,
 }
 
 /// The `import.http` component.
-pub struct Http(Page);
+pub struct Http(UrlPoller);
 
 impl Remote for Http {
     const NAME: &'static str = "import.http";
-    const WHAT: &'static str = "definitions";
+    const VALUE_DESCRIPTION: &'static str = "definitions";
     type Arguments = Arguments;
     type Exports = Exports;
 
     fn new(arguments: Arguments, _: &Setup) -> Result<Self, String> {
-        Page::new(arguments.page).map(Self)
+        UrlPoller::new(arguments.page).map(Self)
     }
 
     fn interval(&self) -> Option<Duration> {
@@ -41,6 +41,6 @@ impl Remote for Http {
         // Keep the trailing slash, as Alloy does, so that file names can be appended.
         let url = self.0.config().url.as_written();
         let directory = url.rfind('/').map_or(url, |slash| &url[..=slash]).to_owned();
-        Ok(Some(Exports::of(vec![(name, text)], directory)))
+        Ok(Some(Exports::from_files(vec![(name, text)], directory)))
     }
 }

@@ -8,14 +8,14 @@ pub mod http;
 pub mod remotecfg;
 
 use component::Registration;
-use component::remote::Reader;
-use component::{Offer, Offered};
+use component::remote::RemoteComponent;
+use component::{ModuleSource, ModuleSourceData};
 use syntax::Block;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
-    Registration::of::<Reader<git::Git>>(),
-    Registration::of::<Reader<http::Http>>(),
+    Registration::of::<RemoteComponent<git::Git>>(),
+    Registration::of::<RemoteComponent<http::Http>>(),
     Registration::of::<remotecfg::RemoteConfig>(),
 ];
 
@@ -25,12 +25,16 @@ pub struct Exports {
     /// The imported source text. It is used by the runtime; configurations use its custom components by name
     /// and do not reference this export.
     #[syntax(attr, required)]
-    pub definitions: Offer,
+    pub definitions: ModuleSource,
 }
 
 impl Exports {
     /// Builds the exports from files and the directory that `module_path` evaluates to.
-    fn of(files: Vec<(String, String)>, directory: String) -> Self {
-        Self { definitions: Offer(Offered { files, directory, ..Offered::default() }.into()) }
+    fn from_files(files: Vec<(String, String)>, directory: String) -> Self {
+        Self {
+            definitions: ModuleSource(
+                ModuleSourceData { files, directory, ..ModuleSourceData::default() }.into(),
+            ),
+        }
     }
 }

@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{Attended, BuildError, Component, Context, NoExports, Offered, RunError, Setup, Verdict};
+use component::{
+    BuildError, Component, Context, ModuleSourceData, NoExports, RunError, Setup, SourceStatus, WorkOutcome,
+};
 use net::HttpClientConfig;
 use proto::collector::{GetConfigResponse, RemoteConfigStatus, RemoteConfigStatuses as Status};
 use sha2::{Digest as _, Sha256};
@@ -23,7 +25,7 @@ use server::{Metrics, Server};
 /// The jitter of the poll interval, which spreads out collectors that started together, as in Alloy.
 const JITTER: Duration = Duration::from_millis(100);
 /// The timeout for unregistering from the server, as in Alloy.
-const FAREWELL: Duration = Duration::from_secs(1);
+const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The prefix of the attributes that users cannot set.
 const RESERVED: &str = "collector.";
 
@@ -64,13 +66,13 @@ impl Arguments {
 /// The `remotecfg` component.
 pub struct RemoteConfig {
     server: Option<Server>,
-    every: Duration,
+    poll_interval: Duration,
     metrics: Metrics,
     is_registered: bool,
     /// The server's hash of the configuration that it sent last.
     hash: String,
     /// The last received configuration, and a channel for the runtime's result of loading it.
-    offered: Option<(Arc<Offered>, watch::Receiver<Verdict>)>,
+    last_offer: Option<(Arc<ModuleSourceData>, watch::Receiver<SourceStatus>)>,
     status: RemoteConfigStatus,
     /// The remote configuration that is currently running.
     effective: Option<String>,
@@ -84,15 +86,15 @@ impl Component for RemoteConfig {
     type Exports = Exports;
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
-        setup.exports_follow();
-        let every = arguments.poll_frequency;
+        setup.defer_exports();
+        let poll_interval = arguments.poll_frequency;
         let remote = Self {
             server: Server::new(arguments, setup).map_err(BuildError::new)?,
-            every,
+            poll_interval,
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
             is_registered: false,
             hash: String::new(),
-            offered: None,
+            last_offer: None,
             status: RemoteConfigStatus::default(),
             effective: None,
             failure: None,
@@ -102,61 +104,65 @@ impl Component for RemoteConfig {
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         loop {
-            let asked_at = Instant::now();
-            match context.attend(&NoExports {}, self.ask()).await {
-                Attended::Done(answer) => self.take(answer, &mut context),
-                Attended::Update(arguments) => {
+            let polled_at = Instant::now();
+            match context.run_until_event(&NoExports {}, self.poll()).await {
+                WorkOutcome::Done(response) => self.handle_response(response, &mut context),
+                WorkOutcome::Update(arguments) => {
                     self.update(arguments, &mut context);
                     continue;
                 }
-                Attended::Stop => break,
+                WorkOutcome::Stop => break,
             }
             let jitter = rand::random_range(Duration::ZERO..2 * JITTER);
-            let next = asked_at + self.every + jitter - JITTER;
-            match context.attend(&NoExports {}, self.until(next)).await {
-                Attended::Done(()) => {}
-                Attended::Update(arguments) => self.update(arguments, &mut context),
-                Attended::Stop => break,
+            let next = polled_at + self.poll_interval + jitter - JITTER;
+            match context.run_until_event(&NoExports {}, self.wait_until(next)).await {
+                WorkOutcome::Done(()) => {}
+                WorkOutcome::Update(arguments) => self.update(arguments, &mut context),
+                WorkOutcome::Stop => break,
             }
         }
-        self.leave().await;
+        self.unregister().await;
         Ok(())
     }
 }
 
 impl RemoteConfig {
     fn update(&mut self, arguments: Arguments, context: &mut Context<Self>) {
-        let every = arguments.poll_frequency;
+        let poll_interval = arguments.poll_frequency;
         match Server::new(arguments, context.setup()) {
             Ok(server) => {
-                (self.server, self.every) = (server, every);
+                (self.server, self.poll_interval) = (server, poll_interval);
                 // The server or the identity may have changed, so register again and request everything.
                 (self.is_registered, self.hash) = (false, String::new());
-                if self.server.is_none() && self.offered.take().is_some() {
-                    context.export(Exports::of(vec![], String::new()));
+                if self.server.is_none() && self.last_offer.take().is_some() {
+                    context.export(Exports::from_files(vec![], String::new()));
                 }
             }
-            Err(error) => context.health().refused(error),
+            Err(error) => context.health().reject_update(error),
         }
     }
 
     /// Registers if necessary, and requests the configuration. Returns `None` if it is unchanged.
-    async fn ask(&mut self) -> Result<Option<GetConfigResponse>, String> {
+    async fn poll(&mut self) -> Result<Option<GetConfigResponse>, String> {
         let Some(server) = &self.server else { return Ok(None) };
         if !self.is_registered {
             server.register().await?;
             self.is_registered = true;
         }
-        let answer =
+        let response =
             server.config(&self.hash, &self.status, self.effective.as_deref(), &self.metrics).await?;
-        Ok(Some(answer).filter(|answer| !answer.not_modified))
+        Ok(Some(response).filter(|response| !response.not_modified))
     }
 
-    fn take(&mut self, answer: Result<Option<GetConfigResponse>, String>, context: &mut Context<Self>) {
+    fn handle_response(
+        &mut self,
+        response: Result<Option<GetConfigResponse>, String>,
+        context: &mut Context<Self>,
+    ) {
         self.metrics.attempts.inc();
-        let answer = match answer {
-            Ok(answer) => answer,
-            Err(error) => return self.tell(error, context),
+        let response = match response {
+            Ok(response) => response,
+            Err(error) => return self.report_failure(error, context),
         };
         if self.failure.take().is_some() {
             tracing::info!(
@@ -164,10 +170,10 @@ impl RemoteConfig {
                 "the configuration server is reachable again"
             );
         }
-        self.metrics.not_modified.set(i64::from(answer.is_none()));
-        if let Some(GetConfigResponse { content, hash, .. }) = answer {
+        self.metrics.not_modified.set(i64::from(response.is_none()));
+        if let Some(GetConfigResponse { content, hash, .. }) = response {
             self.hash = hash;
-            self.offer(content, context);
+            self.export_config(content, context);
         }
         match (&self.server, &*self.status.error_message) {
             (None, _) => context.health().healthy("no url is set; polling is disabled"),
@@ -176,7 +182,7 @@ impl RemoteConfig {
         }
     }
 
-    fn tell(&mut self, error: String, context: &Context<Self>) {
+    fn report_failure(&mut self, error: String, context: &Context<Self>) {
         if self.failure.as_ref() != Some(&error) {
             tracing::error!(
                 component_id = context.setup().id(),
@@ -190,7 +196,7 @@ impl RemoteConfig {
     }
 
     /// Passes a new configuration to the runtime.
-    fn offer(&mut self, content: String, context: &mut Context<Self>) {
+    fn export_config(&mut self, content: String, context: &mut Context<Self>) {
         if content.trim().is_empty() {
             // As with a local file, empty content is not a valid configuration.
             tracing::warn!(
@@ -199,55 +205,55 @@ impl RemoteConfig {
             );
             return;
         }
-        let exports = Exports::of(vec![("remotecfg".to_owned(), content)], String::new());
-        let offered = exports.definitions.0.clone();
-        if self.offered.as_ref().is_some_and(|(last, _)| **last == *offered) {
+        let exports = Exports::from_files(vec![("remotecfg".to_owned(), content)], String::new());
+        let last_offer = exports.definitions.0.clone();
+        if self.last_offer.as_ref().is_some_and(|(last, _)| **last == *last_offer) {
             return;
         }
-        self.metrics.received(&hash(&offered));
-        self.offered = Some((offered.clone(), offered.verdict.subscribe()));
-        self.set(Status::Applying, String::new());
+        self.metrics.received(&hash(&last_offer));
+        self.last_offer = Some((last_offer.clone(), last_offer.status.subscribe()));
+        self.set_status(Status::Applying, String::new());
         context.export(exports);
     }
 
     /// Waits until the next poll is due or there is a new status to report.
-    async fn until(&mut self, next: Instant) {
-        let Some((offered, verdict)) = &mut self.offered else { return sleep_until(next).await };
-        let offered = offered.clone();
+    async fn wait_until(&mut self, next: Instant) {
+        let Some((last_offer, load_result)) = &mut self.last_offer else { return sleep_until(next).await };
+        let last_offer = last_offer.clone();
         tokio::select! {
             () = sleep_until(next) => return,
-            Ok(()) = verdict.changed() => {}
+            Ok(()) = load_result.changed() => {}
         }
-        let verdict = verdict.borrow_and_update().clone();
-        match verdict {
-            Verdict::Pending => {}
-            Verdict::Adopted => {
-                self.metrics.loaded(&hash(&offered));
-                self.effective = offered.files.first().map(|(_, text)| text.clone());
-                self.set(Status::Applied, String::new());
+        let load_result = load_result.borrow_and_update().clone();
+        match load_result {
+            SourceStatus::Pending => {}
+            SourceStatus::Accepted => {
+                self.metrics.loaded(&hash(&last_offer));
+                self.effective = last_offer.files.first().map(|(_, text)| text.clone());
+                self.set_status(Status::Applied, String::new());
             }
-            Verdict::Refused(reason) => {
+            SourceStatus::Rejected(reason) => {
                 self.metrics.successful.set(0);
                 self.metrics.failures.inc();
-                self.set(Status::Failed, reason);
+                self.set_status(Status::Failed, reason);
             }
         }
     }
 
-    fn set(&mut self, status: Status, error_message: String) {
+    fn set_status(&mut self, status: Status, error_message: String) {
         self.status = RemoteConfigStatus { status: status.into(), error_message };
     }
 
     /// Unregisters from the server.
-    async fn leave(self) {
+    async fn unregister(self) {
         if let Some(server) = self.server.filter(|_| self.is_registered) {
             // A failure is ignored because the component is stopping.
-            let _ = timeout(FAREWELL, server.unregister()).await;
+            let _ = timeout(UNREGISTER_TIMEOUT, server.unregister()).await;
         }
     }
 }
 
-fn hash(offered: &Offered) -> String {
+fn hash(offered: &ModuleSourceData) -> String {
     let text = offered.files.first().map_or("", |(_, text)| text);
     Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -6,18 +6,18 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use component::{BuildError, Component, Context, Event, RunError, Setup};
-use fs_watch::{Watcher, folder_of};
+use fs_watch::{Watcher, parent_dir};
 use prometheus::Gauge;
 use syntax::{Block, OptionalSecret};
 use tokio::time::{Instant, sleep_until};
 
 /// The maximum file size. Files that are used in expressions are normally much smaller.
-const MAX_FILE: u64 = 16 << 20;
+const MAX_FILE_BYTES: u64 = 16 << 20;
 /// How long to wait after a change for the writer to finish, as in Alloy.
-const SETTLE: Duration = Duration::from_millis(30);
+const DEBOUNCE: Duration = Duration::from_millis(30);
 /// The minimum interval between event-triggered reads, because other files in the directory may change
 /// constantly.
-const MIN_GAP: Duration = Duration::from_millis(100);
+const MIN_READ_INTERVAL: Duration = Duration::from_millis(100);
 
 syntax::text_enum! {
     /// How file changes are detected.
@@ -92,7 +92,7 @@ impl Component for LocalFile {
         watch(&mut watcher, &arguments); // Watch first, so that no change is missed.
         let content = read(Path::new(&arguments.filename)).map_err(BuildError::new)?;
         last_accessed.set(now());
-        let exports = Exports { content: wrapped(content, &arguments) };
+        let exports = Exports { content: to_optional_secret(content, &arguments) };
         Ok((Self { arguments, watcher, last_accessed, failure: None }, exports))
     }
 
@@ -107,12 +107,12 @@ impl Component for LocalFile {
                     Event::Debug(_) => continue,
                     Event::Stop(_) => return Ok(()),
                 },
-                () = self.watcher.changed() => sleep_until((Instant::now() + SETTLE).max(last_read + MIN_GAP)).await,
+                () = self.watcher.changed() => sleep_until((Instant::now() + DEBOUNCE).max(last_read + MIN_READ_INTERVAL)).await,
                 () = sleep_until(last_read + self.arguments.poll_frequency) => {}
             }
             last_read = Instant::now();
             watch(&mut self.watcher, &self.arguments);
-            self.read_again(&mut context).await;
+            self.reload(&mut context).await;
             // The component keeps polling a new file that it cannot read, but a start would fail with it.
             match &self.failure {
                 Some(error) if is_update => context.health().update_failed(error),
@@ -124,7 +124,7 @@ impl Component for LocalFile {
 }
 
 impl LocalFile {
-    async fn read_again(&mut self, context: &mut Context<Self>) {
+    async fn reload(&mut self, context: &mut Context<Self>) {
         let path = PathBuf::from(&self.arguments.filename);
         // The file may be on a network file system, so the read can block.
         let content = tokio::task::spawn_blocking(move || read(&path))
@@ -133,7 +133,7 @@ impl LocalFile {
         match content {
             Ok(content) => {
                 self.last_accessed.set(now());
-                context.export(Exports { content: wrapped(content, &self.arguments) });
+                context.export(Exports { content: to_optional_secret(content, &self.arguments) });
                 context.health().healthy("read file");
                 self.failure = None;
             }
@@ -154,10 +154,9 @@ impl LocalFile {
 
 /// Watches the file's directory if the detector is `fsnotify`. If that fails, polling still applies.
 fn watch(watcher: &mut Watcher, arguments: &Arguments) {
-    let folder =
-        (arguments.detector == Detector::Fsnotify).then(|| folder_of(Path::new(&arguments.filename)));
-    for blind in watcher.watch(folder) {
-        tracing::debug!(folder = %blind.folder.display(), error = blind.cause, "failed to watch the directory; changes are detected only every poll_frequency");
+    let dir = (arguments.detector == Detector::Fsnotify).then(|| parent_dir(Path::new(&arguments.filename)));
+    for unwatched in watcher.watch(dir) {
+        tracing::debug!(folder = %unwatched.dir.display(), error = unwatched.cause, "failed to watch the directory; changes are detected only every poll_frequency");
     }
 }
 
@@ -167,15 +166,15 @@ fn read(path: &Path) -> Result<String, String> {
     let failed = |cause: &dyn std::fmt::Display| format!("failed to read file: {}: {cause}", path.display());
     let file = File::open(path).map_err(|error| failed(&error))?;
     let mut content = Vec::new();
-    file.take(MAX_FILE + 1).read_to_end(&mut content).map_err(|error| failed(&error))?;
-    if content.len() as u64 > MAX_FILE {
-        return Err(failed(&format_args!("the file is larger than {MAX_FILE} bytes")));
+    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut content).map_err(|error| failed(&error))?;
+    if content.len() as u64 > MAX_FILE_BYTES {
+        return Err(failed(&format_args!("the file is larger than {MAX_FILE_BYTES} bytes")));
     }
     let text = syntax::decode_text(&content).map_err(|error| failed(&format_args!("the file {error}")))?;
     Ok(text.into_owned())
 }
 
-fn wrapped(content: String, arguments: &Arguments) -> OptionalSecret {
+fn to_optional_secret(content: String, arguments: &Arguments) -> OptionalSecret {
     if arguments.is_secret { OptionalSecret::hidden(content) } else { OptionalSecret::plain(content) }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use component::Target;
-use component::discovery::{Discovery, Refreshed};
+use component::discovery::{Discovery, RefreshResult};
 use prometheus::Registry;
 use syntax::Block;
 use tail::Search;
@@ -56,14 +56,14 @@ impl Discovery for FileMatch {
         paths.collect::<Vec<_>>().join(", ")
     }
 
-    async fn refresh(&mut self, (): &()) -> Refreshed {
+    async fn refresh(&mut self, (): &()) -> RefreshResult {
         let arguments = self.0.clone();
         // Directories may be on a network file system, so the search can block.
-        spawn_blocking(move || find(&arguments)).await.unwrap_or_else(Refreshed::failed)
+        spawn_blocking(move || find(&arguments)).await.unwrap_or_else(RefreshResult::failed)
     }
 }
 
-fn find(arguments: &Arguments) -> Refreshed {
+fn find(arguments: &Arguments) -> RefreshResult {
     let (mut targets, mut failures, mut empty) = (Vec::new(), Vec::new(), Vec::new());
     for Target(labels) in &arguments.path_targets {
         let label = |name| labels.get(name).unwrap_or_default();
@@ -76,10 +76,10 @@ fn find(arguments: &Arguments) -> Refreshed {
                 }
             };
         let found = search.find();
-        if found.files.is_empty() && found.trouble.is_empty() {
+        if found.files.is_empty() && found.errors.is_empty() {
             empty.push(label("__path__"));
         }
-        failures.extend(found.trouble);
+        failures.extend(found.errors);
         for path in found.files.iter().filter_map(|path| path.to_str()) {
             let mut labels = labels.to_builder();
             labels.set("__path__", path);
@@ -88,10 +88,10 @@ fn find(arguments: &Arguments) -> Refreshed {
     }
     let remark = match &empty[..] {
         [] => String::new(),
-        [one] => format!("no files match {one}"),
+        [pattern] => format!("no files match {pattern}"),
         [first, others @ ..] => format!("no files match {first} or {} other patterns", others.len()),
     };
-    Refreshed { targets: Some(targets), failures, remark }
+    RefreshResult { targets: Some(targets), failures, warning: remark }
 }
 
 #[cfg(test)]
@@ -100,18 +100,18 @@ mod tests {
 
     #[test]
     fn invalid_pattern_does_not_affect_other_patterns() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("a.log"), "").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("a.log"), "").unwrap();
         let pattern = |path: String| Target([("__path__", &*path), ("app", "a")].into_iter().collect());
-        let good = format!("{}/*.log", folder.path().display());
-        let empty = format!("{}/*.txt", folder.path().display());
+        let good = format!("{}/*.log", dir.path().display());
+        let empty = format!("{}/*.txt", dir.path().display());
         let arguments = Arguments {
             path_targets: vec![pattern("/x/{".to_owned()), pattern(good), pattern(empty.clone())],
             sync_period: Duration::from_secs(1),
             ignore_older_than: Duration::ZERO,
         };
         let found = find(&arguments);
-        assert_eq!((found.failures.len(), found.remark), (1, format!("no files match {empty}")));
+        assert_eq!((found.failures.len(), found.warning), (1, format!("no files match {empty}")));
         let [Target(labels)] = &found.targets.unwrap()[..] else { panic!("expected one file") };
         assert!(labels.get("__path__").unwrap().ends_with("/a.log") && labels.get("app") == Some("a"));
     }

@@ -9,5 +9,5 @@ use component::Registration;
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
     Registration::of::<file::LocalFile>(),
-    Registration::of::<component::discovery::Discoverer<file_match::FileMatch>>(),
+    Registration::of::<component::discovery::DiscoveryComponent<file_match::FileMatch>>(),
 ];

@@ -10,7 +10,7 @@ use loki_components::write::Write;
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines};
 use model::{Labels, Receipt};
-use sink::Writing;
+use sink::WriterComponent;
 
 fn main() {
     divan::main();
@@ -37,7 +37,7 @@ fn from_lines_to_blocks(bencher: divan::Bencher<'_, '_>, count: usize) {
     let _inside = runtime.enter();
     let setup = Setup::detached("loki.write.x", Path::new("/nowhere"), Services::default());
     let arguments = syntax::decode_str("", &syntax::Scope::new()).unwrap();
-    let (_component, exports) = Writing::<Write>::build(arguments, &setup).unwrap();
+    let (_component, exports) = WriterComponent::<Write>::build(arguments, &setup).unwrap();
     let texts = lines(count);
     let streams = [[("app", "web"), ("filename", "/var/log/web.log")].into_iter().collect::<Labels>()];
     let entry =

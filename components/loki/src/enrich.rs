@@ -59,7 +59,7 @@ impl Transform for Enrich {
     }
 
     fn apply(&self, lines: Lines<'_>, next: &Fanout<Logs>) {
-        let streams: Vec<Labels> = lines.streams.iter().map(|labels| self.0.enriched(labels)).collect();
+        let streams: Vec<Labels> = lines.streams.iter().map(|labels| self.0.enrich(labels)).collect();
         next.consume(Lines { streams: &streams, ..lines });
     }
 }

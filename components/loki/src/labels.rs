@@ -8,17 +8,20 @@ use model::LabelsBuilder;
 pub(crate) use stages::names::{check_names, is_name};
 
 /// The prefix of internal labels, which are not sent.
-const INTERNAL: &str = "__";
+const INTERNAL_PREFIX: &str = "__";
 /// The most labels that [`parse`] accepts. Inserting unsorted labels takes quadratic time.
 const MAX_LABELS: usize = 1000;
 
 /// Applies a source's relabeling rules, then removes labels that start with `__`. Returns `None` if the rules
 /// drop the line or leave no labels.
-pub(crate) fn ruled(mut labels: LabelsBuilder, rules: Option<&RelabelRules>) -> Option<LabelsBuilder> {
+pub(crate) fn apply_relabel_rules(
+    mut labels: LabelsBuilder,
+    rules: Option<&RelabelRules>,
+) -> Option<LabelsBuilder> {
     if rules.is_some_and(|rules| !rules.0.apply(&mut labels)) || labels.is_empty() {
         return None;
     }
-    labels.retain(|name, _| !name.starts_with(INTERNAL));
+    labels.retain(|name, _| !name.starts_with(INTERNAL_PREFIX));
     Some(labels)
 }
 
@@ -26,7 +29,7 @@ pub(crate) fn ruled(mut labels: LabelsBuilder, rules: Option<&RelabelRules>) -> 
 /// ingestion. If the sanitized name already exists, the existing label wins.
 pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     let mut text = String::with_capacity(256);
-    let (mut valid, mut others) = (Vec::<Cow<'a, str>>::with_capacity(16), Vec::new());
+    let (mut valid, mut invalid) = (Vec::<Cow<'a, str>>::with_capacity(16), Vec::new());
     let mut put = |name: &str, value: &str| {
         text.extend([if text.is_empty() { "{" } else { ", " }, name, "="]);
         // Most values have nothing to escape.
@@ -36,16 +39,16 @@ pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Stri
             text.push_str(&syntax::quoted(value));
         }
     };
-    for (name, value) in labels.filter(|(name, _)| !name.starts_with(INTERNAL) && !name.is_empty()) {
+    for (name, value) in labels.filter(|(name, _)| !name.starts_with(INTERNAL_PREFIX) && !name.is_empty()) {
         if is_name(name) {
             put(name, value);
             valid.push(name.into());
         } else {
-            others.push((model::labels::sanitized(name), value));
+            invalid.push((model::labels::sanitized(name), value));
         }
     }
-    for (name, value) in others {
-        if valid.iter().all(|known| *known != name) {
+    for (name, value) in invalid {
+        if valid.iter().all(|existing| *existing != name) {
             put(&name, value);
             valid.push(name.into());
         }
@@ -59,20 +62,24 @@ pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Stri
 /// # Errors
 /// The text is invalid. The message includes the position.
 pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
-    let wrong = |rest: &str, expected: &str| {
+    let syntax_error = |rest: &str, expected: &str| {
         let at = text.len() - rest.len();
-        format!("labels {text:.200?}: expected {expected} at position {}", at + 1, text = model::Short(&text))
+        format!(
+            "labels {text:.200?}: expected {expected} at position {}",
+            at + 1,
+            text = model::Truncated(&text)
+        )
     };
     let mut labels = LabelsBuilder::default();
     let (metric, mut rest) = split_name(text.trim());
     if !metric.is_empty() {
         labels.set("__name__", metric);
     }
-    rest = rest.trim_start().strip_prefix('{').ok_or_else(|| wrong(rest, "{"))?.trim_start();
+    rest = rest.trim_start().strip_prefix('{').ok_or_else(|| syntax_error(rest, "{"))?.trim_start();
     for _ in 0..=MAX_LABELS {
         if let Some(after) = rest.strip_prefix('}') {
             check_names(labels.iter().map(|(name, _)| name))?;
-            return if after.trim().is_empty() { Ok(labels) } else { Err(wrong(after, "the end")) };
+            return if after.trim().is_empty() { Ok(labels) } else { Err(syntax_error(after, "the end")) };
         }
         let (name, after) = match split_quoted(rest) {
             Some(quoted) => quoted,
@@ -82,25 +89,26 @@ pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
             }
         };
         if name.is_empty() {
-            return Err(wrong(rest, "a name"));
+            return Err(syntax_error(rest, "a name"));
         }
-        let value = after.trim_start().strip_prefix('=').ok_or_else(|| wrong(after, "="))?.trim_start();
-        let (value, after) = split_quoted(value).ok_or_else(|| wrong(value, "a quoted value"))?;
+        let value =
+            after.trim_start().strip_prefix('=').ok_or_else(|| syntax_error(after, "="))?.trim_start();
+        let (value, after) = split_quoted(value).ok_or_else(|| syntax_error(value, "a quoted value"))?;
         labels.set(&name, &value);
         rest = after.trim_start();
         match rest.strip_prefix(',') {
             Some(after) => rest = after.trim_start(),
             None if rest.starts_with('}') => {}
-            None => return Err(wrong(rest, ", or }")),
+            None => return Err(syntax_error(rest, ", or }")),
         }
     }
-    Err(wrong(rest, &format!("at most {MAX_LABELS} labels")))
+    Err(syntax_error(rest, &format!("at most {MAX_LABELS} labels")))
 }
 
 /// Splits off a leading unquoted name.
 fn split_name(text: &str) -> (&str, &str) {
-    let belongs = |char: char| char.is_ascii_alphanumeric() || char == '_' || char == ':';
-    text.split_at(text.find(|char| !belongs(char)).unwrap_or(text.len()))
+    let is_name_char = |char: char| char.is_ascii_alphanumeric() || char == '_' || char == ':';
+    text.split_at(text.find(|char| !is_name_char(char)).unwrap_or(text.len()))
 }
 
 /// Splits off and unescapes a leading string literal in any quote style.

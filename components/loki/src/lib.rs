@@ -10,13 +10,13 @@ pub mod secretfilter;
 pub mod source;
 pub mod write;
 
-use component::{Idle, Receiver, Registration, Transformer};
-use kubernetes_sync::Mirroring;
+use component::{Receiver, Registration, TransformComponent, UnsupportedComponent};
+use kubernetes_sync::MirrorComponent;
 use kubernetes_sync::ruler::Rules;
 use model::logs::Logs;
-use push_source::Pushing;
-use sink::Writing;
-use source::remote::Following;
+use push_source::PushComponent;
+use sink::WriterComponent;
+use source::remote::RemoteSource;
 pub(crate) use stages::now;
 
 /// A receiver of log lines.
@@ -24,24 +24,24 @@ pub type LogsReceiver = Receiver<Logs>;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
-    Registration::of::<Transformer<echo::Echo>>(),
-    Registration::of::<Transformer<enrich::Enrich>>(),
-    Registration::of::<Transformer<stages::Process>>(),
-    Registration::of::<Transformer<relabel::Relabel>>(),
-    Registration::of::<Mirroring<Rules<rules_kubernetes::Loki>>>(),
-    Registration::of::<Transformer<secretfilter::SecretFilter>>(),
-    Registration::of::<Pushing<source::api::Api>>(),
-    Registration::of::<Following<source::docker::Docker>>(),
+    Registration::of::<TransformComponent<echo::Echo>>(),
+    Registration::of::<TransformComponent<enrich::Enrich>>(),
+    Registration::of::<TransformComponent<stages::Process>>(),
+    Registration::of::<TransformComponent<relabel::Relabel>>(),
+    Registration::of::<MirrorComponent<Rules<rules_kubernetes::Loki>>>(),
+    Registration::of::<TransformComponent<secretfilter::SecretFilter>>(),
+    Registration::of::<PushComponent<source::api::Api>>(),
+    Registration::of::<RemoteSource<source::docker::Docker>>(),
     Registration::of::<source::file::File>(),
     Registration::of::<source::gelf::Gelf>(),
-    Registration::of::<Following<source::journal::Journal>>(),
-    Registration::of::<Following<source::kubernetes::Kubernetes>>(),
-    Registration::of::<Following<source::kubernetes_events::Events>>(),
-    Registration::of::<Following<source::podlogs::Chosen>>(),
+    Registration::of::<RemoteSource<source::journal::Journal>>(),
+    Registration::of::<RemoteSource<source::kubernetes::Kubernetes>>(),
+    Registration::of::<RemoteSource<source::kubernetes_events::Events>>(),
+    Registration::of::<RemoteSource<source::podlogs::PodLogsSource>>(),
     Registration::of::<source::syslog::Syslog>(),
-    Registration::of::<Idle<source::windowsevent::WindowsEvent>>(),
-    Registration::of::<Writing<write::Write>>(),
+    Registration::of::<UnsupportedComponent<source::windowsevent::WindowsEvent>>(),
+    Registration::of::<WriterComponent<write::Write>>(),
 ];
 
 #[cfg(test)]
-mod watched_tests;
+mod live_debugging_tests;

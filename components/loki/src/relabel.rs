@@ -41,8 +41,8 @@ pub struct Exports {
 /// The compiled rules for one set of arguments.
 pub struct Relabel {
     rules: Arc<Rules>,
-    came: IntCounter,
-    went: IntCounter,
+    processed: IntCounter,
+    written: IntCounter,
 }
 
 impl Transform for Relabel {
@@ -56,8 +56,8 @@ impl Transform for Relabel {
         let counter = |name, help| setup.metrics().counter(name, help).map_err(BuildError::new);
         Ok(Self {
             rules: Arc::new(RuleBlock::compile(&arguments.rule).map_err(BuildError::new)?),
-            came: counter("loki_relabel_entries_processed", "Total number of log entries processed")?,
-            went: counter("loki_relabel_entries_written", "Total number of log entries forwarded")?,
+            processed: counter("loki_relabel_entries_processed", "Total number of log entries processed")?,
+            written: counter("loki_relabel_entries_written", "Total number of log entries forwarded")?,
         })
     }
 
@@ -70,17 +70,17 @@ impl Transform for Relabel {
     }
 
     fn apply(&self, lines: Lines<'_>, next: &Fanout<Logs>) {
-        self.came.inc_by(lines.entries.len() as u64);
+        self.processed.inc_by(lines.entries.len() as u64);
         let streams: Vec<Labels> = lines.streams.iter().map(|labels| self.relabel(labels)).collect();
         // A stream without labels is dropped.
-        let stays =
+        let is_retained =
             |entry: &&Entry<'_>| streams.get(entry.stream as usize).is_some_and(|labels| !labels.is_empty());
-        if lines.entries.iter().all(|entry| stays(&entry)) {
-            self.went.inc_by(lines.entries.len() as u64);
+        if lines.entries.iter().all(|entry| is_retained(&entry)) {
+            self.written.inc_by(lines.entries.len() as u64);
             return next.consume(Lines { streams: &streams, ..lines });
         }
-        let entries: Vec<Entry<'_>> = lines.entries.iter().filter(stays).copied().collect();
-        self.went.inc_by(entries.len() as u64);
+        let entries: Vec<Entry<'_>> = lines.entries.iter().filter(is_retained).copied().collect();
+        self.written.inc_by(entries.len() as u64);
         if !entries.is_empty() {
             next.consume(Lines { streams: &streams, entries: &entries, ..lines });
         }

@@ -39,7 +39,7 @@ pub struct Loki;
 impl Ruler for Loki {
     const NAME: &'static str = "loki.rules.kubernetes";
     const METRICS: &'static str = "loki_rules";
-    const TIMING: &'static str = "loki_rules_loki_client_request_duration_seconds";
+    const DURATION_METRIC: &'static str = "loki_rules_loki_client_request_duration_seconds";
     const LANGUAGE: Language = Language::LogQl;
     type Arguments = Arguments;
 

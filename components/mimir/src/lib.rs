@@ -4,11 +4,11 @@ pub mod alerts_kubernetes;
 pub mod rules_kubernetes;
 
 use component::Registration;
-use kubernetes_sync::Mirroring;
+use kubernetes_sync::MirrorComponent;
 use kubernetes_sync::ruler::Rules;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
-    Registration::of::<Mirroring<alerts_kubernetes::Alerts>>(),
-    Registration::of::<Mirroring<Rules<rules_kubernetes::Mimir>>>(),
+    Registration::of::<MirrorComponent<alerts_kubernetes::Alerts>>(),
+    Registration::of::<MirrorComponent<Rules<rules_kubernetes::Mimir>>>(),
 ];

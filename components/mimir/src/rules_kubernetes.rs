@@ -42,7 +42,7 @@ pub struct Mimir;
 impl Ruler for Mimir {
     const NAME: &'static str = "mimir.rules.kubernetes";
     const METRICS: &'static str = "mimir_rules";
-    const TIMING: &'static str = "mimir_rules_mimir_client_request_duration_seconds";
+    const DURATION_METRIC: &'static str = "mimir_rules_mimir_client_request_duration_seconds";
     const LANGUAGE: Language = Language::PromQl;
     type Arguments = Arguments;
 

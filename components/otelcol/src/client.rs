@@ -141,7 +141,7 @@ impl ClientTls {
         }
         sink::headers(&client.headers)?;
         let mut http = HttpClientConfig { tls_config: self.config(), ..client.http.clone() };
-        http.further.system_roots_too = self.include_system_ca_certs_pool;
+        http.further.include_system_roots = self.include_system_ca_certs_pool;
         Ok((http, client))
     }
 }

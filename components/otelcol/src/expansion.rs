@@ -3,8 +3,8 @@
 //! A request stores a resource once for all of its items. Components that regroup or convert telemetry copy
 //! it into each trace, log line or series, so their output can be quadratic in the size of the request.
 
-use otlp::{Kind, Message, Points, Raw, Telemetry};
-use push_source::Refusal;
+use otlp::{FieldValue, Kind, Message, Points, Telemetry};
+use push_source::Rejection;
 
 /// A request may expand to this multiple of its size, within the two bounds below. A resource with a Java
 /// command line and a batch of small items reaches about 300.
@@ -26,15 +26,15 @@ pub(crate) fn connector_limit(size: usize) -> usize {
 }
 
 /// The error for a request that exceeds `limit`.
-pub(crate) fn exceeded(limit: usize) -> Refusal {
-    Refusal::ExpandsTooMuch(format!(
+pub(crate) fn exceeded(limit: usize) -> Rejection {
+    Rejection::ExpandsTooMuch(format!(
         "the request expands to more than {limit} bytes when its shared attributes are copied to each item; \
          send fewer items per request"
     ))
 }
 
 /// Rejects telemetry that exceeds its [`limit`] when each item has its own resource, scope and metric.
-pub(crate) fn check(telemetry: &Telemetry) -> Result<(), Refusal> {
+pub(crate) fn check(telemetry: &Telemetry) -> Result<(), Rejection> {
     let (is_metrics, limit) = (telemetry.kind() == Kind::Metrics, limit(telemetry.len()));
     let max_copies = telemetry.items() + if is_metrics { telemetry.len() / BUCKET_BYTES } else { 0 };
     if telemetry.len().saturating_mul(max_copies) <= limit {
@@ -42,9 +42,9 @@ pub(crate) fn check(telemetry: &Telemetry) -> Result<(), Refusal> {
     }
     let mut repeated = 0;
     for resource in telemetry.resources() {
-        let resource_bytes = resource.about().content().len() + resource.schema_url().len();
+        let resource_bytes = resource.header().content().len() + resource.schema_url().len();
         for scope in resource.scopes() {
-            let shared = resource_bytes + scope.about().content().len() + scope.schema_url().len();
+            let shared = resource_bytes + scope.header().content().len() + scope.schema_url().len();
             repeated += if is_metrics {
                 scope.items().map(|metric| repeated_by_metric(metric.content(), shared)).sum()
             } else {
@@ -58,26 +58,27 @@ pub(crate) fn check(telemetry: &Telemetry) -> Result<(), Refusal> {
 /// The bytes that the points of a metric repeat: `shared`, the metric's own fields, and their attributes for
 /// each bucket, which is a series of its own in Prometheus.
 fn repeated_by_metric(metric: &[u8], shared: usize) -> usize {
-    let Some(points) = Points::of(metric) else { return 0 };
-    let (mut count, mut own, mut by_buckets) = (0, metric.len(), 0);
+    let Some(points) = Points::from_metric(metric) else { return 0 };
+    let (mut count, mut metric_bytes, mut bucket_bytes) = (0, metric.len(), 0);
     for point in points.iter() {
         count += 1;
         // The key and the length of the field take the fewest bytes that this length allows.
-        own = own.saturating_sub(1 + proto::write::varint_len(point.len() as u64) + point.len());
+        metric_bytes =
+            metric_bytes.saturating_sub(1 + proto::write::varint_len(point.len() as u64) + point.len());
         // A smaller point cannot exceed the ratio.
         if point.len() > MAX_RATIO * BUCKET_BYTES {
             let attributes = field_bytes(point, points.shape.attributes());
-            by_buckets += attributes * ((point.len() - attributes) / BUCKET_BYTES);
+            bucket_bytes += attributes * ((point.len() - attributes) / BUCKET_BYTES);
         }
     }
-    (shared + own) * count + by_buckets
+    (shared + metric_bytes) * count + bucket_bytes
 }
 
 /// The total size of a repeated field of a message.
 fn field_bytes(message: &[u8], field: u32) -> usize {
     let mut bytes = 0;
-    Message::new(message).each(&mut |number, value| {
-        if let (true, Raw::Bytes(content)) = (number == field, value) {
+    Message::new(message).for_each_field(&mut |number, value| {
+        if let (true, FieldValue::Bytes(content)) = (number == field, value) {
             bytes += content.len();
         }
         true

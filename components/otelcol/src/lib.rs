@@ -19,10 +19,10 @@ mod rpc;
 mod server;
 pub mod storage;
 
-use component::{Bridging, Receiver, Registration, Transformer};
+use component::{BridgeComponent, Receiver, Registration, TransformComponent};
 use otlp::Otlp;
-use push_source::Pushing;
-use sink::Writing;
+use push_source::PushComponent;
+use sink::WriterComponent;
 
 use auth::Authentication;
 pub use output::{Exports, Output};
@@ -37,36 +37,36 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Authentication<auth::headers::Headers>>(),
     Registration::of::<Authentication<auth::oauth2::OAuth2>>(),
     Registration::of::<Authentication<auth::sigv4::SigV4>>(),
-    Registration::of::<Transformer<connector::count::Count>>(),
-    Registration::of::<Transformer<connector::host_info::HostInfo>>(),
-    Registration::of::<Transformer<connector::servicegraph::ServiceGraph>>(),
-    Registration::of::<Transformer<connector::spanlogs::SpanLogs>>(),
-    Registration::of::<Transformer<connector::spanmetrics::SpanMetrics>>(),
-    Registration::of::<Transformer<exporter::debug::Debug>>(),
+    Registration::of::<TransformComponent<connector::count::Count>>(),
+    Registration::of::<TransformComponent<connector::host_info::HostInfo>>(),
+    Registration::of::<TransformComponent<connector::servicegraph::ServiceGraph>>(),
+    Registration::of::<TransformComponent<connector::spanlogs::SpanLogs>>(),
+    Registration::of::<TransformComponent<connector::spanmetrics::SpanMetrics>>(),
+    Registration::of::<TransformComponent<exporter::debug::Debug>>(),
     Registration::of::<exporter::loadbalancing::LoadBalancing>(),
-    Registration::of::<Bridging<exporter::loki::Loki>>(),
-    Registration::of::<Writing<exporter::Export<exporter::otlp::Grpc>>>(),
-    Registration::of::<Writing<exporter::Export<exporter::otlphttp::Http>>>(),
-    Registration::of::<Bridging<exporter::prometheus::Prometheus>>(),
-    Registration::of::<Transformer<processor::attributes::Attributes>>(),
-    Registration::of::<Transformer<processor::batch::Batch>>(),
-    Registration::of::<Transformer<processor::cumulativetodelta::CumulativeToDelta>>(),
-    Registration::of::<Transformer<processor::deltatocumulative::DeltaToCumulative>>(),
-    Registration::of::<Transformer<processor::filter::Filter>>(),
-    Registration::of::<Transformer<processor::groupbyattrs::GroupByAttrs>>(),
-    Registration::of::<Transformer<processor::interval::Interval>>(),
-    Registration::of::<Transformer<processor::k8sattributes::K8sAttributes>>(),
-    Registration::of::<Transformer<processor::memory_limiter::MemoryLimiter>>(),
-    Registration::of::<Transformer<processor::probabilistic_sampler::Sampler>>(),
-    Registration::of::<Transformer<processor::resourcedetection::ResourceDetection>>(),
-    Registration::of::<Transformer<processor::span::Span>>(),
-    Registration::of::<Transformer<processor::tail_sampling::TailSampling>>(),
-    Registration::of::<Transformer<processor::transform::Transformed>>(),
-    Registration::of::<Pushing<receiver::faro::Faro>>(),
-    Registration::of::<Pushing<receiver::jaeger::Jaeger>>(),
-    Registration::of::<Bridging<receiver::loki::Loki>>(),
-    Registration::of::<Pushing<receiver::otlp::Receiver>>(),
-    Registration::of::<Bridging<receiver::prometheus::Prometheus>>(),
-    Registration::of::<Pushing<receiver::zipkin::Zipkin>>(),
+    Registration::of::<BridgeComponent<exporter::loki::Loki>>(),
+    Registration::of::<WriterComponent<exporter::ExportWriter<exporter::otlp::Grpc>>>(),
+    Registration::of::<WriterComponent<exporter::ExportWriter<exporter::otlphttp::Http>>>(),
+    Registration::of::<BridgeComponent<exporter::prometheus::Prometheus>>(),
+    Registration::of::<TransformComponent<processor::attributes::Attributes>>(),
+    Registration::of::<TransformComponent<processor::batch::Batch>>(),
+    Registration::of::<TransformComponent<processor::cumulativetodelta::CumulativeToDelta>>(),
+    Registration::of::<TransformComponent<processor::deltatocumulative::DeltaToCumulative>>(),
+    Registration::of::<TransformComponent<processor::filter::Filter>>(),
+    Registration::of::<TransformComponent<processor::groupbyattrs::GroupByAttrs>>(),
+    Registration::of::<TransformComponent<processor::interval::Interval>>(),
+    Registration::of::<TransformComponent<processor::k8sattributes::K8sAttributes>>(),
+    Registration::of::<TransformComponent<processor::memory_limiter::MemoryLimiter>>(),
+    Registration::of::<TransformComponent<processor::probabilistic_sampler::Sampler>>(),
+    Registration::of::<TransformComponent<processor::resourcedetection::ResourceDetection>>(),
+    Registration::of::<TransformComponent<processor::span::Span>>(),
+    Registration::of::<TransformComponent<processor::tail_sampling::TailSampling>>(),
+    Registration::of::<TransformComponent<processor::transform::TransformProcessor>>(),
+    Registration::of::<PushComponent<receiver::faro::Faro>>(),
+    Registration::of::<PushComponent<receiver::jaeger::Jaeger>>(),
+    Registration::of::<BridgeComponent<receiver::loki::Loki>>(),
+    Registration::of::<PushComponent<receiver::otlp::Receiver>>(),
+    Registration::of::<BridgeComponent<receiver::prometheus::Prometheus>>(),
+    Registration::of::<PushComponent<receiver::zipkin::Zipkin>>(),
     Registration::of::<storage::File>(),
 ];

@@ -1,7 +1,7 @@
 //! Translates OpenTelemetry names to Prometheus and Loki names, following
 //! `pkg/translator/prometheus/normalize_{name,label}.go` in the OpenTelemetry Collector.
 
-use otlp::Shape;
+use otlp::MetricKind;
 
 /// Unit symbols and their full names.
 #[rustfmt::skip]
@@ -13,7 +13,7 @@ const UNITS: &[(&str, &str)] = &[
     ("Hz", "hertz"), ("1", ""), ("%", "percent"),
 ];
 /// Symbols and full names of the units that follow a slash.
-const PER: &[(&str, &str)] = &[
+const PER_UNITS: &[(&str, &str)] = &[
     ("s", "second"),
     ("m", "minute"),
     ("h", "hour"),
@@ -36,15 +36,21 @@ pub(crate) fn label(name: &str) -> String {
 }
 
 /// Converts a metric name. If `suffixes` is set, the unit and, for counters, `total` are appended.
-pub(crate) fn metric(name: &str, unit: &str, shape: Shape, is_monotonic: bool, suffixes: bool) -> String {
+pub(crate) fn metric(
+    name: &str,
+    unit: &str,
+    shape: MetricKind,
+    is_monotonic: bool,
+    suffixes: bool,
+) -> String {
     let is_allowed = |letter: char| letter.is_alphanumeric() || !suffixes && (letter == '_' || letter == ':');
     let mut words: Vec<&str> =
         name.split(|letter| !is_allowed(letter)).filter(|word| !word.is_empty()).collect();
     let (main, per);
     if suffixes {
-        let (of, by) = unit.split_once('/').unwrap_or((unit, ""));
-        main = written_out(of, UNITS);
-        per = written_out(by, PER);
+        let (numerator, denominator) = unit.split_once('/').unwrap_or((unit, ""));
+        main = full_unit_name(numerator, UNITS);
+        per = full_unit_name(denominator, PER_UNITS);
         if !main.is_empty() && !words.contains(&&*main) {
             words.push(&main);
         }
@@ -52,9 +58,9 @@ pub(crate) fn metric(name: &str, unit: &str, shape: Shape, is_monotonic: bool, s
             words.extend(["per", &*per]);
         }
         let last = match shape {
-            Shape::Sum if is_monotonic => Some("total"),
+            MetricKind::Sum if is_monotonic => Some("total"),
             // Only gauges get `ratio`, because many clients use the unit "1" for plain counts.
-            Shape::Gauge if unit == "1" => Some("ratio"),
+            MetricKind::Gauge if unit == "1" => Some("ratio"),
             _ => None,
         };
         if let Some(last) = last {
@@ -72,12 +78,12 @@ pub(crate) fn unit(word: &str) -> &str {
 }
 
 /// Returns the full name of a unit, or an empty string for an annotation in braces.
-fn written_out(unit: &str, known: &[(&str, &str)]) -> String {
+fn full_unit_name(unit: &str, units: &[(&str, &str)]) -> String {
     let unit = unit.trim();
     if unit.contains(['{', '}']) {
         return String::new();
     }
-    let words = known.iter().find(|(short, _)| *short == unit).map_or(unit, |(_, long)| long);
+    let words = units.iter().find(|(short, _)| *short == unit).map_or(unit, |(_, long)| long);
     words
         .split(|letter: char| !letter.is_alphanumeric())
         .filter(|word| !word.is_empty())
@@ -101,17 +107,17 @@ mod tests {
     #[test]
     fn metric_names_get_unit_and_type_suffixes() {
         for (name, unit, shape, is_monotonic, expected) in [
-            ("http.server.duration", "ms", Shape::Histogram, false, "http_server_duration_milliseconds"),
-            ("requests", "{request}", Shape::Sum, true, "requests_total"),
-            ("requests_total", "1", Shape::Sum, true, "requests_total"),
-            ("network.io", "By/s", Shape::Gauge, false, "network_io_bytes_per_second"),
-            ("cpu.utilization", "1", Shape::Gauge, false, "cpu_utilization_ratio"),
-            ("file.size.bytes", "By", Shape::Gauge, false, "file_size_bytes"),
-            ("2xx", "", Shape::Sum, true, "_2xx_total"),
-            ("a:b", "", Shape::Gauge, false, "a_b"),
+            ("http.server.duration", "ms", MetricKind::Histogram, false, "http_server_duration_milliseconds"),
+            ("requests", "{request}", MetricKind::Sum, true, "requests_total"),
+            ("requests_total", "1", MetricKind::Sum, true, "requests_total"),
+            ("network.io", "By/s", MetricKind::Gauge, false, "network_io_bytes_per_second"),
+            ("cpu.utilization", "1", MetricKind::Gauge, false, "cpu_utilization_ratio"),
+            ("file.size.bytes", "By", MetricKind::Gauge, false, "file_size_bytes"),
+            ("2xx", "", MetricKind::Sum, true, "_2xx_total"),
+            ("a:b", "", MetricKind::Gauge, false, "a_b"),
         ] {
             assert_eq!(metric(name, unit, shape, is_monotonic, true), expected);
         }
-        assert_eq!(metric("a:b.c", "ms", Shape::Sum, true, false), "a:b_c");
+        assert_eq!(metric("a:b.c", "ms", MetricKind::Sum, true, false), "a:b_c");
     }
 }

@@ -18,7 +18,7 @@ pub struct Output {
 
 impl Output {
     /// Returns whether this signal has at least one consumer.
-    pub(crate) fn takes(&self, kind: Kind) -> bool {
+    pub(crate) fn accepts(&self, kind: Kind) -> bool {
         let to = match kind {
             Kind::Traces => &self.traces,
             Kind::Metrics => &self.metrics,
@@ -29,8 +29,9 @@ impl Output {
 
     /// Returns all consumers, each restricted to the signal that it is listed for.
     pub(crate) fn receivers(&self) -> Vec<Consumer> {
-        let ways = [(Kind::Metrics, &self.metrics), (Kind::Logs, &self.logs), (Kind::Traces, &self.traces)];
-        ways.into_iter().flat_map(|(kind, to)| to.iter().map(move |to| to.only(kind))).collect()
+        let by_kind =
+            [(Kind::Metrics, &self.metrics), (Kind::Logs, &self.logs), (Kind::Traces, &self.traces)];
+        by_kind.into_iter().flat_map(|(kind, to)| to.iter().map(move |to| to.only(kind))).collect()
     }
 }
 

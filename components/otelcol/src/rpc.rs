@@ -25,35 +25,39 @@ pub(crate) const fn service(kind: Kind) -> &'static str {
 pub(crate) struct Call {
     pub kind: Kind,
     pub code: u16,
-    pub took: Duration,
+    pub duration: Duration,
     /// The uncompressed sizes of the request and the response, if present.
     pub sizes: [Option<usize>; 2],
 }
 
 /// The metrics of a client or a server.
 #[derive(Clone)]
-pub(crate) struct Calls {
+pub(crate) struct RpcMetrics {
     durations: HistogramVec,
     /// The sizes of requests and of responses.
     sizes: [HistogramVec; 2],
     messages: [HistogramVec; 2],
 }
 
-impl Calls {
+impl RpcMetrics {
     /// Registers the metrics. `side` is `client` or `server`.
     pub fn new(metrics: &self_metrics::Metrics, side: &str) -> Result<Self, self_metrics::Error> {
-        let of = |name: &str, help: &str, labels: &[&str]| {
+        let histogram = |name: &str, help: &str, labels: &[&str]| {
             metrics.histograms(&format!("rpc_{side}_{name}"), help, labels, &BOUNDS)
         };
         Ok(Self {
-            durations: of("duration_milliseconds", "Duration of gRPC calls in milliseconds.", &LABELS)?,
+            durations: histogram(
+                "duration_milliseconds",
+                "Duration of gRPC calls in milliseconds.",
+                &LABELS,
+            )?,
             sizes: [
-                of("request_size_bytes", "Uncompressed size of requests in bytes.", &LABELS[..3])?,
-                of("response_size_bytes", "Size of responses in bytes.", &LABELS[..3])?,
+                histogram("request_size_bytes", "Uncompressed size of requests in bytes.", &LABELS[..3])?,
+                histogram("response_size_bytes", "Size of responses in bytes.", &LABELS[..3])?,
             ],
             messages: [
-                of("requests_per_rpc", "Number of request messages per call.", &LABELS)?,
-                of("responses_per_rpc", "Number of response messages per call.", &LABELS)?,
+                histogram("requests_per_rpc", "Number of request messages per call.", &LABELS)?,
+                histogram("responses_per_rpc", "Number of response messages per call.", &LABELS)?,
             ],
         })
     }
@@ -61,7 +65,7 @@ impl Calls {
     pub fn observe(&self, call: &Call) {
         let code = call.code.to_string();
         let labels = ["grpc", service(call.kind), "Export", &code];
-        self.durations.with_label_values(&labels).observe(call.took.as_secs_f64() * 1000.0);
+        self.durations.with_label_values(&labels).observe(call.duration.as_secs_f64() * 1000.0);
         for ((size, sizes), messages) in call.sizes.iter().zip(&self.sizes).zip(&self.messages) {
             messages.with_label_values(&labels).observe(f64::from(size.is_some()));
             if let Some(size) = size {

@@ -181,13 +181,14 @@ impl GrpcServer {
     /// Fails if `endpoint` is not `HOST:PORT`, or if `auth` cannot be used by receivers.
     pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, String> {
         self.auth.as_ref().map_or(Ok(()), |auth| auth.server().map(drop))?;
-        let mut config = listening(endpoint, self.tls.as_ref())?;
+        let mut config = listener_config(endpoint, self.tls.as_ref())?;
         let keepalive = &self.keepalive.server_parameters;
-        let or = |given: Duration, default| if given.is_zero() { default } else { given };
-        config.server_idle_timeout = or(keepalive.max_connection_idle, GRPC_IDLE);
+        let or_default =
+            |configured: Duration, default| if configured.is_zero() { default } else { configured };
+        config.server_idle_timeout = or_default(keepalive.max_connection_idle, GRPC_IDLE);
         config.max_connection_age = keepalive.max_connection_age;
         config.http2.read_idle_timeout = keepalive.time;
-        config.http2.ping_timeout = or(keepalive.timeout, Duration::from_secs(20));
+        config.http2.ping_timeout = or_default(keepalive.timeout, Duration::from_secs(20));
         config.http2.max_concurrent_streams = self.max_concurrent_streams;
         Ok(config)
     }
@@ -201,10 +202,10 @@ impl HttpServer {
     /// Fails if `endpoint` is not `HOST:PORT`, or if `auth` cannot be used by receivers.
     pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, String> {
         self.auth.as_ref().map_or(Ok(()), |auth| auth.server().map(drop))?;
-        let mut config = listening(endpoint, self.tls.as_ref())?;
-        let mut set = |to: fn(&mut HttpServerConfig) -> &mut Duration, given: Duration| {
-            if !given.is_zero() {
-                *to(&mut config) = given;
+        let mut config = listener_config(endpoint, self.tls.as_ref())?;
+        let mut set = |to: fn(&mut HttpServerConfig) -> &mut Duration, configured: Duration| {
+            if !configured.is_zero() {
+                *to(&mut config) = configured;
             }
         };
         set(|config| &mut config.server_read_timeout, self.read_timeout);
@@ -214,12 +215,12 @@ impl HttpServer {
     }
 }
 
-fn listening(endpoint: &str, tls: Option<&ServerTls>) -> Result<HttpServerConfig, String> {
-    let is_wrong = || format!("endpoint {endpoint:?} must be HOST:PORT, such as \"0.0.0.0:4317\"");
-    let (host, port) = endpoint.rsplit_once(':').ok_or_else(is_wrong)?;
-    let mut config = HttpServerConfig::defaults().ok_or_else(is_wrong)?;
+fn listener_config(endpoint: &str, tls: Option<&ServerTls>) -> Result<HttpServerConfig, String> {
+    let invalid_endpoint = || format!("endpoint {endpoint:?} must be HOST:PORT, such as \"0.0.0.0:4317\"");
+    let (host, port) = endpoint.rsplit_once(':').ok_or_else(invalid_endpoint)?;
+    let mut config = HttpServerConfig::defaults().ok_or_else(invalid_endpoint)?;
     config.listen_address = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-    config.listen_port = port.parse().map_err(|_| is_wrong())?;
+    config.listen_port = port.parse().map_err(|_| invalid_endpoint())?;
     config.tls = tls.map(|tls| ServerTlsConfig {
         cert_pem: tls.cert_pem.clone(),
         cert_file: tls.cert_file.clone(),

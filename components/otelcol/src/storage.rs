@@ -21,22 +21,22 @@ const HANDLER: &str = "otelcol.ExtensionHandler";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Storage {
     /// The storage directory, or empty to use the exporter's own directory.
-    folder: PathBuf,
+    dir: PathBuf,
     /// Whether queues in this storage call `fsync`.
     pub(crate) fsync: bool,
 }
 
 impl Storage {
-    /// Returns the directory for the data that an exporter would otherwise keep in `own`.
-    pub(crate) fn place(&self, own: &Path) -> PathBuf {
-        if self.folder.as_os_str().is_empty() {
-            return own.to_owned();
+    /// Returns the directory for the data that an exporter would otherwise keep in `default_dir`.
+    pub(crate) fn path_for(&self, default_dir: &Path) -> PathBuf {
+        if self.dir.as_os_str().is_empty() {
+            return default_dir.to_owned();
         }
         // Mirror the layout below `--storage.path`, starting at the component's directory.
         let is_component = |part: &Part<'_>| part.as_os_str().to_string_lossy().starts_with("otelcol.");
-        let parts: Vec<_> = own.components().collect();
+        let parts: Vec<_> = default_dir.components().collect();
         let from = parts.iter().position(is_component).unwrap_or(parts.len().saturating_sub(3));
-        self.folder.join(parts[from..].iter().collect::<PathBuf>())
+        self.dir.join(parts[from..].iter().collect::<PathBuf>())
     }
 }
 
@@ -63,7 +63,7 @@ impl FromValue for Storage {
         HANDLER.to_owned()
     }
 
-    fn stand_in() -> Option<Self> {
+    fn placeholder() -> Option<Self> {
         Some(Self::default())
     }
 }
@@ -137,7 +137,7 @@ pub struct File;
 
 impl File {
     fn exports(arguments: &Arguments) -> Result<Exports, BuildError> {
-        let folder = PathBuf::from(&arguments.directory);
+        let dir = PathBuf::from(&arguments.directory);
         let failed =
             |error: std::io::Error| BuildError::new(format!("directory {:?}: {error}", arguments.directory));
         if arguments.create_directory {
@@ -146,11 +146,11 @@ impl File {
             let mode =
                 mode.ok_or_else(|| BuildError::new("directory_permissions must be octal, such as \"0750\""))?;
             // Errors are ignored: the exporter's queue retries and reports disk failures.
-            drop(DirBuilder::new().recursive(true).mode(mode).create(&folder));
+            drop(DirBuilder::new().recursive(true).mode(mode).create(&dir));
         } else if !arguments.directory.is_empty() {
-            std::fs::read_dir(&folder).map_err(failed)?;
+            std::fs::read_dir(&dir).map_err(failed)?;
         }
-        Ok(Exports { handler: Storage { folder, fsync: arguments.fsync } })
+        Ok(Exports { handler: Storage { dir, fsync: arguments.fsync } })
     }
 }
 
@@ -172,7 +172,7 @@ impl Component for File {
                         context.export(exports);
                         context.health().healthy("ready");
                     }
-                    Err(error) => context.health().refused(error),
+                    Err(error) => context.health().reject_update(error),
                 },
                 Event::Debug(_) => {}
                 Event::Stop(_) => return Ok(()),
@@ -193,10 +193,10 @@ mod tests {
     #[test]
     fn directory_permissions_and_fsync_are_applied() {
         let parent = tempfile::tempdir().unwrap();
-        let folder = parent.path().join("new");
-        let source = format!("directory = {folder:?}\ndirectory_permissions = \"0700\"\nfsync = true");
+        let dir = parent.path().join("new");
+        let source = format!("directory = {dir:?}\ndirectory_permissions = \"0700\"\nfsync = true");
         let storage = File::exports(&decode_str(&source, &Scope::new()).unwrap()).unwrap().handler;
-        assert_eq!(folder.metadata().unwrap().permissions().mode() & 0o777, 0o700);
+        assert_eq!(dir.metadata().unwrap().permissions().mode() & 0o777, 0o700);
         let queue = SendingQueue { storage: Some(storage), ..SendingQueue::defaults().unwrap() };
         let config = queue.config(otlp::Kind::Logs, "", Path::new("own"), &Retry::defaults().unwrap());
         assert!(config.buffer.disk.unwrap().fsync);

@@ -5,7 +5,9 @@
 
 use divan::Bencher;
 use divan::counter::ItemsCount;
-use prometheus_components::receive_http::decoder::{Options, Packing, Refusals, RequestDecoder, Version};
+use prometheus_components::receive_http::decoder::{
+    Compression, Options, Rejections, RequestDecoder, Version,
+};
 use prost::Message;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 use proto::write_v2;
@@ -41,9 +43,9 @@ fn labels(target: usize, n: usize) -> Vec<(String, String)> {
     ]
 }
 
-fn series(at: usize) -> TimeSeries {
-    let labels = labels(at / 1000, at % 1000).into_iter().map(|(name, value)| Label { name, value });
-    let sample = Sample { value: at as f64 * 1.25, timestamp: NOW + (at / 1000) as i64 };
+fn series(index: usize) -> TimeSeries {
+    let labels = labels(index / 1000, index % 1000).into_iter().map(|(name, value)| Label { name, value });
+    let sample = Sample { value: index as f64 * 1.25, timestamp: NOW + (index / 1000) as i64 };
     TimeSeries { labels: labels.collect(), samples: vec![sample], ..TimeSeries::default() }
 }
 
@@ -51,8 +53,8 @@ fn v1(from: usize, to: usize) -> Vec<u8> {
     WriteRequest { timeseries: (from..to).map(series).collect(), metadata: vec![] }.encode_to_vec()
 }
 
-fn sample(at: usize) -> write_v2::Sample {
-    let Sample { value, timestamp } = series(at).samples[0];
+fn sample(index: usize) -> write_v2::Sample {
+    let Sample { value, timestamp } = series(index).samples[0];
     write_v2::Sample { value, timestamp, start_timestamp: 0 }
 }
 
@@ -65,51 +67,54 @@ fn v2(from: usize, to: usize) -> Vec<u8> {
             symbols.len() as u32 - 1
         })
     };
-    let all = (from..to).map(|at| {
-        let series = series(at);
+    let all = (from..to).map(|index| {
+        let series = series(index);
         let labels_refs =
             series.labels.into_iter().flat_map(|label| [label.name, label.value]).map(&mut number).collect();
-        write_v2::TimeSeries { labels_refs, samples: vec![sample(at)], ..write_v2::TimeSeries::default() }
+        write_v2::TimeSeries { labels_refs, samples: vec![sample(index)], ..write_v2::TimeSeries::default() }
     });
     let timeseries = all.collect();
     write_v2::Request { symbols, timeseries }.encode_to_vec()
 }
 
-fn packed(request: &[u8]) -> Vec<u8> {
+fn compress(request: &[u8]) -> Vec<u8> {
     snap::raw::Encoder::new().compress_vec(request).unwrap()
 }
 
-fn intake() -> RequestDecoder {
+fn new_decoder() -> RequestDecoder {
     RequestDecoder::new(Options::default())
 }
 
-fn take(intake: &RequestDecoder, body: &[u8], version: Version) -> usize {
-    let taken =
-        intake.take(divan::black_box(body), Packing::Snappy, version, NOW, &mut Refusals::default()).unwrap();
-    taken.batches.iter().map(model::Batch::len).sum()
+fn decode(decoder: &RequestDecoder, body: &[u8], version: Version) -> usize {
+    let decoded = decoder
+        .decode(divan::black_box(body), Compression::Snappy, version, NOW, &mut Rejections::default())
+        .unwrap();
+    decoded.batches.iter().map(model::Batch::len).sum()
 }
 
 /// Prints the cache hit rate when 200 targets of 847 series are split into requests of 2000 series, at
 /// different offsets in each round.
 fn shifting() {
-    let intake = intake();
+    let decoder = new_decoder();
     let all: Vec<TimeSeries> =
         (0..200).flat_map(|target| (0..847).map(move |n| series(target * 1000 + n))).collect();
     for round in 0..6 {
-        let before = intake.stats();
-        let mut at = 0;
+        let before = decoder.stats();
+        let mut index = 0;
         let mut next = 400 * round + 1;
-        while at < all.len() {
+        while index < all.len() {
             let end = next.min(all.len());
-            let request = WriteRequest { timeseries: all[at..end].to_vec(), metadata: vec![] };
-            intake.take_plain(&request.encode_to_vec(), Version::V1, NOW, &mut Refusals::default()).unwrap();
-            (at, next) = (end, end + PER_REQUEST);
+            let request = WriteRequest { timeseries: all[index..end].to_vec(), metadata: vec![] };
+            decoder
+                .decode_uncompressed(&request.encode_to_vec(), Version::V1, NOW, &mut Rejections::default())
+                .unwrap();
+            (index, next) = (end, end + PER_REQUEST);
         }
-        let now = intake.stats();
-        let known = (now.known - before.known) as f64 / all.len() as f64;
+        let now = decoder.stats();
+        let hit_rate = (now.cached - before.cached) as f64 / all.len() as f64;
         println!(
             "round {round}: {:.1} % of series cached, {:.1} B of cache per series",
-            100.0 * known,
+            100.0 * hit_rate,
             now.bytes as f64 / all.len() as f64
         );
     }
@@ -117,8 +122,8 @@ fn shifting() {
 
 /// Decompression alone, which the other benchmarks include.
 #[divan::bench]
-fn unpack_v1(bencher: Bencher<'_, '_>) {
-    let body = packed(&v1(0, PER_REQUEST));
+fn decompress_v1(bencher: Bencher<'_, '_>) {
+    let body = compress(&v1(0, PER_REQUEST));
     let mut buffer = vec![0; snap::raw::decompress_len(&body).unwrap()];
     bencher
         .counter(ItemsCount::new(PER_REQUEST))
@@ -126,8 +131,8 @@ fn unpack_v1(bencher: Bencher<'_, '_>) {
 }
 
 #[divan::bench]
-fn unpack_v2(bencher: Bencher<'_, '_>) {
-    let body = packed(&v2(0, PER_REQUEST));
+fn decompress_v2(bencher: Bencher<'_, '_>) {
+    let body = compress(&v2(0, PER_REQUEST));
     let mut buffer = vec![0; snap::raw::decompress_len(&body).unwrap()];
     bencher
         .counter(ItemsCount::new(PER_REQUEST))
@@ -145,35 +150,35 @@ fn generated_types_v1(bencher: Bencher<'_, '_>) {
 
 #[divan::bench]
 fn known_v1(bencher: Bencher<'_, '_>) {
-    known(bencher, &packed(&v1(0, PER_REQUEST)), Version::V1);
+    bench_cached(bencher, &compress(&v1(0, PER_REQUEST)), Version::V1);
 }
 
 #[divan::bench]
 fn known_v2(bencher: Bencher<'_, '_>) {
-    known(bencher, &packed(&v2(0, PER_REQUEST)), Version::V2);
+    bench_cached(bencher, &compress(&v2(0, PER_REQUEST)), Version::V2);
 }
 
-fn known(bencher: Bencher<'_, '_>, body: &[u8], version: Version) {
-    let intake = intake();
+fn bench_cached(bencher: Bencher<'_, '_>, body: &[u8], version: Version) {
+    let decoder = new_decoder();
     for _ in 0..3 {
-        take(&intake, body, version);
+        decode(&decoder, body, version);
     }
-    bencher.counter(ItemsCount::new(PER_REQUEST)).bench_local(|| take(&intake, body, version));
+    bencher.counter(ItemsCount::new(PER_REQUEST)).bench_local(|| decode(&decoder, body, version));
 }
 
 #[divan::bench]
 fn new_v1(bencher: Bencher<'_, '_>) {
-    new(bencher, &packed(&v1(0, PER_REQUEST)), Version::V1);
+    new(bencher, &compress(&v1(0, PER_REQUEST)), Version::V1);
 }
 
 #[divan::bench]
 fn new_v2(bencher: Bencher<'_, '_>) {
-    new(bencher, &packed(&v2(0, PER_REQUEST)), Version::V2);
+    new(bencher, &compress(&v2(0, PER_REQUEST)), Version::V2);
 }
 
 fn new(bencher: Bencher<'_, '_>, body: &[u8], version: Version) {
     bencher
         .counter(ItemsCount::new(PER_REQUEST))
-        .with_inputs(intake)
-        .bench_local_refs(|intake| take(intake, body, version));
+        .with_inputs(new_decoder)
+        .bench_local_refs(|decoder| decode(decoder, body, version));
 }

@@ -14,7 +14,7 @@ use syntax::Block;
 use tokio::sync::mpsc;
 
 /// The number of batches buffered for a slow terminal or pipe. Further batches are rejected.
-const WAITING: usize = 64;
+const QUEUE_CAPACITY: usize = 64;
 
 /// Writes metrics to standard output.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -63,8 +63,8 @@ impl Component for Echo {
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let receiver = setup.receiver();
-        let (inbox, batches) = Inbox::new(WAITING, setup.metrics()).map_err(BuildError::new)?;
-        receiver.fill_last(Entrance(inbox), setup);
+        let (inbox, batches) = Inbox::new(QUEUE_CAPACITY, setup.metrics()).map_err(BuildError::new)?;
+        receiver.fill_terminal(EchoInput(inbox), setup);
         Ok((Self { receiver: receiver.clone(), batches, writer: arguments.writer() }, Exports { receiver }))
     }
 
@@ -88,13 +88,13 @@ impl Component for Echo {
     }
 }
 
-struct Entrance(Inbox<Batch>);
+struct EchoInput(Inbox<Batch>);
 
-impl Consume<Samples> for Entrance {
+impl Consume<Samples> for EchoInput {
     fn consume(&self, batch: Batch) {
         // The text formats cannot represent an exemplar without a sample.
         if !batch.is_exemplars_only() {
-            self.0.put(batch);
+            self.0.push(batch);
         }
     }
 

@@ -8,7 +8,7 @@ use model::transform::LayoutMapper;
 use model::{Batch, Labels, LabelsBuilder};
 use syntax::Block;
 
-use crate::oddities::Reporter;
+use crate::relabel_warnings::RelabelReporter;
 
 /// Separates the values in a key. It cannot occur in UTF-8, so keys are unambiguous.
 const SEPARATOR: u8 = 0xff;
@@ -78,7 +78,7 @@ pub struct Exports {
 pub struct Enrich {
     lookup: Lookup,
     cache: LayoutMapper,
-    reporter: Reporter,
+    reporter: RelabelReporter,
 }
 
 impl Transform for Enrich {
@@ -94,7 +94,7 @@ impl Transform for Enrich {
         let size = setup.metrics().gauge("alloy_prometheus_target_cache_size", "Total size of targets cache");
         size.map_err(BuildError::new)?.set(lookup.targets.len() as i64);
         // Cache the result for all live series, as `prometheus.relabel` does.
-        Ok(Self { lookup, cache: LayoutMapper::new(usize::MAX), reporter: Reporter::new(setup) })
+        Ok(Self { lookup, cache: LayoutMapper::new(usize::MAX), reporter: RelabelReporter::new(setup) })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<MetricsReceiver> {
@@ -116,7 +116,7 @@ impl Transform for Enrich {
             true
         };
         let batch = self.cache.map(batch, &mut edit);
-        self.reporter.look(&self.cache, None);
+        self.reporter.check(&self.cache, None);
         if let Some(batch) = batch {
             next.consume(batch);
         }
@@ -137,12 +137,12 @@ impl Lookup {
         let mut targets = HashMap::new();
         for Target(target) in &arguments.targets {
             let Some(key) = key(pairs.iter().map(|(label, _)| target.get(label))) else { continue };
-            let wanted = |name: &str| {
+            let should_copy = |name: &str| {
                 arguments.labels_to_copy.is_empty()
                     || arguments.labels_to_copy.iter().any(|copied| copied == name)
             };
             // If several targets have the same key, the last one wins.
-            targets.insert(key.into(), target.iter().filter(|(name, _)| wanted(name)).collect());
+            targets.insert(key.into(), target.iter().filter(|(name, _)| should_copy(name)).collect());
         }
         Self { metric_labels: pairs.into_iter().map(|(_, metric)| metric.to_owned()).collect(), targets }
     }
@@ -171,10 +171,10 @@ mod tests {
     use super::*;
     use std::sync::Arc;
 
-    use component::{Component as _, Services, Transformer};
+    use component::{Component as _, Services, TransformComponent};
     use model::LayoutBuilder;
     use syntax::{Scope, ToValue};
-    use testkit::Collected;
+    use testkit::MockQueue;
 
     const TARGETS: &str = "targets = [\n{\"host\" = \"a\", \"zone\" = \"z1\", \"rack\" = \"r1\", \"__meta_x\" = \"m\"},\n\
                            {\"host\" = \"b\", \"zone\" = \"z2\"},\n{\"zone\" = \"lonely\"},\n]\n";
@@ -186,21 +186,21 @@ mod tests {
     }
 
     struct Stage {
-        component: Transformer<Enrich>,
+        component: TransformComponent<Enrich>,
         exports: Exports,
-        collected: Collected,
+        collected: MockQueue,
         to: MetricsReceiver,
         setup: Setup,
     }
 
     fn stage(source: &str) -> Stage {
         let to = MetricsReceiver::new("to");
-        let collected = Collected::default();
+        let collected = MockQueue::default();
         to.fill(collected.clone());
         let setup =
             Setup::detached("prometheus.enrich.x", std::path::Path::new("/nowhere"), Services::default());
         let (component, exports) =
-            Transformer::<Enrich>::build(decode(source, &to).unwrap(), &setup).unwrap();
+            TransformComponent::<Enrich>::build(decode(source, &to).unwrap(), &setup).unwrap();
         Stage { component, exports, collected, to, setup }
     }
 

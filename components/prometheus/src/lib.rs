@@ -3,28 +3,28 @@
 
 pub mod echo;
 pub mod enrich;
-mod oddities;
 pub mod operator;
 pub mod receive_http;
 pub mod relabel;
+mod relabel_warnings;
 pub mod remote_write;
 pub mod scrape;
 
-use component::{Registration, Transformer};
+use component::{Registration, TransformComponent};
 use operator::{Operator, PodMonitor, Probe, ScrapeConfig, ServiceMonitor};
-use push_source::Pushing;
-use sink::Writing;
+use push_source::PushComponent;
+use sink::WriterComponent;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
     Registration::of::<echo::Echo>(),
-    Registration::of::<Transformer<enrich::Enrich>>(),
+    Registration::of::<TransformComponent<enrich::Enrich>>(),
     Registration::of::<Operator<PodMonitor>>(),
     Registration::of::<Operator<Probe>>(),
     Registration::of::<Operator<ScrapeConfig>>(),
     Registration::of::<Operator<ServiceMonitor>>(),
-    Registration::of::<Pushing<receive_http::ReceiveHttp>>(),
-    Registration::of::<Transformer<relabel::Relabel>>(),
-    Registration::of::<Writing<remote_write::RemoteWrite>>(),
+    Registration::of::<PushComponent<receive_http::ReceiveHttp>>(),
+    Registration::of::<TransformComponent<relabel::Relabel>>(),
+    Registration::of::<WriterComponent<remote_write::RemoteWrite>>(),
     Registration::of::<scrape::Scrape>(),
 ];

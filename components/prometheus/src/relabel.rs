@@ -12,7 +12,7 @@ use model::{Batch, LabelsBuilder};
 use prometheus::IntCounter;
 use syntax::Block;
 
-use crate::oddities::Reporter;
+use crate::relabel_warnings::RelabelReporter;
 
 /// The default of `max_cache_size`. With this value the cache is unbounded and holds all live series, because
 /// evicting some of them in every round would make it useless.
@@ -87,7 +87,7 @@ pub struct Relabel {
     cache: Arc<LayoutMapper>,
     processed: IntCounter,
     written: IntCounter,
-    reporter: Reporter,
+    reporter: RelabelReporter,
 }
 
 impl Transform for Relabel {
@@ -100,7 +100,7 @@ impl Transform for Relabel {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let rules = Arc::new(arguments.rules().map_err(BuildError::new)?);
         let cache = Arc::new(arguments.cache());
-        show(&cache, setup.metrics()).map_err(BuildError::new)?;
+        register_cache_metrics(&cache, setup.metrics()).map_err(BuildError::new)?;
         let counter = |name, help| setup.metrics().counter(name, help).map_err(BuildError::new);
         Ok(Self {
             rules,
@@ -110,7 +110,7 @@ impl Transform for Relabel {
                 "Total number of metrics processed",
             )?,
             written: counter("alloy_prometheus_relabel_metrics_written", "Total number of metrics written")?,
-            reporter: Reporter::new(setup),
+            reporter: RelabelReporter::new(setup),
         })
     }
 
@@ -129,7 +129,7 @@ impl Transform for Relabel {
     fn apply(&self, batch: Batch, next: &Fanout) {
         self.processed.inc_by(batch.len() as u64);
         let batch = self.cache.map(batch, &mut |labels| self.rules.apply(labels));
-        self.reporter.look(&self.cache, Some(&self.rules));
+        self.reporter.check(&self.cache, Some(&self.rules));
         if let Some(batch) = batch {
             self.written.inc_by(batch.len() as u64);
             next.consume(batch);
@@ -138,7 +138,7 @@ impl Transform for Relabel {
 }
 
 /// Registers metrics that read the cache's statistics at collection time.
-fn show(cache: &Arc<LayoutMapper>, metrics: &Metrics) -> Result<(), self_metrics::Error> {
+fn register_cache_metrics(cache: &Arc<LayoutMapper>, metrics: &Metrics) -> Result<(), self_metrics::Error> {
     let counter = |name, help, read: fn(&MapperStats) -> u64| {
         let cache = cache.clone();
         metrics.read_counter(name, help, move || read(&cache.stats()))
@@ -158,10 +158,10 @@ fn show(cache: &Arc<LayoutMapper>, metrics: &Metrics) -> Result<(), self_metrics
 #[cfg(test)]
 mod tests {
     use super::*;
-    use component::{Component as _, Services, Transformer};
+    use component::{Component as _, Services, TransformComponent};
     use model::LayoutBuilder;
     use syntax::{Scope, ToValue};
-    use testkit::Collected;
+    use testkit::MockQueue;
 
     fn arguments(rules: &str, to: &MetricsReceiver) -> Arguments {
         let scope = Scope::new().with("to", to.to_value());
@@ -169,20 +169,21 @@ mod tests {
     }
 
     struct Stage {
-        component: Transformer<Relabel>,
+        component: TransformComponent<Relabel>,
         exports: Exports,
-        collected: Collected,
+        collected: MockQueue,
         to: MetricsReceiver,
         setup: Setup,
     }
 
-    fn built(rules: &str) -> Stage {
+    fn build_stage(rules: &str) -> Stage {
         let to = MetricsReceiver::new("to");
-        let collected = Collected::default();
+        let collected = MockQueue::default();
         to.fill(collected.clone());
         let setup =
             Setup::detached("prometheus.relabel.x", std::path::Path::new("/nowhere"), Services::default());
-        let (component, exports) = Transformer::<Relabel>::build(arguments(rules, &to), &setup).unwrap();
+        let (component, exports) =
+            TransformComponent::<Relabel>::build(arguments(rules, &to), &setup).unwrap();
         Stage { component, exports, collected, to, setup }
     }
 
@@ -195,7 +196,7 @@ mod tests {
 
     #[test]
     fn rules_drop_and_modify_series() {
-        let Stage { exports, collected, .. } = built(
+        let Stage { exports, collected, .. } = build_stage(
             "rule {\nsource_labels = [\"__name__\"]\nregex = \"a\"\naction = \"drop\"\n}\nrule {\ntarget_label = \"y\"\nreplacement = \"new\"\n}",
         );
         exports.receiver.consume(batch());
@@ -208,22 +209,22 @@ mod tests {
 
     #[test]
     fn tap_shows_each_result_without_changing_output() {
-        let Stage { exports, collected, setup, .. } = built(
+        let Stage { exports, collected, setup, .. } = build_stage(
             "rule {\nsource_labels = [\"__name__\"]\nregex = \"a\"\naction = \"drop\"\n}\nrule {\ntarget_label = \"y\"\nreplacement = \"new\"\n}",
         );
-        let mut passed = setup.tap().open(component::Wanted::default());
+        let mut passed = setup.tap().subscribe(component::TapFilter::default());
         exports.receiver.consume(batch());
         let mut seen: Vec<_> = std::iter::from_fn(|| passed.try_recv().ok()).collect();
         seen.sort_by_key(|seen| !seen.is_dropped());
         assert!(seen.len() == 2 && seen[0].is_dropped() && seen[1].is_changed(), "{seen:?}");
-        let went = &seen[1].went.as_ref().unwrap()[0];
-        assert_eq!((went.labels.get("y"), &*went.text), (Some("new"), "2"));
+        let output = &seen[1].output.as_ref().unwrap()[0];
+        assert_eq!((output.labels.get("y"), &*output.text), (Some("new"), "2"));
         assert_eq!((collected.len(), collected.batches()[0].len()), (1, 1));
     }
 
     #[test]
     fn new_rules_apply_from_next_batch() {
-        let Stage { component, exports, collected, to, setup } = built("");
+        let Stage { component, exports, collected, to, setup } = build_stage("");
         exports.receiver.consume(batch());
         let drop_all = "rule {\nsource_labels = [\"__name__\"]\nregex = \".*\"\naction = \"drop\"\n}";
         component.update(&arguments(drop_all, &to), &setup).unwrap();
@@ -233,7 +234,7 @@ mod tests {
 
     #[test]
     fn unchanged_layout_is_forwarded_as_is() {
-        let Stage { exports, collected, .. } = built("");
+        let Stage { exports, collected, .. } = build_stage("");
         let batch = batch();
         exports.receiver.consume(batch.clone());
         assert!(Arc::ptr_eq(&collected.batches()[0].layout, &batch.layout));
@@ -242,16 +243,17 @@ mod tests {
     #[test]
     fn collisions_and_invalid_names_are_reported_once() {
         let rules = "rule {\nsource_labels = [\"x\"]\ntarget_label = \"$1\"\n}\nrule {\nregex = \"x|__name__\"\naction = \"labeldrop\"\n}";
-        let Stage { exports, collected, setup, .. } = built(rules);
+        let Stage { exports, collected, setup, .. } = build_stage(rules);
         (0..2).for_each(|_| exports.receiver.consume(batch()));
         assert_eq!(collected.batches().iter().map(Batch::len).collect::<Vec<_>>(), [1, 1]);
-        let told = setup.health().get().message;
-        assert_eq!(told.matches("multiple series are relabeled to {}").count(), 1, "{told}");
+        let message = setup.health().get().message;
+        assert_eq!(message.matches("multiple series are relabeled to {}").count(), 1, "{message}");
         assert_eq!(
-            told.matches("rule 1 is skipped for series where it would write the invalid label name \"1\"")
+            message
+                .matches("rule 1 is skipped for series where it would write the invalid label name \"1\"")
                 .count(),
             1,
-            "{told}"
+            "{message}"
         );
     }
 
@@ -262,12 +264,12 @@ mod tests {
             syntax::decode_str::<Arguments>(&format!("forward_to = [to]\n{source}"), &scope)
                 .map_err(|error| error.to_string())
         };
-        for taken in [
+        for valid in [
             "max_cache_size = 0\ncache_ttl = \"10m\"",
             "cache_ttl = \"10m\"",
             "max_cache_size = 5\ncache_ttl = \"1s\"",
         ] {
-            assert!(decode(taken).is_ok(), "{taken}");
+            assert!(decode(valid).is_ok(), "{valid}");
         }
         assert!(decode("max_cache_size = 0").unwrap_err().contains("one of max_cache_size and cache_ttl"));
         assert!(decode("max_cache_size = 0\ncache_ttl = \"59s\"").unwrap_err().contains("cache_ttl is 59s"));
@@ -276,7 +278,7 @@ mod tests {
     #[test]
     fn invalid_rules_are_rejected_on_decode() {
         let scope = Scope::new().with("to", MetricsReceiver::new("to").to_value());
-        let wrong = "forward_to = [to]\nrule {\nregex = \"(\"\n}";
-        assert!(syntax::decode_str::<Arguments>(wrong, &scope).is_err());
+        let invalid = "forward_to = [to]\nrule {\nregex = \"(\"\n}";
+        assert!(syntax::decode_str::<Arguments>(invalid, &scope).is_err());
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use component::{Absent, Target, Why};
+use component::{Target, Unsupported, UnsupportedReason};
 use syntax::Block;
 
 use crate::ProfilesReceiver;
@@ -137,9 +137,9 @@ pub struct DebugInfo {
 /// The `pyroscope.ebpf` component.
 pub struct Ebpf;
 
-impl Absent for Ebpf {
+impl Unsupported for Ebpf {
     const NAME: &'static str = "pyroscope.ebpf";
-    const WHY: Why = Why::Missing(
+    const REASON: UnsupportedReason = UnsupportedReason::NotImplemented(
         "eBPF profiling is not implemented: run Alloy's pyroscope.ebpf next to this collector, or use \
          pyroscope.scrape for programs that expose pprof endpoints",
     );

@@ -58,6 +58,6 @@ impl Transform for Enrich {
     }
 
     fn apply(&self, profile: Profile, next: &Fanout<Profiles>) {
-        next.consume(Profile { labels: self.0.enriched(&profile.labels), ..profile });
+        next.consume(Profile { labels: self.0.enrich(&profile.labels), ..profile });
     }
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use component::{Absent, Target, Why};
+use component::{Target, Unsupported, UnsupportedReason};
 use syntax::Block;
 
 use crate::ProfilesReceiver;
@@ -65,9 +65,9 @@ pub struct ProfilingConfig {
 /// The `pyroscope.java` component.
 pub struct Java;
 
-impl Absent for Java {
+impl Unsupported for Java {
     const NAME: &'static str = "pyroscope.java";
-    const WHY: Why = Why::Missing(
+    const REASON: UnsupportedReason = UnsupportedReason::NotImplemented(
         "Java profiling is not implemented: start the programs with Pyroscope's Java agent and point it \
          at pyroscope.receive_http",
     );

@@ -11,23 +11,23 @@ pub mod relabel;
 pub mod scrape;
 pub mod write;
 
-use component::{Idle, Receiver, Registration, Transformer};
+use component::{Receiver, Registration, TransformComponent, UnsupportedComponent};
 use model::profiles::Profiles;
-use push_source::Pushing;
-use sink::Writing;
+use push_source::PushComponent;
+use sink::WriterComponent;
 
 /// A destination for profiles.
 pub type ProfilesReceiver = Receiver<Profiles>;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
-    Registration::of::<Idle<ebpf::Ebpf>>(),
-    Registration::of::<Transformer<enrich::Enrich>>(),
-    Registration::of::<Idle<java::Java>>(),
-    Registration::of::<Pushing<receive_http::ReceiveHttp>>(),
-    Registration::of::<Transformer<relabel::Relabel>>(),
+    Registration::of::<UnsupportedComponent<ebpf::Ebpf>>(),
+    Registration::of::<TransformComponent<enrich::Enrich>>(),
+    Registration::of::<UnsupportedComponent<java::Java>>(),
+    Registration::of::<PushComponent<receive_http::ReceiveHttp>>(),
+    Registration::of::<TransformComponent<relabel::Relabel>>(),
     Registration::of::<scrape::Scrape>(),
-    Registration::of::<Writing<write::Write>>(),
+    Registration::of::<WriterComponent<write::Write>>(),
 ];
 
 /// Returns the current time in milliseconds since the epoch.

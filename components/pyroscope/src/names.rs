@@ -10,15 +10,15 @@ pub(crate) const NAME: &str = "__name__";
 pub(crate) const SERVICE: &str = "service_name";
 
 /// The characters to percent-encode in a query value: all but the unreserved ones.
-const KEPT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const QUERY_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// Percent-encodes a query value.
-pub(crate) fn escaped(text: &str) -> String {
-    utf8_percent_encode(text, KEPT).to_string()
+pub(crate) fn percent_encode(text: &str) -> String {
+    utf8_percent_encode(text, QUERY_ENCODE_SET).to_string()
 }
 
 /// Decodes a query value, in which `+` means a space.
-pub(crate) fn unescaped(value: &str) -> String {
+pub(crate) fn percent_decode(value: &str) -> String {
     percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
     let (name, mut rest) = text.split_once('{').unwrap_or((text, ""));
     let name = name.trim();
     if name.is_empty() {
-        return Err(format!("{text:.200?} has no application name", text = model::Short(&text)));
+        return Err(format!("{text:.200?} has no application name", text = model::Truncated(&text)));
     }
     let mut labels = LabelsBuilder::default();
     labels.set(NAME, name);
@@ -42,8 +42,8 @@ pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
         if !is_name(label) {
             return Err(format!(
                 "{label:.200?} in {text:.200?} is not a valid label name",
-                label = model::Short(&label),
-                text = model::Short(&text)
+                label = model::Truncated(&label),
+                text = model::Truncated(&text)
             ));
         }
         labels.set(label, after[..end].trim());
@@ -53,8 +53,8 @@ pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
 }
 
 fn is_name(name: &str) -> bool {
-    let belongs = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'.';
-    !name.is_empty() && name.bytes().all(belongs)
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'.';
+    !name.is_empty() && name.bytes().all(is_allowed)
 }
 
 /// Formats labels in this syntax.
@@ -73,13 +73,13 @@ mod tests {
 
     #[test]
     fn label_sets_are_parsed_and_formatted_like_pyroscope() {
-        let again = |name: &str| parse(name).map(|labels| text(&labels.build()));
-        assert_eq!(again("app.cpu").unwrap(), "app.cpu{}");
-        assert_eq!(again(" app { zone = a , env=x=y}").unwrap(), "app{env=x=y,zone=a}");
-        assert_eq!(again("app{}").unwrap(), "app{}");
-        assert_eq!(again("app{a=1,b=2").unwrap(), "app{a=1}", "an unterminated pair must be ignored");
-        assert!(again("{a=b}").unwrap_err().contains("application name"));
-        assert!(again("app{a b=c}").unwrap_err().contains("a b"));
+        let round_trip = |name: &str| parse(name).map(|labels| text(&labels.build()));
+        assert_eq!(round_trip("app.cpu").unwrap(), "app.cpu{}");
+        assert_eq!(round_trip(" app { zone = a , env=x=y}").unwrap(), "app{env=x=y,zone=a}");
+        assert_eq!(round_trip("app{}").unwrap(), "app{}");
+        assert_eq!(round_trip("app{a=1,b=2").unwrap(), "app{a=1}", "an unterminated pair must be ignored");
+        assert!(round_trip("{a=b}").unwrap_err().contains("application name"));
+        assert!(round_trip("app{a b=c}").unwrap_err().contains("a b"));
     }
 
     proptest::proptest! {

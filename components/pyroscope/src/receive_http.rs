@@ -14,11 +14,11 @@ use model::flow::Consume as _;
 use model::profiles::{Profile, Profiles, Upload};
 use model::{Labels, LabelsBuilder};
 use net::server::{HttpServerConfig, ReadError, Reply, ReplyBody, RequestBody, ServerConfig};
-use net::{BodyEncoding, UnpackError};
+use net::{BodyEncoding, DecompressError};
 use prometheus::IntCounterVec;
 use prost::Message as _;
 use proto::wire::{Malformed, Reader};
-use push_source::{Intake, Push, Refusal};
+use push_source::{Push, PushState, Rejection};
 use syntax::Block;
 
 use crate::messages::PushRequest;
@@ -63,7 +63,7 @@ enum Route {
 }
 
 impl Route {
-    fn of(path: &str) -> Option<Self> {
+    fn from_path(path: &str) -> Option<Self> {
         match path {
             "/push.v1.PusherService/Push" => Some(Self::Push),
             "/ingest" => Some(Self::Ingest),
@@ -92,7 +92,7 @@ impl Push for ReceiveHttp {
         vec![arguments.server.http.clone()]
     }
 
-    fn shutdown_within(arguments: &Arguments) -> Duration {
+    fn shutdown_timeout(arguments: &Arguments) -> Duration {
         arguments.server.graceful_shutdown_timeout
     }
 
@@ -103,14 +103,14 @@ impl Push for ReceiveHttp {
     fn update(&self, _: &Arguments) {}
 
     fn route(path: &str) -> &'static str {
-        match Route::of(path) {
+        match Route::from_path(path) {
             Some(Route::Push) => "push_v1_pusherservice",
             Some(Route::Ingest) => "ingest",
             None => "other",
         }
     }
 
-    fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(handle_request(intake, request))
     }
 
@@ -125,15 +125,15 @@ pub struct DebugInfo {
     listening_on: String,
 }
 
-async fn handle_request(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
-    let Some(route) = Route::of(request.uri().path()) else {
-        return push_source::text(
+async fn handle_request(intake: Arc<PushState<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
+    let Some(route) = Route::from_path(request.uri().path()) else {
+        return push_source::text_response(
             StatusCode::NOT_FOUND,
             "profiles are accepted at /push.v1.PusherService/Push and /ingest",
         );
     };
     let is_json = content_type(request.headers()).starts_with(JSON);
-    match take(&intake, route, request).await {
+    match accept_request(&intake, route, request).await {
         Ok(()) => {
             // A push call is acknowledged with an empty message.
             let mut reply = Response::new(if is_json { ReplyBody::from("{}") } else { ReplyBody::default() });
@@ -143,12 +143,12 @@ async fn handle_request(intake: Arc<Intake<ReceiveHttp>>, request: Request<Reque
             }
             reply
         }
-        Err(refusal) => {
-            intake.push.rejected.with_label_values(&[refusal.reason()]).inc();
-            tracing::debug!(component_id = &*intake.id, error = %refusal, "rejected a request");
+        Err(rejection) => {
+            intake.push.rejected.with_label_values(&[rejection.reason()]).inc();
+            tracing::debug!(component_id = &*intake.id, error = %rejection, "rejected a request");
             match route {
-                Route::Push => call_error(&refusal),
-                Route::Ingest => refusal.reply(),
+                Route::Push => call_error(&rejection),
+                Route::Ingest => rejection.to_response(),
             }
         }
     }
@@ -156,50 +156,50 @@ async fn handle_request(intake: Arc<Intake<ReceiveHttp>>, request: Request<Reque
 
 /// Converts a rejection to a Connect error, whose code clients act on
 /// (<https://connectrpc.com/docs/protocol#error-codes>).
-fn call_error(refusal: &Refusal) -> Reply {
-    let mut reply = refusal.reply();
+fn call_error(rejection: &Rejection) -> Reply {
+    let mut reply = rejection.to_response();
     let code = match reply.status() {
         StatusCode::SERVICE_UNAVAILABLE => "unavailable",
         StatusCode::REQUEST_TIMEOUT => "deadline_exceeded",
         StatusCode::METHOD_NOT_ALLOWED | StatusCode::UNSUPPORTED_MEDIA_TYPE => "unimplemented",
         _ => "invalid_argument",
     };
-    let body = serde_json::json!({ "code": code, "message": refusal.to_string() });
+    let body = serde_json::json!({ "code": code, "message": rejection.to_string() });
     reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
     *reply.body_mut() = body.to_string().into();
     reply
 }
 
-async fn take(
-    intake: &Arc<Intake<ReceiveHttp>>,
+async fn accept_request(
+    intake: &Arc<PushState<ReceiveHttp>>,
     route: Route,
     request: Request<RequestBody>,
-) -> Result<(), Refusal> {
+) -> Result<(), Rejection> {
     if request.method() != Method::POST {
-        return Err(Refusal::Method);
+        return Err(Rejection::Method);
     }
-    intake.ask_for_room(())?; // Check before the body is read into memory.
-    let encoding = BodyEncoding::of(request.headers())
-        .map_err(|other| Refusal::Malformed(format!("Content-Encoding {other:?} not supported")))?;
+    intake.check_capacity(())?; // Check before the body is read into memory.
+    let encoding = BodyEncoding::from_headers(request.headers())
+        .map_err(|other| Rejection::Malformed(format!("Content-Encoding {other:?} not supported")))?;
     let (head, body) = intake.read(request, MAX_BYTES).await?;
-    let taken = intake.process(body, usize::MAX, move |intake, body| {
-        let body = Bytes::from(encoding.unpack(body, MAX_BYTES).map_err(malformed)?.into_owned());
+    let processing = intake.process(body, usize::MAX, move |intake, body| {
+        let body = Bytes::from(encoding.decompress(body, MAX_BYTES).map_err(malformed)?.into_owned());
         let profiles = match route {
-            Route::Push => pushed(&head.headers, body)?,
-            Route::Ingest => vec![ingested(head.uri.query().unwrap_or_default(), &head.headers, body)?],
+            Route::Push => decode_push(&head.headers, body)?,
+            Route::Ingest => vec![decode_ingest(head.uri.query().unwrap_or_default(), &head.headers, body)?],
         };
-        intake.ask_for_room(())?;
-        let next = intake.next();
+        intake.check_capacity(())?;
+        let next = intake.downstream();
         profiles.into_iter().for_each(|profile| next.consume(profile));
         Ok(())
     });
-    taken.await
+    processing.await
 }
 
-fn malformed(error: UnpackError) -> Refusal {
+fn malformed(error: DecompressError) -> Rejection {
     match error {
-        UnpackError::TooLarge(limit) => Refusal::Unread(ReadError::TooLarge { limit }),
-        other => Refusal::Malformed(other.to_string()),
+        DecompressError::TooLarge(limit) => Rejection::BodyRead(ReadError::TooLarge { limit }),
+        other => Rejection::Malformed(other.to_string()),
     }
 }
 
@@ -208,18 +208,18 @@ fn content_type(headers: &HeaderMap) -> &str {
 }
 
 /// Decodes the profiles of a push request.
-fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
+fn decode_push(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Rejection> {
     let media = content_type(headers).split(';').next().unwrap_or_default().trim();
-    let malformed = |error: &dyn Display| Refusal::Malformed(format!("invalid push request: {error}"));
+    let malformed = |error: &dyn Display| Rejection::Malformed(format!("invalid push request: {error}"));
     let size = body.len();
     let items = || match media {
-        JSON => Ok(push_source::json_items(&body)),
+        JSON => Ok(push_source::count_json_items(&body)),
         _ => protobuf_items(&body).map_err(|error| malformed(&error)),
     };
     // Each item takes at least one byte, so small requests need no counting pass.
     if size > MAX_ITEMS && items()? > MAX_ITEMS {
         let text = format!("more than {MAX_ITEMS} series, labels and profiles; send smaller requests");
-        return Err(Refusal::ExpandsTooMuch(text));
+        return Err(Rejection::ExpandsTooMuch(text));
     }
     let request: PushRequest = match media {
         JSON => serde_json::from_slice(&body).map_err(|error| malformed(&error))?,
@@ -228,7 +228,7 @@ fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
         }
         other => {
             let text = format!("unsupported Content-Type {other:?}: send application/proto or {JSON}");
-            return Err(Refusal::Unsupported(text));
+            return Err(Rejection::Unsupported(text));
         }
     };
     let sizes = request.series.iter().map(|series| {
@@ -269,16 +269,16 @@ fn protobuf_items(body: &[u8]) -> Result<usize, Malformed> {
 
 /// Decodes an SDK upload. A request without a name is rejected; Alloy accepts it, but Pyroscope then rejects
 /// it.
-fn ingested(query: &str, headers: &HeaderMap, body: Bytes) -> Result<Profile, Refusal> {
+fn decode_ingest(query: &str, headers: &HeaderMap, body: Bytes) -> Result<Profile, Rejection> {
     let (mut name, mut rest) = (None, Vec::new());
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         match pair.strip_prefix("name=") {
-            Some(value) => name = Some(names::unescaped(value)),
+            Some(value) => name = Some(names::percent_decode(value)),
             None => rest.push(pair),
         }
     }
-    let name = name.ok_or_else(|| Refusal::Malformed("the query has no `name`".to_owned()))?;
-    let labels = with_service(names::parse(&name).map_err(Refusal::Malformed)?);
+    let name = name.ok_or_else(|| Rejection::Malformed("the query has no `name`".to_owned()))?;
+    let labels = with_service(names::parse(&name).map_err(Rejection::Malformed)?);
     let upload = Upload { query: rest.join("&").into(), content_type: content_type(headers).into() };
     Ok(Profile { time: now(), labels, id: "".into(), body, upload: Some(Arc::new(upload)) })
 }
@@ -303,38 +303,42 @@ mod tests {
     #[test]
     fn upload_keeps_query_and_gets_service_name() {
         let query = "from=1&name=app.cpu%7Benv%3Da+b%7D&until=2&spyName=gospy";
-        let profile = ingested(query, &headers("binary/octet-stream"), Bytes::from_static(b"x")).unwrap();
+        let profile =
+            decode_ingest(query, &headers("binary/octet-stream"), Bytes::from_static(b"x")).unwrap();
         assert_eq!(profile.labels.to_string(), r#"{__name__="app.cpu", env="a b", service_name="app.cpu"}"#);
         let upload = profile.upload.unwrap();
         assert_eq!(
             (&*upload.query, &*upload.content_type),
             ("from=1&until=2&spyName=gospy", "binary/octet-stream")
         );
-        let named = ingested("name=app{service_name=web}", &headers(""), Bytes::new()).unwrap();
+        let named = decode_ingest("name=app{service_name=web}", &headers(""), Bytes::new()).unwrap();
         assert_eq!(named.labels.get(APP_NAME), Some("app"));
     }
 
     #[test]
     fn push_accepts_json() {
         let body = r#"{"series": [{"labels": [{"name": "__name__", "value": "cpu"}], "samples": [{"rawProfile": "cHByb2Y=", "ID": "7"}]}]}"#;
-        let profiles = pushed(&headers("application/json; charset=utf-8"), Bytes::from(body)).unwrap();
+        let profiles = decode_push(&headers("application/json; charset=utf-8"), Bytes::from(body)).unwrap();
         assert_eq!((&profiles[0].body[..], &*profiles[0].id), (&b"pprof"[..], "7"));
         assert_eq!(profiles[0].labels.get(SERVICE), Some("cpu"));
     }
 
     #[test]
     fn malformed_requests_are_rejected_with_a_reason() {
-        let refused = |profile: Result<Profile, Refusal>| profile.unwrap_err().to_string();
-        assert!(refused(ingested("from=1", &headers(""), Bytes::new())).contains("name"));
-        assert!(refused(ingested("name={a=b}", &headers(""), Bytes::new())).contains("application name"));
-        let grpc = pushed(&headers("application/grpc"), Bytes::new()).unwrap_err();
+        let rejection_message = |profile: Result<Profile, Rejection>| profile.unwrap_err().to_string();
+        assert!(rejection_message(decode_ingest("from=1", &headers(""), Bytes::new())).contains("name"));
+        assert!(
+            rejection_message(decode_ingest("name={a=b}", &headers(""), Bytes::new()))
+                .contains("application name")
+        );
+        let grpc = decode_push(&headers("application/grpc"), Bytes::new()).unwrap_err();
         assert!(grpc.to_string().contains("application/grpc"), "{grpc}");
         let reply = call_error(&grpc);
         assert_eq!(
             (reply.status().as_u16(), &reply.headers()[CONTENT_TYPE]),
             (415, &HeaderValue::from_static(JSON))
         );
-        assert!(pushed(&headers("application/proto"), Bytes::from_static(b"\xff")).is_err());
+        assert!(decode_push(&headers("application/proto"), Bytes::from_static(b"\xff")).is_err());
     }
 
     #[test]
@@ -344,28 +348,28 @@ mod tests {
             format!(r#"{{"series":[{{"labels":{labels},"samples":[{}{{}}]}}]}}"#, "{},".repeat(999));
         let empty_series = b"\x0a\x00".repeat(MAX_ITEMS + 1);
         for (content_type, body) in [(JSON, repeated.into_bytes()), ("application/proto", empty_series)] {
-            let rejection = pushed(&headers(content_type), body.into()).map(|profiles| profiles.len());
-            assert_eq!(rejection.unwrap_err().reply().status(), 413, "{content_type}");
+            let rejection = decode_push(&headers(content_type), body.into()).map(|profiles| profiles.len());
+            assert_eq!(rejection.unwrap_err().to_response().status(), 413, "{content_type}");
         }
     }
 
     #[tokio::test]
     async fn under_backpressure_a_request_is_rejected_with_503() {
         use component::{Component as _, Services};
-        use model::flow::Room;
+        use model::flow::Capacity;
         use syntax::{Scope, ToValue as _};
 
-        let queue = testkit::Collected::default();
+        let queue = testkit::MockQueue::default();
         let (profiles, to) = (testkit::CollectedProfiles::with(queue.clone()), ProfilesReceiver::new("to"));
         to.fill(profiles.clone());
         let source = "forward_to = [to]\nhttp {\nlisten_address = \"127.0.0.1\"\nlisten_port = 0\n}";
         let arguments = syntax::decode_str(source, &Scope::new().with("to", to.to_value())).unwrap();
         let setup = Setup::detached("x", std::path::Path::new("/nowhere"), Services::default());
-        let (component, _) = push_source::Pushing::<ReceiveHttp>::build(arguments, &setup).unwrap();
+        let (component, _) = push_source::PushComponent::<ReceiveHttp>::build(arguments, &setup).unwrap();
         let client =
             net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
-        for (room, status, count) in [(Room::Full, 503, 0), (Room::Free, 200, 1)] {
-            queue.set_room(room);
+        for (room, status, count) in [(Capacity::Full, 503, 0), (Capacity::Available, 200, 1)] {
+            queue.set_capacity(room);
             let request = Request::post(format!("http://{}/ingest?name=app", component.address()));
             let response = client.send(request.body(Bytes::from_static(b"x").into()).unwrap()).await.unwrap();
             assert_eq!((response.status().as_u16(), profiles.len()), (status, count));

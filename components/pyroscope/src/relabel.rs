@@ -39,8 +39,8 @@ pub struct Exports {
 /// The `pyroscope.relabel` component for one set of rules.
 pub struct Relabel {
     rules: Arc<Rules>,
-    came: IntCounter,
-    went: IntCounter,
+    processed: IntCounter,
+    forwarded: IntCounter,
     dropped: IntCounter,
 }
 
@@ -55,8 +55,8 @@ impl Transform for Relabel {
         let counter = |name, help| setup.metrics().counter(name, help).map_err(BuildError::new);
         Ok(Self {
             rules: Arc::new(RuleBlock::compile(&arguments.rule).map_err(BuildError::new)?),
-            came: counter("pyroscope_relabel_profiles_processed", "Total number of profiles processed")?,
-            went: counter("pyroscope_relabel_profiles_written", "Total number of profiles forwarded")?,
+            processed: counter("pyroscope_relabel_profiles_processed", "Total number of profiles processed")?,
+            forwarded: counter("pyroscope_relabel_profiles_written", "Total number of profiles forwarded")?,
             dropped: counter(
                 "pyroscope_relabel_profiles_dropped",
                 "Total number of profiles dropped by relabeling rules",
@@ -73,13 +73,13 @@ impl Transform for Relabel {
     }
 
     fn apply(&self, profile: Profile, next: &Fanout<Profiles>) {
-        self.came.inc();
+        self.processed.inc();
         let mut labels = profile.labels.to_builder();
         // As in Alloy, a profile that arrives without labels is forwarded, but one that loses all is dropped.
         if !labels.is_empty() && (!self.rules.apply(&mut labels) || labels.is_empty()) {
             return self.dropped.inc();
         }
-        self.went.inc();
+        self.forwarded.inc();
         next.consume(Profile { labels: labels.build(), ..profile });
     }
 }
@@ -117,7 +117,7 @@ mod tests {
             relabel
                 .apply(Profile { time: 0, labels, id: "".into(), body: Bytes::new(), upload: None }, &next);
         }
-        let counts = [&relabel.came, &relabel.went, &relabel.dropped].map(IntCounter::get);
+        let counts = [&relabel.processed, &relabel.forwarded, &relabel.dropped].map(IntCounter::get);
         assert_eq!(counts, [3, 2, 1]);
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use component::Setup;
 use component::remote::Remote;
-use net::{Page, PageConfig};
+use net::{UrlPoller, UrlPollerConfig};
 use syntax::{Block, OptionalSecret};
 
 /// Polls an HTTP URL and exports the response body as a string.
@@ -12,7 +12,7 @@ use syntax::{Block, OptionalSecret};
 pub struct Arguments {
     /// The request to send and the polling interval.
     #[syntax(squash)]
-    pub page: PageConfig,
+    pub page: UrlPollerConfig,
     /// Whether to export the content as a secret, which hides it in the UI and the API.
     pub is_secret: bool,
 }
@@ -27,18 +27,18 @@ pub struct Exports {
 
 /// The `remote.http` implementation.
 pub struct Http {
-    page: Page,
+    page: UrlPoller,
     is_secret: bool,
 }
 
 impl Remote for Http {
     const NAME: &'static str = "remote.http";
-    const WHAT: &'static str = "page";
+    const VALUE_DESCRIPTION: &'static str = "page";
     type Arguments = Arguments;
     type Exports = Exports;
 
     fn new(Arguments { page, is_secret }: Arguments, _: &Setup) -> Result<Self, String> {
-        Ok(Self { page: Page::new(page)?, is_secret })
+        Ok(Self { page: UrlPoller::new(page)?, is_secret })
     }
 
     fn interval(&self) -> Option<Duration> {
@@ -48,7 +48,7 @@ impl Remote for Http {
     async fn read(&mut self) -> Result<Option<Exports>, String> {
         let Some(page) = self.page.fetch().await? else { return Ok(None) };
         let text = String::from_utf8_lossy(&page);
-        let make = if self.is_secret { OptionalSecret::hidden } else { OptionalSecret::plain };
-        Ok(Some(Exports { content: make(text.trim()) }))
+        let wrap = if self.is_secret { OptionalSecret::hidden } else { OptionalSecret::plain };
+        Ok(Some(Exports { content: wrap(text.trim()) }))
     }
 }

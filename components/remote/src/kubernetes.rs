@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::remote::{Remote, check_intervals};
-use component::{Permission, Place, Setup};
+use component::{Permission, PermissionScope, Setup};
 use kubernetes::object::{ConfigMap, Object, Secret};
-use kubernetes::{Api, ClientArguments, Watches, right};
+use kubernetes::{Api, ClientArguments, Watches, permission_hint};
 use syntax::{Block, OptionalSecret};
 use tokio::time::timeout;
 
 /// Polls a Kubernetes Secret or ConfigMap and exports its data.
 #[derive(Block, Clone, Debug, PartialEq)]
-#[syntax(validate = "Arguments::check")]
+#[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// Namespace of the object. Must not be empty.
     #[syntax(required)]
@@ -34,7 +34,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    fn check(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         for (name, text) in [("namespace", &self.namespace), ("name", &self.name)] {
             if text.is_empty() || text.contains('/') {
                 return Err(format!("{name} {text:?} is not a valid Kubernetes name"));
@@ -53,7 +53,7 @@ pub struct Exports {
 }
 
 /// A kind of Kubernetes object that contains key-value data.
-pub trait Holder: Object {
+pub trait DataObject: Object {
     /// The name of the component that reads this kind.
     const COMPONENT: &'static str;
     /// The name of the kind in messages.
@@ -63,7 +63,7 @@ pub trait Holder: Object {
     fn values(self) -> BTreeMap<String, OptionalSecret>;
 }
 
-impl Holder for Secret {
+impl DataObject for Secret {
     const COMPONENT: &'static str = "remote.kubernetes.secret";
     const KIND: &'static str = "secret";
 
@@ -72,7 +72,7 @@ impl Holder for Secret {
     }
 }
 
-impl Holder for ConfigMap {
+impl DataObject for ConfigMap {
     const COMPONENT: &'static str = "remote.kubernetes.configmap";
     const KIND: &'static str = "ConfigMap";
 
@@ -82,29 +82,30 @@ impl Holder for ConfigMap {
 }
 
 /// Reads a Kubernetes object of the kind `H`.
-pub struct Held<H> {
+pub struct ObjectReader<H> {
     arguments: Arguments,
     /// The API client, which is kept so that each read does not authenticate again.
     api: Arc<Api>,
-    holder: PhantomData<fn() -> H>,
+    kind: PhantomData<fn() -> H>,
 }
 
-impl<H: Holder> Remote for Held<H> {
+impl<H: DataObject> Remote for ObjectReader<H> {
     const NAME: &'static str = H::COMPONENT;
-    const WHAT: &'static str = H::KIND;
+    const VALUE_DESCRIPTION: &'static str = H::KIND;
     type Arguments = Arguments;
     type Exports = Exports;
 
     fn permissions(arguments: Option<&Arguments>) -> Vec<Permission> {
-        let place = arguments.map_or(Place::Everywhere, |known| Place::Namespace(known.namespace.clone()));
-        let names = arguments.map(|known| known.name.clone()).into_iter().collect();
+        let scope = arguments
+            .map_or(PermissionScope::Cluster, |args| PermissionScope::Namespace(args.namespace.clone()));
+        let names = arguments.map(|args| args.name.clone()).into_iter().collect();
         let resource = H::RESOURCE.plural;
-        vec![Permission { verbs: &["get"], names, ..Permission::watch("", resource, place) }]
+        vec![Permission { verbs: &["get"], names, ..Permission::watch("", resource, scope) }]
     }
 
     fn new(arguments: Arguments, _: &Setup) -> Result<Self, String> {
         let api = Watches::shared().api(&arguments.client.access());
-        Ok(Self { arguments, api, holder: PhantomData })
+        Ok(Self { arguments, api, kind: PhantomData })
     }
 
     fn interval(&self) -> Option<Duration> {
@@ -116,17 +117,17 @@ impl<H: Holder> Remote for Held<H> {
     }
 }
 
-async fn read<H: Holder>(api: &Arc<Api>, arguments: &Arguments) -> Result<Exports, String> {
+async fn read<H: DataObject>(api: &Arc<Api>, arguments: &Arguments) -> Result<Exports, String> {
     let Arguments { namespace, name, poll_timeout, .. } = arguments;
     let object = timeout(*poll_timeout, api.object::<H>(namespace, name)).await;
     match object {
         Ok(Ok(object)) => Ok(Exports { data: object.values() }),
-        Ok(Err(refusal)) => {
-            let remedy = match refusal.status {
-                Some(403) => format!("; {}", right(H::RESOURCE, namespace, &["get"])),
+        Ok(Err(rejection)) => {
+            let remedy = match rejection.status {
+                Some(403) => format!("; {}", permission_hint(H::RESOURCE, namespace, &["get"])),
                 _ => String::new(),
             };
-            Err(format!("{} {namespace}/{name}: {refusal}{remedy}", H::KIND))
+            Err(format!("{} {namespace}/{name}: {rejection}{remedy}", H::KIND))
         }
         Err(_) => Err(format!("{} {namespace}/{name}: no response within {poll_timeout:?}", H::KIND)),
     }

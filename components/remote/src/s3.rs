@@ -12,13 +12,13 @@ use prometheus::{IntCounter, IntGauge};
 use syntax::{Block, OptionalSecret, Secret};
 
 /// The maximum object size, far more than configuration content needs.
-const MAX_OBJECT: usize = 16 << 20;
+const MAX_OBJECT_BYTES: usize = 16 << 20;
 /// The request timeout.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Polls an object in Amazon S3 or a compatible service and exports its content as a string.
 #[derive(Block, Clone, Debug, PartialEq)]
-#[syntax(validate = "Arguments::check")]
+#[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// Location of the object, in the form `s3://bucket/path/to/file`.
     #[syntax(required)]
@@ -54,7 +54,7 @@ pub struct S3Client {
 }
 
 impl Arguments {
-    fn check(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         if self.poll_frequency <= Duration::from_secs(30) {
             return Err("poll_frequency must be greater than 30s".to_owned());
         }
@@ -82,7 +82,7 @@ impl Arguments {
             endpoint => endpoint.trim_end_matches('/').to_owned(),
         };
         let (scheme, host) = base.split_once("://").ok_or("endpoint is not a URL; use https://host:port")?;
-        let key = utf8_percent_encode(key, crate::IN_PATH);
+        let key = utf8_percent_encode(key, crate::PATH_ENCODE_SET);
         // Like the AWS tools, use path style for IP addresses, which have no subdomains, and for bucket names
         // with dots, which a wildcard certificate does not cover.
         let is_address = base.parse::<HttpUrl>().is_ok_and(|base| base.parsed().domain().is_none());
@@ -113,7 +113,7 @@ pub struct S3 {
 
 impl Remote for S3 {
     const NAME: &'static str = "remote.s3";
-    const WHAT: &'static str = "object";
+    const VALUE_DESCRIPTION: &'static str = "object";
     type Arguments = Arguments;
     type Exports = Exports;
 
@@ -131,7 +131,7 @@ impl Remote for S3 {
         };
         let cloud = CloudAuthConfig { sigv4: Some(sigv4), ..CloudAuthConfig::default() };
         let tls_config = TlsConfig { insecure_skip_verify: *disable_ssl, ..TlsConfig::default() };
-        let proxy = net::ProxyConfig::of_environment();
+        let proxy = net::ProxyConfig::from_environment();
         let config = HttpClientConfig { tls_config, proxy, ..HttpClientConfig::default() };
         let client = Client::with_cloud_auth(&config, &cloud, ClientOptions::default());
         let metrics = setup.metrics();
@@ -154,26 +154,26 @@ impl Remote for S3 {
     }
 
     async fn read(&mut self) -> Result<Option<Exports>, String> {
-        let read = tokio::time::timeout(PATIENCE, self.object()).await;
-        let read = read.unwrap_or_else(|_| Err(format!("no response within {PATIENCE:?}")));
+        let read = tokio::time::timeout(REQUEST_TIMEOUT, self.get_object()).await;
+        let read = read.unwrap_or_else(|_| Err(format!("no response within {REQUEST_TIMEOUT:?}")));
         let text = read.map_err(|error| {
             self.errors.inc();
             format!("{}: {error}", self.arguments.path)
         })?;
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         self.last_accessed.set(i64::try_from(now.as_secs()).unwrap_or_default());
-        let make = if self.arguments.is_secret { OptionalSecret::hidden } else { OptionalSecret::plain };
-        Ok(Some(Exports { content: make(text) }))
+        let wrap = if self.arguments.is_secret { OptionalSecret::hidden } else { OptionalSecret::plain };
+        Ok(Some(Exports { content: wrap(text) }))
     }
 }
 
 impl S3 {
-    async fn object(&self) -> Result<String, String> {
+    async fn get_object(&self) -> Result<String, String> {
         let uri = self.url.to_uri().map_err(|error| error.to_string())?;
         let request = Request::get(uri).body(Full::default()).map_err(|error| error.to_string())?;
         let response = self.client.send(request).await.map_err(|error| error.to_string())?;
         let status = response.status();
-        let body = net::read_body(response, MAX_OBJECT).await.map_err(|error| error.to_string())?;
+        let body = net::read_body(response, MAX_OBJECT_BYTES).await.map_err(|error| error.to_string())?;
         let body = String::from_utf8_lossy(&body).into_owned();
         match status {
             StatusCode::OK => Ok(body),
@@ -189,8 +189,8 @@ fn reason(body: &str) -> String {
         let (_, rest) = body.split_once(&format!("<{name}>"))?;
         rest.split_once(&format!("</{name}>")).map(|(text, _)| text)
     };
-    let told: Vec<&str> = ["Code", "Message"].into_iter().filter_map(part).collect();
-    if told.is_empty() { String::new() } else { format!(": {}", told.join(": ")) }
+    let parts: Vec<&str> = ["Code", "Message"].into_iter().filter_map(part).collect();
+    if parts.is_empty() { String::new() } else { format!(": {}", parts.join(": ")) }
 }
 
 #[cfg(test)]
@@ -208,14 +208,17 @@ mod tests {
             url("path = \"s3://b/a folder/f+1.txt\"\nclient { region = \"eu-west-1\" }"),
             "https://b.s3.eu-west-1.amazonaws.com/a%20folder/f%2B1.txt"
         );
-        let own = "client {\nendpoint = \"http://minio:9000/\"\nuse_path_style = true\n}";
-        assert_eq!(url(&format!("path = \"s3://b/f\"\n{own}")), "http://minio:9000/b/f");
+        let custom_endpoint = "client {\nendpoint = \"http://minio:9000/\"\nuse_path_style = true\n}";
+        assert_eq!(url(&format!("path = \"s3://b/f\"\n{custom_endpoint}")), "http://minio:9000/b/f");
         let address = "path = \"s3://b/f\"\nclient { endpoint = \"http://127.0.0.1:9000\" }";
         assert_eq!(url(address), "http://127.0.0.1:9000/b/f");
         let dotted = "path = \"s3://a.b/f\"\nclient { region = \"cn-north-1\" }";
         assert_eq!(url(dotted), "https://s3.cn-north-1.amazonaws.com.cn/a.b/f");
-        for wrong in ["s3://b", "s3:///f", "b/f", "https://b/f"] {
-            assert!(url(&format!("path = {wrong:?}")).contains("use s3://bucket/path/to/file"), "{wrong}");
+        for invalid in ["s3://b", "s3:///f", "b/f", "https://b/f"] {
+            assert!(
+                url(&format!("path = {invalid:?}")).contains("use s3://bucket/path/to/file"),
+                "{invalid}"
+            );
         }
     }
 

@@ -18,23 +18,23 @@ use serde_json::Value;
 use syntax::{Block, Secret};
 use tokio::time::{Instant, sleep, timeout};
 
-use clouds::Clouds;
+use clouds::CloudProviders;
 pub use login::AuthBlock;
 
 /// The maximum response size. Vault accepts secrets of up to 1 MiB
 /// (<https://developer.hashicorp.com/vault/docs/internals/limits>).
-const MAX_ANSWER: usize = 4 << 20;
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
 /// The fraction of a token's lifetime after which it is renewed, as in Vault's own clients.
-const RENEWED_AFTER: f64 = 2.0 / 3.0;
+const RENEWAL_FRACTION: f64 = 2.0 / 3.0;
 /// The status for a token that is invalid or lacks permission.
-const REFUSED: &str = "403 Forbidden";
+const FORBIDDEN: &str = "403 Forbidden";
 /// The minimum time between renewals.
 const MIN_RENEWAL: Duration = Duration::from_secs(1);
 
 /// Reads a secret from a KV version 2 engine of HashiCorp Vault or OpenBao and exports its values. The
 /// component renews its token and can reread the secret periodically.
 #[derive(Block, Clone, Debug, PartialEq)]
-#[syntax(validate = "Arguments::check")]
+#[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// URL of the Vault server.
     #[syntax(required)]
@@ -74,7 +74,7 @@ pub struct VaultClient {
 }
 
 impl Arguments {
-    fn check(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         if self.auth.len() != 1 {
             let found = if self.auth.is_empty() { "none".to_owned() } else { self.auth.len().to_string() };
             return Err(format!("exactly one auth.* block must be specified; found {found}"));
@@ -82,11 +82,11 @@ impl Arguments {
         if self.client_options.timeout.is_zero() {
             return Err("client_options.timeout must be greater than 0".to_owned());
         }
-        self.place().map(drop)
+        self.mount_and_path().map(drop)
     }
 
     /// Returns the engine's mount path and the secret's path.
-    fn place(&self) -> Result<(&str, &str), String> {
+    fn mount_and_path(&self) -> Result<(&str, &str), String> {
         if !self.key.is_empty() {
             return Ok((&self.path, &self.key));
         }
@@ -111,7 +111,7 @@ pub struct Exports {
 pub struct Vault {
     arguments: Arguments,
     client: Client,
-    clouds: Clouds,
+    clouds: CloudProviders,
     token: Option<Token>,
     logins: IntCounter,
     renewals: IntCounter,
@@ -127,7 +127,7 @@ struct Token {
 
 impl Remote for Vault {
     const NAME: &'static str = "remote.vault";
-    const WHAT: &'static str = "secret";
+    const VALUE_DESCRIPTION: &'static str = "secret";
     type Arguments = Arguments;
     type Exports = Exports;
 
@@ -147,12 +147,12 @@ impl Remote for Vault {
                 .contains(&&*variable("VAULT_SKIP_VERIFY").to_lowercase()),
             ..TlsConfig::default()
         };
-        let proxy = net::ProxyConfig::of_environment();
+        let proxy = net::ProxyConfig::from_environment();
         let config = HttpClientConfig { tls_config, proxy, ..HttpClientConfig::default() };
         Ok(Self {
             client: Client::new(&config, ClientOptions::default()).map_err(|error| error.to_string())?,
             arguments,
-            clouds: Clouds::new(setup.data_path().to_owned()),
+            clouds: CloudProviders::new(setup.data_path().to_owned()),
             token: None,
             logins: counter(
                 "remote_vault_auth_total",
@@ -170,7 +170,7 @@ impl Remote for Vault {
     }
 
     fn interval(&self) -> Option<Duration> {
-        let reread = Some(self.arguments.reread_frequency).filter(|every| !every.is_zero());
+        let reread = Some(self.arguments.reread_frequency).filter(|interval| !interval.is_zero());
         let renewal = self.token.as_ref().and_then(|token| token.renew_at);
         let renewal = renewal.map(|at| at.saturating_duration_since(Instant::now()).max(MIN_RENEWAL));
         reread.into_iter().chain(renewal).min()
@@ -178,20 +178,20 @@ impl Remote for Vault {
 
     async fn read(&mut self) -> Result<Option<Exports>, String> {
         let token = self.token().await?;
-        let (store, secret) = self.arguments.place()?;
-        let path = format!("{}/data/{}", store.trim_matches('/'), secret.trim_matches('/'));
-        let answer = match self.ask(Method::GET, &path, None, Some(&token)).await {
-            Ok(answer) => answer,
+        let (mount, secret) = self.arguments.mount_and_path()?;
+        let path = format!("{}/data/{}", mount.trim_matches('/'), secret.trim_matches('/'));
+        let response = match self.request(Method::GET, &path, None, Some(&token)).await {
+            Ok(response) => response,
             Err(error) => {
                 // The token may have been revoked. Other errors, such as a missing secret, need no new login.
-                if error.contains(REFUSED) {
+                if error.contains(FORBIDDEN) {
                     self.token = None;
                 }
                 return Err(error);
             }
         };
         self.reads.inc();
-        let data = answer["data"]["data"]
+        let data = response["data"]["data"]
             .as_object()
             .ok_or_else(|| format!("the response for {path} contains no secret data"))?;
         let text = |(name, value): (&String, &Value)| Some((name.clone(), Secret::new(value.as_str()?)));
@@ -207,29 +207,31 @@ impl Vault {
                 self.token = Some(Token { text: text.clone(), renew_at });
                 return Ok(text);
             }
-            if let Ok(answer) = self.ask(Method::POST, "auth/token/renew-self", None, Some(&text)).await {
+            if let Ok(response) = self.request(Method::POST, "auth/token/renew-self", None, Some(&text)).await
+            {
                 self.renewals.inc();
-                return Ok(self.keep(text, &answer));
+                return Ok(self.store_token(text, &response));
             }
         }
         let [auth] = self.arguments.auth.as_slice() else {
             return Err("no auth block is configured".to_owned());
         };
         let auth = auth.clone();
-        let (text, answer) = auth.log_in(self).await?;
+        let (text, response) = auth.log_in(self).await?;
         self.logins.inc();
-        Ok(self.keep(text, &answer))
+        Ok(self.store_token(text, &response))
     }
 
-    fn keep(&mut self, text: Secret, answer: &Value) -> Secret {
-        let lasts = answer["auth"]["lease_duration"].as_f64().filter(|seconds| *seconds > 0.0);
-        let renew_at = lasts.map(|seconds| Instant::now() + Duration::from_secs_f64(seconds * RENEWED_AFTER));
+    fn store_token(&mut self, text: Secret, response: &Value) -> Secret {
+        let lease_seconds = response["auth"]["lease_duration"].as_f64().filter(|seconds| *seconds > 0.0);
+        let renew_at =
+            lease_seconds.map(|seconds| Instant::now() + Duration::from_secs_f64(seconds * RENEWAL_FRACTION));
         self.token = Some(Token { text: text.clone(), renew_at });
         text
     }
 
     /// Sends a request to a path under `/v1/`, retrying transient failures.
-    async fn ask(
+    async fn request(
         &self,
         method: Method,
         path: &str,
@@ -240,10 +242,10 @@ impl Vault {
             self.arguments.client_options;
         let mut attempt = 0;
         loop {
-            let asked = timeout(limit, self.once(&method, path, body.as_ref(), token)).await;
-            let asked = asked.unwrap_or_else(|_| Err((true, format!("no response within {limit:?}"))));
-            match asked {
-                Ok(answer) => return Ok(answer),
+            let result = timeout(limit, self.request_once(&method, path, body.as_ref(), token)).await;
+            let result = result.unwrap_or_else(|_| Err((true, format!("no response within {limit:?}"))));
+            match result {
+                Ok(response) => return Ok(response),
                 Err((true, _)) if attempt < max_retries => {
                     sleep(rand::random_range(min_retry_wait..=max_retry_wait.max(min_retry_wait))).await;
                     attempt += 1;
@@ -254,17 +256,17 @@ impl Vault {
     }
 
     /// Sends a request once. The flag in the error is true if the failure is retryable.
-    async fn once(
+    async fn request_once(
         &self,
         method: &Method,
         path: &str,
         body: Option<&Value>,
         token: Option<&Secret>,
     ) -> Result<Value, (bool, String)> {
-        let wrong = |error: &dyn std::fmt::Display| (false, error.to_string());
+        let permanent = |error: &dyn std::fmt::Display| (false, error.to_string());
         let server = self.arguments.server.as_written().trim_end_matches('/');
         // As in Vault's own clients, mounts, names and secret paths may contain any character.
-        let path = utf8_percent_encode(path, crate::IN_PATH);
+        let path = utf8_percent_encode(path, crate::PATH_ENCODE_SET);
         let mut request = Request::builder().method(method).uri(format!("{server}/v1/{path}"));
         request = request.header("x-vault-request", "true");
         if let Some(token) = token {
@@ -274,20 +276,20 @@ impl Vault {
             request = request.header("x-vault-namespace", &self.arguments.namespace);
         }
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
-        let request = request.body(Full::new(body)).map_err(|error| wrong(&error))?;
+        let request = request.body(Full::new(body)).map_err(|error| permanent(&error))?;
         let response = self.client.send(request).await.map_err(|error| (true, error.to_string()))?;
         let status = response.status();
-        let body = net::read_body(response, MAX_ANSWER).await.map_err(|error| wrong(&error))?;
-        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let body = net::read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| permanent(&error))?;
+        let response: Value = serde_json::from_slice(&body).unwrap_or_default();
         if status.is_success() {
-            return Ok(answer);
+            return Ok(response);
         }
         // An error body looks like `{"errors": ["permission denied"]}`.
-        let errors = answer["errors"].as_array().into_iter().flatten().filter_map(Value::as_str);
-        let told = errors.collect::<Vec<_>>().join("; ");
-        let told = if told.is_empty() { String::new() } else { format!(": {}", told.trim()) };
+        let errors = response["errors"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        let details = errors.collect::<Vec<_>>().join("; ");
+        let details = if details.is_empty() { String::new() } else { format!(": {}", details.trim()) };
         // 412 means that a replica has not caught up yet, and clients are expected to retry.
-        let is_passing = status.is_server_error() || status == StatusCode::PRECONDITION_FAILED;
-        Err((is_passing, format!("{status}{told}")))
+        let is_retryable = status.is_server_error() || status == StatusCode::PRECONDITION_FAILED;
+        Err((is_retryable, format!("{status}{details}")))
     }
 }

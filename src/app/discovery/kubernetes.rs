@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::kubernetes::object::{Object as _, Pod};
-use ::kubernetes::{Access, Api, PAGE, Page, Query, Refusal, Surroundings, right};
+use ::kubernetes::{Access, Api, HostEnvironment, PAGE_SIZE, Page, Query, RequestError, permission_hint};
 use anyhow::{Result, anyhow, bail};
 use async_trait::async_trait;
 use cluster::{DiscoveryError, PeerDiscovery};
@@ -24,7 +24,7 @@ const PORT_ANNOTATION: &str = "consul.hashicorp.com/auto-join-port";
 /// The page limit of a listing, well above any plausible cluster size.
 const MAX_PAGES: usize = 20;
 /// The request timeout.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An API client and its pod query.
 pub struct Kubernetes {
@@ -44,8 +44,8 @@ impl Kubernetes {
     ///
     /// # Errors
     /// An argument is unknown or invalid, or there is neither a kubeconfig nor an in-cluster configuration.
-    pub fn new(pairs: &Pairs, around: Surroundings) -> Result<Self> {
-        pairs.only(&[
+    pub fn new(pairs: &Pairs, environment: HostEnvironment) -> Result<Self> {
+        pairs.reject_unknown_keys(&[
             "provider",
             "namespace",
             "label_selector",
@@ -63,10 +63,10 @@ impl Kubernetes {
             .unwrap_or(DEFAULT_NAMESPACE)
             .to_owned();
         let access = match pairs.get("kubeconfig") {
-            "" => Access::usual(&around),
+            "" => Access::detect(&environment),
             path => Access::Kubeconfig(PathBuf::from(path)),
         };
-        access.check(&around).map_err(|error| {
+        access.check(&environment).map_err(|error| {
             let remedy =
                 if access == Access::Pod { ", and no kubeconfig was found; set kubeconfig=FILE" } else { "" };
             anyhow!("--cluster.discover-peers: {error}{remedy}")
@@ -76,40 +76,43 @@ impl Kubernetes {
             labels: pairs.get("label_selector").to_owned(),
             fields: pairs.get("field_selector").to_owned(),
         };
-        Ok(Self { api: Api::new(access, around), pods, host_network })
+        Ok(Self { api: Api::new(access, environment), pods, host_network })
     }
 
-    async fn page(&self, after: &str) -> Result<Page<Pod>, DiscoveryError> {
-        let page = tokio::time::timeout(PATIENCE, self.pods.page(&self.api, after)).await;
+    async fn page(&self, continue_token: &str) -> Result<Page<Pod>, DiscoveryError> {
+        let page = tokio::time::timeout(REQUEST_TIMEOUT, self.pods.page(&self.api, continue_token)).await;
         match page {
-            Ok(page) => page.map_err(|refusal| self.refused(refusal)),
-            Err(_) => Err(failed(format!("listing pods timed out after {PATIENCE:?}"), AGAIN)),
+            Ok(page) => page.map_err(|rejection| self.discovery_error(rejection)),
+            Err(_) => Err(failure(format!("listing pods timed out after {REQUEST_TIMEOUT:?}"), RETRY_REMEDY)),
         }
     }
 
     /// Converts an API error. The message for an invalid selector is omitted, because it quotes the selector.
-    fn refused(&self, refusal: Refusal) -> DiscoveryError {
-        let Refusal { status, step, message, .. } = refusal;
-        let said = format!("the API server responded with status {}", status.unwrap_or_default());
+    fn discovery_error(&self, rejection: RequestError) -> DiscoveryError {
+        let RequestError { status, step, message, .. } = rejection;
+        let status_message = format!("the API server responded with status {}", status.unwrap_or_default());
         match status {
-            Some(401) => failed(
-                said,
+            Some(401) => failure(
+                status_message,
                 "give the pod a service account token (automountServiceAccountToken), or renew the kubeconfig's credentials",
             ),
-            Some(403) => failed(message, right(Pod::RESOURCE, &self.pods.namespace, &["list"])),
-            Some(400) => {
-                failed(said, "check label_selector and field_selector: the API server cannot parse them")
+            Some(403) => failure(message, permission_hint(Pod::RESOURCE, &self.pods.namespace, &["list"])),
+            Some(400) => failure(
+                status_message,
+                "check label_selector and field_selector: the API server cannot parse them",
+            ),
+            Some(410) => {
+                failure(format!("{status_message}: the list changed during pagination"), RETRY_REMEDY)
             }
-            Some(410) => failed(format!("{said}: the list changed during pagination"), AGAIN),
-            Some(404) => failed(said, "check that the address is that of a Kubernetes API server"),
-            Some(_) => failed(said, AGAIN),
-            None => failed(message, step.map_or(NO_LIST, remedy)),
+            Some(404) => failure(status_message, "check that the address is that of a Kubernetes API server"),
+            Some(_) => failure(status_message, RETRY_REMEDY),
+            None => failure(message, step.map_or(INVALID_LIST_REMEDY, remedy)),
         }
     }
 }
 
-const NO_LIST: &str = "check that the address is that of a Kubernetes API server; if it is, select fewer pods with label_selector";
-const AGAIN: &str = "no action needed: the request will be retried";
+const INVALID_LIST_REMEDY: &str = "check that the address is that of a Kubernetes API server; if it is, select fewer pods with label_selector";
+const RETRY_REMEDY: &str = "no action needed: the request will be retried";
 
 #[async_trait]
 impl PeerDiscovery for Kubernetes {
@@ -118,24 +121,24 @@ impl PeerDiscovery for Kubernetes {
     }
 
     async fn peers(&self) -> Result<Vec<(IpAddr, Option<u16>)>, DiscoveryError> {
-        let mut found = Vec::new();
-        let mut after = String::new();
+        let mut peers = Vec::new();
+        let mut continue_token = String::new();
         for _ in 0..MAX_PAGES {
-            let page = self.page(&after).await?;
-            found.extend(page.objects.iter().filter_map(|pod| peer(pod, self.host_network)));
-            after = page.next;
-            if after.is_empty() {
-                return Ok(found);
+            let page = self.page(&continue_token).await?;
+            peers.extend(page.objects.iter().filter_map(|pod| peer(pod, self.host_network)));
+            continue_token = page.next;
+            if continue_token.is_empty() {
+                return Ok(peers);
             }
         }
-        Err(failed(
-            format!("there are more than {} pods", MAX_PAGES * PAGE),
+        Err(failure(
+            format!("there are more than {} pods", MAX_PAGES * PAGE_SIZE),
             "select this cluster's pods with label_selector",
         ))
     }
 }
 
-fn failed(cause: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> DiscoveryError {
+fn failure(cause: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> DiscoveryError {
     DiscoveryError { cause: cause.into(), remedy: remedy.into() }
 }
 

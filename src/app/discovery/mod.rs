@@ -15,7 +15,7 @@ use cluster::{PeerDiscovery, ServiceEndpoints};
 use pairs::Pairs;
 
 /// The go-discover providers that are not supported.
-const ELSEWHERE: [&str; 15] = [
+const UNSUPPORTED_PROVIDERS: [&str; 15] = [
     "aliyun",
     "aws",
     "azure",
@@ -37,20 +37,21 @@ const ELSEWHERE: [&str; 15] = [
 ///
 /// # Errors
 /// The flag is malformed, or names an unsupported provider or argument.
-pub fn of(flag: &str) -> Result<Option<Arc<dyn PeerDiscovery>>> {
+pub fn from_flag(flag: &str) -> Result<Option<Arc<dyn PeerDiscovery>>> {
     if flag.trim().is_empty() {
         return Ok(None);
     }
     let pairs = Pairs::parse(flag)?;
     match pairs.get("provider") {
-        "k8s" => {
-            Ok(Some(Arc::new(kubernetes::Kubernetes::new(&pairs, ::kubernetes::Surroundings::of_process())?)))
-        }
+        "k8s" => Ok(Some(Arc::new(kubernetes::Kubernetes::new(
+            &pairs,
+            ::kubernetes::HostEnvironment::from_process(),
+        )?))),
         "" => bail!(
             "--cluster.discover-peers: missing provider; set provider=k8s, or list peers with \
              --cluster.join-addresses"
         ),
-        other if ELSEWHERE.contains(&other) => bail!(
+        other if UNSUPPORTED_PROVIDERS.contains(&other) => bail!(
             "--cluster.discover-peers: the provider {other} is not supported, only k8s is; pass the DNS \
              name of the peers to --cluster.join-addresses, which is resolved periodically"
         ),
@@ -65,36 +66,37 @@ pub fn is_in_pod() -> bool {
 
 /// The API server as a source for the endpoints of Services, if the process runs in a pod.
 pub fn service_endpoints(own: IpAddr) -> Option<Arc<dyn ServiceEndpoints>> {
-    is_in_pod().then(|| Arc::new(services::Services::new(::kubernetes::Surroundings::of_process(), own)) as _)
+    is_in_pod()
+        .then(|| Arc::new(services::Services::new(::kubernetes::HostEnvironment::from_process(), own)) as _)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn refusal(flag: &str) -> String {
-        let error = of(flag).unwrap_err().to_string();
+    fn rejection(flag: &str) -> String {
+        let error = from_flag(flag).unwrap_err().to_string();
         assert!(error.contains("--cluster.discover-peers") && !error.contains("hunter2"), "{error}");
         error
     }
 
     #[test]
     fn empty_flag_selects_no_provider() {
-        assert!(of("").unwrap().is_none());
-        assert!(of(" ").unwrap().is_none());
+        assert!(from_flag("").unwrap().is_none());
+        assert!(from_flag(" ").unwrap().is_none());
     }
 
     #[test]
     fn unsupported_providers_are_rejected_without_leaking_arguments() {
-        for provider in ELSEWHERE {
-            let error = refusal(&format!("provider={provider} secret_access_key=hunter2"));
+        for provider in UNSUPPORTED_PROVIDERS {
+            let error = rejection(&format!("provider={provider} secret_access_key=hunter2"));
             assert!(
                 error.contains(&format!("the provider {provider} ")) && error.contains("only k8s"),
                 "{error}"
             );
         }
-        assert!(refusal("secret_access_key=hunter2").contains("provider=k8s"));
-        assert!(refusal("provider=hunter2").contains("unknown provider"));
-        assert!(refusal("provider=k8s hunter2=x").contains("pair 2"));
+        assert!(rejection("secret_access_key=hunter2").contains("provider=k8s"));
+        assert!(rejection("provider=hunter2").contains("unknown provider"));
+        assert!(rejection("provider=k8s hunter2=x").contains("pair 2"));
     }
 }

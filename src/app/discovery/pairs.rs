@@ -16,21 +16,22 @@ impl Pairs {
         let mut rest = flag.trim();
         while !rest.is_empty() {
             let number = pairs.len() + 1;
-            let wrong = |problem: &str| anyhow::anyhow!("--cluster.discover-peers: pair {number} {problem}");
-            let (key, after) = word(rest).map_err(wrong)?;
+            let invalid =
+                |problem: &str| anyhow::anyhow!("--cluster.discover-peers: pair {number} {problem}");
+            let (key, after) = word(rest).map_err(invalid)?;
             if key.is_empty() {
-                return Err(wrong("has no key; double-quote values that contain ="));
+                return Err(invalid("has no key; double-quote values that contain ="));
             }
             let Some(after) = after.trim_start_matches(' ').strip_prefix('=') else {
-                return Err(wrong("has no = after its key; double-quote values that contain spaces"));
+                return Err(invalid("has no = after its key; double-quote values that contain spaces"));
             };
             let after = after.trim_start_matches(' ');
-            let (value, after) = word(after).map_err(wrong)?;
+            let (value, after) = word(after).map_err(invalid)?;
             if after.starts_with('=') {
-                return Err(wrong("has a second =; double-quote its value"));
+                return Err(invalid("has a second =; double-quote its value"));
             }
-            if pairs.iter().any(|(known, _)| *known == key) {
-                return Err(wrong("has a duplicate key"));
+            if pairs.iter().any(|(existing, _)| *existing == key) {
+                return Err(invalid("has a duplicate key"));
             }
             pairs.push((key, value));
             rest = after.trim_start_matches(' ');
@@ -40,19 +41,19 @@ impl Pairs {
 
     /// The value of a key; empty if it is not given.
     pub fn get(&self, key: &str) -> &str {
-        self.0.iter().find(|(known, _)| known == key).map_or("", |(_, value)| value)
+        self.0.iter().find(|(name, _)| name == key).map_or("", |(_, value)| value)
     }
 
     /// Rejects unknown keys.
     ///
     /// # Errors
     /// A key is not in `known`. The message has its position and the known keys.
-    pub fn only(&self, known: &[&str]) -> Result<()> {
+    pub fn reject_unknown_keys(&self, known: &[&str]) -> Result<()> {
         match self.0.iter().position(|(key, _)| !known.contains(&key.as_str())) {
             None => Ok(()),
-            Some(at) => anyhow::bail!(
+            Some(index) => anyhow::bail!(
                 "--cluster.discover-peers: pair {} has an unknown key; valid keys: {}",
-                at + 1,
+                index + 1,
                 known.join(", ")
             ),
         }
@@ -65,18 +66,18 @@ fn word(text: &str) -> Result<(String, &str), &'static str> {
         let end = text.find([' ', '=']).unwrap_or(text.len());
         return Ok((text[..end].to_owned(), &text[end..]));
     };
-    let mut word = String::new();
+    let mut token = String::new();
     let mut characters = quoted.char_indices();
-    while let Some((at, character)) = characters.next() {
+    while let Some((index, character)) = characters.next() {
         match character {
-            '"' => return Ok((word, &quoted[at + 1..])),
+            '"' => return Ok((token, &quoted[index + 1..])),
             '\\' => match characters.next() {
-                Some((_, escaped @ ('"' | '\\'))) => word.push(escaped),
-                Some((_, 'n')) => word.push('\n'),
-                Some((_, 't')) => word.push('\t'),
+                Some((_, escaped @ ('"' | '\\'))) => token.push(escaped),
+                Some((_, 'n')) => token.push('\n'),
+                Some((_, 't')) => token.push('\t'),
                 _ => return Err("has an invalid escape; valid escapes: \\\" \\\\ \\n \\t"),
             },
-            character => word.push(character),
+            character => token.push(character),
         }
     }
     Err("has an unterminated quote")

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::kubernetes::object::{EndpointSlice, Object as _};
-use ::kubernetes::{Access, Api, Page, Query, Surroundings, right};
+use ::kubernetes::{Access, Api, HostEnvironment, Page, Query, permission_hint};
 use async_trait::async_trait;
 use cluster::ServiceEndpoints;
 use parking_lot::Mutex;
@@ -19,9 +19,9 @@ const DENIED_BACKOFF: Duration = Duration::from_secs(10);
 /// The API server of the pod that the process runs in.
 pub struct Services {
     api: Arc<Api>,
-    around: Surroundings,
+    context: HostEnvironment,
     /// The node's advertised address. Only endpoints of its family are returned.
-    own: IpAddr,
+    advertised_ip: IpAddr,
     state: Mutex<State>,
 }
 
@@ -40,28 +40,30 @@ impl std::fmt::Debug for Services {
 
 impl Services {
     /// Makes no request yet.
-    pub fn new(around: Surroundings, own: IpAddr) -> Self {
-        Self { api: Api::new(Access::Pod, around.clone()), around, own, state: Mutex::default() }
+    pub fn new(context: HostEnvironment, advertised_ip: IpAddr) -> Self {
+        Self { api: Api::new(Access::Pod, context.clone()), context, advertised_ip, state: Mutex::default() }
     }
 
     /// The addresses of a headless Service, or why they cannot be read.
     pub(super) async fn list(&self, name: &str, namespace: Option<&str>) -> Result<Vec<IpAddr>, String> {
-        let namespace = namespace.map_or_else(|| self.around.namespace(), |given| Ok(given.to_owned()))?;
+        let namespace =
+            namespace.map_or_else(|| self.context.namespace(), |explicit| Ok(explicit.to_owned()))?;
         // The lookup is optional, so it must not leave denied requests in the audit log.
         let is_allowed = self.api.may_list(EndpointSlice::RESOURCE, &namespace).await;
-        if !is_allowed.map_err(|refusal| refusal.message)? {
+        if !is_allowed.map_err(|rejection| rejection.message)? {
             self.state.lock().retry_at = Some(Instant::now() + DENIED_BACKOFF);
-            let remedy = right(EndpointSlice::RESOURCE, &namespace, &["list"]);
+            let remedy = permission_hint(EndpointSlice::RESOURCE, &namespace, &["list"]);
             return Err(format!("the API server denied access; {remedy}"));
         }
         // The name of any other Service resolves to a virtual address, whose port may differ from the pods'.
         let labels = format!("kubernetes.io/service-name={name},service.kubernetes.io/headless");
         let query = Query { namespace, labels, ..Query::default() };
         // One page of slices holds more endpoints than a join address may have.
-        let page: Page<EndpointSlice> = query.page(&self.api, "").await.map_err(|refusal| refusal.message)?;
+        let page: Page<EndpointSlice> =
+            query.page(&self.api, "").await.map_err(|rejection| rejection.message)?;
         let endpoints = page.objects.iter().flat_map(|slice| &slice.endpoints);
         let ips = endpoints.filter_map(|endpoint| endpoint.addresses.first()?.parse::<IpAddr>().ok());
-        Ok(ips.filter(|ip| ip.is_ipv4() == self.own.is_ipv4()).collect())
+        Ok(ips.filter(|ip| ip.is_ipv4() == self.advertised_ip.is_ipv4()).collect())
     }
 }
 
@@ -70,7 +72,7 @@ impl ServiceEndpoints for Services {
     async fn addresses(&self, host: &str) -> Vec<IpAddr> {
         let host = host.to_ascii_lowercase();
         let is_backing_off = self.state.lock().retry_at.is_some_and(|at| Instant::now() < at);
-        let Some((name, namespace)) = service_of(&host).filter(|_| !is_backing_off) else {
+        let Some((name, namespace)) = parse_service_name(&host).filter(|_| !is_backing_off) else {
             return Vec::new();
         };
         let listed = timeout(TIMEOUT, self.list(name, namespace)).await;
@@ -89,7 +91,7 @@ impl ServiceEndpoints for Services {
 }
 
 /// The Service that a DNS name may refer to: its name, and its namespace unless that is the pod's own.
-fn service_of(host: &str) -> Option<(&str, Option<&str>)> {
+fn parse_service_name(host: &str) -> Option<(&str, Option<&str>)> {
     // SRV names start with `_port._protocol`.
     let labels: Vec<&str> = host.split('.').skip_while(|label| label.starts_with('_')).collect();
     let is_name = |label: &str| {
@@ -110,12 +112,12 @@ mod tests {
 
     #[test]
     fn only_service_names_are_looked_up() {
-        assert_eq!(service_of("peers"), Some(("peers", None)));
+        assert_eq!(parse_service_name("peers"), Some(("peers", None)));
         for host in ["peers.ns", "peers.ns.svc", "peers.ns.svc.cluster.local.", "_http._tcp.peers.ns.svc"] {
-            assert_eq!(service_of(host), Some(("peers", Some("ns"))), "{host}");
+            assert_eq!(parse_service_name(host), Some(("peers", Some("ns"))), "{host}");
         }
         for host in ["peers.example.com", "pod-0.peers.ns.svc.cluster.local", "peers.", "a,b=c"] {
-            assert_eq!(service_of(host), None, "{host}");
+            assert_eq!(parse_service_name(host), None, "{host}");
         }
     }
 }

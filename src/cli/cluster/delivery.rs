@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::Value;
 
-use super::ask::Asked;
+use super::client::ClientArgs;
 use super::table::table;
 use super::watch::Watch;
 
@@ -14,36 +14,36 @@ pub(super) struct Delivery {
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
-    asked: Asked,
+    asked: ClientArgs,
 }
 
 impl Delivery {
-    pub(super) async fn answer(&self) -> Result<String> {
-        self.watch.answers(async || self.once().await).await
+    pub(super) async fn run(&self) -> Result<String> {
+        self.watch.run(async || self.query_once().await).await
     }
 
-    async fn once(&self) -> Result<String> {
+    async fn query_once(&self) -> Result<String> {
         let data = self.asked.data("/api/v1/cluster/delivery").await?;
-        self.asked.print(&data["endpoints"], told)
+        self.asked.print(&data["endpoints"], render)
     }
 }
 
-fn told(endpoints: &Value) -> String {
+fn render(endpoints: &Value) -> String {
     let endpoints = endpoints.as_array().map_or(&[][..], Vec::as_slice);
     let row = |endpoint: &Value| {
-        let word = |field: &str| endpoint[field].as_str().unwrap_or_default().to_owned();
+        let text = |field: &str| endpoint[field].as_str().unwrap_or_default().to_owned();
         let count = |field: &str| endpoint[field].as_u64().unwrap_or_default();
-        let behind = endpoint["behindSeconds"]
+        let lag = endpoint["behindSeconds"]
             .as_u64()
             .map_or_else(|| "-".to_owned(), |seconds| format!("{seconds} s"));
-        let trouble = match (endpoint["healthy"] == true, count("heldSamples")) {
-            (false, _) => word("message"),
+        let problem = match (endpoint["healthy"] == true, count("heldSamples")) {
+            (false, _) => text("message"),
             (true, 0) => String::new(),
             (true, held) => format!("{held} samples held until another node sends earlier ones"),
         };
         let disk = format!("{:.1} MiB", count("diskBytes") as f64 / f64::from(1 << 20));
         let [waiting, lost] = ["waitingSamples", "lostSamples"].map(|field| count(field).to_string());
-        [word("node"), word("component"), word("url"), waiting, behind, disk, lost, trouble]
+        [text("node"), text("component"), text("url"), waiting, lag, disk, lost, problem]
     };
     let mut rows: Vec<_> = endpoints.iter().map(row).collect();
     rows.sort();
@@ -69,7 +69,7 @@ n2    w          http://r  12       -    3.0 MiB  0     refused
 n3    w          http://r  12       -    3.0 MiB  0     7 samples held until another node sends earlier ones
 ";
         assert_eq!(
-            told(&json!([endpoint("n2", false, 7), endpoint("n1", true, 0), endpoint("n3", true, 7)])),
+            render(&json!([endpoint("n2", false, 7), endpoint("n1", true, 0), endpoint("n3", true, 7)])),
             expected
         );
     }

@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::Value;
 use url::form_urlencoded::byte_serialize;
 
-use super::ask::Asked;
+use super::client::ClientArgs;
 use super::table::printable;
 
 /// Show everything about a target
@@ -16,93 +16,108 @@ pub(super) struct Explain {
     /// The target's URL, address, instance or job, or a part of its URL
     target: String,
     #[command(flatten)]
-    asked: Asked,
+    asked: ClientArgs,
 }
 
 impl Explain {
-    pub(super) async fn answer(&self) -> Result<String> {
+    pub(super) async fn run(&self) -> Result<String> {
         let target: String = byte_serialize(self.target.as_bytes()).collect();
         let data = self.asked.data(&format!("/api/v1/cluster/explain?target={target}")).await?;
-        self.asked.print(&data, |data| told(data).unwrap_or_default())
+        self.asked.print(&data, |data| render(data).unwrap_or_default())
     }
 }
 
-fn told(data: &Value) -> Result<String, fmt::Error> {
+fn render(data: &Value) -> Result<String, fmt::Error> {
     let mut text = String::new();
     let targets = data["targets"].as_array().map_or(&[][..], Vec::as_slice);
     for (index, target) in targets.iter().enumerate() {
         if index > 0 {
             text.push('\n');
         }
-        tell(&mut text, target)?;
+        write_target(&mut text, target)?;
     }
     let rest = data["found"].as_u64().unwrap_or_default().saturating_sub(targets.len() as u64);
     if rest > 0 {
         writeln!(text, "\n{rest} more targets match; use a more specific query")?;
     }
     for (index, dropped) in data["dropped"].as_array().into_iter().flatten().enumerate() {
-        writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, printable(word(dropped)))?;
+        writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, printable(str_of(dropped)))?;
     }
     Ok(text)
 }
 
-fn tell(text: &mut String, target: &Value) -> fmt::Result {
-    writeln!(text, "{}  ({})", word(&target["scrapeUrl"]), word(&target["scrapePool"]))?;
+fn write_target(text: &mut String, target: &Value) -> fmt::Result {
+    writeln!(text, "{}  ({})", str_of(&target["scrapeUrl"]), str_of(&target["scrapePool"]))?;
     health(text, target)?;
     let views = target["views"].as_array().map_or(&[][..], Vec::as_slice);
     owner(text, views)?;
-    let zones = admin::zones_in_words(target);
+    let zones = admin::describe_zones(target);
     if let Some(zones) = &zones {
-        line(text, "zone", printable(zones))?;
+        write_line(text, "zone", printable(zones))?;
     }
     let candidates = target["candidates"].as_array().map_or(&[][..], Vec::as_slice);
     if let Some(first) = candidates.first() {
-        line(text, "reason", because(first, zones.is_some()))?;
-        let next: Vec<&str> = candidates[1..].iter().map(|candidate| word(&candidate["node"])).collect();
-        line(
+        write_line(text, "reason", placement_reason(first, zones.is_some()))?;
+        let next: Vec<&str> = candidates[1..].iter().map(|candidate| str_of(&candidate["node"])).collect();
+        write_line(
             text,
             "next",
             if next.is_empty() { "none: there is no other node".to_owned() } else { next.join(", ") },
         )?;
         for stranger in candidates.iter().filter(|candidate| candidate["knowsTarget"] == false) {
-            line(text, "", format!("{} has not discovered it", word(&stranger["node"])))?;
+            write_line(text, "", format!("{} has not discovered it", str_of(&stranger["node"])))?;
         }
     }
     let (interval, phase) = (
         target["slots"]["intervalMs"].as_u64().unwrap_or(0),
         target["slots"]["phaseMs"].as_u64().unwrap_or(0),
     );
-    line(text, "scraped", format!("every {} at offset {}, on any node", seconds(interval), seconds(phase)))?;
-    line(text, "key", word(&target["key"]))?;
-    way(text, target)?;
-    line(text, "labels", labels(&target["labels"]))?;
+    write_line(
+        text,
+        "scraped",
+        format!("every {} at offset {}, on any node", seconds(interval), seconds(phase)),
+    )?;
+    write_line(text, "key", str_of(&target["key"]))?;
+    write_path(text, target)?;
+    write_line(text, "labels", labels(&target["labels"]))?;
     for view in views.iter().filter(|view| {
         view["proposes"] != candidates.first().map_or(&Value::Null, |first| &first["node"]).clone()
     }) {
-        line(text, "differs", format!("{} proposes {}", word(&view["node"]), word(&view["proposes"])))?;
+        write_line(
+            text,
+            "differs",
+            format!("{} proposes {}", str_of(&view["node"]), str_of(&view["proposes"])),
+        )?;
     }
     Ok(())
 }
 
 /// Writes the target's health, which matters most when data is missing.
 fn health(text: &mut String, target: &Value) -> fmt::Result {
-    let health = match word(&target["health"]) {
+    let health = match str_of(&target["health"]) {
         // There is no owner, or its version does not report health.
         "" | "unknown" => {
-            return line(text, "health", "unknown: not scraped yet, or its owner does not report health");
+            return write_line(
+                text,
+                "health",
+                "unknown: not scraped yet, or its owner does not report health",
+            );
         }
         health => health,
     };
-    let took = target["lastScrapeDuration"].as_f64().unwrap_or_default();
+    let duration = target["lastScrapeDuration"].as_f64().unwrap_or_default();
     let samples = target["samples"].as_u64().unwrap_or_default();
-    line(
+    write_line(
         text,
         "health",
-        format!("{health}; last scraped {} in {took:.3} s, {samples} samples", word(&target["lastScrape"])),
+        format!(
+            "{health}; last scraped {} in {duration:.3} s, {samples} samples",
+            str_of(&target["lastScrape"])
+        ),
     )?;
-    match word(&target["lastError"]) {
+    match str_of(&target["lastError"]) {
         "" => Ok(()),
-        error => line(text, "error", printable(error)),
+        error => write_line(text, "error", printable(error)),
     }
 }
 
@@ -110,24 +125,24 @@ fn health(text: &mut String, target: &Value) -> fmt::Result {
 fn owner(text: &mut String, views: &[Value]) -> fmt::Result {
     let mut owners = views.iter().filter(|view| view["stands"] == "held").peekable();
     if owners.peek().is_none() {
-        let nobody =
+        let no_owner =
             if views.is_empty() { "this node (clustering is disabled)" } else { "currently unassigned" };
-        line(text, "node", nobody)?;
+        write_line(text, "node", no_owner)?;
     }
     for owner in owners {
         let since = owner["since"].as_str().map(|since| format!(", since {since}")).unwrap_or_default();
-        line(text, "node", format!("{}{since}: {}", word(&owner["node"]), word(&owner["reason"])))?;
+        write_line(text, "node", format!("{}{since}: {}", str_of(&owner["node"]), str_of(&owner["reason"])))?;
     }
-    for view in views.iter().filter(|view| !["held", "left to others"].contains(&word(&view["stands"]))) {
-        line(text, "", format!("{}: {}", word(&view["node"]), word(&view["stands"])))?;
+    for view in views.iter().filter(|view| !["held", "left to others"].contains(&str_of(&view["stands"]))) {
+        write_line(text, "", format!("{}: {}", str_of(&view["node"]), str_of(&view["stands"])))?;
     }
     Ok(())
 }
 
 /// Explains why a candidate ranks first.
-fn because(candidate: &Value, has_zone: bool) -> String {
-    let node = word(&candidate["node"]);
-    match word(&candidate["because"]) {
+fn placement_reason(candidate: &Value, has_zone: bool) -> String {
+    let node = str_of(&candidate["node"]);
+    match str_of(&candidate["because"]) {
         "ring" => format!("the hash ring selects {node}"),
         "table" if has_zone => format!("the placement table assigns {node}, by load and zone"),
         "table" => format!("the placement table assigns {node} to balance load"),
@@ -137,37 +152,41 @@ fn because(candidate: &Value, has_zone: bool) -> String {
 }
 
 /// Writes the components that the target passed through, and the changes that their rules made.
-fn way(text: &mut String, target: &Value) -> fmt::Result {
+fn write_path(text: &mut String, target: &Value) -> fmt::Result {
     let hops = target["way"].as_array().map_or(&[][..], Vec::as_slice);
-    let names = hops.iter().map(|hop| word(&hop["component"])).chain([word(&target["scrapePool"])]);
-    line(text, "from", names.collect::<Vec<_>>().join(" > "))?;
+    let names = hops.iter().map(|hop| str_of(&hop["component"])).chain([str_of(&target["scrapePool"])]);
+    write_line(text, "from", names.collect::<Vec<_>>().join(" > "))?;
     for hop in hops {
         for step in hop["steps"].as_array().into_iter().flatten() {
             for change in step["changes"].as_array().into_iter().flatten() {
                 let rule = &step["rule"];
-                let action = word(&step["action"]);
-                let made = match &change["after"] {
-                    Value::String(after) => format!("{}={after:?}", word(&change["label"])),
-                    _ => format!("{} removed", word(&change["label"])),
+                let action = str_of(&step["action"]);
+                let description = match &change["after"] {
+                    Value::String(after) => format!("{}={after:?}", str_of(&change["label"])),
+                    _ => format!("{} removed", str_of(&change["label"])),
                 };
-                line(text, "", format!("{} rule {rule} ({action}): {made}", word(&hop["component"])))?;
+                write_line(
+                    text,
+                    "",
+                    format!("{} rule {rule} ({action}): {description}", str_of(&hop["component"])),
+                )?;
             }
         }
     }
     Ok(())
 }
 
-fn line(text: &mut String, head: &str, rest: impl fmt::Display) -> fmt::Result {
-    writeln!(text, "  {head:<8}  {rest}")
+fn write_line(text: &mut String, heading: &str, rest: impl fmt::Display) -> fmt::Result {
+    writeln!(text, "  {heading:<8}  {rest}")
 }
 
-fn word(value: &Value) -> &str {
+fn str_of(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
 fn labels(labels: &Value) -> String {
     let pairs = labels.as_object().into_iter().flatten();
-    let pairs: Vec<String> = pairs.map(|(name, value)| format!("{name}={:?}", word(value))).collect();
+    let pairs: Vec<String> = pairs.map(|(name, value)| format!("{name}={:?}", str_of(value))).collect();
     format!("{{{}}}", pairs.join(", "))
 }
 
@@ -233,6 +252,9 @@ http://a:1/metrics  (prometheus.scrape.pods)
 discovery.relabel.c drops a:1: rule 1
 ";
         let dropped = ["discovery.relabel.c drops a:1: rule 1"];
-        assert_eq!(told(&json!({ "targets": [target], "found": 5, "dropped": dropped })).unwrap(), expected);
+        assert_eq!(
+            render(&json!({ "targets": [target], "found": 5, "dropped": dropped })).unwrap(),
+            expected
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! `collector cluster`: inspects a cluster through any of its nodes.
 
-mod ask;
+mod client;
 mod delivery;
 mod explain;
 mod nodes;
@@ -19,11 +19,11 @@ use clap::{Args, Subcommand};
 #[derive(Args)]
 pub struct Cluster {
     #[command(subcommand)]
-    question: Question,
+    question: ClusterCommand,
 }
 
 #[derive(Subcommand)]
-enum Question {
+enum ClusterCommand {
     /// List the nodes and how many targets each scrapes
     Nodes(nodes::Nodes),
     /// List the targets and which node scrapes each
@@ -39,19 +39,19 @@ enum Question {
 impl Cluster {
     pub fn execute(self) -> Result<ExitCode> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        print!("{}", runtime.block_on(self.question.answer())?);
+        print!("{}", runtime.block_on(self.question.run())?);
         Ok(ExitCode::SUCCESS)
     }
 }
 
-impl Question {
-    async fn answer(self) -> Result<String> {
+impl ClusterCommand {
+    async fn run(self) -> Result<String> {
         match self {
-            Self::Nodes(nodes) => nodes.answer().await,
-            Self::Targets(targets) => targets.answer().await,
-            Self::Explain(explain) => explain.answer().await,
-            Self::Delivery(delivery) => delivery.answer().await,
-            Self::Simulate(simulate) => simulate.answer().await,
+            Self::Nodes(nodes) => nodes.run().await,
+            Self::Targets(targets) => targets.run().await,
+            Self::Explain(explain) => explain.run().await,
+            Self::Delivery(delivery) => delivery.run().await,
+            Self::Simulate(simulate) => simulate.run().await,
         }
     }
 }

@@ -7,7 +7,7 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::ask::Asked;
+use super::client::ClientArgs;
 use super::reason;
 use super::table::table;
 use super::watch::Watch;
@@ -18,30 +18,33 @@ pub(super) struct Nodes {
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
-    asked: Asked,
+    asked: ClientArgs,
 }
 
 impl Nodes {
-    pub(super) async fn answer(&self) -> Result<String> {
-        self.watch.answers(async || self.once().await).await
+    pub(super) async fn run(&self) -> Result<String> {
+        self.watch.run(async || self.query_once().await).await
     }
 
-    async fn once(&self) -> Result<String> {
+    async fn query_once(&self) -> Result<String> {
         let peers: Vec<Peer> = self.asked.get("/api/v0/web/peers").await?;
-        let alone = matches!(&peers[..], [peer] if !peer.clustered);
-        let lost: Vec<Lost> = peers.iter().flat_map(|peer| &peer.lost_nodes).cloned().collect();
+        let is_standalone = matches!(&peers[..], [peer] if !peer.clustered);
+        let lost: Vec<LostNode> = peers.iter().flat_map(|peer| &peer.lost_nodes).cloned().collect();
         let mut data = self.asked.data("/api/v1/targets?scope=cluster&state=active").await?;
         let targets = match data["activeTargets"].take() {
             Value::Array(targets) => targets,
             _ => Vec::new(),
         };
         let mut nodes = nodes(peers, &targets);
-        if !alone {
-            reason::add(&mut nodes, &targets);
+        if !is_standalone {
+            reason::annotate(&mut nodes, &targets);
         }
         self.asked.print(&nodes[..], |nodes| {
-            let note =
-                if alone { "\nClustering is disabled: this node scrapes all of its targets.\n" } else { "" };
+            let note = if is_standalone {
+                "\nClustering is disabled: this node scrapes all of its targets.\n"
+            } else {
+                ""
+            };
             nodes_table(nodes, &lost) + note
         })
     }
@@ -74,19 +77,19 @@ struct Peer {
     #[serde(default)]
     config_differs: bool,
     #[serde(default)]
-    lost_nodes: Vec<Lost>,
+    lost_nodes: Vec<LostNode>,
 }
 
 /// A node that disappeared without leaving the cluster.
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Lost {
+struct LostNode {
     name: String,
     addr: String,
     lost_seconds_ago: u64,
 }
 
-fn yes() -> bool {
+fn default_true() -> bool {
     true
 }
 
@@ -149,20 +152,20 @@ fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<Node> {
         .collect();
     nodes.sort_by(|one, other| one.name.cmp(&other.name));
     // Targets without an owner, or whose owner left between the requests.
-    let rest = shares.into_iter().map(|(name, (targets, samples))| {
+    let unowned = shares.into_iter().map(|(name, (targets, samples))| {
         let name = if name.is_empty() { "(unowned)" } else { name };
         Node { name: name.to_owned(), targets, samples, ..Node::default() }
     });
-    nodes.extend(rest);
+    nodes.extend(unowned);
     nodes
 }
 
-fn nodes_table(nodes: &[Node], lost: &[Lost]) -> String {
-    let head = [
+fn nodes_table(nodes: &[Node], lost: &[LostNode]) -> String {
+    let headings = [
         "NODE", "ADDRESS", "STATE", "TARGETS", "SAMPLES", "LOAD/S", "KNOWN", "CONFIG", "ZONE", "CLOCK",
         "VERSION", "REASON",
     ];
-    table(head, nodes.iter().map(row).chain(lost.iter().map(lost_row)).collect())
+    table(headings, nodes.iter().map(row).chain(lost.iter().map(lost_row)).collect())
 }
 
 fn row(node: &Node) -> [String; 12] {
@@ -185,7 +188,7 @@ fn row(node: &Node) -> [String; 12] {
     ]
 }
 
-fn lost_row(lost: &Lost) -> [String; 12] {
+fn lost_row(lost: &LostNode) -> [String; 12] {
     let ago = match lost.lost_seconds_ago {
         seconds @ ..120 => format!("{seconds} s"),
         seconds => format!("{} min", seconds / 60),
@@ -232,7 +235,7 @@ n2         n2:1     participant    0        0        1.5     2 (differs)  0ff1ce
 (unowned)                          1        0
 n3         n3:1     lost 40 s ago
 ";
-        let lost = Lost { name: "n3".to_owned(), addr: "n3:1".to_owned(), lost_seconds_ago: 40 };
+        let lost = LostNode { name: "n3".to_owned(), addr: "n3:1".to_owned(), lost_seconds_ago: 40 };
         assert_eq!(nodes_table(&nodes(vec![peer("n2", 2), peer("n1", 3)], &targets), &[lost]), expected);
     }
 }

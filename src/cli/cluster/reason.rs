@@ -5,22 +5,22 @@ use serde_json::Value;
 use super::nodes::Node;
 
 /// A target is heavy if its load is at least an even share divided by this.
-const HEAVY_PART: u64 = 4;
+const HEAVY_DIVISOR: u64 = 4;
 /// The percentage of an even share above which a node needs an explanation. Placement allows 15% more.
 const EVEN_PERCENT: u64 = 115;
 
 /// Gives a reason to each node that needs one.
-pub(super) fn add(nodes: &mut [Node], targets: &[Value]) {
+pub(super) fn annotate(nodes: &mut [Node], targets: &[Value]) {
     let load = |target: &Value| target["load"].as_u64().unwrap_or_default();
     let total: u64 = targets.iter().map(load).sum();
-    let workers = nodes.iter().filter(|node| node.state == "participant").count();
-    let share = total.checked_div(workers as u64).unwrap_or_default();
+    let participants = nodes.iter().filter(|node| node.state == "participant").count();
+    let share = total.checked_div(participants as u64).unwrap_or_default();
     for node in nodes.iter_mut().filter(|node| !node.state.is_empty()) {
         let own = targets.iter().filter(|target| target["owner"] == *node.name).map(load);
-        let heavy: Vec<u64> = own.filter(|load| *load > 0 && *load >= share / HEAVY_PART).collect();
+        let heavy: Vec<u64> = own.filter(|load| *load > 0 && *load >= share / HEAVY_DIVISOR).collect();
         let sum: u64 = heavy.iter().sum();
         node.reason = match node.targets {
-            0 => Some(of_none(node, targets.len(), workers, total)),
+            0 => Some(reason_for_no_targets(node, targets.len(), participants, total)),
             _ if sum * 100 > share * EVEN_PERCENT => {
                 Some(format!("{} {}% of the cluster's load", count(heavy.len()), sum * 100 / total))
             }
@@ -33,13 +33,13 @@ fn count(targets: usize) -> String {
     if targets == 1 { "1 target accounts for".to_owned() } else { format!("{targets} targets account for") }
 }
 
-fn of_none(node: &Node, targets: usize, workers: usize, total: u64) -> String {
+fn reason_for_no_targets(node: &Node, targets: usize, participants: usize, total: u64) -> String {
     match (&*node.state, node.known) {
         ("terminating", _) => "leaving; its targets have been handed over".to_owned(),
         ("participant", Some(0)) => "discovered no targets in clustered components".to_owned(),
         ("participant", _) if node.differs => "discovered different targets than the other nodes".to_owned(),
-        ("participant", _) if targets < workers => {
-            format!("there are fewer targets ({targets}) than nodes ({workers})")
+        ("participant", _) if targets < participants => {
+            format!("there are fewer targets ({targets}) than nodes ({participants})")
         }
         ("participant", _) if total == 0 => {
             "no target has been scraped yet, so target costs are unknown".to_owned()
@@ -65,12 +65,12 @@ mod tests {
         }
     }
 
-    fn targets(of: &[(&str, u64)]) -> Vec<Value> {
-        of.iter().map(|(owner, load)| json!({ "owner": owner, "load": load })).collect()
+    fn targets(loads: &[(&str, u64)]) -> Vec<Value> {
+        loads.iter().map(|(owner, load)| json!({ "owner": owner, "load": load })).collect()
     }
 
     fn reasons(mut nodes: Vec<Node>, targets: &[Value]) -> Vec<Option<String>> {
-        add(&mut nodes, targets);
+        annotate(&mut nodes, targets);
         nodes.into_iter().map(|node| node.reason).collect()
     }
 
@@ -96,9 +96,9 @@ mod tests {
     fn node_without_targets_always_has_a_reason() {
         let loads = targets(&[("a", 1), ("a", 1), ("a", 1)]);
         let reason = |change: fn(&mut Node)| {
-            let mut none = node("b", 0);
-            change(&mut none);
-            reasons(vec![node("a", 3), none], &loads)[1].clone().unwrap()
+            let mut idle = node("b", 0);
+            change(&mut idle);
+            reasons(vec![node("a", 3), idle], &loads)[1].clone().unwrap()
         };
         assert!(reason(|_| {}).contains("within a minute"));
         assert!(reason(|node| node.known = Some(0)).contains("discovered no targets"));

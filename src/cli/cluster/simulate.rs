@@ -5,7 +5,7 @@ use clap::Args;
 use serde_json::Value;
 use url::form_urlencoded::byte_serialize;
 
-use super::ask::Asked;
+use super::client::ClientArgs;
 use super::table::table;
 
 /// The maximum number of moves in the table. JSON output has all of them.
@@ -21,13 +21,13 @@ pub(super) struct Simulate {
     #[arg(long, value_name = "NAMES")]
     remove: Vec<String>,
     #[command(flatten)]
-    asked: Asked,
+    asked: ClientArgs,
 }
 
 impl Simulate {
-    pub(super) async fn answer(&self) -> Result<String> {
+    pub(super) async fn run(&self) -> Result<String> {
         let data = self.asked.data(&format!("/api/v1/cluster/simulate?{}", self.query()?)).await?;
-        self.asked.print(&data, told)
+        self.asked.print(&data, render)
     }
 
     fn query(&self) -> Result<String> {
@@ -45,12 +45,12 @@ impl Simulate {
     }
 }
 
-fn told(data: &Value) -> String {
+fn render(data: &Value) -> String {
     let list = |name: &str| data[name].as_array().map_or(&[][..], Vec::as_slice);
     let nodes = list("nodes").iter().map(|node| {
         let [before, after] = ["before", "after"].map(|side| &node[side]);
         [
-            word(&node["name"]),
+            string_of(&node["name"]),
             number(&before["targets"]),
             number(&after["targets"]),
             load(&before["load"]),
@@ -66,8 +66,9 @@ fn told(data: &Value) -> String {
     text.push_str(&format!("\n{} {targets} with {percent}% of the load would move\n", moves.len()));
     if !moves.is_empty() {
         let rows = moves.iter().take(MAX_LISTED).map(|step| {
-            let target = if word(&step["scrapeUrl"]).is_empty() { &step["key"] } else { &step["scrapeUrl"] };
-            [word(target), word(&step["from"]), word(&step["to"]), load(&step["load"])]
+            let target =
+                if string_of(&step["scrapeUrl"]).is_empty() { &step["key"] } else { &step["scrapeUrl"] };
+            [string_of(target), string_of(&step["from"]), string_of(&step["to"]), load(&step["load"])]
         });
         text.push('\n');
         text.push_str(&table(["TARGET", "FROM", "TO", "LOAD/S"], rows.collect()));
@@ -78,7 +79,7 @@ fn told(data: &Value) -> String {
     text
 }
 
-fn word(value: &Value) -> String {
+fn string_of(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
@@ -102,11 +103,12 @@ mod tests {
     fn repeated_flags_accumulate() {
         #[derive(Parser)]
         #[command(args_override_self = true)]
-        struct Line {
+        struct TestCli {
             #[command(flatten)]
             simulate: Simulate,
         }
-        let query = |flags: &str| Line::parse_from(format!("simulate {flags}").split(' ')).simulate.query();
+        let query =
+            |flags: &str| TestCli::parse_from(format!("simulate {flags}").split(' ')).simulate.query();
         assert_eq!(query("--remove n0 --remove n1,n2").unwrap(), "add=&remove=n0%2Cn1%2Cn2");
         assert_eq!(query("--add 1 --add 2").unwrap(), "add=3&remove=");
         assert_eq!(query("--add a --add b").unwrap(), "add=a%2Cb&remove=");
@@ -133,6 +135,6 @@ n1    -            1      -           40.0
 TARGET    FROM  TO  LOAD/S
 http://a  n0    n1  40.0
 ";
-        assert_eq!(told(&data), expected);
+        assert_eq!(render(&data), expected);
     }
 }

@@ -3,15 +3,15 @@
 use std::fmt::Write as _;
 
 /// Formats a table with columns that fit their content, two spaces apart.
-pub fn table<const COLUMNS: usize>(head: [&str; COLUMNS], rows: Vec<[String; COLUMNS]>) -> String {
-    let head = head.map(str::to_owned);
+pub fn table<const COLUMNS: usize>(headings: [&str; COLUMNS], rows: Vec<[String; COLUMNS]>) -> String {
+    let headings = headings.map(str::to_owned);
     let rows: Vec<[String; COLUMNS]> = rows.into_iter().map(|row| row.map(|cell| printable(&cell))).collect();
     let width = |column: usize| {
-        rows.iter().chain([&head]).map(|row| row[column].chars().count()).max().unwrap_or_default()
+        rows.iter().chain([&headings]).map(|row| row[column].chars().count()).max().unwrap_or_default()
     };
     let widths: Vec<usize> = (0..COLUMNS).map(width).collect();
     let mut text = String::new();
-    for row in std::iter::once(&head).chain(&rows) {
+    for row in std::iter::once(&headings).chain(&rows) {
         let mut line = String::new();
         for (cell, width) in row.iter().zip(&widths) {
             let written = write!(line, "{cell:width$}  ");

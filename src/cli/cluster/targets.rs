@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::Value;
 
-use super::ask::{Asked, Output};
+use super::client::{ClientArgs, Output};
 use super::table::table;
 use super::watch::Watch;
 
@@ -34,16 +34,16 @@ pub(super) struct Targets {
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
-    asked: Asked,
+    asked: ClientArgs,
 }
 
 impl Targets {
-    pub(super) async fn answer(&self) -> Result<String> {
-        self.watch.answers(async || self.once().await).await
+    pub(super) async fn run(&self) -> Result<String> {
+        self.watch.run(async || self.query_once().await).await
     }
 
-    async fn once(&self) -> Result<String> {
-        self.asked.is_collector().await?;
+    async fn query_once(&self) -> Result<String> {
+        self.asked.ensure_collector().await?;
         let mut data = self.asked.data("/api/v1/targets?scope=cluster").await?;
         let mut list = |name: &str| match data[name].take() {
             Value::Array(list) => list,
@@ -52,7 +52,7 @@ impl Targets {
         let (mut targets, dropped) = (list("activeTargets"), list("droppedTargets"));
         let all = targets.len();
         let hints = self.hints(&targets);
-        targets.retain(|target| self.wants(target));
+        targets.retain(|target| self.matches_filters(target));
         if self.asked.output == Output::Json {
             hints.iter().for_each(|hint| eprintln!("Hint: {hint}"));
             return self.asked.print(&targets, |_| String::new());
@@ -62,11 +62,11 @@ impl Targets {
             text.push_str(&format!("{} of {all} targets\n", targets.len()));
         }
         text.extend(hints.iter().map(|hint| format!("Hint: {hint}\n")));
-        text.push_str(&not_scraped(&dropped));
+        text.push_str(&render_dropped(&dropped));
         Ok(text)
     }
 
-    fn wants(&self, target: &Value) -> bool {
+    fn matches_filters(&self, target: &Value) -> bool {
         (!self.down || is_down(target))
             && (self.node.is_empty() || self.node.iter().any(|node| target["owner"] == *node))
             && (self.job.is_empty() || self.job.iter().any(|job| jobs(target).any(|name| name == job)))
@@ -81,14 +81,16 @@ impl Targets {
         let mut hints = Vec::new();
         let owners: BTreeSet<&str> = all.iter().filter_map(|target| target["owner"].as_str()).collect();
         for node in self.node.iter().filter(|node| !owners.contains(node.as_str())) {
-            hints
-                .push(format!("no node named {node:?} has targets; nodes with targets: {}", listed(&owners)));
+            hints.push(format!(
+                "no node named {node:?} has targets; nodes with targets: {}",
+                format_names(&owners)
+            ));
         }
         let known: BTreeSet<&str> = all.iter().flat_map(jobs).collect();
         for job in self.job.iter().filter(|job| !known.contains(job.as_str())) {
             hints.push(format!(
                 "no job is named {job:?}; --job requires a whole job label or component ID: {}",
-                listed(&known)
+                format_names(&known)
             ));
         }
         if let Some(word) = self.word.as_deref().filter(|word| !all.iter().any(|one| contains(one, word))) {
@@ -101,7 +103,7 @@ impl Targets {
             };
             hints.push(format!("no URL, job, node, label value or error contains {word:?}; {remedy}"));
         }
-        if hints.is_empty() && !all.iter().any(|target| self.wants(target)) {
+        if hints.is_empty() && !all.iter().any(|target| self.matches_filters(target)) {
             hints.push(match self.down && !all.iter().any(is_down) {
                 true => "no target is down".to_owned(),
                 false => "each filter matches some targets, but no target matches all filters".to_owned(),
@@ -126,7 +128,7 @@ fn contains(target: &Value, word: &str) -> bool {
     texts.into_iter().chain(labels).any(|value| value.as_str().is_some_and(|text| text.contains(word)))
 }
 
-fn listed(names: &BTreeSet<&str>) -> String {
+fn format_names(names: &BTreeSet<&str>) -> String {
     let names: Vec<&str> = names.iter().copied().filter(|name| !name.is_empty()).collect();
     match names.len() {
         0 => "none".to_owned(),
@@ -150,12 +152,12 @@ fn rows(targets: &[Value]) -> String {
             [name, pool, owner, health, target["samples"].as_u64().unwrap_or_default().to_string(), error]
         })
         .collect();
-    rows.sort_by(|one, other| natural(&one[0], &other[0]).then_with(|| one.cmp(other)));
+    rows.sort_by(|one, other| natural_cmp(&one[0], &other[0]).then_with(|| one.cmp(other)));
     table(["TARGET", "JOB", "NODE", "HEALTH", "SAMPLES", "ERROR"], rows)
 }
 
 /// Lists the targets that cannot be scraped, with the reason.
-fn not_scraped(dropped: &[Value]) -> String {
+fn render_dropped(dropped: &[Value]) -> String {
     if dropped.is_empty() {
         return String::new();
     }
@@ -179,7 +181,7 @@ fn not_scraped(dropped: &[Value]) -> String {
 }
 
 /// Compares strings in natural order: `t/2` before `t/10`.
-fn natural(one: &str, other: &str) -> Ordering {
+fn natural_cmp(one: &str, other: &str) -> Ordering {
     let mut one = one;
     let mut other = other;
     loop {
@@ -206,14 +208,14 @@ fn natural(one: &str, other: &str) -> Ordering {
 
 /// Names each target by its URL, and adds its labels if several targets of a job share the URL.
 fn names(targets: &[Value]) -> impl Iterator<Item = String> {
-    let place = |target: &Value| (target["scrapePool"].to_string(), target["scrapeUrl"].to_string());
+    let identity = |target: &Value| (target["scrapePool"].to_string(), target["scrapeUrl"].to_string());
     let mut counts: BTreeMap<_, usize> = BTreeMap::new();
-    targets.iter().for_each(|target| *counts.entry(place(target)).or_default() += 1);
+    targets.iter().for_each(|target| *counts.entry(identity(target)).or_default() += 1);
     targets.iter().map(move |target| {
         let url = target["scrapeUrl"].as_str().unwrap_or_default();
         let Some(labels) = target["labels"]
             .as_object()
-            .filter(|_| counts.get(&place(target)).is_some_and(|count| *count > 1))
+            .filter(|_| counts.get(&identity(target)).is_some_and(|count| *count > 1))
         else {
             return url.to_owned();
         };
@@ -230,7 +232,7 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         targets: Targets,
     }
@@ -241,7 +243,7 @@ mod tests {
 
     #[test]
     fn targets_with_the_same_url_show_their_labels() {
-        let of = |shard: &str| {
+        let with_shard = |shard: &str| {
             let mut target = target("http://a", "n1", 5);
             target["labels"] = json!({ "shard": shard, "job": "j" });
             target
@@ -250,7 +252,7 @@ mod tests {
                         http://a {job=\"j\", shard=\"1\"}  node  n1    up      5\n\
                         http://a {job=\"j\", shard=\"2\"}  node  n1    up      5\n\
                         http://b                       node  n1    up      1\n";
-        assert_eq!(rows(&[of("2"), target("http://b", "n1", 1), of("1")]), expected);
+        assert_eq!(rows(&[with_shard("2"), target("http://b", "n1", 1), with_shard("1")]), expected);
     }
 
     #[test]
@@ -262,7 +264,7 @@ http://t/10  node  (unowned)  up      0
 ";
         assert_eq!(rows(&[target("http://t/10", "", 0), target("http://t/2", "n1", 5)]), expected);
         let mut mixed = ["b", "a10", "a9b", "a9", "a09", "", "é1"];
-        mixed.sort_by(|one, other| natural(one, other));
+        mixed.sort_by(|one, other| natural_cmp(one, other));
         assert_eq!(mixed, ["", "a9", "a09", "a9b", "a10", "b", "é1"]);
     }
 
@@ -272,28 +274,28 @@ http://t/10  node  (unowned)  up      0
         (down["health"], down["lastError"], down["labels"]) =
             ("down".into(), "connection refused".into(), json!({ "job": "db" }));
         let up = target("http://b:1/metrics", "n2", 3);
-        let kept = |words: &[&str]| {
-            let line = Line::parse_from([&["targets"], words].concat());
-            [&down, &up].map(|target| line.targets.wants(target))
+        let matches = |args: &[&str]| {
+            let line = TestCli::parse_from([&["targets"], args].concat());
+            [&down, &up].map(|target| line.targets.matches_filters(target))
         };
-        assert_eq!(kept(&[]), [true, true]);
-        assert_eq!(kept(&["--down"]), [true, false]);
-        assert_eq!(kept(&["--node", "n2"]), [false, true]);
-        assert_eq!(kept(&["--job=db"]), [true, false]);
-        assert_eq!(kept(&["--job=node"]), [true, true], "the component");
-        assert_eq!(kept(&["refused"]), [true, false]);
-        assert_eq!(kept(&["--down", "b:1"]), [false, false]);
-        assert_eq!(kept(&["--node", "n1", "--node", "n2"]), [true, true]);
-        assert_eq!(kept(&["--job", "db", "--job", "other"]), [true, false]);
+        assert_eq!(matches(&[]), [true, true]);
+        assert_eq!(matches(&["--down"]), [true, false]);
+        assert_eq!(matches(&["--node", "n2"]), [false, true]);
+        assert_eq!(matches(&["--job=db"]), [true, false]);
+        assert_eq!(matches(&["--job=node"]), [true, true], "the component");
+        assert_eq!(matches(&["refused"]), [true, false]);
+        assert_eq!(matches(&["--down", "b:1"]), [false, false]);
+        assert_eq!(matches(&["--node", "n1", "--node", "n2"]), [true, true]);
+        assert_eq!(matches(&["--job", "db", "--job", "other"]), [true, false]);
     }
 
     #[test]
     fn an_empty_result_is_explained() {
         let all = [target("http://t3/metrics", "n1", 1), target("http://t4/metrics", "n2", 1)];
-        let hints = |words: &[&str], all: &[Value]| {
-            Line::parse_from([&["targets"], words].concat()).targets.hints(all).join("\n")
+        let hints = |args: &[&str], all: &[Value]| {
+            TestCli::parse_from([&["targets"], args].concat()).targets.hints(all).join("\n")
         };
-        for (words, expected) in [
+        for (args, expected) in [
             (&["instance=t3"][..], "not a label matcher, so try \"t3\""),
             (&["T3"], "case-sensitive"),
             (&["--node", "nope"], "nodes with targets: n1, n2"),
@@ -302,7 +304,7 @@ http://t/10  node  (unowned)  up      0
             (&["--down"], "no target is down"),
             (&["--node", "n1", "t4"], "no target matches all filters"),
         ] {
-            assert!(hints(words, &all).contains(expected), "{words:?}: {}", hints(words, &all));
+            assert!(hints(args, &all).contains(expected), "{args:?}: {}", hints(args, &all));
         }
         assert_eq!(hints(&["--node", "n1", "t3"], &all), "");
         assert!(hints(&[], &[]).contains("there are no targets"));
@@ -311,7 +313,7 @@ http://t/10  node  (unowned)  up      0
     #[test]
     fn dropped_targets_are_listed_with_reasons() {
         let dropped = json!({ "discoveredLabels": { "address": "a:1" }, "scrapePool": "prometheus.scrape.x", "reason": "no __address__" });
-        let text = not_scraped(&vec![dropped; 12]);
+        let text = render_dropped(&vec![dropped; 12]);
         assert!(
             text.starts_with(
                 "\n12 more cannot be scraped:\nprometheus.scrape.x: no __address__: {\"address\":\"a:1\"}\n"
@@ -319,6 +321,6 @@ http://t/10  node  (unowned)  up      0
             "{text}"
         );
         assert!(text.ends_with("… and 2 more; see /api/v1/targets?state=dropped\n"), "{text}");
-        assert_eq!(not_scraped(&[]), "");
+        assert_eq!(render_dropped(&[]), "");
     }
 }

@@ -7,7 +7,7 @@ use clap::Args;
 
 use crate::cli::flags::go_duration;
 
-const SHORTEST: Duration = Duration::from_millis(100);
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Args)]
 pub(super) struct Watch {
@@ -18,16 +18,16 @@ pub(super) struct Watch {
 
 impl Watch {
     /// Returns the output of one query. With `--watch`, prints it repeatedly and does not return.
-    pub(super) async fn answers(&self, ask: impl AsyncFn() -> Result<String>) -> Result<String> {
-        let Some(every) = self.watch else { return ask().await };
-        if every < SHORTEST {
-            bail!("--watch={every:?} is too short; the interval must be at least {SHORTEST:?}");
+    pub(super) async fn run(&self, query: impl AsyncFn() -> Result<String>) -> Result<String> {
+        let Some(interval) = self.watch else { return query().await };
+        if interval < MIN_INTERVAL {
+            bail!("--watch={interval:?} is too short; the interval must be at least {MIN_INTERVAL:?}");
         }
         loop {
-            let text = ask().await.unwrap_or_else(|error| format!("Error: {error:#}\n"));
+            let text = query().await.unwrap_or_else(|error| format!("Error: {error:#}\n"));
             // Clears the terminal, as watch(1) does.
             print!("\x1b[H\x1b[2J{text}");
-            tokio::time::sleep(every).await;
+            tokio::time::sleep(interval).await;
         }
     }
 }
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         watch: Watch,
         word: Option<String>,
@@ -47,14 +47,14 @@ mod tests {
 
     #[tokio::test]
     async fn interval_is_optional_and_has_a_minimum() {
-        let every = |flag: &str| Line::parse_from(["x", flag, "word"]).watch;
+        let interval = |flag: &str| TestCli::parse_from(["x", flag, "word"]).watch;
         assert_eq!(
-            every("--watch").watch,
+            interval("--watch").watch,
             Some(Duration::from_secs(2)),
             "--watch must not consume the positional argument"
         );
-        assert_eq!(every("--watch=5s").watch, Some(Duration::from_secs(5)));
-        let error = every("--watch=1ms").answers(async || Ok(String::new())).await.unwrap_err();
+        assert_eq!(interval("--watch=5s").watch, Some(Duration::from_secs(5)));
+        let error = interval("--watch=1ms").run(async || Ok(String::new())).await.unwrap_err();
         assert!(error.to_string().contains("at least 100ms"), "{error}");
     }
 }

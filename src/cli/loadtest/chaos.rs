@@ -7,8 +7,8 @@ use anyhow::Result;
 use clap::Args;
 use loadtest::chaos::{self, Schedule, SeedReport, Seeds};
 
-use super::{Output, program};
-use crate::cli::play::{code, engine_options, runtime, usage};
+use super::{Output, existing_binary};
+use crate::cli::scenario::{engine_options, exit_code, runtime, usage_error};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -32,7 +32,7 @@ pub(super) struct Chaos {
     #[arg(long)]
     print_schedule: bool,
     /// The collector binary to test [default: this program]
-    #[arg(long, value_name = "PATH", value_parser = program)]
+    #[arg(long, value_name = "PATH", value_parser = existing_binary)]
     binary: Option<PathBuf>,
     /// An additional argument for every node; may be repeated
     #[arg(long = "node-arg", value_name = "ARGUMENT", allow_hyphen_values = true)]
@@ -55,10 +55,10 @@ impl Chaos {
             }
             return Ok(ExitCode::SUCCESS);
         }
-        let own = engine_options()?;
+        let defaults = engine_options()?;
         let options = chaos::Options {
-            binary: self.binary.unwrap_or(own.binary),
-            runner: own.runner,
+            binary: self.binary.unwrap_or(defaults.binary),
+            runner: defaults.runner,
             arguments: self.node_args,
             dir: self.dir,
             jobs: self.jobs.into(),
@@ -69,12 +69,12 @@ impl Chaos {
         };
         let summary = match runtime()?.block_on(chaos::run(options, &self.seed, progress)) {
             Ok(summary) => summary,
-            Err(error) => return Ok(usage(&error)),
+            Err(error) => return Ok(usage_error(&error)),
         };
         match self.output {
             Output::Table => println!("{summary}"),
             Output::Json => println!("{}", serde_json::to_string_pretty(&summary)?),
         }
-        Ok(code(summary.interrupted, summary.passed))
+        Ok(exit_code(summary.interrupted, summary.passed))
     }
 }

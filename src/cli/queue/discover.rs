@@ -9,8 +9,8 @@ use std::{fs, io};
 use anyhow::{Context as _, Result};
 use clap::Args;
 use delivery::Inspection;
-use otelcol_components::exporter::Waiting as OtlpPayload;
-use pyroscope_components::write::Waiting as ProfilePayload;
+use otelcol_components::exporter::QueuedTelemetry as OtlpPayload;
+use pyroscope_components::write::QueuedProfile as ProfilePayload;
 
 /// The subdirectory of a component that contains one queue per endpoint.
 pub const QUEUES: &str = "queue";
@@ -144,7 +144,7 @@ impl DiskQueue {
     /// Reads every record of the queue without modifying it.
     pub fn inspect(&self) -> Inspection {
         match self.writer {
-            Writer::RemoteWrite => delivery::inspect::<remote_write::Queued>(&self.path),
+            Writer::RemoteWrite => delivery::inspect::<remote_write::QueuedBatch>(&self.path),
             Writer::Loki => delivery::inspect::<loki_components::write::Block>(&self.path),
             Writer::Pyroscope => delivery::inspect::<ProfilePayload>(&self.path),
             Writer::OtlpHttp | Writer::OtlpGrpc => delivery::inspect::<OtlpPayload>(&self.path),
@@ -154,7 +154,7 @@ impl DiskQueue {
     /// Whether no unacknowledged item is left. Reads only the newest file.
     pub fn is_empty(&self) -> bool {
         let items = match self.writer {
-            Writer::RemoteWrite => delivery::rows_on_disk::<remote_write::Queued>(&self.path),
+            Writer::RemoteWrite => delivery::rows_on_disk::<remote_write::QueuedBatch>(&self.path),
             Writer::Loki => delivery::rows_on_disk::<loki_components::write::Block>(&self.path),
             Writer::Pyroscope => delivery::rows_on_disk::<ProfilePayload>(&self.path),
             Writer::OtlpHttp | Writer::OtlpGrpc => delivery::rows_on_disk::<OtlpPayload>(&self.path),
@@ -162,13 +162,13 @@ impl DiskQueue {
         items.is_ok_and(|items| items == 0)
     }
 
-    /// The JSON fields that identify the queue, followed by the fields of the object `more`.
-    pub fn to_json(&self, mut more: serde_json::Value) -> serde_json::Value {
-        more["component"] = self.component.as_str().into();
-        more["endpoint"] = self.endpoint.as_str().into();
-        more["signal"] = self.signal.into();
-        more["path"] = self.path.to_string_lossy().into();
-        more
+    /// The JSON fields that identify the queue, followed by the fields of the object `fields`.
+    pub fn to_json(&self, mut fields: serde_json::Value) -> serde_json::Value {
+        fields["component"] = self.component.as_str().into();
+        fields["endpoint"] = self.endpoint.as_str().into();
+        fields["signal"] = self.signal.into();
+        fields["path"] = self.path.to_string_lossy().into();
+        fields
     }
 }
 
@@ -176,7 +176,7 @@ impl DiskQueue {
 mod tests {
     use super::*;
 
-    fn found(directories: Vec<PathBuf>) -> Vec<String> {
+    fn discovered(directories: Vec<PathBuf>) -> Vec<String> {
         let selection =
             Selection { storage_path: None, directories, component: Vec::new(), endpoint: Vec::new() };
         let line = |queue: &DiskQueue| format!("{} {} {}", queue.component, queue.endpoint, queue.signal);
@@ -202,7 +202,7 @@ mod tests {
             "otelcol/otelcol.exporter.otlp.out logs logs",
             "prometheus.remote_write.w 1a2b3c metrics",
         ];
-        assert_eq!(found(vec![storage.path().into(), storage.path().join("otelcol")]), expected);
-        assert_eq!(found(vec![storage.path().join(nested)]), ["loki.write.w main logs"]);
+        assert_eq!(discovered(vec![storage.path().into(), storage.path().join("otelcol")]), expected);
+        assert_eq!(discovered(vec![storage.path().join(nested)]), ["loki.write.w main logs"]);
     }
 }

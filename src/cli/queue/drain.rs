@@ -140,17 +140,17 @@ impl Drain {
             // A single check can miss records that move to a partition while it reads.
             let is_empty = queue.is_empty() && queue.is_empty();
             progress.observe(&controller, &config.id).await;
-            let left = self.timeout.checked_sub(started.elapsed());
+            let time_left = self.timeout.checked_sub(started.elapsed());
             if is_empty {
                 break;
-            } else if left.is_none() && !self.timeout.is_zero() {
+            } else if time_left.is_none() && !self.timeout.is_zero() {
                 progress.stopped_by = Some("timeout");
                 break;
             }
             // A check reads up to 128 MiB, so leave most of the disk's time to the writer.
             let interval = POLL_INTERVAL.max(4 * check_started.elapsed());
             tokio::select! {
-                () = sleep(interval.min(left.unwrap_or(interval))) => {}
+                () = sleep(interval.min(time_left.unwrap_or(interval))) => {}
                 _ = signals.next() => {
                     progress.stopped_by = Some("signal");
                     break;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::Output;
 use super::discover::{DiskQueue, Selection};
 use crate::cli::cluster::table::{printable, table};
-use crate::cli::tell;
+use crate::cli::print_stderr;
 
 #[derive(Args)]
 pub struct List {
@@ -36,7 +36,7 @@ impl List {
             let mut inspection = queue.inspect();
             complete &= !inspection.problems.iter().any(delivery::Problem::is_io_error);
             if !inspection.problems.is_empty() {
-                tell(format_args!(
+                print_stderr(format_args!(
                     "Warning: {} has corrupt or unreadable files; run `collector queue verify` for details",
                     printable(&queue.path.to_string_lossy())
                 ));
@@ -52,9 +52,9 @@ impl List {
             Output::Json => println!("{:#}", rows.iter().map(Row::to_json).collect::<Value>()),
             Output::Text if rows.is_empty() => println!("No queues found."),
             Output::Text => {
-                let head =
+                let headings =
                     ["COMPONENT", "ENDPOINT", "SIGNAL", "TENANT", "ITEMS", "BYTES", "OLDEST", "IN USE"];
-                print!("{}", table(head, rows.iter().map(Row::cells).collect()));
+                print!("{}", table(headings, rows.iter().map(Row::cells).collect()));
             }
         }
         Ok(complete)

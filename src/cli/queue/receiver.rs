@@ -211,7 +211,7 @@ impl ReceiverFlags {
 }
 
 fn read_secret(flag: &str, file: &str) -> Result<String> {
-    let secret = net::secret_in(file).map_err(|error| anyhow!("{flag}: {error}"))?;
+    let secret = net::secret_from_file(file).map_err(|error| anyhow!("{flag}: {error}"))?;
     ensure!(!secret.is_empty(), "{flag}: {file} is empty");
     Ok(secret.expose().to_owned())
 }

@@ -7,10 +7,10 @@ use syntax::ast::{Block, Body, Expr};
 use syntax::{FromValue as _, Scope, Stability, StdlibOptions, Value, eval, stdlib};
 
 /// A test.
-pub struct Case {
+pub struct TestCase {
     pub name: String,
     /// The exports of mocked components, by ID.
-    pub given: HashMap<String, Value>,
+    pub mocks: HashMap<String, Value>,
     /// Environment variables.
     pub env: Vec<(String, String)>,
     pub sends: Vec<Send>,
@@ -26,42 +26,42 @@ pub struct Send {
 /// An assertion of a test.
 pub struct Expect {
     /// Its location for messages: `file:line`.
-    pub place: String,
-    pub kind: Kind,
+    pub location: String,
+    pub kind: ExpectKind,
     /// The range of the expected value, for `--update`.
-    pub written: Range<usize>,
+    pub value_range: Range<usize>,
 }
 
 /// Kinds of expectations.
-pub enum Kind {
-    /// Expects lines of one of [`DATA`] at a receiver. With `partial`, additional lines are allowed.
+pub enum ExpectKind {
+    /// Expects lines of one of [`SIGNALS`] at a receiver. With `partial`, additional lines are allowed.
     Lines { at: Expr, data: &'static str, lines: String, partial: bool },
     /// Expects an expression to have a value.
     Equal { value: Expr, expected: Value },
 }
 
 /// The attributes that hold test data.
-const DATA: [&str; 3] = ["metrics", "logs", "traces"];
+const SIGNALS: [&str; 3] = ["metrics", "logs", "traces"];
 
 /// Parses a test file.
 ///
 /// # Errors
 /// The file is invalid. The message has the location.
-pub fn read(name: &str, text: &str) -> Result<Vec<Case>, String> {
+pub fn read(name: &str, text: &str) -> Result<Vec<TestCase>, String> {
     let (file, findings) = syntax::parse(name, text);
     if findings.has_errors() {
         return Err(findings.to_string());
     }
-    let scope = library();
+    let scope = stdlib_scope();
     let reader = Reader { name, scope: &scope };
-    let cases: Result<Vec<Case>, String> = file.body.blocks().map(|block| reader.case(block)).collect();
+    let cases: Result<Vec<TestCase>, String> = file.body.blocks().map(|block| reader.case(block)).collect();
     cases.and_then(
         |cases| if cases.is_empty() { Err(format!("{name} has no `test` block")) } else { Ok(cases) },
     )
 }
 
 /// Returns the standard library's scope.
-pub fn library() -> Scope {
+pub fn stdlib_scope() -> Scope {
     let version = crate::release::VERSION.to_owned();
     stdlib::root(&StdlibOptions { stability: Stability::Experimental, version })
 }
@@ -72,42 +72,42 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn wrong(&self, block: &Block, what: &str) -> String {
-        format!("{}:{}: {what}", self.name, block.header_span().start.line)
+    fn error_at(&self, block: &Block, message: &str) -> String {
+        format!("{}:{}: {message}", self.name, block.header_span().start.line)
     }
 
     /// Rejects unknown attributes, so that a typo cannot make a test pass.
-    fn check_names(&self, block: &Block, known: &[&str]) -> Result<(), String> {
-        let unknown = block.body.attributes().find(|attribute| !known.contains(&&*attribute.name.name));
+    fn check_names(&self, block: &Block, allowed: &[&str]) -> Result<(), String> {
+        let unknown = block.body.attributes().find(|attribute| !allowed.contains(&&*attribute.name.name));
         match unknown {
-            Some(unknown) => Err(self.wrong(
+            Some(unknown) => Err(self.error_at(
                 block,
-                &format!("unknown attribute {}; expected one of {}", unknown.name.name, known.join(", ")),
+                &format!("unknown attribute {}; expected one of {}", unknown.name.name, allowed.join(", ")),
             )),
             None => Ok(()),
         }
     }
 
-    fn case(&self, block: &Block) -> Result<Case, String> {
+    fn case(&self, block: &Block) -> Result<TestCase, String> {
         let name = match (&*block.full_name(), &block.label) {
             ("test", Some(label)) => label.name.to_string(),
-            ("test", None) => return Err(self.wrong(block, "a test needs a name: test \"name\" { … }")),
-            (other, _) => return Err(self.wrong(block, &format!("unknown block {other}; expected test"))),
+            ("test", None) => return Err(self.error_at(block, "a test needs a name: test \"name\" { … }")),
+            (other, _) => return Err(self.error_at(block, &format!("unknown block {other}; expected test"))),
         };
         self.check_names(block, &["env"])?;
         let mut case =
-            Case { name, given: HashMap::new(), env: Vec::new(), sends: Vec::new(), expects: Vec::new() };
+            TestCase { name, mocks: HashMap::new(), env: Vec::new(), sends: Vec::new(), expects: Vec::new() };
         for inner in block.body.blocks() {
             match &*inner.full_name() {
                 "given" => {
                     for component in inner.body.blocks() {
-                        case.given.insert(component.id(), self.values(&component.body)?);
+                        case.mocks.insert(component.id(), self.values(&component.body)?);
                     }
                 }
                 "send" => case.sends.push(self.send(inner)?),
                 "expect" => case.expects.push(self.expect(inner)?),
                 other => {
-                    return Err(self.wrong(
+                    return Err(self.error_at(
                         inner,
                         &format!("unknown block {other}; expected one of given, send, expect"),
                     ));
@@ -116,10 +116,10 @@ impl Reader<'_> {
         }
         if let Some(env) = block.body.attributes().find(|attribute| &*attribute.name.name == "env") {
             let variables = BTreeMap::<String, String>::from_value(&self.eval(&env.value)?);
-            case.env.extend(variables.map_err(|error| self.wrong(block, &error.to_string()))?);
+            case.env.extend(variables.map_err(|error| self.error_at(block, &error.to_string()))?);
         }
         if case.expects.is_empty() {
-            return Err(self.wrong(block, "the test has no expect block"));
+            return Err(self.error_at(block, "the test has no expect block"));
         }
         Ok(case)
     }
@@ -142,54 +142,57 @@ impl Reader<'_> {
     }
 
     fn text(&self, block: &Block, expression: &Expr) -> Result<String, String> {
-        String::from_value(&self.eval(expression)?).map_err(|error| self.wrong(block, &error.to_string()))
+        String::from_value(&self.eval(expression)?).map_err(|error| self.error_at(block, &error.to_string()))
     }
 
     fn send(&self, block: &Block) -> Result<Send, String> {
         self.check_names(block, &["at", "metrics", "logs", "traces"])?;
         let at = self
             .attribute(block, "at")
-            .ok_or_else(|| self.wrong(block, "missing `at`, which must name the receiver"))?;
+            .ok_or_else(|| self.error_at(block, "missing `at`, which must name the receiver"))?;
         let mut data = Vec::new();
-        for name in DATA {
+        for name in SIGNALS {
             if let Some(expression) = self.attribute(block, name) {
                 data.push((name.to_owned(), self.text(block, expression)?));
             }
         }
         if data.is_empty() {
-            return Err(self.wrong(block, "the send block has no data: set metrics, logs or traces"));
+            return Err(self.error_at(block, "the send block has no data: set metrics, logs or traces"));
         }
         Ok(Send { at: at.clone(), data })
     }
 
     fn expect(&self, block: &Block) -> Result<Expect, String> {
-        let place = format!("{}:{}", self.name, block.header_span().start.line);
+        let location = format!("{}:{}", self.name, block.header_span().start.line);
         if let Some(value) = self.attribute(block, "value") {
             self.check_names(block, &["value", "equals"])?;
             let equals =
-                self.attribute(block, "equals").ok_or_else(|| self.wrong(block, "`equals` is missing"))?;
-            let kind = Kind::Equal { value: value.clone(), expected: self.eval(equals)? };
-            return Ok(Expect { place, kind, written: equals.span.range() });
+                self.attribute(block, "equals").ok_or_else(|| self.error_at(block, "`equals` is missing"))?;
+            let kind = ExpectKind::Equal { value: value.clone(), expected: self.eval(equals)? };
+            return Ok(Expect { location, kind, value_range: equals.span.range() });
         }
         let at =
-            self.attribute(block, "at").ok_or_else(|| self.wrong(block, "`at` or `value` is missing"))?;
+            self.attribute(block, "at").ok_or_else(|| self.error_at(block, "`at` or `value` is missing"))?;
         self.check_names(block, &["at", "metrics", "logs", "traces", "partial"])?;
-        let mut written = DATA.into_iter().filter_map(|name| Some((name, self.attribute(block, name)?)));
-        let (first, second) = (written.next(), written.next());
+        let mut expected_expr =
+            SIGNALS.into_iter().filter_map(|name| Some((name, self.attribute(block, name)?)));
+        let (first, second) = (expected_expr.next(), expected_expr.next());
         if second.is_some() {
-            return Err(self.wrong(block, "an expect block may set only one of metrics, logs and traces"));
+            return Err(self.error_at(block, "an expect block may set only one of metrics, logs and traces"));
         }
-        let (data, written) = first
-            .ok_or_else(|| self.wrong(block, "the expect block has no data: set metrics, logs or traces"))?;
+        let (data, expected_expr) = first.ok_or_else(|| {
+            self.error_at(block, "the expect block has no data: set metrics, logs or traces")
+        })?;
         let partial = self.attribute(block, "partial").map(|expression| self.eval(expression)).transpose()?;
         let partial = match partial {
             None | Some(Value::Bool(false)) => false,
             Some(Value::Bool(true)) => true,
             Some(other) => {
-                return Err(self.wrong(block, &format!("partial must be true or false, got {other}")));
+                return Err(self.error_at(block, &format!("partial must be true or false, got {other}")));
             }
         };
-        let kind = Kind::Lines { at: at.clone(), data, lines: self.text(block, written)?, partial };
-        Ok(Expect { place, kind, written: written.span.range() })
+        let kind =
+            ExpectKind::Lines { at: at.clone(), data, lines: self.text(block, expected_expr)?, partial };
+        Ok(Expect { location, kind, value_range: expected_expr.span.range() })
     }
 }

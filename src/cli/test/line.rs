@@ -19,7 +19,7 @@ impl Line {
     ///
     /// # Errors
     /// The labels are malformed.
-    pub fn read(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         let name_end = text.find(|one: char| one == '{' || one.is_whitespace()).unwrap_or(text.len());
         let (name, mut rest) = text.split_at(name_end);
@@ -43,11 +43,11 @@ impl Line {
     }
 
     /// Converts a received item.
-    pub fn of(item: &Item) -> Self {
-        let own = |labels: &Labels| {
+    pub fn from_item(item: &Item) -> Self {
+        let to_pairs = |labels: &Labels| {
             labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
         };
-        let mut labels: Vec<(String, String)> = own(&item.labels);
+        let mut labels: Vec<(String, String)> = to_pairs(&item.labels);
         labels.extend(item.metadata.iter().cloned());
         labels.sort();
         Self { labels, rest: item.text.clone() }
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn lines_round_trip() {
-        for (written, shown) in [
+        for (input, expected) in [
             ("up 1", "up 1"),
             ("  m{b=\"x\", a=\"y\"}   2.5", "m{a=\"y\", b=\"x\"} 2.5"),
             ("{job=\"w}e\\\"b\"} GET {\"a\": 1}", "{job=\"w}e\\\"b\"} GET {\"a\": 1}"),
@@ -111,8 +111,8 @@ mod tests {
             ("{} \"\\tat Bar\"", "{} \"\\tat Bar\""),
             ("{} \"first\\nsecond\"", "{} \"first\\nsecond\""),
         ] {
-            assert_eq!(Line::read(written).unwrap().to_string(), shown);
+            assert_eq!(Line::parse(input).unwrap().to_string(), expected);
         }
-        assert!(Line::read("m{a=1} 2").is_err() && Line::read("m{a=\"1\" 2").is_err());
+        assert!(Line::parse("m{a=1} 2").is_err() && Line::parse("m{a=\"1\" 2").is_err());
     }
 }

@@ -3,8 +3,8 @@
 
 mod case;
 mod line;
+mod mock;
 mod run;
-mod stand;
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -12,12 +12,12 @@ use std::process::{Command, ExitCode};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail};
-use case::Case;
+use case::TestCase;
 use clap::Args;
 use syntax::Stability;
 
 /// The extension of test files. With `.alloy`, they would be loaded as configuration.
-const ENDING: &str = "test";
+const TEST_EXTENSION: &str = "test";
 
 #[derive(Args)]
 pub struct Test {
@@ -57,8 +57,8 @@ impl Test {
     pub fn execute(self) -> Result<ExitCode> {
         let files = self.files()?;
         let mut outcomes = Vec::new();
-        for file in &files {
-            self.file(file, &mut outcomes)?;
+        for run_file in &files {
+            self.run_file(run_file, &mut outcomes)?;
         }
         if outcomes.is_empty() {
             let texts: Vec<String> = self.run.iter().map(|text| format!("{text:?}")).collect();
@@ -81,49 +81,52 @@ impl Test {
             let entries =
                 std::fs::read_dir(&self.config).with_context(|| self.config.display().to_string())?;
             let mut files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-            files.retain(|path| path.extension().is_some_and(|ending| ending == ENDING));
+            files.retain(|path| path.extension().is_some_and(|extension| extension == TEST_EXTENSION));
             files.sort();
             files
         } else {
-            vec![self.config.with_extension(ENDING)].into_iter().filter(|path| path.exists()).collect()
+            vec![self.config.with_extension(TEST_EXTENSION)]
+                .into_iter()
+                .filter(|path| path.exists())
+                .collect()
         };
         if files.is_empty() {
-            let beside = self.config.with_extension(ENDING);
-            bail!("no tests found for {}: create {}", self.config.display(), beside.display());
+            let default_path = self.config.with_extension(TEST_EXTENSION);
+            bail!("no tests found for {}: create {}", self.config.display(), default_path.display());
         }
         Ok(files)
     }
 
-    fn file(&self, path: &Path, outcomes: &mut Vec<Outcome>) -> Result<()> {
+    fn run_file(&self, path: &Path, outcomes: &mut Vec<Outcome>) -> Result<()> {
         let (_, cases) = read(path)?;
-        let is_wanted = |(number, case): &(usize, &Case)| match self.number {
-            Some(wanted) => wanted == *number,
-            None => self.run.is_empty() || self.run.iter().any(|text| case.name.contains(text)),
+        let is_selected = |(number, run_case): &(usize, &TestCase)| match self.number {
+            Some(selected) => selected == *number,
+            None => self.run.is_empty() || self.run.iter().any(|text| run_case.name.contains(text)),
         };
-        let wanted: Vec<(usize, &Case)> = cases.iter().enumerate().filter(is_wanted).collect();
-        let (elsewhere, here): (Vec<_>, Vec<_>) =
-            wanted.into_iter().partition(|(_, case)| self.number.is_none() && !case.env.is_empty());
-        let here: Vec<usize> = here.into_iter().map(|(number, _)| number).collect();
-        let mut run = |case: &Case, problem: &mut dyn FnMut() -> Option<String>| {
+        let selected: Vec<(usize, &TestCase)> = cases.iter().enumerate().filter(is_selected).collect();
+        let (in_subprocess, in_process): (Vec<_>, Vec<_>) =
+            selected.into_iter().partition(|(_, run_case)| self.number.is_none() && !run_case.env.is_empty());
+        let in_process: Vec<usize> = in_process.into_iter().map(|(number, _)| number).collect();
+        let mut run = |run_case: &TestCase, problem: &mut dyn FnMut() -> Option<String>| {
             let start = Instant::now();
             let problem = problem();
             match &problem {
-                None => println!("ok      {}", case.name),
-                Some(problem) => println!("FAILED  {}\n{}", case.name, indented(problem)),
+                None => println!("ok      {}", run_case.name),
+                Some(problem) => println!("FAILED  {}\n{}", run_case.name, indented(problem)),
             }
-            let (file, name) = (path.display().to_string(), case.name.clone());
-            outcomes.push(Outcome { file, name, seconds: start.elapsed().as_secs_f64(), problem });
+            let (run_file, name) = (path.display().to_string(), run_case.name.clone());
+            outcomes.push(Outcome { file: run_file, name, seconds: start.elapsed().as_secs_f64(), problem });
         };
-        for (number, case) in elsewhere {
-            run(case, &mut || {
-                self.with_variables(path, number, case).unwrap_or_else(|error| Some(error.to_string()))
+        for (number, run_case) in in_subprocess {
+            run(run_case, &mut || {
+                self.run_in_subprocess(path, number, run_case).unwrap_or_else(|error| Some(error.to_string()))
             });
         }
         // Read the file again: with --update, the subprocesses may have changed it.
         let (text, cases) = read(path)?;
         let mut edits = Vec::new();
-        for case in here.into_iter().filter_map(|number| cases.get(number)) {
-            run(case, &mut || self.case(case, &mut edits));
+        for run_case in in_process.into_iter().filter_map(|number| cases.get(number)) {
+            run(run_case, &mut || self.run_case(run_case, &mut edits));
         }
         if self.update && !edits.is_empty() {
             write(path, text, edits)?;
@@ -132,40 +135,41 @@ impl Test {
     }
 
     /// Runs a test, and returns its failure message if it fails.
-    fn case(&self, case: &Case, edits: &mut Vec<run::Edit>) -> Option<String> {
-        match run::run(&self.config, self.stability, case) {
+    fn run_case(&self, run_case: &TestCase, edits: &mut Vec<run::Edit>) -> Option<String> {
+        match run::run(&self.config, self.stability, run_case) {
             Err(problem) => Some(problem),
             Ok(mismatches) if self.update => {
                 edits.extend(mismatches.into_iter().map(|mismatch| mismatch.edit));
                 None
             }
             Ok(mismatches) => {
-                let told: Vec<String> = mismatches.into_iter().map(|mismatch| mismatch.difference).collect();
-                (!told.is_empty()).then(|| told.join("\n"))
+                let output_text: Vec<String> =
+                    mismatches.into_iter().map(|mismatch| mismatch.difference).collect();
+                (!output_text.is_empty()).then(|| output_text.join("\n"))
             }
         }
     }
 
     /// Runs a test in a subprocess, because environment variables are process-wide.
-    fn with_variables(&self, path: &Path, number: usize, case: &Case) -> Result<Option<String>> {
+    fn run_in_subprocess(&self, path: &Path, number: usize, run_case: &TestCase) -> Result<Option<String>> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("test").arg(&self.config).arg(path).args(["--number", &number.to_string()]);
         command.arg("--stability.level").arg(self.stability.to_string());
-        command.args(self.update.then_some("--update")).envs(case.env.iter().cloned());
+        command.args(self.update.then_some("--update")).envs(run_case.env.iter().cloned());
         let output = command.output()?;
         if output.status.success() {
             return Ok(None);
         }
-        let told = [output.stdout, output.stderr].concat();
-        let told = String::from_utf8_lossy(&told).into_owned();
-        let is_said_here = |line: &&str| line.starts_with("FAILED ") || line.ends_with(" failed");
-        let lines = told.lines().filter(|line| !is_said_here(line));
+        let output_text = [output.stdout, output.stderr].concat();
+        let output_text = String::from_utf8_lossy(&output_text).into_owned();
+        let is_summary_line = |line: &&str| line.starts_with("FAILED ") || line.ends_with(" failed");
+        let lines = output_text.lines().filter(|line| !is_summary_line(line));
         Ok(Some(lines.map(str::trim_start).collect::<Vec<_>>().join("\n")))
     }
 }
 
 /// A file's text, and its tests.
-fn read(path: &Path) -> Result<(String, Vec<Case>)> {
+fn read(path: &Path) -> Result<(String, Vec<TestCase>)> {
     let name = path.display().to_string();
     let bytes = std::fs::read(path).with_context(|| name.clone())?;
     let text = syntax::decode_text(&bytes).with_context(|| name.clone())?.into_owned();
@@ -176,8 +180,8 @@ fn read(path: &Path) -> Result<(String, Vec<Case>)> {
 /// Writes the actual results to a test file.
 fn write(path: &Path, mut text: String, mut edits: Vec<run::Edit>) -> Result<()> {
     let name = path.display().to_string();
-    edits.sort_by_key(|edit| std::cmp::Reverse(edit.at.start));
-    edits.into_iter().for_each(|edit| text.replace_range(edit.at, &edit.text));
+    edits.sort_by_key(|edit| std::cmp::Reverse(edit.range.start));
+    edits.into_iter().for_each(|edit| text.replace_range(edit.range, &edit.text));
     let changed = syntax::format(&name, &text).unwrap_or(text);
     std::fs::write(path, changed).with_context(|| name.clone())?;
     println!("updated {name}");
@@ -196,13 +200,13 @@ fn junit(outcomes: &[Outcome]) -> String {
         outcomes.len()
     );
     for Outcome { file, name, seconds, problem } in outcomes {
-        let (file, name) = (escaped(file), escaped(name));
+        let (file, name) = (escape_xml(file), escape_xml(name));
         // Writing to a string never fails.
         let _ = write!(xml, "<testcase classname=\"{file}\" name=\"{name}\" time=\"{seconds:.3}\"");
         match problem {
             None => xml += "/>\n",
             Some(problem) => {
-                let _ = writeln!(xml, ">\n<failure>{}</failure>\n</testcase>", escaped(problem));
+                let _ = writeln!(xml, ">\n<failure>{}</failure>\n</testcase>", escape_xml(problem));
             }
         }
     }
@@ -210,9 +214,9 @@ fn junit(outcomes: &[Outcome]) -> String {
 }
 
 /// Escapes text for XML, and removes the characters that XML cannot represent.
-fn escaped(text: &str) -> String {
-    let kept = text.chars().filter(|one| !one.is_control() || "\n\t".contains(*one));
-    let text: String = kept.collect();
+fn escape_xml(text: &str) -> String {
+    let printable = text.chars().filter(|one| !one.is_control() || "\n\t".contains(*one));
+    let text: String = printable.collect();
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 

@@ -14,13 +14,13 @@ use runtime::{Controller, Options, Source};
 use syntax::ast::Expr;
 use syntax::{Scope, Stability, Value, eval, quoted};
 
-use super::case::{Case, Expect, Kind, Send, library};
+use super::case::{Expect, ExpectKind, Send, TestCase, stdlib_scope};
 use super::line::Line;
-use super::stand::{self, Records};
+use super::mock::{self, Records};
 use crate::cli::diff::unified;
 
 /// A generous timeout for values to propagate and for components to stop.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An expectation that was not met.
 pub struct Mismatch {
@@ -30,7 +30,7 @@ pub struct Mismatch {
 
 /// What `--update` writes.
 pub struct Edit {
-    pub at: Range<usize>,
+    pub range: Range<usize>,
     pub text: String,
 }
 
@@ -38,45 +38,45 @@ pub struct Edit {
 ///
 /// # Errors
 /// The configuration is invalid, or the test refers to something that does not exist.
-pub fn run(config: &Path, stability: Stability, case: &Case) -> Result<Vec<Mismatch>, String> {
+pub fn run(config: &Path, stability: Stability, case: &TestCase) -> Result<Vec<Mismatch>, String> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
-    let folder = std::env::temp_dir().join(format!("collector-test-{}", std::process::id()));
+    let dir = std::env::temp_dir().join(format!("collector-test-{}", std::process::id()));
     let records = Records::default();
     let options = Options {
-        families: stand::families(),
+        families: mock::families(),
         stability,
         version: crate::release::VERSION.to_owned(),
-        storage: folder.clone(),
-        services: Services::default().with(records.doubles(case.given.clone())),
+        storage: dir.clone(),
+        services: Services::default().with(records.mock_exports(case.mocks.clone())),
         data: runtime.handle().clone(),
         cluster_name: String::new(),
-        removal_deadline: PATIENCE,
+        removal_deadline: TIMEOUT,
         on_logging: Arc::new(|_| {}),
     };
     let result = runtime.block_on(async {
         let controller = Controller::start(options).map_err(|error| error.to_string())?;
-        let result = tried(&controller, config, case, &records).await;
-        controller.shutdown(PATIENCE).await;
+        let result = run_case(&controller, config, case, &records).await;
+        controller.shutdown(TIMEOUT).await;
         result
     });
-    let _ = std::fs::remove_dir_all(folder); // usually does not exist
+    let _ = std::fs::remove_dir_all(dir); // usually does not exist
     result
 }
 
-async fn tried(
+async fn run_case(
     controller: &Controller,
     config: &Path,
-    case: &Case,
+    case: &TestCase,
     records: &Records,
 ) -> Result<Vec<Mismatch>, String> {
     let source = Source::read(config).map_err(|error| error.to_string())?;
     controller.load(source).await.map_err(|error| error.render(false))?;
-    if let Some(id) = case.given.keys().find(|id| controller.exports(id).is_none()) {
+    if let Some(id) = case.mocks.keys().find(|id| controller.exports(id).is_none()) {
         return Err(format!("`given` sets exports of {id}, which is not in the configuration"));
     }
     let name = |id: &str| id.rsplit_once('.').map_or(id.to_owned(), |(name, _)| name.to_owned());
-    if let Some(id) = case.given.keys().find(|id| stand::is_real(&name(id))) {
+    if let Some(id) = case.mocks.keys().find(|id| mock::is_real(&name(id))) {
         return Err(format!(
             "`given` sets exports of {id}, which is not mocked: set the exports of the components that it \
              references"
@@ -84,35 +84,35 @@ async fn tried(
     }
     let mut mismatches = Vec::new();
     for expect in &case.expects {
-        if let Kind::Equal { value, expected } = &expect.kind {
-            mismatches.extend(value_differs(controller, expect, value, expected).await?);
+        if let ExpectKind::Equal { value, expected } = &expect.kind {
+            mismatches.extend(check_value(controller, expect, value, expected).await?);
         }
     }
     let scope = scope(controller);
     for send in &case.sends {
-        sent(send, &scope)?;
+        send_data(send, &scope)?;
     }
     let receivers: Result<Vec<_>, String> =
         case.expects.iter().filter_map(|expect| lines_at(expect, &scope)).collect();
     let receivers = receivers?;
     // Components flush their buffers when they stop.
-    controller.shutdown(PATIENCE).await;
+    controller.shutdown(TIMEOUT).await;
     for (expect, receiver, data, lines, partial) in receivers {
-        let came = records.of(&receiver, data).ok_or_else(|| {
+        let actual = records.recorded(&receiver, data).ok_or_else(|| {
             format!(
                 "{}: that component is not mocked; set `at` to the receiver of a component that sends \
                  data to an external system",
-                expect.place
+                expect.location
             )
         })?;
-        mismatches.extend(lines_differ(expect, &came, lines, partial)?);
+        mismatches.extend(check_lines(expect, &actual, lines, partial)?);
     }
     Ok(mismatches)
 }
 
 /// Returns a scope with the standard library and the components' exports.
 fn scope(controller: &Controller) -> Scope {
-    let mut scope = library().child();
+    let mut scope = stdlib_scope().child();
     for component in controller.components().iter().filter(|component| component.module_id.is_empty()) {
         if let Some(exports) = controller.exports(&component.id) {
             scope.insert_path(&component.id.split('.').collect::<Vec<_>>(), exports);
@@ -134,7 +134,7 @@ fn plain(value: &Value) -> Value {
     }
 }
 
-async fn value_differs(
+async fn check_value(
     controller: &Controller,
     expect: &Expect,
     value: &Expr,
@@ -142,65 +142,65 @@ async fn value_differs(
 ) -> Result<Option<Mismatch>, String> {
     let (start, expected) = (Instant::now(), plain(expected));
     loop {
-        let found = plain(&eval(value, &scope(controller)).map_err(|error| error.to_string())?);
-        if found == expected {
+        let actual = plain(&eval(value, &scope(controller)).map_err(|error| error.to_string())?);
+        if actual == expected {
             return Ok(None);
         }
-        if start.elapsed() > PATIENCE {
-            let [old, new] = [&expected, &found].map(|value| value.to_string() + "\n");
-            let edit = Edit { at: expect.written.clone(), text: found.to_string() };
-            return Ok(Some(Mismatch { difference: difference(&expect.place, &old, &new), edit }));
+        if start.elapsed() > TIMEOUT {
+            let [old, new] = [&expected, &actual].map(|value| value.to_string() + "\n");
+            let edit = Edit { range: expect.value_range.clone(), text: actual.to_string() };
+            return Ok(Some(Mismatch { difference: difference(&expect.location, &old, &new), edit }));
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
-type AtReceiver<'a> = (&'a Expect, Value, &'static str, &'a str, bool);
+type LineExpectation<'a> = (&'a Expect, Value, &'static str, &'a str, bool);
 
-fn lines_at<'a>(expect: &'a Expect, scope: &Scope) -> Option<Result<AtReceiver<'a>, String>> {
-    let Kind::Lines { at, data, lines, partial } = &expect.kind else { return None };
+fn lines_at<'a>(expect: &'a Expect, scope: &Scope) -> Option<Result<LineExpectation<'a>, String>> {
+    let ExpectKind::Lines { at, data, lines, partial } = &expect.kind else { return None };
     let receiver = eval(at, scope).map_err(|error| error.to_string());
     Some(receiver.map(|receiver| (expect, receiver, *data, &**lines, *partial)))
 }
 
-fn lines_differ(
+fn check_lines(
     expect: &Expect,
-    came: &[Line],
+    actual: &[Line],
     lines: &str,
     partial: bool,
 ) -> Result<Option<Mismatch>, String> {
-    let mut came: Vec<String> = came.iter().map(Line::to_string).collect();
-    let mut wanted = read(lines).map_err(|error| format!("{}: {error}", expect.place))?;
-    wanted.sort();
-    came.sort();
+    let mut actual: Vec<String> = actual.iter().map(Line::to_string).collect();
+    let mut expected_lines = read(lines).map_err(|error| format!("{}: {error}", expect.location))?;
+    expected_lines.sort();
+    actual.sort();
     if partial {
-        came.retain(|line| wanted.contains(line));
+        actual.retain(|line| expected_lines.contains(line));
     }
-    if came == wanted {
+    if actual == expected_lines {
         return Ok(None);
     }
-    let [old, new] =
-        [&wanted, &came].map(|lines| lines.iter().map(|line| format!("{line}\n")).collect::<String>());
+    let [old, new] = [&expected_lines, &actual]
+        .map(|lines| lines.iter().map(|line| format!("{line}\n")).collect::<String>());
     let text = if new.contains('`') { quoted(&new) } else { format!("`{}`", new.trim_end()) };
-    let edit = Edit { at: expect.written.clone(), text };
-    Ok(Some(Mismatch { difference: difference(&expect.place, &old, &new), edit }))
+    let edit = Edit { range: expect.value_range.clone(), text };
+    Ok(Some(Mismatch { difference: difference(&expect.location, &old, &new), edit }))
 }
 
 /// Iterates over non-empty lines, skipping the comments of copied metrics pages.
-fn said(text: &str) -> impl Iterator<Item = &str> {
+fn data_lines(text: &str) -> impl Iterator<Item = &str> {
     let is_comment = |line: &str| line.starts_with("# HELP ") || line.starts_with("# TYPE ");
     text.lines().filter(move |line| !line.trim().is_empty() && !is_comment(line.trim_start()))
 }
 
 fn read(lines: &str) -> Result<Vec<String>, String> {
-    said(lines).map(|line| Ok(Line::read(line)?.to_string())).collect()
+    data_lines(lines).map(|line| Ok(Line::parse(line)?.to_string())).collect()
 }
 
-fn difference(place: &str, old: &str, new: &str) -> String {
-    unified([&format!("expected at {place}"), "actual"], old, new)
+fn difference(location: &str, old: &str, new: &str) -> String {
+    unified([&format!("expected at {location}"), "actual"], old, new)
 }
 
-fn sent(send: &Send, scope: &Scope) -> Result<(), String> {
+fn send_data(send: &Send, scope: &Scope) -> Result<(), String> {
     let at = eval(&send.at, scope).map_err(|error| error.to_string())?;
     for (kind, text) in &send.data {
         if let Some(receiver) = at.downcast::<Receiver<Otlp>>() {
@@ -211,7 +211,7 @@ fn sent(send: &Send, scope: &Scope) -> Result<(), String> {
             };
             let bytes = otlp::from_json(kind, text.as_bytes())
                 .map_err(|error| format!("invalid OTLP JSON: {error}"))?;
-            receiver.consume(Telemetry::received(kind, bytes.into()).map_err(|error| error.to_string())?);
+            receiver.consume(Telemetry::validate(kind, bytes.into()).map_err(|error| error.to_string())?);
         } else if let Some(receiver) = at.downcast::<Receiver<Samples>>().filter(|_| kind == "metrics") {
             receiver.consume(batch(text)?);
         } else if let Some(receiver) = at.downcast::<Receiver<Logs>>().filter(|_| kind == "logs") {
@@ -224,7 +224,7 @@ fn sent(send: &Send, scope: &Scope) -> Result<(), String> {
 }
 
 fn lines(text: &str) -> Result<Vec<Line>, String> {
-    said(text).map(Line::read).collect()
+    data_lines(text).map(Line::parse).collect()
 }
 
 fn now() -> Duration {

@@ -85,8 +85,8 @@ test "logs" {
 "#;
 
 fn outcomes(config: &str, tests: &str, update: bool) -> (Vec<Option<String>>, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let (config_path, tests_path) = (folder.path().join("c.alloy"), folder.path().join("c.test"));
+    let dir = tempfile::tempdir().unwrap();
+    let (config_path, tests_path) = (dir.path().join("c.alloy"), dir.path().join("c.test"));
     std::fs::write(&config_path, config).unwrap();
     std::fs::write(&tests_path, tests).unwrap();
     let stability = Stability::Experimental;
@@ -101,7 +101,7 @@ fn outcomes(config: &str, tests: &str, update: bool) -> (Vec<Option<String>>, St
     };
     let mut outcomes = Vec::new();
     for file in test.files().unwrap() {
-        test.file(&file, &mut outcomes).unwrap();
+        test.run_file(&file, &mut outcomes).unwrap();
     }
     (
         outcomes.into_iter().map(|outcome| outcome.problem).collect(),
@@ -162,7 +162,7 @@ fn expectation_sees_only_its_own_signal() {
 
 #[test]
 fn invalid_test_is_reported_with_its_location() {
-    for (tests, told) in [
+    for (tests, expected) in [
         ("test \"a\" { }", "c.test:1: the test has no expect block"),
         ("tset \"a\" { }", "unknown block tset"),
         (
@@ -187,8 +187,8 @@ fn invalid_test_is_reported_with_its_location() {
             "`given` sets exports of discovery.http.b",
         ),
     ] {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("c.test");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("c.test");
         let problem = match case::read("c.test", tests) {
             Err(problem) => problem,
             Ok(cases) => {
@@ -196,7 +196,7 @@ fn invalid_test_is_reported_with_its_location() {
                 run::run(&path, Stability::Experimental, &cases[0]).map(drop).unwrap_err()
             }
         };
-        assert!(problem.contains(told), "{problem}");
+        assert!(problem.contains(expected), "{problem}");
     }
 }
 

@@ -17,38 +17,39 @@ use syntax::{Scope, Stability};
 /// directory.
 pub fn table(registration: &Registration, example: &str, storage: &Path) -> Result<String> {
     let runtime = tokio::runtime::Runtime::new()?;
-    let _inside = runtime.enter();
+    let _guard = runtime.enter();
     // Use an ephemeral port, because other instances may be running.
-    let free = |line: &str| line.trim_start().starts_with("listen_port");
+    let is_listen_port = |line: &str| line.trim_start().starts_with("listen_port");
     let text: String = example
         .lines()
-        .map(|line| if free(line) { "listen_port = 0\n".into() } else { format!("{line}\n") })
+        .map(|line| if is_listen_port(line) { "listen_port = 0\n".into() } else { format!("{line}\n") })
         .collect();
     let (file, _) = syntax::parse("example", &text);
-    let mut found = BTreeMap::new();
+    let mut metrics = BTreeMap::new();
     for block in file.body.blocks().filter(|block| block.full_name() == registration.name) {
         let awaited = syntax::references_in_body(&block.body).into_iter().map(|name| name.dotted().into());
         let arguments = registration
-            .decode(block, &Scope::new().awaiting(awaited), Stability::Experimental)
-            .map_err(|wrong| anyhow!("{}: {wrong}", registration.name))?;
+            .decode(block, &Scope::new().with_pending(awaited), Stability::Experimental)
+            .map_err(|error| anyhow!("{}: {error}", registration.name))?;
         let host = Host {
             id: block.id().into(),
             module_path: "/".to_owned(),
             local_id: block.id(),
             data_path: storage.join(block.id()),
-            configured: Arc::default(),
+            configured_paths: Arc::default(),
             services: services(),
             on_export: Arc::new(|_| {}),
         };
         let instance =
             registration.build(&arguments, host).map_err(|error| anyhow!("{}: {error}", block.id()))?;
         for family in instance.control.registry().gather() {
-            found.insert(family.name().to_owned(), (kind(family.get_field_type()), family.help().to_owned()));
+            metrics
+                .insert(family.name().to_owned(), (kind(family.get_field_type()), family.help().to_owned()));
         }
     }
     runtime.shutdown_background();
     let mut table = String::new();
-    for (name, (kind, help)) in found {
+    for (name, (kind, help)) in metrics {
         let _ = writeln!(table, "| `{name}` | {kind} | {} |", help.replace('|', "\\|").replace('\n', " "));
     }
     Ok(table)

@@ -15,7 +15,7 @@ const COLLECTOR_IMAGE: &str = "registry.example/collector:0.1.0";
 const MOCK_IMAGE: &str = "localhost/e2e-mock:1";
 
 pub enum Access {
-    Own { directory: PathBuf },
+    Managed { directory: PathBuf },
     Existing { kubeconfig: PathBuf, load_image: String },
 }
 
@@ -43,7 +43,7 @@ impl Cluster {
         let run = format!("{:06x}", crate::records::now() & 0xff_ffff);
         let mut guard;
         match &access {
-            Access::Own { directory } => {
+            Access::Managed { directory } => {
                 check_machine(directory).context("cannot start a cluster here (see --kubeconfig)")?;
                 guard = script("cluster.sh");
                 guard.arg("serve").arg(directory).env_remove("NODES");
@@ -73,7 +73,7 @@ impl Cluster {
             let archive = directory.join(format!("{kind}.tar"));
             output(script("image.sh").args([kind, name]).arg(binary).arg(&archive))?;
             match &self.access {
-                Access::Own { directory } => {
+                Access::Managed { directory } => {
                     output(script("cluster.sh").arg("load").arg(directory).arg(&archive))?
                 }
                 Access::Existing { load_image, kubeconfig } => output(
@@ -97,8 +97,8 @@ impl Cluster {
         output(&mut self.shell(commands))
     }
 
-    pub const fn is_own(&self) -> bool {
-        matches!(self.access, Access::Own { .. })
+    pub const fn is_managed(&self) -> bool {
+        matches!(self.access, Access::Managed { .. })
     }
 
     /// Runs `cluster.sh VERB DIRECTORY ARGUMENTS...` to stop or start a control plane component.
@@ -113,7 +113,7 @@ impl Cluster {
 
     fn directory(&self) -> Result<&Path> {
         match &self.access {
-            Access::Own { directory } => Ok(directory),
+            Access::Managed { directory } => Ok(directory),
             Access::Existing { .. } => anyhow::bail!("the suite does not manage this control plane"),
         }
     }
@@ -132,7 +132,7 @@ impl Access {
     pub fn shell(&self, commands: &str) -> Command {
         let mut command;
         match self {
-            Self::Own { directory } => {
+            Self::Managed { directory } => {
                 command = script("cluster.sh");
                 command.arg("run").arg(directory).arg("bash");
             }

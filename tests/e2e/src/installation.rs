@@ -166,7 +166,11 @@ impl<'a> Installation<'a> {
     }
 
     /// Polls until `condition` holds. Errors are retried, because the API server or a pod may be restarting.
-    pub fn wait(&mut self, what: &str, mut condition: impl FnMut(&mut Self) -> Result<bool>) -> Result<()> {
+    pub fn wait(
+        &mut self,
+        description: &str,
+        mut condition: impl FnMut(&mut Self) -> Result<bool>,
+    ) -> Result<()> {
         let start = Instant::now();
         loop {
             let detail = match condition(self) {
@@ -174,7 +178,10 @@ impl<'a> Installation<'a> {
                 Ok(false) => String::new(),
                 Err(error) => format!(": {error:#}"),
             };
-            ensure!(start.elapsed() < TIMEOUT, "timed out after {TIMEOUT:?} waiting for {what}{detail}");
+            ensure!(
+                start.elapsed() < TIMEOUT,
+                "timed out after {TIMEOUT:?} waiting for {description}{detail}"
+            );
             std::thread::sleep(POLL_INTERVAL);
         }
     }

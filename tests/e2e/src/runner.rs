@@ -45,7 +45,7 @@ pub fn run(options: &Options) -> Result<()> {
             kubeconfig: existing("--kubeconfig", kubeconfig)?,
             load_image: load_image.clone(),
         },
-        _ => Access::Own { directory: directory.join("cluster") },
+        _ => Access::Managed { directory: directory.join("cluster") },
     };
     let collector = options.collector.clone().unwrap_or_else(|| target.join("debug/collector"));
     let collector = existing("--collector", &collector)?;

@@ -46,8 +46,8 @@ pub fn verify(records: &Records, expected: &Expected, until: i64) -> Findings {
 }
 
 impl Findings {
-    fn count(&mut self, what: &str, names: Vec<&String>, expected: usize) {
-        let finding = format!("expected {expected} {what}, received {}: {names:?}", names.len());
+    fn count(&mut self, kind: &str, names: Vec<&String>, expected: usize) {
+        let finding = format!("expected {expected} {kind}, received {}: {names:?}", names.len());
         if names.len() < expected {
             self.missing.push(finding);
         } else if names.len() > expected {

@@ -1,10 +1,10 @@
 //! Containers of a Docker Engine.
 
-use super::{Bench, assert_equal, part};
-use crate::support::{PATIENCE, collector, debian_file, free_port, get, until};
+use super::{TestEnv, assert_equal, install_part};
+use crate::support::{TIMEOUT, collector, debian_file, free_port, get, until};
 
 /// Runs `containers.sh` in namespaces of its own, and removes the control groups that the engine leaves.
-const OUTSIDE: &str = r#"export VERSION_1=$([ -d /sys/fs/cgroup/memory ] && echo --cgroup)
+const NAMESPACE_WRAPPER: &str = r#"export VERSION_1=$([ -d /sys/fs/cgroup/memory ] && echo --cgroup)
 unshare $VERSION_1 --mount --pid --fork --kill-child --mount-proc sh containers.sh &
 trap 'kill -KILL $!' TERM; wait; wait
 until find /sys/fs/cgroup -depth -type d -path "*/$GROUP*" -exec rmdir {} +; do sleep 0.1; done"#;
@@ -23,7 +23,7 @@ const KINDS: [&str; 11] = [
 ];
 
 /// Intentional differences, which the component's module documents.
-const DEPARTURES: [&str; 12] = [
+const KNOWN_DIFFERENCES: [&str; 12] = [
     // cAdvisor no longer reports the Docker version.
     "cadvisor_version_info{",
     // cAdvisor reports whole-disk values for each container, 0 if there is no disk, and times that are too
@@ -45,36 +45,41 @@ const DEPARTURES: [&str; 12] = [
 #[tokio::test]
 #[ignore = "builds cAdvisor with Go, and needs root for Docker Engine"]
 async fn cadvisor() {
-    let (mut bench, port, cadvisor) = (Bench::new(), free_port(), part("cadvisor").await);
-    let socket = format!("unix://{}", bench.path("docker.sock"));
+    let (mut env, port, cadvisor) = (TestEnv::new(), free_port(), install_part("cadvisor").await);
+    let socket = format!("unix://{}", env.path("docker.sock"));
     let config = format!(
         "prometheus.exporter.cadvisor \"a\" {{\ndocker_host = {socket:?}\ndocker_only = true\n\
          env_metadata_allowlist = [\"SHOWN\"]\nenabled_metrics = {KINDS:?}\n}}"
     );
-    let config = bench.write("config/all.alloy", &config);
-    let ours =
-        format!("{} run {config} --server.http.listen-addr=127.0.0.1:{}", collector().display(), bench.port);
-    let theirs = format!(
+    let config = env.write("config/all.alloy", &config);
+    let subject =
+        format!("{} run {config} --server.http.listen-addr=127.0.0.1:{}", collector().display(), env.port);
+    let reference = format!(
         "{cadvisor}/bin/cadvisor -listen=127.0.0.1:{port} -docker={socket} -docker_only \
          -containerd=/run/docker/containerd/containerd.sock -kinds={}",
         KINDS.join(",")
     );
-    bench.write("containers.sh", include_str!("containers.sh"));
-    let mut command = bench.with_libraries(tokio::process::Command::new("sh"), ["-c", OUTSIDE].into_iter());
-    command.env("DEBIAN", debian_file("")).env("DOCKER_HOST", socket).env("OURS", ours).env("THEIRS", theirs);
+    env.write("containers.sh", include_str!("containers.sh"));
+    let mut command =
+        env.with_libraries(tokio::process::Command::new("sh"), ["-c", NAMESPACE_WRAPPER].into_iter());
+    command
+        .env("DEBIAN", debian_file(""))
+        .env("DOCKER_HOST", socket)
+        .env("OURS", subject)
+        .env("THEIRS", reference);
     command.env("GROUP", format!("collector-test-{port}"));
-    let (theirs, ours) = (format!("http://127.0.0.1:{port}/metrics"), bench.ours("cadvisor.a"));
-    let ready = bench.start("engine", command).ready(&theirs, PATIENCE).await;
+    let (reference, subject) = (format!("http://127.0.0.1:{port}/metrics"), env.exporter_url("cadvisor.a"));
+    let ready = env.start("engine", command).ready(&reference, TIMEOUT).await;
     // Compare in a task, so that a failed assertion still allows a graceful shutdown.
-    let same = tokio::spawn(async move {
+    let comparison = tokio::spawn(async move {
         ready.unwrap();
-        for page in [&theirs, &ours] {
-            until("the container is exposed", PATIENCE, async || get(page).await.1.contains("name=\"web\""))
+        for page in [&reference, &subject] {
+            until("the container is exposed", TIMEOUT, async || get(page).await.1.contains("name=\"web\""))
                 .await;
         }
-        assert_equal(&theirs, &ours, 100, &DEPARTURES).await;
+        assert_equal(&reference, &subject, 100, &KNOWN_DIFFERENCES).await;
     });
-    let same = same.await;
-    bench.process("engine").stop(PATIENCE).await.unwrap();
-    same.unwrap();
+    let comparison = comparison.await;
+    env.process("engine").stop(TIMEOUT).await.unwrap();
+    comparison.unwrap();
 }

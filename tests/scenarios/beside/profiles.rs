@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::io::Read as _;
 
 use prost::Message;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
-use super::Bench;
-use crate::support::{PATIENCE, free_port, until};
+use super::TestEnv;
+use crate::support::{TIMEOUT, free_port, until};
 
 /// The required subset of Pyroscope's `push.proto`.
 #[derive(Message)]
@@ -40,10 +40,10 @@ struct Profile {
 
 #[tokio::test]
 async fn go_program_profiles_are_delivered() {
-    let (mut bench, relay) = (Bench::new(), free_port());
-    let program = bench.reference("node", "--collector.disable-defaults", None).await;
+    let (mut env, relay) = (TestEnv::new(), free_port());
+    let program = env.start_reference("node", "--collector.disable-defaults", None).await;
     let program = program.trim_start_matches("http://").trim_end_matches("/metrics");
-    let server = Server::start(|_| answer(200, "")).await;
+    let server = Server::start(|_| build_response(200, "")).await;
     let config = format!(
         r#"pyroscope.scrape "a" {{
             targets = [{{"__address__" = "{program}", "service_name" = "node"}}]
@@ -72,16 +72,16 @@ async fn go_program_profiles_are_delivered() {
         }}"#,
         server.address()
     );
-    bench.collector(&config, None).await;
-    let arrived = RefCell::new(BTreeMap::new());
-    until("every kind of profile has arrived", PATIENCE, async || {
+    env.start_collector(&config, None).await;
+    let received = RefCell::new(BTreeMap::new());
+    until("every kind of profile has arrived", TIMEOUT, async || {
         let pushes = server.take().into_iter().map(|request| Push::decode(request.into_body()).unwrap());
         let series = pushes.flat_map(|push| push.series);
-        arrived.borrow_mut().extend(series.map(|series| (series.labels["__name__"].clone(), series)));
-        arrived.borrow().len() == 5
+        received.borrow_mut().extend(series.map(|series| (series.labels["__name__"].clone(), series)));
+        received.borrow().len() == 5
     })
     .await;
-    let arrived = arrived.into_inner();
+    let received = received.into_inner();
     for (kind, measured) in [
         ("block", "contentions"),
         ("goroutine", "runtime.gopark"),
@@ -89,10 +89,13 @@ async fn go_program_profiles_are_delivered() {
         ("mutex", "delay"),
         ("process_cpu", "nanoseconds"),
     ] {
-        let Series { labels, samples } = &arrived[kind];
+        let Series { labels, samples } = &received[kind];
         assert_eq!([&labels["service_name"], &labels["instance"], &labels["team"]], ["node", program, "ops"]);
-        let mut plain = Vec::new();
-        flate2::read::GzDecoder::new(&samples[0].packed[..]).read_to_end(&mut plain).unwrap();
-        assert!(Profile::decode(&plain[..]).unwrap().strings.iter().any(|text| text == measured), "{kind}");
+        let mut decompressed = Vec::new();
+        flate2::read::GzDecoder::new(&samples[0].packed[..]).read_to_end(&mut decompressed).unwrap();
+        assert!(
+            Profile::decode(&decompressed[..]).unwrap().strings.iter().any(|text| text == measured),
+            "{kind}"
+        );
     }
 }

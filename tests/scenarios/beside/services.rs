@@ -4,10 +4,10 @@ use std::io::Write as _;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
-use super::{Bench, assert_equal, part, scrape, send};
-use crate::support::{PATIENCE, free_port, get, until};
+use super::{TestEnv, assert_equal, install_part, scrape, send};
+use crate::support::{TIMEOUT, free_port, get, until};
 
 const MAPPINGS: &str = r#"mappings:
 - {match: "web.*.*.requests", name: web_requests_total, labels: {site: $1, status: $2, job: web}}
@@ -39,49 +39,49 @@ const LINES: &str = "web.shop.200.requests:3|c web.shop.200.requests:1|c|@0.1 we
 #[tokio::test]
 #[ignore = "builds statsd_exporter with Go"]
 async fn statsd() {
-    let (mut bench, ports) = (Bench::new(), [free_port(), free_port()]);
-    let file = bench.write("mappings.yml", MAPPINGS);
-    let [their_address, own] = ports.map(|port| format!("127.0.0.1:{port}"));
+    let (mut env, ports) = (TestEnv::new(), [free_port(), free_port()]);
+    let file = env.write("mappings.yml", MAPPINGS);
+    let [reference_address, our_address] = ports.map(|port| format!("127.0.0.1:{port}"));
     let flags = format!(
-        "--web.listen-address=127.0.0.1:PORT --statsd.listen-udp={their_address} \
-         --statsd.listen-tcp={their_address} --statsd.mapping-config={file}"
+        "--web.listen-address=127.0.0.1:PORT --statsd.listen-udp={reference_address} \
+         --statsd.listen-tcp={reference_address} --statsd.mapping-config={file}"
     );
-    let theirs = bench.brought("statsd_exporter", &flags, &[]).await;
+    let reference_url = env.start_installed_reference("statsd_exporter", &flags, &[]).await;
     let config = format!(
-        "prometheus.exporter.statsd \"a\" {{\nlisten_udp = {own:?}\nlisten_tcp = {own:?}\nmapping_config_path = {file:?}\n}}"
+        "prometheus.exporter.statsd \"a\" {{\nlisten_udp = {our_address:?}\nlisten_tcp = {our_address:?}\nmapping_config_path = {file:?}\n}}"
     );
-    bench.collector(&config, None).await;
-    let ours = bench.ours("statsd.a");
+    env.start_collector(&config, None).await;
+    let our_url = env.exporter_url("statsd.a");
     let lines = LINES.replace(' ', "\n") + "\n";
-    for (address, page) in [(&their_address, &theirs), (&own, &ours)] {
+    for (address, page) in [(&reference_address, &reference_url), (&our_address, &our_url)] {
         let has = async |count| scrape(page).await.get("last{}") == Some(&count);
-        until("the exporter is listening", PATIENCE, async || {
+        until("the exporter is listening", TIMEOUT, async || {
             std::net::TcpStream::connect(address)
                 .and_then(|mut stream| stream.write_all(lines.as_bytes()))
                 .is_ok()
         })
         .await;
-        until("lines over TCP are counted", PATIENCE, async || has(1.0).await).await;
+        until("lines over TCP are counted", TIMEOUT, async || has(1.0).await).await;
         std::net::UdpSocket::bind("127.0.0.1:0").unwrap().send_to(lines.as_bytes(), address).unwrap();
-        until("lines over UDP are counted", PATIENCE, async || has(2.0).await).await;
+        until("lines over UDP are counted", TIMEOUT, async || has(2.0).await).await;
     }
     // Our exporter has no event queue.
-    assert_equal(&theirs, &ours, 50, &["event_queue_flushed_total{"]).await;
+    assert_equal(&reference_url, &our_url, 50, &["event_queue_flushed_total{"]).await;
 }
 
 #[tokio::test]
 #[ignore = "builds consul_exporter with Go and installs Consul from conda-forge"]
 async fn consul() {
-    let (mut bench, [port, raft, lan, wan]) = (Bench::new(), [(); 4].map(|()| free_port()));
+    let (mut env, [port, raft, lan, wan]) = (TestEnv::new(), [(); 4].map(|()| free_port()));
     let ports =
         json!({ "http": port, "server": raft, "serf_lan": lan, "serf_wan": wan, "dns": -1, "grpc": -1 });
     let config = json!({ "ports": ports, "disable_update_check": true, "node_name": "first" });
-    let file = bench.write("consul.json", &config.to_string());
+    let file = env.write("consul.json", &config.to_string());
     let server =
-        format!("{}/bin/consul agent -dev -bind=127.0.0.1 -config-file={file}", part("consul").await);
-    bench.start("server", bench.program(&server));
+        format!("{}/bin/consul agent -dev -bind=127.0.0.1 -config-file={file}", install_part("consul").await);
+    env.start("server", env.program(&server));
     let url = format!("http://127.0.0.1:{port}");
-    until("Consul has registered itself", PATIENCE, async || {
+    until("Consul has registered itself", TIMEOUT, async || {
         get(&format!("{url}/v1/health/service/consul")).await.1.contains("serfHealth")
     })
     .await;
@@ -107,20 +107,20 @@ async fn consul() {
     let config = format!(
         "prometheus.exporter.consul \"a\" {{\nserver = {url:?}\ntimeout = \"30s\"\nkv_prefix = \"shop\"\nkv_filter = \"limit|name\"\n}}"
     );
-    bench.collector(&config, None).await;
+    env.start_collector(&config, None).await;
     let flags = format!(
         "--web.listen-address=127.0.0.1:PORT --consul.server={url} --consul.timeout=30s --kv.prefix=shop \
          --kv.filter=limit|name"
     );
-    let theirs = bench.brought("consul_exporter", &flags, &[]).await;
-    assert_equal(&theirs, &bench.ours("consul.a"), 40, &[]).await;
-    bench.assert_follows("server", "consul.a", "consul_up{}").await;
-    assert_equal(&theirs, &bench.ours("consul.a"), 1, &[]).await;
+    let reference_url = env.start_installed_reference("consul_exporter", &flags, &[]).await;
+    assert_equal(&reference_url, &env.exporter_url("consul.a"), 40, &[]).await;
+    env.assert_tracks_server_state("server", "consul.a", "consul_up{}").await;
+    assert_equal(&reference_url, &env.exporter_url("consul.a"), 1, &[]).await;
 }
 
 /// Mocks repositories, releases, pull requests, pagination and rate limits per
 /// <https://docs.github.com/en/rest>.
-fn github_answers(request: &http::Request<Bytes>) -> http::Response<Bytes> {
+fn mock_github(request: &http::Request<Bytes>) -> http::Response<Bytes> {
     let repository = |owner: &str, name: &str, number: u32| {
         let license = if number > 1 { json!({ "key": "mit" }) } else { Value::Null };
         json!({
@@ -133,7 +133,7 @@ fn github_answers(request: &http::Request<Bytes>) -> http::Response<Bytes> {
     let asset =
         |name, count| json!({ "name": name, "download_count": count, "created_at": "2026-01-02T03:04:05Z" });
     let body = match request.uri().path() {
-        _ if request.headers()["authorization"] != "token sesame" => return answer(401, "{}"),
+        _ if request.headers()["authorization"] != "token sesame" => return build_response(401, "{}"),
         "/repos/ann/tea" => repository("ann", "tea", 3),
         "/repos/ann/tea/releases" => {
             json!([{ "name": "First", "tag_name": "v1", "assets": [asset("tea.deb", 5), asset("tea.rpm", 6)] }])
@@ -143,30 +143,30 @@ fn github_answers(request: &http::Request<Bytes>) -> http::Response<Bytes> {
         "/orgs/shop/repos" if is_second => json!([repository("shop", "till", 4)]),
         "/orgs/shop/repos" => json!([repository("shop", "web", 2)]),
         "/rate_limit" => json!({}),
-        _ => return answer(404, "{}"),
+        _ => return build_response(404, "{}"),
     };
-    let mut answer = http::Response::builder();
+    let mut response = http::Response::builder();
     if request.uri().path().starts_with("/orgs") && !is_second {
         let second =
             format!("<http://{}/orgs/shop/repos?page=2>", request.headers()["host"].to_str().unwrap());
-        answer = answer.header("link", format!("{second}; rel=\"next\", {second}; rel=\"last\""));
+        response = response.header("link", format!("{second}; rel=\"next\", {second}; rel=\"last\""));
     }
     for (name, value) in [("limit", 5000), ("remaining", 4321), ("reset", 1_800_000_000)] {
-        answer = answer.header(format!("x-ratelimit-{name}"), value);
+        response = response.header(format!("x-ratelimit-{name}"), value);
     }
-    answer.body(body.to_string().into()).unwrap()
+    response.body(body.to_string().into()).unwrap()
 }
 
 #[tokio::test]
 #[ignore = "builds github-exporter with Go"]
 async fn github() {
-    let (mut bench, server) = (Bench::new(), Server::start(github_answers).await);
+    let (mut env, server) = (TestEnv::new(), Server::start(mock_github).await);
     let url = server.url("");
     let config = format!(
         "prometheus.exporter.github \"a\" {{\napi_url = {url:?}\napi_token = \"sesame\"\n\
          repositories = [\"ann/tea\"]\norganizations = [\"shop\"]\nusers = [\"bob\"]\n}}"
     );
-    bench.collector(&config, None).await;
+    env.start_collector(&config, None).await;
     let variables = [
         ("API_URL", &*url),
         ("GITHUB_TOKEN", "sesame"),
@@ -174,8 +174,8 @@ async fn github() {
         ("ORGS", "shop"),
         ("USERS", "bob"),
     ];
-    let theirs = bench.brought("github_exporter", "127.0.0.1:PORT", &variables).await;
-    assert_equal(&theirs, &bench.ours("github.a"), 29, &[]).await;
+    let reference_url = env.start_installed_reference("github_exporter", "127.0.0.1:PORT", &variables).await;
+    assert_equal(&reference_url, &env.exporter_url("github.a"), 29, &[]).await;
 }
 
 /// Creates two queues, of which one is discovered, with metrics for them and for a custom namespace. Unlike
@@ -266,10 +266,10 @@ customNamespace:
 #[tokio::test]
 #[ignore = "builds yet-another-cloudwatch-exporter with Go and installs moto with pip"]
 async fn cloudwatch() {
-    let (mut bench, port, moto) = (Bench::new(), free_port(), part("moto").await);
+    let (mut env, port, moto) = (TestEnv::new(), free_port(), install_part("moto").await);
     let url = format!("http://127.0.0.1:{port}");
-    let server = bench.program(&format!("{moto}/bin/moto_server -H 127.0.0.1 -p {port}"));
-    bench.start("server", server).ready(&format!("{url}/moto-api/"), PATIENCE).await.unwrap();
+    let server = env.program(&format!("{moto}/bin/moto_server -H 127.0.0.1 -p {port}"));
+    env.start("server", server).ready(&format!("{url}/moto-api/"), TIMEOUT).await.unwrap();
     // Send all requests to moto, regardless of the machine's AWS account.
     let variables = [
         ("AWS_ENDPOINT_URL", &*url),
@@ -278,16 +278,15 @@ async fn cloudwatch() {
         ("AWS_DEFAULT_REGION", "eu-west-1"),
         ("AWS_EC2_METADATA_DISABLED", "true"),
     ];
-    let mut fill = bench.program(&format!("{moto}/bin/python -c"));
+    let mut fill = env.program(&format!("{moto}/bin/python -c"));
     let filled = fill.arg(AWS_ACCOUNT).envs(variables).output().await.unwrap();
     assert!(filled.status.success(), "{}", String::from_utf8_lossy(&filled.stderr));
-    bench.collector(AWS_JOBS, variables).await;
-    let flags =
-        format!("--listen-address=127.0.0.1:PORT --config.file={}", bench.write("yace.yml", YACE_JOBS));
-    let theirs = bench.brought("yace", &flags, &variables).await;
-    until("the reference exporter has polled CloudWatch", PATIENCE, async || {
-        get(&theirs).await.1.contains("aws_")
+    env.start_collector(AWS_JOBS, variables).await;
+    let flags = format!("--listen-address=127.0.0.1:PORT --config.file={}", env.write("yace.yml", YACE_JOBS));
+    let reference_url = env.start_installed_reference("yace", &flags, &variables).await;
+    until("the reference exporter has polled CloudWatch", TIMEOUT, async || {
+        get(&reference_url).await.1.contains("aws_")
     })
     .await;
-    assert_equal(&theirs, &bench.ours("cloudwatch.a"), 9, &["yace_"]).await;
+    assert_equal(&reference_url, &env.exporter_url("cloudwatch.a"), 9, &["yace_"]).await;
 }

@@ -2,57 +2,56 @@
 
 use serde_json::json;
 
-use super::{Bench, assert_equal, part, scrape, send};
-use crate::support::{PATIENCE, free_port, get, until};
+use super::{TestEnv, assert_equal, install_part, scrape, send};
+use crate::support::{TIMEOUT, free_port, get, until};
 
 const JAVA: &str = "java -Xmx400m -XX:+UseSerialGC -XX:TieredStopAtLevel=1";
 
 #[tokio::test]
 #[ignore = "builds kafka_exporter with Go and installs Kafka with Maven"]
 async fn kafka() {
-    let (mut bench, port, controller, kafka) = (Bench::new(), free_port(), free_port(), part("kafka").await);
+    let (mut env, port, controller, kafka) =
+        (TestEnv::new(), free_port(), free_port(), install_part("kafka").await);
     let settings = format!(
         "process.roles=broker,controller node.id=1 controller.quorum.voters=1@127.0.0.1:{controller} \
          listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller} \
          controller.listener.names=CONTROLLER log.dirs=topics log.cleaner.enable=false \
          offsets.topic.replication.factor=1 offsets.topic.num.partitions=1 group.initial.rebalance.delay.ms=0"
     );
-    let file = bench.write("kafka.properties", &settings.replace(' ', "\n"));
+    let file = env.write("kafka.properties", &settings.replace(' ', "\n"));
     let java = format!("{JAVA} -cp {kafka}:{kafka}/jars/*");
     let format = format!("{java} kafka.tools.StorageTool format -t c2hvcC1vZi10ZWEtMDAwMQ -c {file}");
-    let formatted = bench.program(&format).output().await.unwrap();
+    let formatted = env.program(&format).output().await.unwrap();
     assert!(formatted.status.success(), "{formatted:?}");
-    bench.start("server", bench.program(&format!("{java} kafka.Kafka {file}")));
-    bench.start("client", bench.program(&format!("{java} Orders 127.0.0.1:{port}")));
+    env.start("server", env.program(&format!("{java} kafka.Kafka {file}")));
+    env.start("client", env.program(&format!("{java} Orders 127.0.0.1:{port}")));
     let config = format!("prometheus.exporter.kafka \"a\" {{ kafka_uris = [\"127.0.0.1:{port}\"] }}");
-    bench.collector(&config, None).await;
-    let ours = bench.ours("kafka.a");
-    until("the client has populated the topics", 3 * PATIENCE, async || {
-        bench.process("client").log_tail().contains("filled")
+    env.start_collector(&config, None).await;
+    let our_url = env.exporter_url("kafka.a");
+    until("the client has populated the topics", 3 * TIMEOUT, async || {
+        env.process("client").log_tail().contains("filled")
     })
     .await;
     let flags =
         format!("--web.listen-address=127.0.0.1:PORT --kafka.server=127.0.0.1:{port} --kafka.version=2.0.0");
-    let theirs = bench.brought("kafka_exporter", &flags, &[]).await;
-    assert_equal(&theirs, &ours, 50, &[]).await;
+    let reference_url = env.start_installed_reference("kafka_exporter", &flags, &[]).await;
+    assert_equal(&reference_url, &our_url, 50, &[]).await;
     // Once partitions have grown, each exporter estimates consumer group lag with its own clock.
-    bench.write("more", "");
-    until("the client has sent more", PATIENCE, async || {
-        bench.process("client").log_tail().contains("grown")
-    })
-    .await;
-    assert_equal(&theirs, &ours, 55, &["lag_millis{"]).await;
-    let late = async |page| {
+    env.write("more", "");
+    until("the client has sent more", TIMEOUT, async || env.process("client").log_tail().contains("grown"))
+        .await;
+    assert_equal(&reference_url, &our_url, 55, &["lag_millis{"]).await;
+    let lag_series = async |page| {
         scrape(page).await.into_keys().filter(|name| name.contains("lag_millis{")).collect::<Vec<_>>()
     };
-    assert_eq!(late(&theirs).await, late(&ours).await);
+    assert_eq!(lag_series(&reference_url).await, lag_series(&our_url).await);
 }
 
 #[tokio::test]
 #[ignore = "installs OpenSearch with Maven"]
 async fn elasticsearch() {
-    let (mut bench, port, search) = (Bench::new(), free_port(), part("opensearch").await);
-    bench.write("config/log4j2.properties", "");
+    let (mut env, port, search) = (TestEnv::new(), free_port(), install_part("opensearch").await);
+    env.write("config/log4j2.properties", "");
     let server = format!(
         "{JAVA} -cp {search}:{search}/jars/* Search path.home=. path.repo=copies network.host=127.0.0.1 \
          http.port={port} transport.port={} discovery.type=single-node http.type=netty4 transport.type=netty4 \
@@ -61,7 +60,7 @@ async fn elasticsearch() {
     );
     let url = format!("http://127.0.0.1:{port}");
     let is_ready = format!("{url}/_cluster/health?wait_for_status=green");
-    bench.start("server", bench.program(&server)).ready(&is_ready, 3 * PATIENCE).await.unwrap();
+    env.start("server", env.program(&server)).ready(&is_ready, 3 * TIMEOUT).await.unwrap();
     for (path, body) in [
         ("orders", json!({ "settings": { "number_of_shards": 2 }, "aliases": { "current": {} } })),
         ("orders/_doc/1?refresh", json!({ "what": "tea", "cups": 2 })),
@@ -77,23 +76,31 @@ async fn elasticsearch() {
     }
     get(&format!("{url}/orders/_search?q=tea")).await;
     let all = "all indices indices_settings cluster_settings shards snapshots data_stream slm";
-    let block = |label: &str, more: String| {
+    let block = |label: &str, extra: String| {
         format!(
-            "prometheus.exporter.elasticsearch {label:?} {{\naddress = {url:?}\ntimeout = \"30s\"\n{more}}}\n"
+            "prometheus.exporter.elasticsearch {label:?} {{\naddress = {url:?}\ntimeout = \"30s\"\n{extra}}}\n"
         )
     };
-    let more = all.split(' ').map(|name| format!("{name} = true\n")).collect();
-    bench.collector(&(block("usual", String::new()) + &block("all", more)), None).await;
-    let more: String = all.split(' ').map(|name| format!(" --es.{name}")).collect();
+    let extra = all.split(' ').map(|name| format!("{name} = true\n")).collect();
+    env.start_collector(&(block("usual", String::new()) + &block("all", extra)), None).await;
+    let extra: String = all.split(' ').map(|name| format!(" --es.{name}")).collect();
     // Alloy omits the first three, and the last depends on each exporter's clock.
     let except =
         ["elasticsearch_scrape_", "elasticsearch_version", "node_shards_", "last_retrieval_success_ts{"];
-    for (label, more, least) in [("usual", "", 200), ("all", &more, 500)] {
-        let theirs =
-            bench.reference("elasticsearch", &format!("--es.uri={url} --es.timeout=30s{more}"), None).await;
-        assert_equal(&theirs, &bench.ours(&format!("elasticsearch.{label}")), least, &except).await;
+    for (label, extra, min_count) in [("usual", "", 200), ("all", &extra, 500)] {
+        let reference_url = env
+            .start_reference("elasticsearch", &format!("--es.uri={url} --es.timeout=30s{extra}"), None)
+            .await;
+        assert_equal(
+            &reference_url,
+            &env.exporter_url(&format!("elasticsearch.{label}")),
+            min_count,
+            &except,
+        )
+        .await;
     }
-    bench.assert_follows("server", "elasticsearch.usual", "elasticsearch_cluster_health_up{}").await;
+    env.assert_tracks_server_state("server", "elasticsearch.usual", "elasticsearch_cluster_health_up{}")
+        .await;
 }
 
 /// Initialises a replica set with test data on the server in the first argument.
@@ -112,26 +119,31 @@ server.admin.command("createUser", "watcher", pwd="sesame", roles=["clusterMonit
 #[tokio::test]
 #[ignore = "builds mongodb_exporter with Go and installs MongoDB from conda-forge"]
 async fn mongodb() {
-    let (mut bench, port, mongod) = (Bench::new(), free_port(), part("mongod").await);
+    let (mut env, port, mongod) = (TestEnv::new(), free_port(), install_part("mongod").await);
     let server = format!(
         "{mongod}/bin/mongod --dbpath . --bind_ip 127.0.0.1 --port {port} --nounixsocket --replSet tea"
     );
-    bench.start("server", bench.program(&server));
-    let mut fill = bench.program(&format!("{mongod}/python/bin/python -c"));
+    env.start("server", env.program(&server));
+    let mut fill = env.program(&format!("{mongod}/python/bin/python -c"));
     let filled = fill.args([MONGODB_CONTENT, &format!("127.0.0.1:{port}")]).output().await.unwrap();
     assert!(filled.status.success(), "{}", String::from_utf8_lossy(&filled.stderr));
     let uri = format!("mongodb://watcher:sesame@127.0.0.1:{port}/");
     let config =
         format!("prometheus.exporter.mongodb \"a\" {{\nmongodb_uri = {uri:?}\ndiscovering_mode = true\n}}");
-    bench.collector(&config, None).await;
+    env.start_collector(&config, None).await;
     let flags = format!(
         "--web.listen-address=127.0.0.1:PORT --mongodb.uri={uri} --collect-all --compatible-mode --discovering-mode \
          --collector.profile-time-ts=0"
     );
-    let theirs = bench.brought("mongodb_exporter", &flags, &[]).await;
+    let reference_url = env.start_installed_reference("mongodb_exporter", &flags, &[]).await;
     // Percona backup metrics are not compared.
-    assert_equal(&theirs, &bench.ours("mongodb.a"), 3000, &["collector_scrape_time_ms{", "mongodb_pbm_"])
-        .await;
-    bench.process("server").stop(PATIENCE).await.unwrap();
-    assert_eq!(scrape(&bench.ours("mongodb.a")).await["mongodb_up{}"], 0.0);
+    assert_equal(
+        &reference_url,
+        &env.exporter_url("mongodb.a"),
+        3000,
+        &["collector_scrape_time_ms{", "mongodb_pbm_"],
+    )
+    .await;
+    env.process("server").stop(TIMEOUT).await.unwrap();
+    assert_eq!(scrape(&env.exporter_url("mongodb.a")).await["mongodb_up{}"], 0.0);
 }

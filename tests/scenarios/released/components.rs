@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 /// Adds `component NAME`, `block NAME PATH: BLOCK`, `argument NAME PATH: ARGUMENT` and `export NAME: FIELD`.
-pub async fn names(api: &str, found: &mut BTreeSet<String>) {
+pub async fn names(api: &str, public_names: &mut BTreeSet<String>) {
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let page = async |path: String| {
         let request = http::Request::get(format!("http://{api}/reference{path}"));
@@ -15,16 +15,18 @@ pub async fn names(api: &str, found: &mut BTreeSet<String>) {
     };
     let index = page(String::new()).await;
     for name in first_column(index.lines().skip_while(|line| !line.starts_with("Component"))) {
-        found.insert(format!("component {name}"));
+        public_names.insert(format!("component {name}"));
         let mut blocks = vec![(String::new(), Vec::new())];
         while let Some((path, outer)) = blocks.pop() {
             let text = page(format!("/{name}?block={path}")).await;
             let section = |title| first_column(text.lines().skip_while(move |line| *line != title).skip(1));
-            let place = format!("{name} {path}");
-            found.extend(section("Arguments").map(|field| format!("argument {}: {field}", place.trim_end())));
-            found.extend(section("Exports").map(|field| format!("export {name}: {field}")));
+            let location = format!("{name} {path}");
+            public_names.extend(
+                section("Arguments").map(|field| format!("argument {}: {field}", location.trim_end())),
+            );
+            public_names.extend(section("Exports").map(|field| format!("export {name}: {field}")));
             let nested: Vec<String> = section("Blocks").map(str::to_owned).collect();
-            found.extend(nested.iter().map(|block| format!("block {}: {block}", place.trim_end())));
+            public_names.extend(nested.iter().map(|block| format!("block {}: {block}", location.trim_end())));
             // `stage.match` contains all stages, including itself.
             if nested != outer {
                 let inner =

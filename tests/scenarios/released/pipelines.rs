@@ -6,11 +6,11 @@ use std::path::Path;
 use bytes::Bytes;
 use loadtest::local_cluster::metric_sum;
 use loadtest::process::Process;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 use tokio::process::Command;
 
 use super::{components, fields, series};
-use crate::support::{PATIENCE, free_port, get, until};
+use crate::support::{TIMEOUT, free_port, get, until};
 
 /// `RECEIVER` and the names in [`LISTENERS`] are placeholders.
 const CONFIG: &str = r#"
@@ -156,10 +156,10 @@ const DELIVERED: [(&str, f64); 4] = [
 ];
 
 /// Runs the pipelines and adds their names, and those of all components.
-pub async fn names(binary: &Path, found: &mut BTreeSet<String>) {
+pub async fn names(binary: &Path, public_names: &mut BTreeSet<String>) {
     let directory = tempfile::tempdir().unwrap();
     let receiver =
-        Server::start(|request| answer(if request.method() == "GET" { 503 } else { 200 }, "")).await;
+        Server::start(|request| build_response(if request.method() == "GET" { 503 } else { 200 }, "")).await;
     let ports = LISTENERS.map(|name| (name, free_port().to_string()));
     let address = |name: &str| format!("127.0.0.1:{}", ports.iter().find(|port| port.0 == name).unwrap().1);
     let config = CONFIG.replace("RECEIVER", &receiver.address().to_string());
@@ -171,7 +171,7 @@ pub async fn names(binary: &Path, found: &mut BTreeSet<String>) {
     command.args(["run", "--stability.level=experimental", "--storage.path=data", "config.alloy"]);
     command.arg(format!("--server.http.listen-addr={api}")).current_dir(directory.path());
     let process = Process::spawn("collector", command, &directory.path().join("log")).unwrap();
-    process.ready(&format!("http://{api}/-/ready"), PATIENCE).await.unwrap();
+    process.ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
 
     for (listener, path, body) in PUSHES {
         let status = status("POST", &format!("http://{}{path}", address(listener)), body).await;
@@ -179,21 +179,21 @@ pub async fn names(binary: &Path, found: &mut BTreeSet<String>) {
     }
     let body = async |path: &str| get(&format!("http://{api}{path}")).await.1;
     for (name, value) in DELIVERED {
-        until(name, PATIENCE, || async { metric_sum(&body("/metrics").await, name) >= Some(value) }).await;
+        until(name, TIMEOUT, || async { metric_sum(&body("/metrics").await, name) >= Some(value) }).await;
     }
-    until("the scrape has failed", PATIENCE, || async { body("/-/healthy").await.contains("rejected") })
-        .await;
-    found.extend(body("/metrics").await.lines().filter(|line| !line.starts_with('#')).flat_map(series));
+    until("the scrape has failed", TIMEOUT, || async { body("/-/healthy").await.contains("rejected") }).await;
+    public_names
+        .extend(body("/metrics").await.lines().filter(|line| !line.starts_with('#')).flat_map(series));
     for path in JSON_PATHS {
-        fields(&serde_json::from_str(&body(path).await).unwrap(), &format!("field {path} "), found);
+        fields(&serde_json::from_str(&body(path).await).unwrap(), &format!("field {path} "), public_names);
     }
     for route in ROUTES {
         let [listener, method, path]: [&str; 3] = route.split(' ').collect::<Vec<_>>().try_into().unwrap();
         if ![404, 405].contains(&status(method, &format!("http://{}{path}", address(listener)), "").await) {
-            found.insert(format!("route {route}"));
+            public_names.insert(format!("route {route}"));
         }
     }
-    components::names(&api, found).await;
+    components::names(&api, public_names).await;
 }
 
 /// The status of a response. The body is not read, because some routes stream.
@@ -201,5 +201,5 @@ async fn status(method: &str, url: &str, body: &'static str) -> u16 {
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let request = http::Request::builder().method(method).uri(url).header("content-type", "application/json");
     let response = client.send(request.body(Bytes::from(body).into()).unwrap());
-    tokio::time::timeout(PATIENCE, response).await.expect(url).unwrap().status().as_u16()
+    tokio::time::timeout(TIMEOUT, response).await.expect(url).unwrap().status().as_u16()
 }

@@ -12,10 +12,10 @@ use std::path::Path;
 use bytes::Bytes;
 use loadtest::process::Process;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 use tokio::process::Command;
 
-use crate::support::{PATIENCE, collector, free_port, get, until};
+use crate::support::{TIMEOUT, collector, free_port, get, until};
 
 const SAMPLES: usize = 280;
 
@@ -23,14 +23,14 @@ const SAMPLES: usize = 280;
 async fn storage_written_by_2fdb45e4_is_fully_recovered() {
     let directory = tempfile::tempdir().unwrap();
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/2fdb45e4-stored.tar.gz");
-    let unpacked = Command::new("tar").arg("-xzf").arg(archive).current_dir(directory.path()).status().await;
-    assert!(unpacked.unwrap().success());
+    let extracted = Command::new("tar").arg("-xzf").arg(archive).current_dir(directory.path()).status().await;
+    assert!(extracted.unwrap().success());
     update_inode(directory.path());
     // The sources of the module and of the remote configuration are unavailable.
     let receiver = Server::start(|request| {
         let is_data =
             ["/write", "/loki", "/v1/", "/ingest"].iter().any(|path| request.uri().path().starts_with(path));
-        answer(if is_data { 200 } else { 503 }, "")
+        build_response(if is_data { 200 } else { 503 }, "")
     })
     .await;
     let config = directory.path().join("config.alloy");
@@ -56,10 +56,10 @@ async fn storage_written_by_2fdb45e4_is_fully_recovered() {
     ];
     let mut expected: Vec<String> =
         counts.into_iter().flat_map(|(word, count)| numbered(word, count)).collect();
-    let mut arrived = Arrived::default();
-    until("the stored data arrives", PATIENCE, || {
-        receiver.take().iter().for_each(|request| arrived.add(request));
-        std::future::ready(arrived.samples.len() >= SAMPLES && arrived.texts.len() >= expected.len())
+    let mut received = Received::default();
+    until("the stored data arrives", TIMEOUT, || {
+        receiver.take().iter().for_each(|request| received.add(request));
+        std::future::ready(received.samples.len() >= SAMPLES && received.texts.len() >= expected.len())
     })
     .await;
     for (path, cached) in
@@ -69,13 +69,13 @@ async fn storage_written_by_2fdb45e4_is_fully_recovered() {
         assert!(body.contains(cached), "{path}: {body}");
     }
     // The shutdown flushes all queues, so duplicates have arrived after it.
-    assert!(process.stop(PATIENCE).await.unwrap().status.success(), "{}", process.log_tail());
-    receiver.take().iter().for_each(|request| arrived.add(request));
+    assert!(process.stop(TIMEOUT).await.unwrap().status.success(), "{}", process.log_tail());
+    receiver.take().iter().for_each(|request| received.add(request));
     expected.sort();
-    arrived.texts.sort();
-    assert_eq!(arrived.texts, expected);
+    received.texts.sort();
+    assert_eq!(received.texts, expected);
     assert_eq!(
-        (arrived.samples.len(), arrived.samples.iter().collect::<BTreeSet<_>>().len()),
+        (received.samples.len(), received.samples.iter().collect::<BTreeSet<_>>().len()),
         (SAMPLES, SAMPLES)
     );
 }
@@ -101,24 +101,24 @@ fn update_inode(directory: &Path) {
 
 /// What the mock has received.
 #[derive(Default)]
-struct Arrived {
+struct Received {
     /// The labels and the encoded sample.
     samples: Vec<(Vec<String>, Vec<u8>)>,
     /// Log lines, the names or bodies of OTLP items, and the names of profiles.
     texts: Vec<String>,
 }
 
-impl Arrived {
+impl Received {
     fn add(&mut self, request: &http::Request<Bytes>) {
         let mut body = request.body().to_vec();
         if request.headers().get("content-encoding").is_some_and(|encoding| encoding == "gzip") {
             body.clear();
             flate2::read::GzDecoder::new(&request.body()[..]).read_to_end(&mut body).unwrap();
         }
-        let unsnappy = || snap::raw::Decoder::new().decompress_vec(&body).unwrap();
+        let decompress = || snap::raw::Decoder::new().decompress_vec(&body).unwrap();
         match request.uri().path() {
-            "/write" => nested(&unsnappy(), &[1]).into_iter().for_each(|series| self.add_series(series)),
-            "/loki" => self.texts.extend(texts(&unsnappy(), &[1, 2, 2])),
+            "/write" => nested(&decompress(), &[1]).into_iter().for_each(|series| self.add_series(series)),
+            "/loki" => self.texts.extend(texts(&decompress(), &[1, 2, 2])),
             "/v1/traces" => self.texts.extend(texts(&body, &[1, 2, 2, 5])),
             "/v1/metrics" => self.texts.extend(texts(&body, &[1, 2, 2, 1])),
             "/v1/logs" => self.texts.extend(texts(&body, &[1, 2, 2, 5, 1])),
@@ -150,13 +150,13 @@ impl Arrived {
 
 /// The length-delimited fields of a protobuf message at a path of field numbers.
 fn nested<'a>(mut message: &'a [u8], path: &[u32]) -> Vec<&'a [u8]> {
-    let Some((wanted, below)) = path.split_first() else { return vec![message] };
+    let Some((wanted, rest)) = path.split_first() else { return vec![message] };
     let mut found = Vec::new();
     while !message.is_empty() {
         let (number, kind) = decode_key(&mut message).unwrap();
         if (number, kind) == (*wanted, WireType::LengthDelimited) {
             let length = decode_varint(&mut message).unwrap() as usize;
-            found.extend(nested(message.split_off(..length).unwrap(), below));
+            found.extend(nested(message.split_off(..length).unwrap(), rest));
         } else {
             skip_field(kind, number, &mut message, DecodeContext::default()).unwrap();
         }

@@ -26,24 +26,24 @@ pub enum Kind {
     /// Redirects to itself.
     Circle,
     /// Responds with 400 to every request.
-    Refusing,
+    Rejecting,
     /// A one-megabyte label value and a valid line.
     WideLabel,
 }
 
 /// A running server.
-pub struct Hostile {
+pub struct HostileServer {
     pub address: SocketAddr,
     task: JoinHandle<()>,
 }
 
-impl Drop for Hostile {
+impl Drop for HostileServer {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl Hostile {
+impl HostileServer {
     pub async fn start(kind: Kind) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -54,7 +54,7 @@ impl Hostile {
                 let bomb = bomb.clone();
                 tokio::spawn(async move {
                     // The client is expected to close the connection eventually.
-                    let _ = answer(stream, kind, &bomb).await;
+                    let _ = serve_connection(stream, kind, &bomb).await;
                 });
             }
         });
@@ -69,25 +69,28 @@ fn bomb() -> Vec<u8> {
     member.finish().unwrap().repeat(1000)
 }
 
-const TEXT: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\n";
+const RESPONSE_HEAD: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\n";
 
-async fn answer(mut stream: TcpStream, kind: Kind, bomb: &[u8]) -> std::io::Result<()> {
+async fn serve_connection(mut stream: TcpStream, kind: Kind, bomb: &[u8]) -> std::io::Result<()> {
     loop {
         read_request(&mut stream).await?;
         match kind {
             Kind::Bomb => {
-                let head = format!("{TEXT}Content-Encoding: gzip\r\nContent-Length: {}\r\n\r\n", bomb.len());
+                let head = format!(
+                    "{RESPONSE_HEAD}Content-Encoding: gzip\r\nContent-Length: {}\r\n\r\n",
+                    bomb.len()
+                );
                 stream.write_all(head.as_bytes()).await?;
                 stream.write_all(bomb).await?;
             }
             Kind::Endless => {
-                stream.write_all(format!("{TEXT}Connection: close\r\n\r\n").as_bytes()).await?;
+                stream.write_all(format!("{RESPONSE_HEAD}Connection: close\r\n\r\n").as_bytes()).await?;
                 for number in 0_u64.. {
                     stream.write_all(format!("endless{{line=\"{number}\"}} 1\n").as_bytes()).await?;
                 }
             }
             Kind::SlowLoris => {
-                for byte in format!("{TEXT}Content-Length: 10000\r\n\r\nslow 1\n")
+                for byte in format!("{RESPONSE_HEAD}Content-Length: 10000\r\n\r\nslow 1\n")
                     .bytes()
                     .chain(std::iter::repeat(b'#'))
                 {
@@ -107,13 +110,15 @@ async fn answer(mut stream: TcpStream, kind: Kind, bomb: &[u8]) -> std::io::Resu
                     )
                     .await?
             }
-            Kind::Refusing => {
+            Kind::Rejecting => {
                 stream.write_all(b"HTTP/1.1 400 Bad Request\r\nContent-Length: 9\r\n\r\nunwanted\n").await?
             }
             Kind::WideLabel => {
                 let body = format!("wide{{label=\"{}\"}} 1\nnarrow 2\n", "x".repeat(1_000_000));
                 stream
-                    .write_all(format!("{TEXT}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())
+                    .write_all(
+                        format!("{RESPONSE_HEAD}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes(),
+                    )
                     .await?;
             }
         }

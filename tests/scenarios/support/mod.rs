@@ -1,10 +1,10 @@
 //! Shared test support: Debian's programs, free ports and a real Prometheus as the receiver.
 
 pub mod browser;
-pub mod calm;
+pub mod certificates;
+pub mod cpu_starvation;
 pub mod hostile;
 pub mod node;
-pub mod papers;
 pub mod pipe;
 pub mod promql;
 pub mod pushed;
@@ -49,10 +49,10 @@ pub fn debian_file(path: &str) -> PathBuf {
 /// Returns a free port that no other test in this process gets. It is below the kernel's ephemeral range
 /// (32768 and up), so it stays free until it is bound, and across restarts.
 pub fn free_port() -> u16 {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
+    static NEXT_OFFSET: AtomicU16 = AtomicU16::new(0);
     let first = 20_000 + (std::process::id() % 8_000) as u16;
     loop {
-        let port = first + TAKEN.fetch_add(1, Ordering::Relaxed);
+        let port = first + NEXT_OFFSET.fetch_add(1, Ordering::Relaxed);
         if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
             return port;
         }
@@ -60,7 +60,7 @@ pub fn free_port() -> u16 {
 }
 
 /// A timeout that is generous enough for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sends a GET request, retrying until there is a response.
 pub async fn get(url: &str) -> (u16, String) {
@@ -70,22 +70,22 @@ pub async fn get(url: &str) -> (u16, String) {
 /// Like `get`, with an `Accept` header.
 pub async fn get_as(url: &str, accept: &str) -> (u16, String) {
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
-    let answer = async || {
+    let attempt = async || {
         let request = http::Request::get(url).header("accept", accept).body(Bytes::new().into()).unwrap();
         let response = client.send(request).await.ok()?;
         let status = response.status().as_u16();
         let body = net::read_body(response, 64 << 20).await.ok()?;
         Some((status, String::from_utf8_lossy(&body).into_owned()))
     };
-    let answered = async {
+    let with_retries = async {
         loop {
-            if let Some(answer) = answer().await {
-                return answer;
+            if let Some(attempt) = attempt().await {
+                return attempt;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, answered).await.unwrap_or_else(|_| panic!("no response from {url}"))
+    tokio::time::timeout(TIMEOUT, with_retries).await.unwrap_or_else(|_| panic!("no response from {url}"))
 }
 
 /// Returns a node's metrics as text, retrying until it responds.
@@ -96,25 +96,32 @@ pub async fn metrics(node: &Node) -> String {
 }
 
 /// Sleeps for `seconds`.
-pub async fn pause(seconds: u64) {
+pub async fn sleep_secs(seconds: u64) {
     tokio::time::sleep(Duration::from_secs(seconds)).await;
 }
 
-/// Waits until `condition` holds; fails with `what` after `within`.
-pub async fn until<F: Future<Output = bool>>(what: &str, within: Duration, mut condition: impl FnMut() -> F) {
-    let deadline = tokio::time::Instant::now() + within;
+/// Waits until `condition` holds; fails with `description` after `timeout`.
+pub async fn until<F: Future<Output = bool>>(
+    description: &str,
+    timeout: Duration,
+    mut condition: impl FnMut() -> F,
+) {
+    let deadline = tokio::time::Instant::now() + timeout;
     while !condition().await {
-        assert!(tokio::time::Instant::now() < deadline, "timed out after {within:?} waiting until {what}");
+        assert!(
+            tokio::time::Instant::now() < deadline,
+            "timed out after {timeout:?} waiting until {description}"
+        );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
 /// Debian's node_exporter on a free port.
-pub async fn node_exporter(folder: &Path) -> (Process, String) {
+pub async fn node_exporter(dir: &Path) -> (Process, String) {
     let address = format!("127.0.0.1:{}", free_port());
     let mut command = Command::new(debian("prometheus-node-exporter"));
     command.arg(format!("--web.listen-address={address}"));
-    let log = folder.join(format!("node-exporter-{address}.log"));
+    let log = dir.join(format!("node-exporter-{address}.log"));
     let process = Process::spawn("node_exporter", command, &log).unwrap();
     process.ready(&format!("http://{address}/metrics"), Duration::from_secs(20)).await.unwrap();
     (process, address)
@@ -127,15 +134,15 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    pub async fn start(folder: &Path) -> Self {
-        let config = folder.join("prometheus.yml");
+    pub async fn start(dir: &Path) -> Self {
+        let config = dir.join("prometheus.yml");
         std::fs::write(&config, "global: {}\n").unwrap();
         let address = format!("127.0.0.1:{}", free_port());
         let mut command = Command::new(debian("prometheus"));
         command.arg("--web.enable-remote-write-receiver").arg(format!("--web.listen-address={address}"));
         command.arg(format!("--config.file={}", config.display()));
-        command.arg(format!("--storage.tsdb.path={}", folder.join("tsdb").display()));
-        let process = Process::spawn("prometheus", command, &folder.join("prometheus.log")).unwrap();
+        command.arg(format!("--storage.tsdb.path={}", dir.join("tsdb").display()));
+        let process = Process::spawn("prometheus", command, &dir.join("prometheus.log")).unwrap();
         process.ready(&format!("http://{address}/-/ready"), Duration::from_secs(30)).await.unwrap();
         Self { process, address }
     }
@@ -146,23 +153,23 @@ impl Prometheus {
     }
 
     /// The raw samples of the last ten minutes, (milliseconds, value), by the label `instance`.
-    pub async fn raw(&self, selector: &str) -> BTreeMap<String, Vec<(i64, String)>> {
+    pub async fn raw_samples(&self, selector: &str) -> BTreeMap<String, Vec<(i64, String)>> {
         let query: String =
             url::form_urlencoded::byte_serialize(format!("{selector}[10m]").as_bytes()).collect();
         let (status, body) = get(&format!("http://{}/api/v1/query?query={query}", self.address)).await;
         assert_eq!(status, 200, "{body}");
         let body: Value = serde_json::from_str(&body).unwrap();
-        let mut found = BTreeMap::new();
+        let mut by_instance = BTreeMap::new();
         for series in body["data"]["result"].as_array().unwrap() {
             let instance = series["metric"]["instance"].as_str().unwrap_or_default().to_owned();
             let samples = series["values"].as_array().unwrap().iter();
             let samples = samples.map(|pair| {
                 ((pair[0].as_f64().unwrap() * 1000.0).round() as i64, pair[1].as_str().unwrap().to_owned())
             });
-            let before = found.insert(instance.clone(), samples.collect());
+            let before = by_instance.insert(instance.clone(), samples.collect());
             assert!(before.is_none(), "two series of {selector} for {instance}: labels differ between nodes");
         }
-        found
+        by_instance
     }
 
     /// One of Prometheus' own counters.

@@ -20,31 +20,31 @@ pub const CONFIG: &str = "prometheus.scrape \"dead\" {\n\ttargets = [{\"__addres
 pub const SHARED_URL: &str = "http://127.0.0.1:3/metrics";
 
 /// Starts a node with additional flags.
-pub fn node(folder: &Path, name: &str, peer: Option<&str>, flags: &[String]) -> (Process, String) {
-    node_with(folder, name, peer, flags, &[])
+pub fn node(dir: &Path, name: &str, peer: Option<&str>, flags: &[String]) -> (Process, String) {
+    node_with(dir, name, peer, flags, &[])
 }
 
 /// Starts a node with additional flags and environment variables.
 pub fn node_with(
-    folder: &Path,
+    dir: &Path,
     name: &str,
     peer: Option<&str>,
     flags: &[String],
     environment: &[(&str, String)],
 ) -> (Process, String) {
-    std::fs::write(folder.join("config.alloy"), CONFIG).unwrap();
-    node_of_folder(folder, name, peer, flags, environment)
+    std::fs::write(dir.join("config.alloy"), CONFIG).unwrap();
+    node_in_dir(dir, name, peer, flags, environment)
 }
 
-/// Starts a node with the `config.alloy` in `folder`.
-pub fn node_of_folder(
-    folder: &Path,
+/// Starts a node with the `config.alloy` in `dir`.
+pub fn node_in_dir(
+    dir: &Path,
     name: &str,
     peer: Option<&str>,
     flags: &[String],
     environment: &[(&str, String)],
 ) -> (Process, String) {
-    let config = folder.join("config.alloy");
+    let config = dir.join("config.alloy");
     let address = format!("127.0.0.1:{}", free_port());
     let mut command = Command::new(collector());
     match peer {
@@ -56,8 +56,8 @@ pub fn node_of_folder(
         .args(flags)
         .arg(format!("--cluster.node-name={name}"))
         .arg(format!("--server.http.listen-addr={address}"));
-    command.arg(format!("--storage.path={}", folder.join(name).display())).arg(config);
-    (Process::spawn(name, command, &folder.join(format!("{name}.log"))).unwrap(), address)
+    command.arg(format!("--storage.path={}", dir.join(name).display())).arg(config);
+    (Process::spawn(name, command, &dir.join(format!("{name}.log"))).unwrap(), address)
 }
 
 /// Adds up the series of a name that have a label: `name|label="value"`.
@@ -71,11 +71,11 @@ pub async fn counter(address: &str, series: &str) -> f64 {
 
 /// Starts a node and another that must not join it. Both must report the reason, and the first must keep
 /// running.
-pub async fn refused(ours: Vec<String>, theirs: Vec<String>, step: &str) {
-    let folder = tempfile::tempdir().unwrap();
-    let (_first, address) = node(folder.path(), "first", None, &ours);
+pub async fn assert_join_rejected(first_flags: Vec<String>, second_flags: Vec<String>, step: &str) {
+    let dir = tempfile::tempdir().unwrap();
+    let (_first, address) = node(dir.path(), "first", None, &first_flags);
     _first.ready(&format!("http://{address}/-/ready"), Duration::from_secs(20)).await.unwrap();
-    let (second, other) = node(folder.path(), "second", Some(&address), &theirs);
+    let (second, other) = node(dir.path(), "second", Some(&address), &second_flags);
     until("the second node reports why it is not ready", Duration::from_secs(20), || async {
         let (status, text) = ready(&other).await;
         status == 503 && text.contains(&format!("step {step}"))

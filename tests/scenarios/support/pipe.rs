@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use loadtest::alloy::Pipeline;
 use loadtest::clock::now_ms;
-use loadtest::judge::{Judge, JudgeOptions, Report, Window};
 use loadtest::process::{Process, Signal};
 use loadtest::receiver::Receiver;
 use loadtest::targets::{TargetOptions, Targets};
+use loadtest::verifier::{Report, Verifier, VerifierOptions, Window};
 use tempfile::TempDir;
 use tokio::process::Command;
 
@@ -21,10 +21,10 @@ pub const TARGETS: usize = 4;
 pub const INTERVAL: Duration = Duration::from_millis(500);
 const SERIES: usize = 20;
 /// An upper bound on the size of any small test disk.
-const SMALL_DISKS_END: usize = 64 << 20;
+const MAX_SMALL_DISK_BYTES: usize = 64 << 20;
 
 /// The environment of the collector.
-enum Surroundings {
+enum Environment {
     Plain,
     /// The storage is a private file system of this size.
     SmallDisk(&'static str),
@@ -32,58 +32,58 @@ enum Surroundings {
     Clock(PathBuf),
 }
 
-pub struct Pipe {
+pub struct TestPipeline {
     pub receiver: Receiver,
-    judge: Arc<Judge>,
+    verifier: Arc<Verifier>,
     targets: Targets,
-    folder: TempDir,
+    dir: TempDir,
     address: String,
-    surroundings: Surroundings,
+    environment: Environment,
     /// Further flags.
     flags: Vec<String>,
     process: Option<Process>,
-    began_ms: i64,
+    started_ms: i64,
 }
 
-impl Pipe {
+impl TestPipeline {
     /// Starts the pipeline. `endpoint` is inserted into the `endpoint` block.
     pub async fn start(endpoint: &str) -> Self {
-        Self::with(SERIES, endpoint, Surroundings::Plain).await
+        Self::start_with(SERIES, endpoint, Environment::Plain).await
     }
 
     /// Starts the pipeline with additional `endpoint` blocks and command-line flags.
-    pub async fn beside(endpoints: &str, flags: &[String]) -> Self {
+    pub async fn with_endpoints(endpoints: &str, flags: &[String]) -> Self {
         let anchor = "prometheus.remote_write \"probe\" {\n";
         let edit = |config: String| config.replace(anchor, &format!("{anchor}{endpoints}"));
-        Self::configured(SERIES, edit, Surroundings::Plain, flags).await
+        Self::configured(SERIES, edit, Environment::Plain, flags).await
     }
 
     pub async fn with_series(series: usize, endpoint: &str) -> Self {
-        Self::with(series, endpoint, Surroundings::Plain).await
+        Self::start_with(series, endpoint, Environment::Plain).await
     }
 
     pub async fn on_small_disk(size: &'static str) -> Self {
-        Self::with(SERIES, "", Surroundings::SmallDisk(size)).await
+        Self::start_with(SERIES, "", Environment::SmallDisk(size)).await
     }
 
-    pub async fn under_clock(offset: &Path) -> Self {
-        Self::with(SERIES, "", Surroundings::Clock(offset.to_owned())).await
+    pub async fn with_clock_offset(offset: &Path) -> Self {
+        Self::start_with(SERIES, "", Environment::Clock(offset.to_owned())).await
     }
 
-    async fn with(series: usize, endpoint: &str, surroundings: Surroundings) -> Self {
+    async fn start_with(series: usize, endpoint: &str, environment: Environment) -> Self {
         let edit = |config: String| {
             config.replacen("/api/v1/write\"\n", &format!("/api/v1/write\"\n\n\t\t{endpoint}\n"), 1)
         };
-        Self::configured(series, edit, surroundings, &[]).await
+        Self::configured(series, edit, environment, &[]).await
     }
 
     async fn configured(
         series: usize,
         edit: impl Fn(String) -> String,
-        surroundings: Surroundings,
+        environment: Environment,
         flags: &[String],
     ) -> Self {
-        let began_ms = now_ms();
+        let started_ms = now_ms();
         let targets = TargetOptions {
             targets: TARGETS,
             series,
@@ -93,30 +93,30 @@ impl Pipe {
         };
         let targets = Targets::start(targets).await.unwrap();
         // Count invalid samples but accept them, because a sender does not retry a rejected request.
-        let judge = Judge::new(JudgeOptions { strict: false, ..JudgeOptions::new(INTERVAL) });
-        let receiver = Receiver::start(judge.clone()).await.unwrap();
+        let verifier = Verifier::new(VerifierOptions { strict: false, ..VerifierOptions::new(INTERVAL) });
+        let receiver = Receiver::start(verifier.clone()).await.unwrap();
         let pipeline = Pipeline {
             // In a single-node cluster, slots follow the wall clock as in any other cluster.
-            clustering: matches!(surroundings, Surroundings::Clock(_)),
+            clustering: matches!(environment, Environment::Clock(_)),
             refresh: Duration::from_secs(1),
             batch_deadline: Some(Duration::from_millis(200)),
             ..Pipeline::new(targets.sd_url(), receiver.url(), INTERVAL)
         };
         let config = edit(pipeline.to_string());
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("config.alloy"), config).unwrap();
-        std::fs::create_dir(folder.path().join("data")).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("config.alloy"), config).unwrap();
+        std::fs::create_dir(dir.path().join("data")).unwrap();
         let address = format!("127.0.0.1:{}", free_port());
         let mut pipe = Self {
             receiver,
-            judge,
+            verifier,
             targets,
-            folder,
+            dir,
             address,
-            surroundings,
+            environment,
             flags: flags.to_vec(),
             process: None,
-            began_ms,
+            started_ms,
         };
         pipe.restart().await;
         pipe
@@ -125,16 +125,16 @@ impl Pipe {
     /// Starts the collector on the existing storage.
     pub async fn restart(&mut self) {
         assert!(self.process.is_none(), "the collector is already running");
-        let data = self.folder.path().join("data");
-        let mut command = match &self.surroundings {
-            Surroundings::Plain => Command::new(collector()),
-            Surroundings::SmallDisk(size) => {
+        let data = self.dir.path().join("data");
+        let mut command = match &self.environment {
+            Environment::Plain => Command::new(collector()),
+            Environment::SmallDisk(size) => {
                 let mut command = Command::new("unshare");
                 let script = format!("mount -t tmpfs -o size={size} tmpfs {} && exec \"$@\"", data.display());
                 command.args(["--map-root-user", "--mount", "sh", "-c", &script, "sh"]).arg(collector());
                 command
             }
-            Surroundings::Clock(offset) => {
+            Environment::Clock(offset) => {
                 let mut command = Command::new(collector());
                 command
                     .env(
@@ -159,8 +159,8 @@ impl Pipe {
         command
             .arg(format!("--storage.path={}", data.display()))
             .args(&self.flags)
-            .arg(self.folder.path().join("config.alloy"));
-        let process = Process::spawn("collector", command, &self.folder.path().join("log")).unwrap();
+            .arg(self.dir.path().join("config.alloy"));
+        let process = Process::spawn("collector", command, &self.dir.path().join("log")).unwrap();
         process.ready(&format!("http://{}/-/ready", self.address), Duration::from_secs(30)).await.unwrap();
         self.process = Some(process);
     }
@@ -172,7 +172,7 @@ impl Pipe {
 
     /// Appends blocks to the configuration and reloads it.
     pub async fn add_blocks(&self, blocks: &str) {
-        let path = self.folder.path().join("config.alloy");
+        let path = self.dir.path().join("config.alloy");
         let config = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, format!("{config}\n{blocks}")).unwrap();
         let (status, text) = self.get("/-/reload").await;
@@ -189,14 +189,14 @@ impl Pipe {
     pub async fn kill(&mut self) {
         let process = self.process.take().unwrap();
         process.signal(Signal::Kill);
-        process.ended().await;
+        process.exited().await;
     }
 
     /// Waits until samples of every target that are newer than now have arrived.
-    pub async fn flows(&self) {
+    pub async fn wait_for_samples(&self) {
         let since = now_ms();
         until("new samples of all targets arrive", Duration::from_secs(30), || async {
-            let live = self.judge.live();
+            let live = self.verifier.live();
             live.len() == TARGETS && self.newest_ms() > since
         })
         .await;
@@ -204,20 +204,21 @@ impl Pipe {
 
     /// Returns the latest timestamp that all targets have reached.
     pub fn newest_ms(&self) -> i64 {
-        self.judge.live().values().map(|live| live.newest_ms).min().unwrap_or(i64::MIN)
+        self.verifier.live().values().map(|live| live.newest_ms).min().unwrap_or(i64::MIN)
     }
 
     /// Stops the collector gracefully and reports on all samples served since the start.
-    pub async fn end(&mut self) -> Report {
+    pub async fn finish(&mut self) -> Report {
         // A slow machine can delay a scrape.
         let last_slot_ms = now_ms() - INTERVAL.as_millis() as i64;
         self.stop().await;
-        let to_ms = match &self.surroundings {
-            Surroundings::Clock(_) => last_slot_ms + 60_000,
+        let to_ms = match &self.environment {
+            Environment::Clock(_) => last_slot_ms + 60_000,
             _ => last_slot_ms,
         };
-        let window = Window { from_ms: self.began_ms - 60_000, to_ms };
-        self.judge.report(window, |instance| Some(self.targets.served(self.targets.by_instance(instance)?)))
+        let window = Window { from_ms: self.started_ms - 60_000, to_ms };
+        self.verifier
+            .report(window, |instance| Some(self.targets.served(self.targets.by_instance(instance)?)))
     }
 
     pub async fn get(&self, path: &str) -> (u16, String) {
@@ -240,18 +241,18 @@ impl Pipe {
     }
 
     pub fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.path().join("log")).unwrap()
+        std::fs::read_to_string(self.dir.path().join("log")).unwrap()
     }
 
     /// Returns the queue directory of the only endpoint.
-    pub fn queue_folder(&self) -> PathBuf {
-        let queues = self.folder.path().join("data/prometheus.remote_write.probe/queue");
-        let mut folders = std::fs::read_dir(&queues).unwrap().map(|entry| entry.unwrap().path());
-        folders.next().expect("the endpoint has a queue directory")
+    pub fn queue_dir(&self) -> PathBuf {
+        let queues = self.dir.path().join("data/prometheus.remote_write.probe/queue");
+        let mut dirs = std::fs::read_dir(&queues).unwrap().map(|entry| entry.unwrap().path());
+        dirs.next().expect("the endpoint has a queue directory")
     }
 
     pub fn segments(&self) -> Vec<PathBuf> {
-        let files = std::fs::read_dir(self.queue_folder()).unwrap().map(|entry| entry.unwrap().path());
+        let files = std::fs::read_dir(self.queue_dir()).unwrap().map(|entry| entry.unwrap().path());
         files.filter(|path| path.extension().is_some_and(|extension| extension == "v1")).collect()
     }
 
@@ -262,13 +263,13 @@ impl Pipe {
 
     /// Fills the small disk completely.
     pub fn fill_disk(&self) -> PathBuf {
-        let inside =
-            format!("/proc/{}/root{}", self.pid(), self.folder.path().join("data/ballast").display());
-        let mut file = std::fs::File::create(&inside).unwrap();
+        let ballast_path =
+            format!("/proc/{}/root{}", self.pid(), self.dir.path().join("data/ballast").display());
+        let mut file = std::fs::File::create(&ballast_path).unwrap();
         // Bounded, so that it never fills the machine's own disk if the small one is not there.
-        let full = (0..SMALL_DISKS_END / 4096).any(|_| file.write_all(&[1; 4096]).is_err());
-        assert!(full, "{inside} is not on a size-limited file system");
-        inside.into()
+        let full = (0..MAX_SMALL_DISK_BYTES / 4096).any(|_| file.write_all(&[1; 4096]).is_err());
+        assert!(full, "{ballast_path} is not on a size-limited file system");
+        ballast_path.into()
     }
 
     pub fn free_disk(&self, ballast: &Path) {

@@ -8,15 +8,15 @@ use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 use tokio::process::Command;
 
-use super::{PATIENCE, collector, free_port};
+use super::{TIMEOUT, collector, free_port};
 
 /// A collector whose working directory is temporary and contains its storage directory, `data`.
-pub struct Pushed {
+pub struct PushCollector {
     process: Process,
     root: tempfile::TempDir,
 }
 
-impl Pushed {
+impl PushCollector {
     /// Starts a collector and waits until it is ready.
     pub async fn start(config: &str) -> Self {
         let root = tempfile::tempdir().unwrap();
@@ -32,12 +32,12 @@ impl Pushed {
     /// Sends SIGKILL and waits for the process to exit.
     pub async fn kill(&self) {
         self.process.signal(Signal::Kill);
-        self.process.ended().await;
+        self.process.exited().await;
     }
 
     /// Sends SIGTERM and waits for a successful exit.
     pub async fn terminate(&self) {
-        assert!(self.process.stop(PATIENCE).await.unwrap().status.success(), "{}", self.process.log_tail());
+        assert!(self.process.stop(TIMEOUT).await.unwrap().status.success(), "{}", self.process.log_tail());
     }
 
     /// Starts the stopped collector again on the same storage directory.
@@ -46,7 +46,7 @@ impl Pushed {
     }
 
     /// Posts `body` to a listener of the collector and asserts a successful response.
-    pub async fn accept(&self, port: u16, path: &str, headers: &[(&str, &str)], body: Vec<u8>) {
+    pub async fn push(&self, port: u16, path: &str, headers: &[(&str, &str)], body: Vec<u8>) {
         let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default());
         let mut request = http::Request::post(format!("http://127.0.0.1:{port}{path}"));
         for (name, value) in headers {
@@ -63,19 +63,19 @@ async fn spawn(root: &Path) -> Process {
     command.args(["run", "--stability.level=experimental", "--storage.path=data", "config.alloy"]);
     command.arg(format!("--server.http.listen-addr={address}")).current_dir(root);
     let process = Process::spawn("collector", command, &root.join("log")).unwrap();
-    process.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
+    process.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
     process
 }
 
 /// `count` series of the metric `name`, each with one sample.
 pub fn series(name: &str, count: usize) -> Vec<TimeSeries> {
     let label = |name: &str, value: String| Label { name: name.into(), value };
-    let one = |number: usize| TimeSeries {
+    let make_series = |number: usize| TimeSeries {
         labels: vec![label("__name__", name.into()), label("number", number.to_string())],
         samples: vec![Sample { value: 1.0, timestamp: loadtest::clock::now_ms() }],
         ..TimeSeries::default()
     };
-    (0..count).map(one).collect()
+    (0..count).map(make_series).collect()
 }
 
 /// The body of a remote write 1.0 request.

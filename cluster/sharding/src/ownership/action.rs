@@ -157,14 +157,14 @@ pub const MAX_CANDIDATES: usize = 5;
 
 /// A candidate owner of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Candidacy {
+pub struct CandidateInfo {
     /// The node's name.
     pub name: Name,
     /// The reason for the node's position in the order of preference.
     pub basis: Basis,
     /// False if the node is known not to have discovered the key. The first candidate with `true` should hold
     /// it.
-    pub knows: bool,
+    pub discovered: bool,
 }
 
 /// A move of a key to or from this node.

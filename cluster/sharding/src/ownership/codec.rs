@@ -9,8 +9,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
 use super::message::{
-    Answer, Envelope, Grant, MAX_FRAME_BYTES, MAX_KEYS, MAX_NAME_BYTES, MAX_POINTERS, MAX_STATE_BYTES,
-    Message, Pointer,
+    Envelope, Grant, MAX_FRAME_BYTES, MAX_KEYS, MAX_NAME_BYTES, MAX_POINTERS, MAX_STATE_BYTES, Message,
+    Pointer, WantResponse,
 };
 use super::view::Name;
 
@@ -27,14 +27,14 @@ pub enum DecodeError {
     #[error("unknown ownership message kind {0}: a peer runs a newer version than this node")]
     Kind(u8),
     /// The frame ends within a field.
-    #[error("truncated ownership message: {field} needs {needed} more bytes, {left} remain")]
-    Short {
+    #[error("truncated ownership message: {field} needs {needed} more bytes, {remaining} remain")]
+    Truncated {
         /// The field.
         field: &'static str,
         /// The number of bytes required.
         needed: usize,
         /// The number of bytes remaining.
-        left: usize,
+        remaining: usize,
     },
     /// A length exceeds its limit.
     #[error("invalid ownership message: {field} has length {length}, the limit is {limit}")]
@@ -71,8 +71,8 @@ impl Envelope {
     /// # Errors
     /// See [`DecodeError`].
     pub fn decode(frame: &[u8]) -> Result<Self, DecodeError> {
-        within("frame", frame.len(), MAX_FRAME_BYTES)?;
-        let mut input = Input { rest: frame };
+        check_length("frame", frame.len(), MAX_FRAME_BYTES)?;
+        let mut input = Reader { rest: frame };
         let version = input.u8("version")?;
         if version != VERSION {
             return Err(DecodeError::Version(version));
@@ -82,7 +82,7 @@ impl Envelope {
             from_incarnation: input.u64("sender incarnation")?,
             to_incarnation: input.u64("receiver incarnation")?,
             domain: input.name("domain")?,
-            message: take_message(&mut input, kind)?,
+            message: decode_message(&mut input, kind)?,
         })
     }
 }
@@ -92,7 +92,7 @@ impl Message {
     fn kind(&self) -> u8 {
         match self {
             Self::Want { .. } => 1,
-            Self::Answer(_) => 2,
+            Self::WantResponse(_) => 2,
             Self::Grant(_) => 3,
             Self::Ack { .. } => 4,
             Self::Query { .. } => 5,
@@ -108,7 +108,7 @@ fn put_message(out: &mut BytesMut, message: &Message) {
             out.put_u64_le(*claim);
             put_keys(out, keys);
         }
-        Message::Answer(answer) => put_answer(out, answer),
+        Message::WantResponse(response) => put_want_response(out, response),
         Message::Grant(grants) => {
             put_count(out, grants.len());
             grants.iter().for_each(|grant| put_grant(out, grant));
@@ -131,14 +131,14 @@ fn put_message(out: &mut BytesMut, message: &Message) {
     }
 }
 
-fn put_answer(out: &mut BytesMut, answer: &Answer) {
-    out.put_u64_le(answer.claim);
-    put_keys(out, &answer.free);
-    put_keys(out, &answer.busy);
-    put_keys(out, &answer.granting);
-    put_pairs(out, &answer.last);
-    put_count(out, answer.pointers.len());
-    for pointer in &answer.pointers {
+fn put_want_response(out: &mut BytesMut, response: &WantResponse) {
+    out.put_u64_le(response.claim);
+    put_keys(out, &response.free);
+    put_keys(out, &response.busy);
+    put_keys(out, &response.granting);
+    put_pairs(out, &response.last);
+    put_count(out, response.pointers.len());
+    for pointer in &response.pointers {
         put_name(out, &pointer.name);
         out.put_u64_le(pointer.incarnation);
         out.put_u8(u8::from(pointer.taken));
@@ -184,11 +184,11 @@ fn put_name(out: &mut BytesMut, name: &str) {
     out.put_slice(&name.as_bytes()[..end]);
 }
 
-fn take_message(input: &mut Input<'_>, kind: u8) -> Result<Message, DecodeError> {
+fn decode_message(input: &mut Reader<'_>, kind: u8) -> Result<Message, DecodeError> {
     Ok(match kind {
         1 => Message::Want { claim: input.u64("claim")?, keys: input.keys("keys")? },
-        2 => Message::Answer(take_answer(input)?),
-        3 => Message::Grant(take_grants(input)?),
+        2 => Message::WantResponse(decode_want_response(input)?),
+        3 => Message::Grant(decode_grants(input)?),
         4 => Message::Ack { taken: input.pairs("taken")?, declined: input.pairs("declined")? },
         5 => Message::Query { round: input.u64("round")?, keys: input.keys("keys")? },
         6 => Message::Status {
@@ -202,8 +202,8 @@ fn take_message(input: &mut Input<'_>, kind: u8) -> Result<Message, DecodeError>
     })
 }
 
-fn take_answer(input: &mut Input<'_>) -> Result<Answer, DecodeError> {
-    let mut answer = Answer {
+fn decode_want_response(input: &mut Reader<'_>) -> Result<WantResponse, DecodeError> {
+    let mut response = WantResponse {
         claim: input.u64("claim")?,
         free: input.keys("free")?,
         busy: input.keys("busy")?,
@@ -213,17 +213,17 @@ fn take_answer(input: &mut Input<'_>) -> Result<Answer, DecodeError> {
     };
     // A pointer takes at least 15 bytes: two lengths, incarnation, flag.
     for _ in 0..input.count("pointers", MAX_POINTERS, 15)? {
-        answer.pointers.push(Pointer {
+        response.pointers.push(Pointer {
             name: input.name("pointer name")?,
             incarnation: input.u64("pointer incarnation")?,
             taken: input.u8("pointer flag")? != 0,
             keys: input.keys("pointer keys")?,
         });
     }
-    Ok(answer)
+    Ok(response)
 }
 
-fn take_grants(input: &mut Input<'_>) -> Result<Vec<Grant>, DecodeError> {
+fn decode_grants(input: &mut Reader<'_>) -> Result<Vec<Grant>, DecodeError> {
     let count = input.count("grants", MAX_KEYS, 25)?;
     let mut grants = Vec::with_capacity(count);
     for _ in 0..count {
@@ -244,14 +244,14 @@ fn take_grants(input: &mut Input<'_>) -> Result<Vec<Grant>, DecodeError> {
 }
 
 /// The unread remainder of a frame.
-struct Input<'a> {
+struct Reader<'a> {
     rest: &'a [u8],
 }
 
-impl<'a> Input<'a> {
+impl<'a> Reader<'a> {
     fn take(&mut self, field: &'static str, length: usize) -> Result<&'a [u8], DecodeError> {
         let Some((head, rest)) = self.rest.split_at_checked(length) else {
-            return Err(DecodeError::Short { field, needed: length, left: self.rest.len() });
+            return Err(DecodeError::Truncated { field, needed: length, remaining: self.rest.len() });
         };
         self.rest = rest;
         Ok(head)
@@ -274,10 +274,10 @@ impl<'a> Input<'a> {
     /// Reads a count and checks it against its limit and against the minimum size of that many items.
     fn count(&mut self, field: &'static str, limit: usize, item_bytes: usize) -> Result<usize, DecodeError> {
         let count = self.array(field).map(u32::from_le_bytes)? as usize;
-        within(field, count, limit)?;
+        check_length(field, count, limit)?;
         let needed = count.saturating_mul(item_bytes);
         if needed > self.rest.len() {
-            return Err(DecodeError::Short { field, needed, left: self.rest.len() });
+            return Err(DecodeError::Truncated { field, needed, remaining: self.rest.len() });
         }
         Ok(count)
     }
@@ -299,7 +299,7 @@ impl<'a> Input<'a> {
     }
 }
 
-fn within(field: &'static str, length: usize, limit: usize) -> Result<(), DecodeError> {
+fn check_length(field: &'static str, length: usize, limit: usize) -> Result<(), DecodeError> {
     if length > limit {
         return Err(DecodeError::TooLong { field, length, limit });
     }
@@ -319,11 +319,11 @@ mod tests {
         )
     }
 
-    fn answer() -> impl Strategy<Value = Message> {
+    fn response() -> impl Strategy<Value = Message> {
         let keys = || vec(any::<u64>(), 0..9);
         (any::<u64>(), keys(), keys(), keys(), vec(any::<(u64, u64)>(), 0..5), vec(pointer(), 0..4)).prop_map(
             |(claim, free, busy, granting, last, pointers)| {
-                Message::Answer(Answer { claim, free, busy, granting, last, pointers })
+                Message::WantResponse(WantResponse { claim, free, busy, granting, last, pointers })
             },
         )
     }
@@ -343,7 +343,7 @@ mod tests {
         let pairs = || vec(any::<(u64, u64)>(), 0..5);
         prop_oneof![
             (any::<u64>(), keys()).prop_map(|(claim, keys)| Message::Want { claim, keys }),
-            answer(),
+            response(),
             vec(grant(), 0..4).prop_map(Message::Grant),
             (pairs(), pairs()).prop_map(|(taken, declined)| Message::Ack { taken, declined }),
             (any::<u64>(), keys()).prop_map(|(round, keys)| Message::Query { round, keys }),
@@ -384,8 +384,8 @@ mod tests {
             let frame = envelope.encode();
             let cut = (frame.len() as f64 * share) as usize;
             let outcome = Envelope::decode(&frame[..cut]);
-            let is_short = matches!(outcome, Err(DecodeError::Short { .. } | DecodeError::NotUtf8(_)));
-            prop_assert!(is_short, "{:?}", outcome);
+            let is_truncated = matches!(outcome, Err(DecodeError::Truncated { .. } | DecodeError::NotUtf8(_)));
+            prop_assert!(is_truncated, "{:?}", outcome);
         }
 
         #[test]
@@ -399,9 +399,9 @@ mod tests {
         }
 
         #[test]
-        fn trailing_bytes_are_ignored(envelope in envelope(), more in vec(any::<u8>(), 0..20)) {
+        fn trailing_bytes_are_ignored(envelope in envelope(), trailing in vec(any::<u8>(), 0..20)) {
             let mut frame = envelope.encode().to_vec();
-            frame.extend(more);
+            frame.extend(trailing);
             prop_assert_eq!(Envelope::decode(&frame), Ok(envelope));
         }
     }
@@ -440,7 +440,7 @@ mod tests {
         frame[count..].copy_from_slice(&16_000_u32.to_le_bytes());
         assert_eq!(
             Envelope::decode(&frame),
-            Err(DecodeError::Short { field: "keys", needed: 128_000, left: 0 })
+            Err(DecodeError::Truncated { field: "keys", needed: 128_000, remaining: 0 })
         );
         let huge = vec![0; MAX_FRAME_BYTES + 1];
         let limit = MAX_FRAME_BYTES;
@@ -467,8 +467,14 @@ mod tests {
         let pointer =
             Pointer { name: "n".repeat(1_000).into(), incarnation: 1, taken: true, keys: keys.clone() };
         let last = keys.iter().map(|key| (*key, 0)).collect();
-        let answer = Answer { claim: 1, free: keys, last, pointers: vec![pointer; 4], ..Answer::default() };
-        for message in [Message::Grant(grants), Message::Answer(answer)] {
+        let response = WantResponse {
+            claim: 1,
+            free: keys,
+            last,
+            pointers: vec![pointer; 4],
+            ..WantResponse::default()
+        };
+        for message in [Message::Grant(grants), Message::WantResponse(response)] {
             let envelope = Envelope { from_incarnation: 1, to_incarnation: 1, domain: "d".into(), message };
             assert!(envelope.encode().len() <= MAX_FRAME_BYTES);
         }

@@ -9,7 +9,7 @@ use super::mutant::Mutant;
 use super::outbox::Outbox;
 use super::peers::{PeerId, Peers};
 use super::view::{Name, NodeState, Now, Settings};
-use crate::placement::{Proposal, Rank, Seat};
+use crate::placement::{KeyPlacement, Proposal, Rank};
 
 /// A timestamp further ahead of the local clock than this indicates a faulty clock and is clamped.
 const MAX_AHEAD_MS: u64 = 5_000;
@@ -20,7 +20,7 @@ pub(super) enum Candidate {
     Me,
     Peer(PeerId),
     /// No participant has discovered the key.
-    Nobody,
+    Unassigned,
 }
 
 /// The proposal from ring and table, with the mapping of its node indices to peers.
@@ -33,7 +33,7 @@ pub(super) struct Placement {
 
 impl Placement {
     /// Returns the index of the first node in a key's order of preference that is not known to lack the key.
-    pub(super) fn first(&self, key: u64, entry: &Entry) -> Option<usize> {
+    pub(super) fn first_candidate(&self, key: u64, entry: &Entry) -> Option<usize> {
         self.proposal.first_accepted(key, &entry.seat, |index| match self.ids[index] {
             None => entry.discovered(),
             Some(peer) => !entry.unknown_at.contains(&peer),
@@ -43,7 +43,7 @@ impl Placement {
 
 /// This node's status in the cluster.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Standing {
+pub(super) struct NodeStatus {
     pub(super) state: Option<NodeState>,
     /// Whether the view is complete.
     pub(super) synced: bool,
@@ -54,16 +54,16 @@ pub(super) struct Standing {
     /// Whether `Drained` was reported.
     pub(super) drained: bool,
     /// Whether claims wait indefinitely for silent peers.
-    pub(super) answers_required: bool,
+    pub(super) responses_required: bool,
     /// Wants with lower numbers predate the last fence and are invalid.
-    pub(super) floor: u64,
+    pub(super) min_valid_claim: u64,
 }
 
 /// The context for processing one input.
 pub(super) struct Context<'a> {
     pub(super) now: Now,
     pub(super) settings: &'a Settings,
-    pub(super) standing: Standing,
+    pub(super) status: NodeStatus,
     pub(super) peers: &'a Peers,
     pub(super) placement: &'a Placement,
     pub(super) out: &'a mut Outbox,
@@ -72,7 +72,7 @@ pub(super) struct Context<'a> {
     pub(super) sequence: u64,
     pub(super) mutant: Option<Mutant>,
     /// The remaining capacity for entries of undiscovered keys.
-    pub(super) room_for_notes: usize,
+    pub(super) undiscovered_capacity: usize,
 }
 
 impl Context<'_> {
@@ -83,31 +83,31 @@ impl Context<'_> {
 
     /// Returns whether this node may claim keys and report them as discovered.
     pub(super) fn may_own(&self) -> bool {
-        self.standing.state == Some(NodeState::Participant) && self.standing.synced && self.standing.ready
+        self.status.state == Some(NodeState::Participant) && self.status.synced && self.status.ready
     }
 
     /// Returns whether this node is terminating.
     pub(super) fn terminating(&self) -> bool {
-        self.standing.state == Some(NodeState::Terminating)
+        self.status.state == Some(NodeState::Terminating)
     }
 
     /// Returns whether this node has been terminating for at least `ms` milliseconds.
     pub(super) fn is_leaving_for(&self, ms: u64) -> bool {
-        self.standing.leaving_since.is_some_and(|since| self.now.mono_ms.saturating_sub(since) >= ms)
+        self.status.leaving_since.is_some_and(|since| self.now.mono_ms.saturating_sub(since) >= ms)
     }
 
     /// Returns a key's placement, for [`Entry::seat`].
-    pub(super) fn seat(&self, domain: &str, key: u64) -> Seat {
-        let domain = if self.mutant(Mutant::CopiesTogether) { Rank::of(domain).base() } else { domain };
+    pub(super) fn seat(&self, domain: &str, key: u64) -> KeyPlacement {
+        let domain = if self.mutant(Mutant::ReplicasColocated) { Rank::parse(domain).base() } else { domain };
         self.placement.proposal.seat(domain, key)
     }
 
     /// Returns the first node in the key's order of preference that is not known to lack the key.
     pub(super) fn candidate(&self, key: u64, entry: &Entry) -> Candidate {
-        match self.placement.first(key, entry).map(|index| self.placement.ids[index]) {
+        match self.placement.first_candidate(key, entry).map(|index| self.placement.ids[index]) {
             Some(None) => Candidate::Me,
             Some(Some(peer)) => Candidate::Peer(peer),
-            None => Candidate::Nobody,
+            None => Candidate::Unassigned,
         }
     }
 
@@ -116,12 +116,12 @@ impl Context<'_> {
         self.peers
             .get(peer)
             .map(|peer| peer.name.clone())
-            .or_else(|| self.peers.epitaph(peer))
+            .or_else(|| self.peers.retired_name(peer))
             .unwrap_or_else(|| Name::from(""))
     }
 
     /// Clamps a peer's timestamp to the plausible clock skew.
-    pub(super) fn plausible(&self, last_ms: u64) -> u64 {
+    pub(super) fn clamp_timestamp(&self, last_ms: u64) -> u64 {
         last_ms.min(self.now.wall_ms.saturating_add(MAX_AHEAD_MS))
     }
 }

@@ -19,7 +19,7 @@ pub struct KeysDigest {
 impl KeysDigest {
     /// Returns the digest of the union of two disjoint sets.
     #[must_use]
-    pub fn and(self, other: Self) -> Self {
+    pub fn combine(self, other: Self) -> Self {
         Self { count: self.count.wrapping_add(other.count), sum: self.sum.wrapping_add(other.sum) }
     }
 }
@@ -38,12 +38,12 @@ impl DomainDigest {
 
     /// Adds a key that is not in the set.
     pub(super) fn add(&mut self, key: u64) {
-        self.keys = self.keys.and(KeysDigest { count: 1, sum: self.hash(key) });
+        self.keys = self.keys.combine(KeysDigest { count: 1, sum: self.hash(key) });
     }
 
     /// Removes a key that is in the set.
     pub(super) fn remove(&mut self, key: u64) {
-        self.keys = self.keys.and(KeysDigest { count: u64::MAX, sum: self.hash(key).wrapping_neg() });
+        self.keys = self.keys.combine(KeysDigest { count: u64::MAX, sum: self.hash(key).wrapping_neg() });
     }
 
     fn hash(&self, key: u64) -> u64 {
@@ -55,7 +55,7 @@ impl Ownership {
     /// Returns the digest of the keys that this node has discovered in all domains.
     #[must_use]
     pub fn keys_digest(&self) -> KeysDigest {
-        self.domains.values().fold(KeysDigest::default(), |sum, domain| sum.and(domain.digest.keys))
+        self.domains.values().fold(KeysDigest::default(), |sum, domain| sum.combine(domain.digest.keys))
     }
 }
 

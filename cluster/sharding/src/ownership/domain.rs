@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::action::{Action, Move, Start, StartReason, StopReason};
 use super::context::{Candidate, Context};
 use super::digest::DomainDigest;
-use super::entry::{Entry, Held, LEFT_MS, Lease, Left, TRAIL_MS};
+use super::entry::{Entry, HeldKey, Lease, RETENTION_MS, Retained, TRAIL_MS};
 use super::mutant::Mutant;
 use super::peers::PeerId;
 use super::view::{KeySpec, Name};
@@ -20,11 +20,11 @@ const LINGER_MS: u64 = 5_000;
 
 /// What happens to keys that this node no longer discovers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Bequest {
+enum ReleaseMode {
     /// Peers that still discover them may take them over with their series.
-    ToPeers,
+    AllowHandover,
     /// No handover takes place, because the state of their series is gone.
-    Nothing,
+    NoHandover,
 }
 
 /// The state of one domain.
@@ -33,11 +33,11 @@ pub(super) struct Domain {
     pub(super) name: Name,
     pub(super) keys: BTreeMap<u64, Entry>,
     /// The keys that `tick` must process. It removes those that need no further work.
-    pub(super) unsettled: BTreeSet<u64>,
+    pub(super) pending_keys: BTreeSet<u64>,
     /// The digest of the discovered keys.
     pub(super) digest: DomainDigest,
     /// Number of entries whose key is not discovered.
-    notes: usize,
+    undiscovered_count: usize,
 }
 
 impl Domain {
@@ -46,14 +46,14 @@ impl Domain {
             digest: DomainDigest::new(&name),
             name,
             keys: BTreeMap::new(),
-            unsettled: BTreeSet::new(),
-            notes: 0,
+            pending_keys: BTreeSet::new(),
+            undiscovered_count: 0,
         }
     }
 
     /// Returns the number of entries for undiscovered keys.
-    pub(super) fn notes(&self) -> usize {
-        self.notes
+    pub(super) fn undiscovered_count(&self) -> usize {
+        self.undiscovered_count
     }
 
     /// Replaces the set of discovered keys.
@@ -68,7 +68,7 @@ impl Domain {
             .filter(|(key, entry)| entry.discovered() && !wanted.contains_key(key))
             .map(|(key, _)| *key)
             .collect();
-        self.undiscover(cx, &lost, Bequest::ToPeers);
+        self.undiscover(cx, &lost, ReleaseMode::AllowHandover);
         for (key, interval_ms) in wanted {
             self.discover(cx, key, interval_ms);
         }
@@ -78,72 +78,74 @@ impl Domain {
         let by_host = cx.mutant(Mutant::PhaseByHost);
         let cluster = if by_host { &*cx.settings.me } else { cx.settings.cluster.as_str() };
         let clock = SlotClock::new(cluster, key, interval_ms);
-        let known = self.keys.contains_key(&key);
-        let entry =
-            self.keys.entry(key).or_insert_with(|| Entry::note(cx.seat(&self.name, key), cx.now.mono_ms));
+        let exists = self.keys.contains_key(&key);
+        let entry = self
+            .keys
+            .entry(key)
+            .or_insert_with(|| Entry::undiscovered(cx.seat(&self.name, key), cx.now.mono_ms));
         if entry.clock == Some(clock) {
             return;
         }
-        if known && entry.clock.is_none() {
-            self.notes -= 1;
+        if exists && entry.clock.is_none() {
+            self.undiscovered_count -= 1;
         }
         if entry.clock.replace(clock).is_none() {
             self.digest.add(key);
         }
         entry.reschedule(cx, &self.name, key, clock);
-        self.attend(cx, key);
+        self.process_key(cx, key);
     }
 
     /// Releases all keys without a handover, because the component and its handover state are gone.
     pub(super) fn abandon(&mut self, cx: &mut Context<'_>) {
         let keys: Vec<u64> = self.keys.keys().copied().collect();
-        self.undiscover(cx, &keys, Bequest::Nothing);
+        self.undiscover(cx, &keys, ReleaseMode::NoHandover);
     }
 
     /// Removes keys from the discovered set. A node never scrapes a key that it has not discovered.
-    fn undiscover(&mut self, cx: &mut Context<'_>, keys: &[u64], bequest: Bequest) {
-        let mut vouched = Vec::new();
+    fn undiscover(&mut self, cx: &mut Context<'_>, keys: &[u64], mode: ReleaseMode) {
+        let mut announced = Vec::new();
         for key in keys {
             let Some(entry) = self.keys.get_mut(key) else { continue };
-            entry.note_last(cx.now.wall_ms);
-            match (&entry.lease, entry.clock, bequest) {
-                (Lease::Held(held), Some(clock), Bequest::ToPeers)
-                    if cx.peers.ids().next().is_some() && !cx.mutant(Mutant::NothingLeft) =>
+            entry.record_last_slot(cx.now.wall_ms);
+            match (&entry.lease, entry.clock, mode) {
+                (Lease::Held(held), Some(clock), ReleaseMode::AllowHandover)
+                    if cx.peers.ids().next().is_some() && !cx.mutant(Mutant::NoRetention) =>
                 {
-                    let until_ms = cx.now.mono_ms.saturating_add(LEFT_MS);
+                    let until_ms = cx.now.mono_ms.saturating_add(RETENTION_MS);
                     entry.lease =
-                        Lease::Left(Box::new(Left { first_slot: held.first_slot, clock, until_ms }));
-                    self.unsettled.insert(*key);
+                        Lease::Left(Box::new(Retained { first_slot: held.first_slot, clock, until_ms }));
+                    self.pending_keys.insert(*key);
                 }
-                (Lease::Held(_) | Lease::Left(_), ..) => entry.end(cx, &self.name, *key),
+                (Lease::Held(_) | Lease::Left(_), ..) => entry.end_series(cx, &self.name, *key),
                 _ => {}
             }
             if matches!(entry.lease, Lease::Wanting(_)) {
                 entry.lease = Lease::Idle;
             }
-            if std::mem::take(&mut entry.vouched) {
-                vouched.push(*key);
+            if std::mem::take(&mut entry.announced) {
+                announced.push(*key);
             }
             if entry.clock.take().is_some() {
                 self.digest.remove(*key);
-                self.notes += 1;
+                self.undiscovered_count += 1;
             }
             entry.confirmed = None;
             entry.unknown_at.clear();
-            entry.note_until = entry.note_until.max(cx.now.mono_ms.saturating_add(TRAIL_MS));
+            entry.retain_until_ms = entry.retain_until_ms.max(cx.now.mono_ms.saturating_add(TRAIL_MS));
         }
-        for peer in cx.peers.ids().filter(|_| !vouched.is_empty()) {
-            cx.out.to(peer, &self.name).forgot.extend(&vouched);
+        for peer in cx.peers.ids().filter(|_| !announced.is_empty()) {
+            cx.out.to(peer, &self.name).forgot.extend(&announced);
         }
     }
 
     /// Returns the entry of a key that a peer mentioned. Creates one for an undiscovered key if capacity
     /// remains.
-    pub(super) fn noted(&mut self, cx: &mut Context<'_>, key: u64) -> Option<&mut Entry> {
+    pub(super) fn get_or_create_entry(&mut self, cx: &mut Context<'_>, key: u64) -> Option<&mut Entry> {
         if !self.keys.contains_key(&key) {
-            cx.room_for_notes = cx.room_for_notes.checked_sub(1)?;
-            self.notes += 1;
-            self.keys.insert(key, Entry::note(cx.seat(&self.name, key), cx.now.mono_ms));
+            cx.undiscovered_capacity = cx.undiscovered_capacity.checked_sub(1)?;
+            self.undiscovered_count += 1;
+            self.keys.insert(key, Entry::undiscovered(cx.seat(&self.name, key), cx.now.mono_ms));
         }
         self.keys.get_mut(&key)
     }
@@ -152,41 +154,41 @@ impl Domain {
     pub(super) fn refresh(&mut self, cx: &mut Context<'_>) {
         for (key, entry) in &mut self.keys {
             entry.seat = cx.seat(&self.name, *key);
-            entry.forget_gone(cx.peers);
-            entry.hurry(cx.now.mono_ms);
-            if entry.attend(cx, &self.name, *key) {
-                self.unsettled.insert(*key);
+            entry.forget_departed_peers(cx.peers);
+            entry.reset_backoff(cx.now.mono_ms);
+            if entry.advance(cx, &self.name, *key) {
+                self.pending_keys.insert(*key);
             } else {
-                self.unsettled.remove(key);
+                self.pending_keys.remove(key);
             }
         }
     }
 
     /// Processes the keys that have pending work.
     pub(super) fn tick(&mut self, cx: &mut Context<'_>) {
-        let keys: Vec<u64> = self.unsettled.iter().copied().collect();
+        let keys: Vec<u64> = self.pending_keys.iter().copied().collect();
         for key in keys {
-            self.attend(cx, key);
+            self.process_key(cx, key);
         }
     }
 
     /// Performs the due work for a key and records whether more is pending.
-    pub(super) fn attend(&mut self, cx: &mut Context<'_>, key: u64) {
+    pub(super) fn process_key(&mut self, cx: &mut Context<'_>, key: u64) {
         let Some(entry) = self.keys.get_mut(&key) else {
-            self.unsettled.remove(&key);
+            self.pending_keys.remove(&key);
             return;
         };
-        if entry.attend(cx, &self.name, key) {
-            self.unsettled.insert(key);
+        if entry.advance(cx, &self.name, key) {
+            self.pending_keys.insert(key);
         } else {
-            self.unsettled.remove(&key);
+            self.pending_keys.remove(&key);
         }
     }
 
     /// Removes expired entries of undiscovered keys.
     pub(super) fn prune(&mut self, mono_ms: u64) {
-        self.keys.retain(|_, entry| !entry.is_spent(mono_ms));
-        self.notes = self.keys.values().filter(|entry| !entry.discovered()).count();
+        self.keys.retain(|_, entry| !entry.is_expired(mono_ms));
+        self.undiscovered_count = self.keys.values().filter(|entry| !entry.discovered()).count();
     }
 
     /// Releases all keys because this node is fenced.
@@ -196,9 +198,9 @@ impl Domain {
                 entry.lease,
                 Lease::Held(_) | Lease::Left(_) | Lease::Wanting(_) | Lease::Releasing(_)
             ) {
-                entry.note_last(cx.now.wall_ms);
+                entry.record_last_slot(cx.now.wall_ms);
                 entry.release(cx.now.wall_ms, None);
-                self.unsettled.insert(*key);
+                self.pending_keys.insert(*key);
             }
         }
     }
@@ -211,18 +213,18 @@ impl Domain {
             let (to, last_ms) = (granted.to, granted.last_ms);
             entry.release(cx.now.wall_ms, Some(cx.name(to)));
             entry.last_ms = Some(last_ms);
-            entry.point_at(to, true, cx.now.mono_ms);
+            entry.add_to_trail(to, true, cx.now.mono_ms);
         }
     }
 
     /// Returns whether this domain allows a terminating node to exit: no token is in flight, and no peer has
     /// discovered the keys that it still holds.
     pub(super) fn is_drained(&self, cx: &Context<'_>) -> bool {
-        let patient = cx.peers.any_may_take() && !cx.is_leaving_for(LINGER_MS);
-        let unsettled = self.unsettled.iter().filter_map(|key| Some((*key, self.keys.get(key)?)));
-        unsettled.into_iter().all(|(key, entry)| match entry.lease {
+        let lingering = cx.peers.any_not_terminating() && !cx.is_leaving_for(LINGER_MS);
+        let pending_keys = self.pending_keys.iter().filter_map(|key| Some((*key, self.keys.get(key)?)));
+        pending_keys.into_iter().all(|(key, entry)| match entry.lease {
             Lease::Idle => true,
-            Lease::Held(_) => !patient && cx.candidate(key, entry) == Candidate::Nobody,
+            Lease::Held(_) => !lingering && cx.candidate(key, entry) == Candidate::Unassigned,
             _ => false,
         })
     }
@@ -230,7 +232,7 @@ impl Domain {
 
 impl Entry {
     /// Performs the due work for this key. Returns whether more is pending.
-    pub(super) fn attend(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
+    pub(super) fn advance(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
         match (&self.lease, cx.candidate(key, self)) {
             (Lease::Granted(_), _) => {
                 self.resend_grant(cx, domain, key);
@@ -240,25 +242,25 @@ impl Entry {
             (Lease::Left(left), _) => {
                 let ends = left.until_ms <= cx.now.mono_ms || cx.peers.ids().next().is_none();
                 if ends {
-                    self.end(cx, domain, key);
+                    self.end_series(cx, domain, key);
                 }
                 !ends
             }
             (Lease::Wanting(_), Candidate::Me) if cx.may_own() => {
-                self.pursue(cx, domain, key);
+                self.advance_claim(cx, domain, key);
                 matches!(self.lease, Lease::Wanting(_))
             }
             (Lease::Wanting(_), _) => {
-                self.give_up(cx);
-                self.attend_rest(cx, domain, key)
+                self.cancel_claim(cx);
+                self.advance_unclaimed(cx, domain, key)
             }
-            _ => self.attend_rest(cx, domain, key),
+            _ => self.advance_unclaimed(cx, domain, key),
         }
     }
 
     /// Like `attend`, for a key that is held, idle or has a cancelled claim.
-    fn attend_rest(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
-        if !self.discovered() || !cx.standing.synced {
+    fn advance_unclaimed(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
+        if !self.discovered() || !cx.status.synced {
             return !matches!(self.lease, Lease::Idle);
         }
         match (&self.lease, cx.candidate(key, self)) {
@@ -302,11 +304,11 @@ impl Entry {
             Lease::Left(_) => {
                 let since_ms = cx.now.wall_ms;
                 let reason = StartReason::Rescheduled;
-                self.lease = Lease::Held(Box::new(Held { first_slot, since_ms, reason }));
+                self.lease = Lease::Held(Box::new(HeldKey { first_slot, since_ms, reason }));
             }
             _ => return,
         }
-        cx.out.act(Action::Start(Start {
+        cx.out.push_action(Action::Start(Start {
             domain: domain.clone(),
             key,
             first_slot,
@@ -317,14 +319,14 @@ impl Entry {
     }
 
     /// Releases the key and ends its series, because no other node is known to continue them.
-    fn end(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
+    fn end_series(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         self.release(cx.now.wall_ms, None);
-        cx.out.act(Action::Stop { domain: domain.clone(), key, reason: StopReason::Undiscovered });
+        cx.out.push_action(Action::Stop { domain: domain.clone(), key, reason: StopReason::Undiscovered });
     }
 
     /// Acquires the key and emits the start action.
-    pub(super) fn lease(&mut self, cx: &mut Context<'_>, start: Start, peer: Option<Name>) {
-        self.lease = Lease::Held(Box::new(Held {
+    pub(super) fn acquire(&mut self, cx: &mut Context<'_>, start: Start, peer: Option<Name>) {
+        self.lease = Lease::Held(Box::new(HeldKey {
             first_slot: start.first_slot,
             since_ms: cx.now.wall_ms,
             reason: start.reason.clone(),
@@ -332,12 +334,12 @@ impl Entry {
         self.clear_trail();
         self.query_floor = cx.sequence;
         self.queried = None;
-        self.moved = Some(Move { at_ms: cx.now.wall_ms, arrived: true, peer });
-        cx.out.act(Action::Start(start));
+        self.last_move = Some(Move { at_ms: cx.now.wall_ms, arrived: true, peer });
+        cx.out.push_action(Action::Start(start));
     }
 
     /// Records that this node may have scraped all slots up to the current one.
-    pub(super) fn note_last(&mut self, wall_ms: u64) {
+    pub(super) fn record_last_slot(&mut self, wall_ms: u64) {
         if let (Lease::Held(_) | Lease::Releasing(_), Some(clock)) = (&self.lease, self.clock) {
             self.last_ms = Some(clock.instant(clock.slot_at(wall_ms)));
         }
@@ -346,7 +348,7 @@ impl Entry {
     /// Returns the key to the idle state.
     pub(super) fn release(&mut self, wall_ms: u64, peer: Option<Name>) {
         if !matches!(self.lease, Lease::Wanting(_)) {
-            self.moved = Some(Move { at_ms: wall_ms, arrived: false, peer });
+            self.last_move = Some(Move { at_ms: wall_ms, arrived: false, peer });
         }
         self.lease = Lease::Idle;
         self.queried = None;

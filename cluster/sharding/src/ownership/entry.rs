@@ -6,7 +6,7 @@ use bytes::Bytes;
 use super::action::{Move, Phase, StartReason};
 use super::peers::{PeerId, Peers};
 use super::view::Name;
-use crate::placement::Seat;
+use crate::placement::KeyPlacement;
 use crate::slots::SlotClock;
 
 /// The retention of trails and of entries for undiscovered keys. A multiple of the time that views need to
@@ -15,7 +15,7 @@ pub(super) const TRAIL_MS: u64 = 60_000;
 /// How long an owner retains a key that it no longer discovers for a peer that still does, in milliseconds.
 /// The peer requests the key as soon as it is notified. The value covers a retry of a lost request after one
 /// second, plus a broken stream.
-pub(super) const LEFT_MS: u64 = 5_000;
+pub(super) const RETENTION_MS: u64 = 5_000;
 /// The maximum length of a trail. One entry is typical; several result from diverging views.
 const MAX_TRAIL: usize = 4;
 
@@ -24,7 +24,7 @@ const MAX_TRAIL: usize = 4;
 pub(super) struct Entry {
     /// The key's slots, while it is discovered.
     pub(super) clock: Option<SlotClock>,
-    pub(super) seat: Seat,
+    pub(super) seat: KeyPlacement,
     pub(super) lease: Lease,
     /// The proposed owner, if it has confirmed that it has discovered the key.
     pub(super) confirmed: Option<PeerId>,
@@ -39,17 +39,17 @@ pub(super) struct Entry {
     /// The start of the last slot that may have been scraped here (ms since the epoch).
     pub(super) last_ms: Option<u64>,
     /// The number of the last granted want. Grants for this or an earlier want are duplicates.
-    pub(super) took: u64,
+    pub(super) accepted_claim: u64,
     /// The number of the last want whose grant was declined. Resent grants must get the same response,
     /// because the sender acts on it.
-    pub(super) declined: u64,
+    pub(super) declined_claim: u64,
     /// Whether peers know that this node has discovered the key, and must be notified when that changes.
-    pub(super) vouched: bool,
+    pub(super) announced: bool,
     /// Monotonic ms until which the entry is kept if the key is not discovered.
-    pub(super) note_until: u64,
+    pub(super) retain_until_ms: u64,
     /// The previously proposed owner, if it has left.
-    pub(super) left: Option<Name>,
-    pub(super) moved: Option<Move>,
+    pub(super) departed_owner: Option<Name>,
+    pub(super) last_move: Option<Move>,
 }
 
 /// The state of a key's token on this node. Unrelated to the [`crate::Lease`] that a scrape loop checks.
@@ -57,37 +57,37 @@ pub(super) struct Entry {
 pub(super) enum Lease {
     #[default]
     Idle,
-    Wanting(Box<Want>),
-    Held(Box<Held>),
-    Left(Box<Left>),
-    Releasing(Box<Release>),
-    Granted(Box<Granted>),
+    Wanting(Box<PendingClaim>),
+    Held(Box<HeldKey>),
+    Left(Box<Retained>),
+    Releasing(Box<PendingRelease>),
+    Granted(Box<PendingGrant>),
 }
 
 /// A key being claimed.
 #[derive(Debug)]
-pub(super) struct Want {
+pub(super) struct PendingClaim {
     /// Peers whose consent is missing.
-    pub(super) pending: Vec<Ask>,
+    pub(super) pending: Vec<ConsentRequest>,
     /// Peers with this or a higher ID have not been sent the request.
-    pub(super) horizon: PeerId,
+    pub(super) next_peer_id: PeerId,
     /// When the claim began (monotonic ms).
-    pub(super) began_ms: u64,
-    /// When to retry the peers that rejected the request (monotonic ms). `tries` is the backoff exponent.
+    pub(super) started_ms: u64,
+    /// When to retry the peers that rejected the request (monotonic ms). `attempts` is the backoff exponent.
     pub(super) due_ms: u64,
-    pub(super) tries: u32,
+    pub(super) attempts: u32,
     /// The start of the latest slot that a peer reported as scraped.
     pub(super) last_ms: Option<u64>,
-    pub(super) left: Option<Name>,
+    pub(super) departed_owner: Option<Name>,
 }
 
 /// An outstanding request for a peer's consent.
 #[derive(Debug)]
-pub(super) struct Ask {
+pub(super) struct ConsentRequest {
     pub(super) peer: PeerId,
     /// Responses to wants with lower numbers are ignored.
     pub(super) min_claim: u64,
-    pub(super) state: AskState,
+    pub(super) state: RequestState,
     /// When the peer became silent (monotonic ms).
     pub(super) silent_since: u64,
     /// When the peer first reported the key as free but pointed to a node considered dead here (monotonic
@@ -97,11 +97,11 @@ pub(super) struct Ask {
 
 /// The state of a request. Times are monotonic ms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum AskState {
+pub(super) enum RequestState {
     Sent {
         at: u64,
     },
-    Refused,
+    Rejected,
     /// The peer announced a grant.
     Granting {
         at: u64,
@@ -110,7 +110,7 @@ pub(super) enum AskState {
 
 /// A key scraped here.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct HeldKey {
     pub(super) first_slot: u64,
     pub(super) since_ms: u64,
     pub(super) reason: StartReason,
@@ -119,7 +119,7 @@ pub(super) struct Held {
 /// A key that was held here and is no longer discovered. It is not scraped, but this node retains its token,
 /// so that a node whose discovery lags can take it over with its series. Otherwise the series end.
 #[derive(Debug)]
-pub(super) struct Left {
+pub(super) struct Retained {
     pub(super) first_slot: u64,
     /// The key's last schedule.
     pub(super) clock: SlotClock,
@@ -129,7 +129,7 @@ pub(super) struct Left {
 
 /// A key being stopped for a handover.
 #[derive(Debug)]
-pub(super) struct Release {
+pub(super) struct PendingRelease {
     pub(super) to: PeerId,
     pub(super) claim: u64,
     pub(super) first_slot: u64,
@@ -139,16 +139,16 @@ pub(super) struct Release {
 
 /// A token in flight to a peer.
 #[derive(Debug)]
-pub(super) struct Granted {
+pub(super) struct PendingGrant {
     pub(super) to: PeerId,
     pub(super) claim: u64,
     pub(super) last_ms: u64,
     /// The key's schedule on this node.
     pub(super) clock: SlotClock,
     pub(super) state: Option<Bytes>,
-    /// When to resend the grant (monotonic ms). `tries` counts the attempts.
+    /// When to resend the grant (monotonic ms). `attempts` counts the attempts.
     pub(super) due_ms: u64,
-    pub(super) tries: u32,
+    pub(super) attempts: u32,
 }
 
 /// A peer that may hold the key.
@@ -163,8 +163,8 @@ pub(super) struct Trail {
 
 impl Entry {
     /// An entry for a key that this node has not discovered.
-    pub(super) fn note(seat: Seat, mono_ms: u64) -> Self {
-        Self { seat, note_until: mono_ms.saturating_add(TRAIL_MS), ..Self::default() }
+    pub(super) fn undiscovered(seat: KeyPlacement, mono_ms: u64) -> Self {
+        Self { seat, retain_until_ms: mono_ms.saturating_add(TRAIL_MS), ..Self::default() }
     }
 
     /// Whether this node has discovered the key.
@@ -184,10 +184,10 @@ impl Entry {
     }
 
     /// Removes state about departed peers. A token in flight to such a peer becomes unowned.
-    pub(super) fn forget_gone(&mut self, peers: &Peers) {
+    pub(super) fn forget_departed_peers(&mut self, peers: &Peers) {
         if let Some(peer) = self.confirmed.filter(|peer| !peers.is_alive(*peer)) {
             self.confirmed = None;
-            self.left = peers.epitaph(peer);
+            self.departed_owner = peers.retired_name(peer);
         }
         self.unknown_at.retain(|peer| peers.is_alive(*peer));
         self.trail.retain(|trail| peers.is_alive(trail.peer));
@@ -200,7 +200,7 @@ impl Entry {
     }
 
     /// Records that a peer may hold the key.
-    pub(super) fn point_at(&mut self, peer: PeerId, taken: bool, mono_ms: u64) {
+    pub(super) fn add_to_trail(&mut self, peer: PeerId, taken: bool, mono_ms: u64) {
         let taken = taken || self.trail.iter().any(|trail| trail.peer == peer && trail.taken);
         self.trail.retain(|trail| trail.peer != peer && trail.until_ms > mono_ms);
         if self.trail.len() == MAX_TRAIL {
@@ -208,7 +208,7 @@ impl Entry {
         }
         let until_ms = mono_ms.saturating_add(TRAIL_MS);
         self.trail.push(Trail { peer, taken, until_ms });
-        self.note_until = self.note_until.max(until_ms);
+        self.retain_until_ms = self.retain_until_ms.max(until_ms);
     }
 
     /// The peers that may hold the key.
@@ -222,14 +222,14 @@ impl Entry {
     }
 
     /// Returns whether the entry can be removed.
-    pub(super) fn is_spent(&self, mono_ms: u64) -> bool {
-        !self.discovered() && matches!(self.lease, Lease::Idle) && self.note_until <= mono_ms
+    pub(super) fn is_expired(&self, mono_ms: u64) -> bool {
+        !self.discovered() && matches!(self.lease, Lease::Idle) && self.retain_until_ms <= mono_ms
     }
 }
 
-impl Want {
+impl PendingClaim {
     /// Returns the index of the pending request to `peer`, if a response numbered `claim` is valid for it.
     pub(super) fn pending_from(&self, peer: PeerId, claim: u64) -> Option<usize> {
-        self.pending.iter().position(|ask| ask.peer == peer && claim >= ask.min_claim)
+        self.pending.iter().position(|request| request.peer == peer && claim >= request.min_claim)
     }
 }

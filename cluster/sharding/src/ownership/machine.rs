@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::action::{Action, Counters, Stopped};
-use super::claim::{Lead, Pointers};
-use super::context::{Context, Placement, Standing};
+use super::claim::{PointerAction, Pointers};
+use super::context::{Context, NodeStatus, Placement};
 use super::domain::Domain;
-use super::message::{Answer, Envelope, Message};
+use super::message::{Envelope, Message, WantResponse};
 use super::mutant::Mutant;
 use super::outbox::Outbox;
-use super::peers::{Introduction, PeerId, Peers};
+use super::peers::{PeerId, Peers, PointerTarget};
 use super::view::{KeySpec, Name, Node, NodeState, Now, Settings, View};
 use crate::placement::{Proposal, Table};
 use crate::ring::Ring;
@@ -20,7 +20,7 @@ use crate::ring::Ring;
 const MAX_DOMAINS: usize = 4_096;
 /// The maximum number of entries for undiscovered keys across all domains. Further requests are answered but
 /// not recorded.
-const MAX_NOTES: usize = 1 << 17;
+const MAX_UNDISCOVERED_ENTRIES: usize = 1 << 17;
 /// The interval between scans for expired entries, in milliseconds.
 const PRUNE_MS: u64 = 10_000;
 
@@ -33,7 +33,7 @@ pub struct Ownership {
     pub(super) peers: Peers,
     pub(super) placement: Placement,
     table: Arc<Table>,
-    pub(super) standing: Standing,
+    pub(super) status: NodeStatus,
     /// Latest readings of the clocks.
     last: Now,
     view: View,
@@ -64,7 +64,7 @@ impl Ownership {
                 ids: Vec::new(),
             },
             table: Arc::default(),
-            standing: Standing::default(),
+            status: NodeStatus::default(),
             last: now,
             view: View::default(),
             sequence: 0,
@@ -76,35 +76,34 @@ impl Ownership {
     #[must_use]
     pub fn set_view(&mut self, now: Now, view: View) -> Vec<Action> {
         let fences = self.counters.fences;
-        let mut out = self.enter(now);
-        let before = (self.standing.state, self.standing.synced, self.standing.ready);
+        let mut out = self.begin_input(now);
+        let before = (self.status.state, self.status.synced, self.status.ready);
         // A view passed in the call that detects a stall predates the fence.
-        self.standing.synced = view.synced && self.counters.fences == fences;
-        self.standing.ready |= view.ready;
+        self.status.synced = view.synced && self.counters.fences == fences;
+        self.status.ready |= view.ready;
         let (me, incarnation) = (&self.settings.me, self.settings.incarnation);
         let own = view.nodes.iter().find(|node| node.name == *me && node.incarnation == incarnation);
-        self.standing.state = own.map(|node| node.state);
-        let leaving = self.standing.state == Some(NodeState::Terminating);
-        self.standing.leaving_since =
-            leaving.then_some(self.standing.leaving_since.unwrap_or(self.last.mono_ms));
+        self.status.state = own.map(|node| node.state);
+        let leaving = self.status.state == Some(NodeState::Terminating);
+        self.status.leaving_since = leaving.then_some(self.status.leaving_since.unwrap_or(self.last.mono_ms));
         self.view = view;
         let changed = self.apply_view();
-        if changed || before != (self.standing.state, self.standing.synced, self.standing.ready) {
+        if changed || before != (self.status.state, self.status.synced, self.status.ready) {
             self.refresh(&mut out);
         }
-        self.leave(out)
+        self.finish_input(out)
     }
 
     /// Sets the placement table that overrides the ring. Every key is re-evaluated once, and keys move as
     /// they do after a membership change.
     #[must_use]
     pub fn set_table(&mut self, now: Now, table: Arc<Table>) -> Vec<Action> {
-        let mut out = self.enter(now);
-        let present = &self.placement.proposal;
-        self.placement.proposal = Arc::new(Proposal::new(present.ring().clone(), &present.zones(), &table));
+        let mut out = self.begin_input(now);
+        let current = &self.placement.proposal;
+        self.placement.proposal = Arc::new(Proposal::new(current.ring().clone(), &current.zones(), &table));
         self.table = table;
         self.refresh(&mut out);
-        self.leave(out)
+        self.finish_input(out)
     }
 
     /// Returns the placement table in use.
@@ -121,102 +120,102 @@ impl Ownership {
     /// to other nodes. If a key occurs more than once, the first spec is used.
     #[must_use]
     pub fn set_keys(&mut self, now: Now, domain: &str, keys: &[KeySpec]) -> Vec<Action> {
-        let mut out = self.enter(now);
-        let (domains, mut cx) = self.parts(&mut out);
+        let mut out = self.begin_input(now);
+        let (domains, mut cx) = self.split(&mut out);
         let name = Name::from(domain);
         domains.entry(name.clone()).or_insert_with(|| Domain::new(name)).set_keys(&mut cx, keys);
-        self.leave(out)
+        self.finish_input(out)
     }
 
     /// Removes a domain whose component was removed or is no longer clustered, and stops its held keys.
     #[must_use]
     pub fn remove_domain(&mut self, now: Now, domain: &str) -> Vec<Action> {
-        let mut out = self.enter(now);
-        let (domains, mut cx) = self.parts(&mut out);
+        let mut out = self.begin_input(now);
+        let (domains, mut cx) = self.split(&mut out);
         if let Some(domain) = domains.get_mut(domain) {
             domain.abandon(&mut cx);
         }
-        self.leave(out)
+        self.finish_input(out)
     }
 
     /// Handles a peer's message. Messages from or to another incarnation are counted and dropped.
     #[must_use]
     pub fn receive(&mut self, now: Now, from: &str, envelope: Envelope) -> Vec<Action> {
-        let mut out = self.enter(now);
-        let known = (self.peers.horizon(), self.peers.retirements());
+        let mut out = self.begin_input(now);
+        let peers_before = (self.peers.next_id(), self.peers.retirements());
         match self.sender(from, &envelope) {
             Some(peer) => {
-                self.peers.keep(peer, now.mono_ms);
-                let pointers = self.introductions(&envelope.message);
-                self.admit(known, &mut out);
+                self.peers.extend_retention(peer, now.mono_ms);
+                let pointers = self.resolve_pointers(&envelope.message);
+                self.apply_peer_changes(peers_before, &mut out);
                 self.dispatch(peer, envelope, &pointers, &mut out);
             }
             None => self.counters.stale_messages += 1,
         }
-        self.leave(out)
+        self.finish_input(out)
     }
 
     /// Marks a peer as dead before the view reflects it. The mark lasts until the peer sends a message or
     /// leaves the view.
     #[must_use]
     pub fn peer_gone(&mut self, now: Now, name: &str) -> Vec<Action> {
-        let mut out = self.enter(now);
+        let mut out = self.begin_input(now);
         if self.peers.mark_gone(name, now.mono_ms) {
             self.apply_view();
             self.refresh(&mut out);
         }
-        self.leave(out)
+        self.finish_input(out)
     }
 
     /// Resends outstanding messages after the stream to a peer was reopened, because they may have been lost.
     #[must_use]
     pub fn peer_connected(&mut self, now: Now, name: &str) -> Vec<Action> {
-        let mut out = self.enter(now);
+        let mut out = self.begin_input(now);
         if let Some(peer) = self.peers.id(name) {
-            let (domains, mut cx) = self.parts(&mut out);
-            domains.values_mut().for_each(|domain| domain.repeat_to(&mut cx, peer));
+            let (domains, mut cx) = self.split(&mut out);
+            domains.values_mut().for_each(|domain| domain.resend_to(&mut cx, peer));
         }
-        self.leave(out)
+        self.finish_input(out)
     }
 
     /// Handles the driver's response to [`super::StopReason::Handover`]. The keys are granted in one message.
     #[must_use]
     pub fn stopped(&mut self, now: Now, domain: &str, stopped: Vec<Stopped>) -> Vec<Action> {
-        let mut out = self.enter(now);
-        let (domains, mut cx) = self.parts(&mut out);
+        let mut out = self.begin_input(now);
+        let (domains, mut cx) = self.split(&mut out);
         if let Some(domain) = domains.get_mut(domain) {
             domain.on_stopped(&mut cx, stopped);
         }
-        self.leave(out)
+        self.finish_input(out)
     }
 
     /// Releases all keys after this node lost quorum, including in-flight tokens, since other nodes may have
     /// claimed the keys. No key is claimed until the next synchronised view.
     #[must_use]
     pub fn isolate(&mut self, now: Now) -> Vec<Action> {
-        let mut out = self.enter(now);
-        if self.standing.synced {
+        let mut out = self.begin_input(now);
+        if self.status.synced {
             self.fence(0, &mut out);
         }
-        let (domains, mut cx) = self.parts(&mut out);
+        let (domains, mut cx) = self.split(&mut out);
         domains.values_mut().for_each(|domain| domain.drop_tokens(&mut cx));
-        self.leave(out)
+        self.finish_input(out)
     }
 
     /// Sets whether a claim waits indefinitely for every node in the view instead of skipping silent nodes.
-    pub fn require_answers(&mut self, required: bool) {
-        self.standing.answers_required = required;
+    pub fn require_responses(&mut self, required: bool) {
+        self.status.responses_required = required;
     }
 
     /// Advances time. Call this about every 100 ms, even when idle.
     #[must_use]
     pub fn tick(&mut self, now: Now) -> Vec<Action> {
-        let mut out = self.enter(now);
+        let mut out = self.begin_input(now);
         if self.peers.expire(now.mono_ms) {
             self.apply_view();
             self.refresh(&mut out);
         }
-        let audit = now.mono_ms >= self.next_audit_ms && self.standing.synced;
+        let audit = now.mono_ms >= self.next_audit_ms && self.status.synced;
         if audit {
             self.next_audit_ms = now.mono_ms.saturating_add(self.settings.audit_ms);
         }
@@ -225,14 +224,14 @@ impl Ownership {
             self.domains.values_mut().for_each(|domain| domain.prune(now.mono_ms));
             self.domains.retain(|_, domain| !domain.keys.is_empty());
         }
-        let (domains, mut cx) = self.parts(&mut out);
+        let (domains, mut cx) = self.split(&mut out);
         for domain in domains.values_mut() {
             domain.tick(&mut cx);
             if audit {
                 domain.audit(&mut cx);
             }
         }
-        self.leave(out)
+        self.finish_input(out)
     }
 
     /// Returns the monotonic time in milliseconds until which scrapes may start. A scrape loop must check it
@@ -246,13 +245,13 @@ impl Ownership {
     }
 
     /// Begins processing an input: records the time and fences the node if it stalled.
-    fn enter(&mut self, now: Now) -> Outbox {
+    fn begin_input(&mut self, now: Now) -> Outbox {
         let mut out = Outbox::default();
         let late_ms = now.mono_ms.saturating_sub(self.last.mono_ms);
         self.sequence += 1;
         // The wall clock may jump back, and slots must follow it.
         self.last = Now { mono_ms: now.mono_ms.max(self.last.mono_ms), wall_ms: now.wall_ms };
-        if late_ms >= self.settings.fence_after_ms && self.standing.synced {
+        if late_ms >= self.settings.fence_after_ms && self.status.synced {
             self.fence(late_ms, &mut out);
         }
         out
@@ -265,40 +264,40 @@ impl Ownership {
             return;
         }
         self.counters.fences += u64::from(late_ms > 0);
-        self.standing.synced = false;
-        self.standing.floor = self.sequence;
-        out.act(Action::Fence { late_ms });
-        let (domains, mut cx) = self.parts(out);
+        self.status.synced = false;
+        self.status.min_valid_claim = self.sequence;
+        out.push_action(Action::Fence { late_ms });
+        let (domains, mut cx) = self.split(out);
         domains.values_mut().for_each(|domain| domain.fence(&mut cx));
     }
 
     /// Finishes processing an input and returns its actions.
-    fn leave(&mut self, mut out: Outbox) -> Vec<Action> {
-        let terminating = self.standing.state == Some(NodeState::Terminating);
-        if terminating && !self.standing.drained {
-            let (domains, cx) = self.parts(&mut out);
-            self.standing.drained = domains.values().all(|domain| domain.is_drained(&cx));
-            if self.standing.drained {
-                out.act(Action::Drained);
+    fn finish_input(&mut self, mut out: Outbox) -> Vec<Action> {
+        let terminating = self.status.state == Some(NodeState::Terminating);
+        if terminating && !self.status.drained {
+            let (domains, cx) = self.split(&mut out);
+            self.status.drained = domains.values().all(|domain| domain.is_drained(&cx));
+            if self.status.drained {
+                out.push_action(Action::Drained);
             }
         }
         out.finish(&self.peers, self.settings.incarnation, self.sequence)
     }
 
     /// Splits the machine into its domains and their context.
-    fn parts<'a>(&'a mut self, out: &'a mut Outbox) -> (&'a mut BTreeMap<Name, Domain>, Context<'a>) {
-        let notes: usize = self.domains.values().map(Domain::notes).sum();
+    fn split<'a>(&'a mut self, out: &'a mut Outbox) -> (&'a mut BTreeMap<Name, Domain>, Context<'a>) {
+        let undiscovered: usize = self.domains.values().map(Domain::undiscovered_count).sum();
         let context = Context {
             now: self.last,
             settings: &self.settings,
-            standing: self.standing,
+            status: self.status,
             peers: &self.peers,
             placement: &self.placement,
             out,
             counters: &mut self.counters,
             sequence: self.sequence,
             mutant: self.mutant,
-            room_for_notes: MAX_NOTES.saturating_sub(notes),
+            undiscovered_capacity: MAX_UNDISCOVERED_ENTRIES.saturating_sub(undiscovered),
         };
         (&mut self.domains, context)
     }
@@ -315,12 +314,12 @@ impl Ownership {
         let mut changed = self.peers.apply(&nodes, self.last.mono_ms);
         let mut names: BTreeMap<Name, Option<PeerId>> =
             self.peers.participants().map(|(id, name)| (name.clone(), Some(id))).collect();
-        if self.standing.state == Some(NodeState::Participant) {
+        if self.status.state == Some(NodeState::Participant) {
             names.insert(self.settings.me.clone(), None);
         }
         let same_nodes = names.keys().eq(self.placement.proposal.ring().nodes());
         let zones: BTreeMap<Name, Name> =
-            self.view.zones.iter().filter(|(name, _)| names.contains_key(*name)).map(named).collect();
+            self.view.zones.iter().filter(|(name, _)| names.contains_key(*name)).map(clone_pair).collect();
         if !same_nodes || zones != self.placement.proposal.zones() {
             let ring = match same_nodes {
                 true => self.placement.proposal.ring().clone(),
@@ -328,7 +327,7 @@ impl Ownership {
                     .placement
                     .proposal
                     .ring()
-                    .changed_to(names.keys().cloned().collect(), self.settings.ring_tokens),
+                    .with_nodes(names.keys().cloned().collect(), self.settings.ring_tokens),
             };
             self.placement.proposal = Arc::new(Proposal::new(ring, &zones, &self.table));
             changed = true;
@@ -339,7 +338,7 @@ impl Ownership {
 
     /// Re-evaluates every key.
     fn refresh(&mut self, out: &mut Outbox) {
-        let (domains, mut cx) = self.parts(out);
+        let (domains, mut cx) = self.split(out);
         domains.values_mut().for_each(|domain| domain.refresh(&mut cx));
     }
 
@@ -349,36 +348,39 @@ impl Ownership {
             return self.peers.id(from);
         }
         let for_me = envelope.to_incarnation == self.settings.incarnation && *from != *self.settings.me;
-        for_me.then(|| self.peers.heard(from, envelope.from_incarnation, self.last.mono_ms)).flatten()
+        for_me
+            .then(|| self.peers.record_message(from, envelope.from_incarnation, self.last.mono_ms))
+            .flatten()
     }
 
     /// Resolves the pointers of a response. Unknown nodes become acquaintances and will be sent the request.
-    fn introductions(&mut self, message: &Message) -> Pointers {
+    fn resolve_pointers(&mut self, message: &Message) -> Pointers {
         let mut pointers = Pointers::new();
-        let Message::Answer(Answer { pointers: named, .. }) = message else { return pointers };
-        for pointer in named.iter().filter(|pointer| pointer.name != self.settings.me) {
-            let lead = match self.peers.introduced(&pointer.name, pointer.incarnation, self.last.mono_ms) {
-                Introduction::Ended => continue,
-                Introduction::Disputed => Lead::Disputed,
-                // A node that was only promised the key received the request like all others, so its response
-                // is valid.
-                Introduction::Known(_) if !pointer.taken => continue,
-                Introduction::Known(peer) => Lead::Ask(peer),
-            };
-            pointer.keys.iter().for_each(|key| pointers.entry(*key).or_default().push(lead));
+        let Message::WantResponse(WantResponse { pointers: received, .. }) = message else { return pointers };
+        for pointer in received.iter().filter(|pointer| pointer.name != self.settings.me) {
+            let action =
+                match self.peers.resolve_pointer(&pointer.name, pointer.incarnation, self.last.mono_ms) {
+                    PointerTarget::Ended => continue,
+                    PointerTarget::Disputed => PointerAction::Disputed,
+                    // A node that was only promised the key received the request like all others, so its response
+                    // is valid.
+                    PointerTarget::Alive(_) if !pointer.taken => continue,
+                    PointerTarget::Alive(peer) => PointerAction::Requery(peer),
+                };
+            pointer.keys.iter().for_each(|key| pointers.entry(*key).or_default().push(action));
         }
         pointers
     }
 
     /// Applies peer additions and removals that a message caused.
-    fn admit(&mut self, known: (PeerId, u64), out: &mut Outbox) {
-        if known == (self.peers.horizon(), self.peers.retirements()) {
+    fn apply_peer_changes(&mut self, peers_before: (PeerId, u64), out: &mut Outbox) {
+        if peers_before == (self.peers.next_id(), self.peers.retirements()) {
             return;
         }
-        if self.apply_view() || known.1 != self.peers.retirements() {
+        if self.apply_view() || peers_before.1 != self.peers.retirements() {
             self.refresh(out);
         } else {
-            let (domains, mut cx) = self.parts(out);
+            let (domains, mut cx) = self.split(out);
             domains.values_mut().for_each(|domain| domain.tick(&mut cx));
         }
     }
@@ -389,18 +391,18 @@ impl Ownership {
                 .entry(envelope.domain.clone())
                 .or_insert_with(|| Domain::new(envelope.domain.clone()));
         }
-        let (domains, mut cx) = self.parts(out);
+        let (domains, mut cx) = self.split(out);
         // At the domain limit, respond from an empty temporary domain and store nothing.
-        let mut passing = Domain::new(envelope.domain.clone());
-        let domain = domains.get_mut(&envelope.domain).unwrap_or(&mut passing);
+        let mut temporary = Domain::new(envelope.domain.clone());
+        let domain = domains.get_mut(&envelope.domain).unwrap_or(&mut temporary);
         let cx = &mut cx;
         match envelope.message {
             Message::Want { claim, keys } => domain.on_want(cx, from, claim, &keys),
-            Message::Answer(answer) if answer.claim <= cx.sequence => {
-                domain.on_answer(cx, from, &answer, pointers)
+            Message::WantResponse(response) if response.claim <= cx.sequence => {
+                domain.on_want_response(cx, from, &response, pointers)
             }
             // Ignore a response to a request that was never sent.
-            Message::Answer(_) => {}
+            Message::WantResponse(_) => {}
             Message::Grant(grants) => domain.on_grant(cx, from, grants),
             Message::Ack { taken, declined } => domain.on_ack(cx, from, &taken, &declined),
             Message::Query { round, keys } => domain.on_query(cx, from, round, &keys),
@@ -412,7 +414,7 @@ impl Ownership {
     }
 }
 
-fn named((name, zone): (&Name, &Name)) -> (Name, Name) {
+fn clone_pair((name, zone): (&Name, &Name)) -> (Name, Name) {
     (name.clone(), zone.clone())
 }
 

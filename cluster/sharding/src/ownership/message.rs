@@ -44,7 +44,7 @@ pub enum Message {
         keys: Vec<u64>,
     },
     /// The reply to a `Want`.
-    Answer(Answer),
+    WantResponse(WantResponse),
     /// The tokens of keys.
     Grant(Vec<Grant>),
     /// The reply to a `Grant`.
@@ -81,7 +81,7 @@ pub enum Message {
 
 /// The reply to a `Want`.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Answer {
+pub struct WantResponse {
     /// The want's number.
     pub claim: u64,
     /// Keys that the sender neither holds nor wants. The nodes in `pointers` must consent as well.

@@ -13,10 +13,10 @@ mod claim;
 mod codec;
 mod context;
 mod digest;
+mod discovery;
 mod domain;
 mod entry;
 mod handover;
-mod knowledge;
 mod machine;
 mod message;
 mod mutant;
@@ -30,14 +30,14 @@ mod tests;
 mod view;
 
 pub use action::{
-    Action, Candidacy, Counters, GAP_BOUNDS, LATENCY_BOUNDS_MS, MAX_CANDIDATES, Move, Owner, Phase, Start,
-    StartReason, StopReason, Stopped,
+    Action, CandidateInfo, Counters, GAP_BOUNDS, LATENCY_BOUNDS_MS, MAX_CANDIDATES, Move, Owner, Phase,
+    Start, StartReason, StopReason, Stopped,
 };
 pub use codec::DecodeError;
 pub use digest::KeysDigest;
 pub use machine::Ownership;
 pub use message::{
-    Answer, Envelope, Grant, MAX_FRAME_BYTES, MAX_KEYS, MAX_NAME_BYTES, MAX_POINTERS, MAX_STATE_BYTES,
-    Message, Pointer,
+    Envelope, Grant, MAX_FRAME_BYTES, MAX_KEYS, MAX_NAME_BYTES, MAX_POINTERS, MAX_STATE_BYTES, Message,
+    Pointer, WantResponse,
 };
 pub use view::{KeySpec, Name, Node, NodeState, Now, Settings, View};

@@ -4,7 +4,7 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mutant {
     /// A claim starts without waiting for any response.
-    NoAnswerAwaited,
+    NoResponseAwaited,
     /// A node continues after a stall without fencing itself.
     NoFence,
     /// Grants are sent once and never again.
@@ -20,9 +20,9 @@ pub(crate) enum Mutant {
     /// Proposed owners are not queried about whether they have discovered a key.
     NoQuery,
     /// An owner that no longer discovers a key ends its series immediately.
-    NothingLeft,
+    NoRetention,
     /// All replicas of a key are placed on the same node as the first.
-    CopiesTogether,
+    ReplicasColocated,
     /// A duplicate owner continues after it detects the other owner.
     DuplicateKept,
     /// Messages to and from earlier incarnations are accepted.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::action::Action;
 use super::entry::Trail;
-use super::message::{Answer, Envelope, Grant, MAX_KEYS, MAX_POINTERS, Message, Pointer};
+use super::message::{Envelope, Grant, MAX_KEYS, MAX_POINTERS, Message, Pointer, WantResponse};
 use super::peers::{PeerId, Peers};
 use super::view::Name;
 
@@ -16,14 +16,14 @@ const GRANT_FRAME_BYTES: usize = 1 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     actions: Vec<Action>,
-    mail: BTreeMap<(PeerId, Name), Mail>,
+    pending: BTreeMap<(PeerId, Name), PendingMessages>,
 }
 
 /// The pending messages for one peer and domain.
 #[derive(Debug, Default)]
-pub(super) struct Mail {
+pub(super) struct PendingMessages {
     pub(super) wants: Vec<u64>,
-    pub(super) answer: Option<Answer>,
+    pub(super) response: Option<WantResponse>,
     pub(super) grants: Vec<Grant>,
     pub(super) taken: Vec<(u64, u64)>,
     pub(super) declined: Vec<(u64, u64)>,
@@ -34,21 +34,21 @@ pub(super) struct Mail {
 
 impl Outbox {
     /// Adds an action for the driver.
-    pub(super) fn act(&mut self, action: Action) {
+    pub(super) fn push_action(&mut self, action: Action) {
         self.actions.push(action);
     }
 
     /// Returns the pending messages for a peer and domain.
-    pub(super) fn to(&mut self, peer: PeerId, domain: &Name) -> &mut Mail {
-        self.mail.entry((peer, domain.clone())).or_default()
+    pub(super) fn to(&mut self, peer: PeerId, domain: &Name) -> &mut PendingMessages {
+        self.pending.entry((peer, domain.clone())).or_default()
     }
 
     /// Returns all actions: local actions first, then sends. `sequence` numbers the wants and queries.
     pub(super) fn finish(self, peers: &Peers, incarnation: u64, sequence: u64) -> Vec<Action> {
         let mut actions = self.actions;
-        for ((peer, domain), mail) in self.mail {
+        for ((peer, domain), pending) in self.pending {
             let Some(peer) = peers.get(peer) else { continue };
-            actions.extend(mail.messages(sequence).into_iter().map(|message| Action::Send {
+            actions.extend(pending.messages(sequence).into_iter().map(|message| Action::Send {
                 to: peer.name.clone(),
                 envelope: Envelope {
                     from_incarnation: incarnation,
@@ -62,7 +62,7 @@ impl Outbox {
     }
 }
 
-impl Mail {
+impl PendingMessages {
     /// Builds the messages. Acknowledgements and responses come first, because they may unblock the receiver
     /// for the rest.
     fn messages(self, sequence: u64) -> Vec<Message> {
@@ -70,7 +70,7 @@ impl Mail {
         if !self.taken.is_empty() || !self.declined.is_empty() {
             messages.push(Message::Ack { taken: self.taken, declined: self.declined });
         }
-        messages.extend(self.answer.map(Message::Answer));
+        messages.extend(self.response.map(Message::WantResponse));
         messages.extend(self.status);
         messages.extend(chunks(&self.forgot).map(|keys| Message::Forgot { keys }));
         messages.extend(chunks(&self.wants).map(|keys| Message::Want { claim: sequence, keys }));
@@ -101,24 +101,24 @@ fn grant_frames(grants: Vec<Grant>) -> Vec<Vec<Grant>> {
     frames
 }
 
-impl Answer {
+impl WantResponse {
     /// Adds a free key with the nodes that may still hold it. If the pointer limit is reached, the key is
     /// reported as busy, which is always safe.
     pub(super) fn add_free(&mut self, key: u64, last_ms: Option<u64>, trail: &[Trail], peers: &Peers) {
-        let named: Vec<_> =
+        let holders: Vec<_> =
             trail.iter().filter_map(|trail| Some((peers.get(trail.peer)?, trail.taken))).collect();
-        if self.pointers.len() + named.len() > MAX_POINTERS {
+        if self.pointers.len() + holders.len() > MAX_POINTERS {
             self.busy.push(key);
             return;
         }
         self.free.push(key);
         self.last.extend(last_ms.map(|last_ms| (key, last_ms)));
-        for (peer, taken) in named {
-            self.point(key, &peer.name, peer.incarnation, taken);
+        for (peer, taken) in holders {
+            self.add_pointer(key, &peer.name, peer.incarnation, taken);
         }
     }
 
-    fn point(&mut self, key: u64, name: &Name, incarnation: u64, taken: bool) {
+    fn add_pointer(&mut self, key: u64, name: &Name, incarnation: u64, taken: bool) {
         let same = |pointer: &&mut Pointer| {
             pointer.name == *name && pointer.incarnation == incarnation && pointer.taken == taken
         };
@@ -157,8 +157,9 @@ mod tests {
 
     #[test]
     fn keys_are_split_into_bounded_frames() {
-        let mail = Mail { wants: (0..MAX_KEYS as u64 * 2 + 1).collect(), ..Mail::default() };
-        let lengths: Vec<usize> = mail
+        let pending =
+            PendingMessages { wants: (0..MAX_KEYS as u64 * 2 + 1).collect(), ..PendingMessages::default() };
+        let lengths: Vec<usize> = pending
             .messages(9)
             .into_iter()
             .map(|message| match message {

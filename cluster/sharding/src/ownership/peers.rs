@@ -13,9 +13,9 @@ const ACQUAINTANCE_MS: u64 = 4_000;
 const DEPARTED_MS: u64 = 300_000;
 /// The maximum number of acquaintances, and of remembered ended incarnations. Equal to the number of names
 /// that a node remembers.
-const MAX_STRANGERS: usize = 4_096;
+const MAX_ACQUAINTANCES: usize = 4_096;
 /// The number of names of ended incarnations that are kept to report a claimed key's previous owner.
-const MAX_GRAVES: usize = 256;
+const MAX_RETIRED_NAMES: usize = 256;
 
 /// Identifies one incarnation of a peer. IDs increase in order of first contact and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,20 +27,20 @@ pub(super) struct Peer {
     pub(super) name: Name,
     pub(super) incarnation: u64,
     /// The peer's state in the view or, for an acquaintance, its expiry time (monotonic ms).
-    standing: Standing,
+    status: PeerStatus,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum PeerStatus {
     Node(NodeState),
     Acquaintance { until_ms: u64 },
 }
 
 /// The status of a peer that another peer pointed to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Introduction {
+pub(super) enum PointerTarget {
     /// The peer can be sent requests.
-    Known(PeerId),
+    Alive(PeerId),
     /// The peer has restarted, so that incarnation has definitely ended.
     Ended,
     /// This node considers the peer dead. Either node's information may be outdated.
@@ -56,7 +56,7 @@ pub(super) struct Peers {
     departed: BTreeMap<Name, (u64, u64)>,
     /// Incarnations that the driver reported as dead although they are still in the view.
     gone: BTreeMap<Name, u64>,
-    graves: VecDeque<(PeerId, Name)>,
+    retired_names: VecDeque<(PeerId, Name)>,
     next: u32,
     retirements: u64,
 }
@@ -76,7 +76,7 @@ impl Peers {
         let mut changed = !lost.is_empty();
         lost.into_iter().for_each(|id| self.retire(id, mono_ms));
         for node in nodes.values() {
-            changed |= self.enrol(node);
+            changed |= self.upsert(node);
         }
         changed
     }
@@ -86,57 +86,57 @@ impl Peers {
         match node {
             Some(node) if node.incarnation == peer.incarnation => self.gone.contains_key(&peer.name),
             Some(node) => node.incarnation > peer.incarnation,
-            None => matches!(peer.standing, Standing::Node(_)),
+            None => matches!(peer.status, PeerStatus::Node(_)),
         }
     }
 
     /// Adds or updates a node. Returns whether that changed anything.
-    fn enrol(&mut self, node: &Node) -> bool {
+    fn upsert(&mut self, node: &Node) -> bool {
         if self.gone.contains_key(&node.name) {
             return false;
         }
-        let standing = Standing::Node(node.state);
+        let status = PeerStatus::Node(node.state);
         if let Some(peer) = self.by_name.get(&node.name).and_then(|id| self.by_id.get_mut(id)) {
             // A view entry for an earlier incarnation does not affect the later one.
-            let changed = peer.incarnation == node.incarnation && peer.standing != standing;
+            let changed = peer.incarnation == node.incarnation && peer.status != status;
             if changed {
-                peer.standing = standing;
+                peer.status = status;
             }
             return changed;
         }
         self.departed.remove(&node.name);
-        self.add(node.name.clone(), node.incarnation, standing);
+        self.add(node.name.clone(), node.incarnation, status);
         true
     }
 
     /// Records a message from a peer and returns its ID. Returns `None` if that incarnation has ended or the
     /// peer limit is reached.
-    pub(super) fn heard(&mut self, name: &str, incarnation: u64, mono_ms: u64) -> Option<PeerId> {
+    pub(super) fn record_message(&mut self, name: &str, incarnation: u64, mono_ms: u64) -> Option<PeerId> {
         if self.gone.get(name) == Some(&incarnation) {
             self.gone.remove(name);
         }
-        self.meet(name, incarnation, mono_ms, |ended| ended > incarnation)
+        self.get_or_add(name, incarnation, mono_ms, |ended| ended > incarnation)
     }
 
     /// Resolves a peer that another peer pointed to and considers alive.
-    pub(super) fn introduced(&mut self, name: &str, incarnation: u64, mono_ms: u64) -> Introduction {
-        let living = self.by_name.get(name).and_then(|id| self.by_id.get(id)).map(|peer| peer.incarnation);
+    pub(super) fn resolve_pointer(&mut self, name: &str, incarnation: u64, mono_ms: u64) -> PointerTarget {
+        let alive = self.by_name.get(name).and_then(|id| self.by_id.get(id)).map(|peer| peer.incarnation);
         let ended = self.departed.get(name).map(|(ended, _)| *ended);
-        if living.max(ended).is_some_and(|known| known > incarnation) {
-            return Introduction::Ended;
+        if alive.max(ended).is_some_and(|known| known > incarnation) {
+            return PointerTarget::Ended;
         }
-        match self.meet(name, incarnation, mono_ms, |ended| ended >= incarnation) {
-            Some(peer) => Introduction::Known(peer),
-            None => Introduction::Disputed,
+        match self.get_or_add(name, incarnation, mono_ms, |ended| ended >= incarnation) {
+            Some(peer) => PointerTarget::Alive(peer),
+            None => PointerTarget::Disputed,
         }
     }
 
-    fn meet(
+    fn get_or_add(
         &mut self,
         name: &str,
         incarnation: u64,
         mono_ms: u64,
-        is_over: impl Fn(u64) -> bool,
+        has_ended: impl Fn(u64) -> bool,
     ) -> Option<PeerId> {
         let until_ms = mono_ms.saturating_add(ACQUAINTANCE_MS);
         if let Some(id) = self.by_name.get(name).copied() {
@@ -145,18 +145,18 @@ impl Peers {
                 return (peer.incarnation == incarnation).then_some(id);
             }
             self.retire(id, mono_ms);
-        } else if self.departed.get(name).is_some_and(|(ended, _)| is_over(*ended))
-            || self.by_id.len() >= MAX_STRANGERS
+        } else if self.departed.get(name).is_some_and(|(ended, _)| has_ended(*ended))
+            || self.by_id.len() >= MAX_ACQUAINTANCES
         {
             return None;
         }
         self.departed.remove(name);
-        Some(self.add(Name::from(name), incarnation, Standing::Acquaintance { until_ms }))
+        Some(self.add(Name::from(name), incarnation, PeerStatus::Acquaintance { until_ms }))
     }
 
     /// Extends the retention of an acquaintance that sent a message.
-    pub(super) fn keep(&mut self, id: PeerId, mono_ms: u64) {
-        if let Some(Peer { standing: Standing::Acquaintance { until_ms }, .. }) = self.by_id.get_mut(&id) {
+    pub(super) fn extend_retention(&mut self, id: PeerId, mono_ms: u64) {
+        if let Some(Peer { status: PeerStatus::Acquaintance { until_ms }, .. }) = self.by_id.get_mut(&id) {
             *until_ms = mono_ms.saturating_add(ACQUAINTANCE_MS);
         }
     }
@@ -179,7 +179,7 @@ impl Peers {
         let silent: Vec<PeerId> = self
             .by_id
             .iter()
-            .filter(|(_, peer)| matches!(peer.standing, Standing::Acquaintance { until_ms } if until_ms <= mono_ms))
+            .filter(|(_, peer)| matches!(peer.status, PeerStatus::Acquaintance { until_ms } if until_ms <= mono_ms))
             .map(|(id, _)| *id)
             .collect();
         let changed = !silent.is_empty();
@@ -191,13 +191,13 @@ impl Peers {
     pub(super) fn participants(&self) -> impl Iterator<Item = (PeerId, &Name)> {
         self.by_id
             .iter()
-            .filter(|(_, peer)| peer.standing == Standing::Node(NodeState::Participant))
+            .filter(|(_, peer)| peer.status == PeerStatus::Node(NodeState::Participant))
             .map(|(id, peer)| (*id, &peer.name))
     }
 
     /// Returns whether any known peer is not terminating.
-    pub(super) fn any_may_take(&self) -> bool {
-        self.by_id.values().any(|peer| peer.standing != Standing::Node(NodeState::Terminating))
+    pub(super) fn any_not_terminating(&self) -> bool {
+        self.by_id.values().any(|peer| peer.status != PeerStatus::Node(NodeState::Terminating))
     }
 
     /// Returns all peers that may hold a key. This includes viewers, which may have become participants.
@@ -221,8 +221,8 @@ impl Peers {
     }
 
     /// Returns the name of a recently ended incarnation.
-    pub(super) fn epitaph(&self, id: PeerId) -> Option<Name> {
-        self.graves.iter().find(|(grave, _)| *grave == id).map(|(_, name)| name.clone())
+    pub(super) fn retired_name(&self, id: PeerId) -> Option<Name> {
+        self.retired_names.iter().find(|(retired_id, _)| *retired_id == id).map(|(_, name)| name.clone())
     }
 
     /// Returns the number of incarnations that have ended so far.
@@ -231,15 +231,15 @@ impl Peers {
     }
 
     /// Returns the ID that the next new peer will get. All current peers have lower IDs.
-    pub(super) fn horizon(&self) -> PeerId {
+    pub(super) fn next_id(&self) -> PeerId {
         PeerId(self.next)
     }
 
-    fn add(&mut self, name: Name, incarnation: u64, standing: Standing) -> PeerId {
+    fn add(&mut self, name: Name, incarnation: u64, status: PeerStatus) -> PeerId {
         let id = PeerId(self.next);
         self.next += 1;
         self.by_name.insert(name.clone(), id);
-        self.by_id.insert(id, Peer { name, incarnation, standing });
+        self.by_id.insert(id, Peer { name, incarnation, status });
         id
     }
 
@@ -249,11 +249,11 @@ impl Peers {
         };
         self.by_name.remove(&peer.name);
         self.retirements += 1;
-        if self.graves.len() == MAX_GRAVES {
-            self.graves.pop_front();
+        if self.retired_names.len() == MAX_RETIRED_NAMES {
+            self.retired_names.pop_front();
         }
-        self.graves.push_back((id, peer.name.clone()));
-        if self.departed.len() < MAX_STRANGERS {
+        self.retired_names.push_back((id, peer.name.clone()));
+        if self.departed.len() < MAX_ACQUAINTANCES {
             self.departed.insert(peer.name, (peer.incarnation, mono_ms.saturating_add(DEPARTED_MS)));
         }
     }
@@ -281,31 +281,38 @@ mod tests {
         assert!(peers.apply(&nodes(&[("b", 2)]), 0));
         assert!(!peers.is_alive(first));
         assert!(peers.id("b").unwrap() > first);
-        assert_eq!(peers.heard("b", 1, 0), None, "messages from the old incarnation must be ignored");
+        assert_eq!(
+            peers.record_message("b", 1, 0),
+            None,
+            "messages from the old incarnation must be ignored"
+        );
     }
 
     #[test]
     fn acquaintance_expires_after_four_seconds_of_silence() {
         let mut peers = Peers::default();
-        let id = peers.heard("new", 7, 0).unwrap();
+        let id = peers.record_message("new", 7, 0).unwrap();
         assert!(!peers.apply(&nodes(&[]), 5_000), "a view without the acquaintance must not remove it");
-        peers.keep(id, 5_000);
+        peers.extend_retention(id, 5_000);
         assert!(!peers.expire(8_999));
         assert!(peers.expire(9_000));
         assert_eq!(
-            peers.introduced("new", 7, 9_000),
-            Introduction::Disputed,
+            peers.resolve_pointer("new", 7, 9_000),
+            PointerTarget::Disputed,
             "another peer considers it alive"
         );
-        assert_eq!(peers.introduced("new", 6, 9_000), Introduction::Ended);
-        assert!(peers.heard("new", 7, 9_000).is_some(), "a message from the peer proves that it is alive");
+        assert_eq!(peers.resolve_pointer("new", 6, 9_000), PointerTarget::Ended);
+        assert!(
+            peers.record_message("new", 7, 9_000).is_some(),
+            "a message from the peer proves that it is alive"
+        );
     }
 
     #[test]
     fn newer_incarnation_survives_stale_view() {
         let mut peers = Peers::default();
         peers.apply(&nodes(&[("b", 1)]), 0);
-        let second = peers.heard("b", 2, 0).unwrap();
+        let second = peers.record_message("b", 2, 0).unwrap();
         assert!(!peers.apply(&nodes(&[("b", 1)]), 1));
         assert!(peers.is_alive(second));
         assert_eq!(
@@ -323,8 +330,8 @@ mod tests {
         peers.apply(&nodes(&[("b", 1)]), 0);
         assert!(peers.mark_gone("b", 0));
         assert!(!peers.apply(&nodes(&[("b", 1)]), 1));
-        assert_eq!(peers.introduced("b", 1, 1), Introduction::Disputed);
-        assert!(peers.heard("b", 1, 2).is_some());
+        assert_eq!(peers.resolve_pointer("b", 1, 1), PointerTarget::Disputed);
+        assert!(peers.record_message("b", 1, 2).is_some());
         peers.apply(&nodes(&[("b", 1)]), 2);
         assert_eq!(peers.participants().count(), 1);
         peers.mark_gone("b", 3);
@@ -335,8 +342,9 @@ mod tests {
     #[test]
     fn acquaintance_count_is_bounded() {
         let mut peers = Peers::default();
-        let met =
-            (0..2 * MAX_STRANGERS).filter(|index| peers.heard(&format!("n{index}"), 1, 0).is_some()).count();
-        assert_eq!(met, MAX_STRANGERS);
+        let added = (0..2 * MAX_ACQUAINTANCES)
+            .filter(|index| peers.record_message(&format!("n{index}"), 1, 0).is_some())
+            .count();
+        assert_eq!(added, MAX_ACQUAINTANCES);
     }
 }

@@ -1,10 +1,10 @@
 //! Introspection of a machine: the status of each key, and counters.
 
-use super::action::{Candidacy, Counters, MAX_CANDIDATES, Owner};
+use super::action::{CandidateInfo, Counters, MAX_CANDIDATES, Owner};
 use super::entry::{Entry, Lease};
 use super::machine::Ownership;
 use super::view::Name;
-use crate::placement::{Basis, Weighed};
+use crate::placement::{Basis, WeightedKey};
 
 impl Ownership {
     /// Returns the status of each key that this node has discovered or holds, ordered by domain and key.
@@ -13,8 +13,9 @@ impl Ownership {
             .domains
             .values()
             .flat_map(|domain| domain.keys.iter().map(move |(key, entry)| (domain, *key, entry)));
-        let shown = entries.filter(|(_, _, entry)| entry.discovered() || !matches!(entry.lease, Lease::Idle));
-        shown.map(|(domain, key, entry)| self.owner(&domain.name, key, entry))
+        let visible =
+            entries.filter(|(_, _, entry)| entry.discovered() || !matches!(entry.lease, Lease::Idle));
+        visible.map(|(domain, key, entry)| self.owner(&domain.name, key, entry))
     }
 
     /// Returns the status of one key.
@@ -25,37 +26,43 @@ impl Ownership {
     }
 
     /// Returns the keys that this node holds, without weights.
-    pub fn held(&self) -> Vec<Weighed> {
+    pub fn held(&self) -> Vec<WeightedKey> {
         let mut held = Vec::new();
         for (name, domain) in &self.domains {
             for (key, entry) in domain.keys.iter().filter(|(_, entry)| matches!(entry.lease, Lease::Held(_)))
             {
-                let first = self.placement.first(*key, entry);
-                let settled = first.is_some_and(|index| self.placement.ids[index].is_none());
-                held.push(Weighed { domain: name.clone(), key: *key, weight: None, settled, zone: None });
+                let first = self.placement.first_candidate(*key, entry);
+                let is_proposed_owner = first.is_some_and(|index| self.placement.ids[index].is_none());
+                held.push(WeightedKey {
+                    domain: name.clone(),
+                    key: *key,
+                    weight: None,
+                    is_proposed_owner,
+                    zone: None,
+                });
             }
         }
         held
     }
 
     /// Returns up to [`MAX_CANDIDATES`] candidate owners of a key, in this node's order of preference.
-    pub fn candidates(&self, domain: &str, key: u64) -> Vec<Candidacy> {
+    pub fn candidates(&self, domain: &str, key: u64) -> Vec<CandidateInfo> {
         let proposal = &self.placement.proposal;
         let entry = self.domains.get(domain).and_then(|domain| domain.keys.get(&key));
         let seat = proposal.seat(domain, key);
-        let candidacy = |index: usize| Candidacy {
+        let candidate_info = |index: usize| CandidateInfo {
             name: proposal.ring().nodes()[index].clone(),
             basis: if Some(index) == seat.owner.map(|owner| owner as usize) {
                 proposal.basis(domain, key)
             } else {
                 Basis::Fallback
             },
-            knows: match self.placement.ids[index] {
+            discovered: match self.placement.ids[index] {
                 None => entry.is_some_and(Entry::discovered),
                 Some(peer) => entry.is_none_or(|entry| !entry.unknown_at.contains(&peer)),
             },
         };
-        proposal.line(key, &seat).into_iter().take(MAX_CANDIDATES).map(candidacy).collect()
+        proposal.preference_order(key, &seat).into_iter().take(MAX_CANDIDATES).map(candidate_info).collect()
     }
 
     /// Totals since the start.
@@ -70,7 +77,7 @@ impl Ownership {
             _ => None,
         };
         let proposal = &self.placement.proposal;
-        let first = self.placement.first(key, entry);
+        let first = self.placement.first_candidate(key, entry);
         let by_rule = first.is_some() && first == entry.seat.owner.map(|owner| owner as usize);
         Owner {
             domain: domain.clone(),
@@ -80,7 +87,7 @@ impl Ownership {
             basis: if by_rule { proposal.basis(domain, key) } else { Basis::Fallback },
             since_ms: held.map(|held| held.since_ms),
             reason: held.map(|held| held.reason.clone()),
-            last_move: entry.moved.clone(),
+            last_move: entry.last_move.clone(),
         }
     }
 }

@@ -82,7 +82,7 @@ pub struct Settings {
     /// The timeout in milliseconds after which a claim proceeds without a live peer's response. Without it,
     /// one unreachable peer would keep free keys unscraped. With it, a key whose owner is behind a failed
     /// link may get a second owner.
-    pub answer_timeout_ms: u64,
+    pub response_timeout_ms: u64,
     /// The interval in milliseconds between audits, which verify that proposed owners still discover their
     /// keys.
     pub audit_ms: u64,
@@ -100,7 +100,7 @@ impl Settings {
             incarnation,
             fence_after_ms: 3_000,
             retry_ms: 200,
-            answer_timeout_ms: 10_000,
+            response_timeout_ms: 10_000,
             audit_ms: 60_000,
             ring_tokens: TOKENS,
         }

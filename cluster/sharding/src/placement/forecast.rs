@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{HEAVIEST, Memory, Proposal, Report, Table, Weighed, plan};
+use super::{MAX_REPORTED_KEYS, PlannerState, Proposal, Report, Table, WeightedKey, plan};
 use crate::Name;
 use crate::ring::Ring;
 
@@ -45,15 +45,15 @@ pub fn forecast(
     add: &[Name],
     remove: &[Name],
 ) -> Forecast {
-    let present = current.ring().nodes().iter().filter(|name| !remove.contains(name));
+    let remaining = current.ring().nodes().iter().filter(|name| !remove.contains(name));
     // Keys first move immediately according to ring and backups. Then the table author rebalances.
-    let at_once = Proposal::new(Ring::new(present.chain(add).cloned()), &current.zones(), table);
-    let nodes = at_once.ring().nodes().to_vec();
-    let keys: Vec<(&Name, &Weighed)> =
+    let immediate = Proposal::new(Ring::new(remaining.chain(add).cloned()), &current.zones(), table);
+    let nodes = immediate.ring().nodes().to_vec();
+    let keys: Vec<(&Name, &WeightedKey)> =
         reports.iter().flat_map(|(owner, report)| report.keys.iter().map(move |key| (owner, key))).collect();
-    let first = |(owner, key): &(&Name, &Weighed)| new_owner(current, &at_once, owner, key);
-    let taken: Vec<Option<usize>> = keys.iter().map(first).collect();
-    let last = evened_out(at_once, table, &keys, &taken);
+    let first = |(owner, key): &(&Name, &WeightedKey)| new_owner(current, &immediate, owner, key);
+    let initial_owners: Vec<Option<usize>> = keys.iter().map(first).collect();
+    let last = rebalanced_owners(immediate, table, &keys, &initial_owners);
     let mut forecast = Forecast::default();
     forecast.after.extend(nodes.iter().map(|name| (name.clone(), (0, 0))));
     forecast.before.extend(reports.iter().map(|(name, _)| (name.clone(), (0, 0))));
@@ -67,7 +67,7 @@ pub fn forecast(
 }
 
 impl Forecast {
-    fn count(&mut self, owner: &Name, to: Name, key: &Weighed) {
+    fn count(&mut self, owner: &Name, to: Name, key: &WeightedKey) {
         let weight = key.weight.unwrap_or(0);
         for (cluster, node) in [(&mut self.before, owner), (&mut self.after, &to)] {
             let (keys, load) = cluster.entry(node.clone()).or_default();
@@ -87,49 +87,53 @@ impl Forecast {
 }
 
 /// Returns the owner of a key immediately after the change. A key that only its owner has discovered stays.
-fn new_owner(current: &Proposal, at_once: &Proposal, owner: &Name, key: &Weighed) -> Option<usize> {
-    let stray = key.settled && current.owner_name(&key.domain, key.key) != Some(owner);
-    let stays = stray.then(|| at_once.ring().nodes().binary_search(owner).ok()).flatten();
-    stays.or_else(|| owner_by(at_once, key))
+fn new_owner(current: &Proposal, immediate: &Proposal, owner: &Name, key: &WeightedKey) -> Option<usize> {
+    let is_fallback = key.is_proposed_owner && current.owner_name(&key.domain, key.key) != Some(owner);
+    let stays = is_fallback.then(|| immediate.ring().nodes().binary_search(owner).ok()).flatten();
+    stays.or_else(|| proposed_owner(immediate, key))
 }
 
-fn owner_by(proposal: &Proposal, key: &Weighed) -> Option<usize> {
+fn proposed_owner(proposal: &Proposal, key: &WeightedKey) -> Option<usize> {
     proposal.owner(&key.domain, key.key).map(|node| node as usize)
 }
 
 /// Returns the owner of each key after the tables that the author would write.
-fn evened_out(
+fn rebalanced_owners(
     mut proposal: Proposal,
     table: &Table,
-    keys: &[(&Name, &Weighed)],
-    taken: &[Option<usize>],
+    keys: &[(&Name, &WeightedKey)],
+    initial_owners: &[Option<usize>],
 ) -> Vec<Option<usize>> {
     let mut table = table.clone();
-    let mut memory = Memory::default();
-    let mut owners = taken.to_vec();
-    let strays: Vec<bool> =
-        keys.iter().zip(taken).map(|((_, key), new_owner)| owner_by(&proposal, key) != *new_owner).collect();
+    let mut planner_state = PlannerState::default();
+    let mut owners = initial_owners.to_vec();
+    let fallbacks: Vec<bool> = keys
+        .iter()
+        .zip(initial_owners)
+        .map(|((_, key), new_owner)| proposed_owner(&proposal, key) != *new_owner)
+        .collect();
     for _ in 0..MAX_TABLES {
-        let mut held: Vec<Vec<Weighed>> = vec![Vec::new(); proposal.ring().nodes().len()];
+        let mut held: Vec<Vec<WeightedKey>> = vec![Vec::new(); proposal.ring().nodes().len()];
         for ((_, key), owner) in keys.iter().zip(&owners) {
             if let Some(owner) = owner {
-                held[*owner].push(Weighed { settled: true, ..Weighed::clone(key) });
+                held[*owner].push(WeightedKey { is_proposed_owner: true, ..WeightedKey::clone(key) });
             }
         }
         let reports: Vec<Report> = held
             .into_iter()
             .enumerate()
-            .map(|(node, keys)| Report::new(&table, 0, proposal.zone(node), keys, HEAVIEST))
+            .map(|(node, keys)| Report::new(&table, 0, proposal.zone(node), keys, MAX_REPORTED_KEYS))
             .collect();
-        let Some(plan) = plan(&proposal, &table, &reports, "", &mut memory).filter(|plan| plan.moved > 0)
+        let Some(plan) =
+            plan(&proposal, &table, &reports, "", &mut planner_state).filter(|plan| plan.moved > 0)
         else {
             break;
         };
         table = plan.table;
         proposal = Proposal::new(proposal.ring().clone(), &proposal.zones(), &table);
-        for (((_, key), owner), stray) in keys.iter().zip(&mut owners).zip(&strays) {
-            if !stray {
-                *owner = owner_by(&proposal, key);
+        for (((_, key), owner), is_fallback) in keys.iter().zip(&mut owners).zip(&fallbacks) {
+            if !is_fallback {
+                *owner = proposed_owner(&proposal, key);
             }
         }
     }

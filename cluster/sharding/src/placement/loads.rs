@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::ops::RangeInclusive;
 
 use super::share::level;
-use super::{Memory, Proposal, Rank, Report, Table, Weighed};
+use super::{PlannerState, Proposal, Rank, Report, Table, WeightedKey};
 use crate::Name;
 use crate::ring::Ring;
 
@@ -20,16 +20,16 @@ const TRIGGER_PERCENT: u64 = 12;
 const GOAL_PERCENT: u64 = 8;
 /// A key that weighs at least a share divided by this is a *giant*. Giants are spread first, ignoring light
 /// keys, which are moved afterwards.
-const GIANT_PART: u64 = 2;
+const GIANT_DIVISOR: u64 = 2;
 /// A move must improve the balance of the two nodes by the key's weight divided by this. Otherwise keys with
 /// fluctuating weights would oscillate.
-const GAIN_PART: u64 = 8;
+const GAIN_DIVISOR: u64 = 8;
 /// The maximum number of keys that a node gives up per table, because handovers cost both nodes work. The
 /// rest moves with the next table.
-const MAX_GIVEN: usize = 1024;
+const MAX_MOVES_PER_NODE: usize = 1024;
 /// The number of nodes in a zone that may be unable to accept a node's keys before the zone is skipped, on
 /// the assumption that it has replicas of all of them.
-const OFFERS_PER_ZONE: usize = 4;
+const MAX_ATTEMPTS_PER_ZONE: usize = 4;
 
 /// A key, with the node that should hold it.
 pub(super) struct Item<'a> {
@@ -43,17 +43,17 @@ pub(super) struct Item<'a> {
     pub(super) node: usize,
     pub(super) zone: Option<&'a str>,
     /// The node before anything moved.
-    home: usize,
+    original_node: usize,
 }
 
 impl Item<'_> {
     pub(super) fn has_moved(&self) -> bool {
-        self.node != self.home
+        self.node != self.original_node
     }
 
     /// Returns whether the ring alone would place the item on its node. Always false for further replicas,
     /// whose placement depends on the first.
-    pub(super) fn is_at_home_by(&self, ring: &Ring) -> bool {
+    pub(super) fn is_on_ring_owner(&self, ring: &Ring) -> bool {
         self.base.len() == self.domain.len() && ring.owner_index(self.key) == Some(self.node)
     }
 }
@@ -63,20 +63,20 @@ pub(super) struct Loads<'a> {
     proposal: &'a Proposal,
     pub(super) items: Vec<Item<'a>>,
     /// Items grouped by replicated key. Empty if there are no replicas.
-    copies: HashMap<(&'a str, u64), Vec<usize>>,
+    replicas: HashMap<(&'a str, u64), Vec<usize>>,
     /// Items of each node by weight.
     pub(super) sorted: Vec<BTreeSet<(u64, usize)>>,
     pub(super) loads: Vec<u64>,
     /// Nodes excluded from rebalancing because too little is known about the keys that they hold or could
     /// hold.
-    left_out: Vec<bool>,
+    excluded: Vec<bool>,
     /// Nodes above their share that have no useful move left or have reached the move limit.
-    stuck: Vec<bool>,
-    given: Vec<usize>,
+    exhausted: Vec<bool>,
+    moved_out: Vec<usize>,
     /// Nodes that were far from their share and are being moved towards it.
-    uneven: Vec<bool>,
+    rebalancing: Vec<bool>,
     /// The minimum weight of a giant.
-    giant: u64,
+    giant_threshold: u64,
     /// The weight of each node's giants.
     giants: Vec<u64>,
     /// The fair share of a node whose giants do not exceed it.
@@ -90,24 +90,24 @@ impl<'a> Loads<'a> {
         proposal: &'a Proposal,
         previous: &Table,
         reports: &'a [Report],
-        memory: &mut Memory,
+        planner_state: &mut PlannerState,
     ) -> Self {
         let typical = typical_weights(reports);
         let keys = reports
             .iter()
             .enumerate()
             .flat_map(|(reporter, report)| report.keys.iter().map(move |key| (reporter, key)));
-        let mut keys: Vec<(usize, &Weighed)> = keys.collect();
+        let mut keys: Vec<(usize, &WeightedKey)> = keys.collect();
         // Sort so that the same input yields the same plan. If two nodes hold a key, the first is used; one
         // of them is about to stop.
         keys.sort_unstable_by_key(|(reporter, key)| (key.key, &key.domain, *reporter));
         keys.dedup_by_key(|(_, key)| (key.key, &key.domain));
-        let item = |(reporter, key): (usize, &'a Weighed)| {
-            let listed = || previous.place(&key.domain, key.key).map(|place| place.weight);
-            let known = key.weight.or_else(|| memory.weight(&key.domain, key.key)).or_else(listed);
+        let item = |(reporter, key): (usize, &'a WeightedKey)| {
+            let listed = || previous.assignment(&key.domain, key.key).map(|assignment| assignment.weight);
+            let known = key.weight.or_else(|| planner_state.weight(&key.domain, key.key)).or_else(listed);
             let weight = known.unwrap_or_else(|| typical.get(&key.domain).copied().unwrap_or(1));
-            let node = whereabouts(proposal, reporter, key, memory);
-            let base = Rank::of(&key.domain).base();
+            let node = attributed_node(proposal, reporter, key, planner_state);
+            let base = Rank::parse(&key.domain).base();
             Item {
                 domain: &key.domain,
                 base,
@@ -116,7 +116,7 @@ impl<'a> Loads<'a> {
                 measured: known.is_some(),
                 node,
                 zone: key.zone.as_deref(),
-                home: node,
+                original_node: node,
             }
         };
         let items: Vec<Item<'_>> = keys.into_iter().map(item).collect();
@@ -126,67 +126,69 @@ impl<'a> Loads<'a> {
             loads[item.node] += item.weight;
             sorted[item.node].insert((item.weight, index));
         }
-        let refusals = memory.refusals();
-        let is_strange = |node: usize, name: &Name| {
-            memory.knows_nothing(name) || refusals.get(name).is_some_and(|count| *count > sorted[node].len())
+        let rejections = planner_state.missing();
+        let lacks_keys = |node: usize, name: &Name| {
+            planner_state.has_no_keys(name)
+                || rejections.get(name).is_some_and(|count| *count > sorted[node].len())
         };
         let nodes = proposal.ring().nodes().iter().zip(reports).enumerate();
-        let left_out = nodes
-            .map(|(node, (name, report))| report.hides_unmeasured(previous) || is_strange(node, name))
+        let excluded = nodes
+            .map(|(node, (name, report))| report.omits_unmeasured(previous) || lacks_keys(node, name))
             .collect();
         let heaviest = |sorted: &BTreeSet<(u64, usize)>| sorted.last().map_or(0, |(weight, _)| *weight);
-        let giant = level(sorted.iter().map(heaviest).collect(), loads.iter().sum()) / GIANT_PART;
+        let giant_threshold =
+            level(sorted.iter().map(heaviest).collect(), loads.iter().sum()) / GIANT_DIVISOR;
         let giants = sorted
             .iter()
-            .map(|sorted| sorted.range((giant.max(1), 0)..).map(|(weight, _)| weight).sum())
+            .map(|sorted| sorted.range((giant_threshold.max(1), 0)..).map(|(weight, _)| weight).sum())
             .collect();
-        let mut books = Self {
+        let mut model = Self {
             proposal,
-            copies: copies(&items),
+            replicas: replicas(&items),
             items,
-            left_out,
-            stuck: vec![false; loads.len()],
-            given: vec![0; loads.len()],
-            uneven: vec![false; loads.len()],
+            excluded,
+            exhausted: vec![false; loads.len()],
+            moved_out: vec![0; loads.len()],
+            rebalancing: vec![false; loads.len()],
             sorted,
             loads,
-            giant: giant.max(1),
+            giant_threshold: giant_threshold.max(1),
             giants,
             level: 0,
             #[cfg(test)]
-            by_mean: memory.shares_by_mean,
+            by_mean: planner_state.shares_by_mean,
         };
-        books.find_level();
-        books
+        model.update_level();
+        model
     }
 
     /// Moves keys until all nodes have their share or no move helps. This terminates because each move
     /// reduces a sum of squares, first of the giants and then of the loads.
-    pub(super) fn even_out(&mut self, memory: &Memory) {
-        while let Some((item, to)) = self.next_giant(memory) {
+    pub(super) fn rebalance(&mut self, planner_state: &PlannerState) {
+        while let Some((item, to)) = self.next_giant(planner_state) {
             self.transfer(item, to);
         }
-        self.stuck.fill(false);
-        self.find_level();
-        while let Some((item, to)) = self.next_light(memory) {
+        self.exhausted.fill(false);
+        self.update_level();
+        while let Some((item, to)) = self.next_light(planner_state) {
             self.transfer(item, to);
         }
     }
 
     /// Returns whether a node reached the move limit, so that another table may be needed.
     pub(super) fn is_unfinished(&self) -> bool {
-        self.given.iter().any(|given| *given >= MAX_GIVEN)
+        self.moved_out.iter().any(|moved_out| *moved_out >= MAX_MOVES_PER_NODE)
     }
 
     /// Returns whether a node may give or receive more keys in this table.
-    pub(super) fn may_trade(&self, node: usize) -> bool {
-        !self.left_out[node] && self.given[node] < MAX_GIVEN
+    pub(super) fn may_move_keys(&self, node: usize) -> bool {
+        !self.excluded[node] && self.moved_out[node] < MAX_MOVES_PER_NODE
     }
 
     /// Recomputes the share across all nodes and returns the range of loads that are close to it.
     pub(super) fn goal(&mut self) -> RangeInclusive<u64> {
-        self.stuck.fill(false);
-        self.find_level();
+        self.exhausted.fill(false);
+        self.update_level();
         self.level - self.percent(GOAL_PERCENT)..=self.level + self.percent(GOAL_PERCENT)
     }
 
@@ -196,26 +198,26 @@ impl<'a> Loads<'a> {
     }
 
     /// Returns the nodes that may give or receive keys.
-    fn open(&self) -> impl Iterator<Item = usize> + '_ {
-        (0..self.loads.len()).filter(|node| !self.left_out[*node] && !self.stuck[*node])
+    fn eligible(&self) -> impl Iterator<Item = usize> + '_ {
+        (0..self.loads.len()).filter(|node| !self.excluded[*node] && !self.exhausted[*node])
     }
 
-    fn find_level(&mut self) {
+    fn update_level(&mut self) {
         #[cfg(test)]
         if self.by_mean {
             self.level = self.loads.iter().sum::<u64>() / self.loads.len() as u64;
             return;
         }
         self.level = level(
-            self.open().map(|node| self.giants[node]).collect(),
-            self.open().map(|node| self.loads[node]).sum(),
+            self.eligible().map(|node| self.giants[node]).collect(),
+            self.eligible().map(|node| self.loads[node]).sum(),
         );
     }
 
     /// Returns whether a node is far from its share, or was and is not close yet. A node with giants should
     /// hold little else.
-    fn is_off(&self, node: usize) -> bool {
-        let slack = self.percent(if self.uneven[node] { GOAL_PERCENT } else { TRIGGER_PERCENT });
+    fn is_unbalanced(&self, node: usize) -> bool {
+        let slack = self.percent(if self.rebalancing[node] { GOAL_PERCENT } else { TRIGGER_PERCENT });
         let load = self.loads[node];
         load > (self.level + slack).max(self.giants[node] + slack / 2) || load + slack < self.level
     }
@@ -225,55 +227,58 @@ impl<'a> Loads<'a> {
     }
 
     /// Returns a giant and its destination if a node has several giants that together exceed a share.
-    fn next_giant(&mut self, memory: &Memory) -> Option<(usize, usize)> {
+    fn next_giant(&mut self, planner_state: &PlannerState) -> Option<(usize, usize)> {
         loop {
-            let from = self.open().max_by_key(|node| (self.giants[*node], Reverse(*node)))?;
+            let from = self.eligible().max_by_key(|node| (self.giants[*node], Reverse(*node)))?;
             if self.giants[from] <= self.level + self.percent(TRIGGER_PERCENT) {
                 return None;
             }
-            let others = self.open().filter(|to| self.giants[*to] < self.giants[from]);
+            let others = self.eligible().filter(|to| self.giants[*to] < self.giants[from]);
             let found = self.find_new_owner(others.map(|to| (self.giants[to], self.loads[to], to)), |to| {
-                let most = worthwhile(self.giants[from] - self.giants[to], self.percent(TRIGGER_PERCENT));
-                self.lightest(from, to, self.giant..=most, memory)
+                let max_weight =
+                    max_movable_weight(self.giants[from] - self.giants[to], self.percent(TRIGGER_PERCENT));
+                self.lightest(from, to, self.giant_threshold..=max_weight, planner_state)
             });
             if found.is_some() {
                 return found;
             }
-            self.stuck[from] = true;
+            self.exhausted[from] = true;
         }
     }
 
     /// Returns a light item and its destination if a node is overloaded or underloaded.
-    fn next_light(&mut self, memory: &Memory) -> Option<(usize, usize)> {
+    fn next_light(&mut self, planner_state: &PlannerState) -> Option<(usize, usize)> {
         loop {
-            let off: Vec<usize> = self.open().filter(|node| self.is_off(*node)).collect();
+            let unbalanced: Vec<usize> = self.eligible().filter(|node| self.is_unbalanced(*node)).collect();
             let by_excess = |node: &usize| (self.excess(*node), Reverse(*node));
             // An overloaded node gives to any other node. If there is none, underloaded nodes receive from
             // the most loaded node.
-            let over = off.iter().copied().filter(|node| self.excess(*node) > 0).max_by_key(by_excess);
-            let from = over.or_else(|| self.open().max_by_key(by_excess)).filter(|_| !off.is_empty())?;
-            let others = self
-                .open()
-                .filter(|to| self.loads[*to] < self.loads[from] && (over.is_some() || off.contains(to)));
+            let over = unbalanced.iter().copied().filter(|node| self.excess(*node) > 0).max_by_key(by_excess);
+            let from =
+                over.or_else(|| self.eligible().max_by_key(by_excess)).filter(|_| !unbalanced.is_empty())?;
+            let others = self.eligible().filter(|to| {
+                self.loads[*to] < self.loads[from] && (over.is_some() || unbalanced.contains(to))
+            });
             let found = self.find_new_owner(others.map(|to| (self.loads[to], 0, to)), |to| {
                 // Starting a rebalance requires a larger gain than continuing one.
-                let has_begun = self.uneven[from] || self.uneven[to];
-                let slack = self.percent(if has_begun { GOAL_PERCENT } else { TRIGGER_PERCENT });
-                let most = worthwhile(self.loads[from] - self.loads[to], slack).min(self.giant - 1);
-                let room = (self.level + self.percent(GOAL_PERCENT)).saturating_sub(self.loads[to]);
-                let fitting = self.excess(from).min(room).min(most);
+                let in_progress = self.rebalancing[from] || self.rebalancing[to];
+                let slack = self.percent(if in_progress { GOAL_PERCENT } else { TRIGGER_PERCENT });
+                let max_weight = max_movable_weight(self.loads[from] - self.loads[to], slack)
+                    .min(self.giant_threshold - 1);
+                let capacity = (self.level + self.percent(GOAL_PERCENT)).saturating_sub(self.loads[to]);
+                let fitting = self.excess(from).min(capacity).min(max_weight);
                 // If no item fits, use the lightest one that improves the balance.
-                self.heaviest(from, to, 1..=fitting, memory)
-                    .or_else(|| self.lightest(from, to, fitting + 1..=most, memory))
+                self.heaviest(from, to, 1..=fitting, planner_state)
+                    .or_else(|| self.lightest(from, to, fitting + 1..=max_weight, planner_state))
             });
             if let Some((_, to)) = found {
-                self.uneven[over.unwrap_or(to)] = true;
+                self.rebalancing[over.unwrap_or(to)] = true;
             }
             if found.is_some() {
                 return found;
             }
-            self.stuck[from] = true;
-            self.find_level();
+            self.exhausted[from] = true;
+            self.update_level();
         }
     }
 
@@ -284,17 +289,17 @@ impl<'a> Loads<'a> {
         choose: impl Fn(usize) -> Option<usize>,
     ) -> Option<(usize, usize)> {
         let mut others: BinaryHeap<_> = others.map(Reverse).collect();
-        let mut in_vain = Vec::new();
+        let mut failed = Vec::new();
         while let Some(Reverse((_, _, to))) = others.pop() {
-            if in_vain.iter().filter(|other| self.proposal.share_a_zone(**other, to)).count()
-                >= OFFERS_PER_ZONE
+            if failed.iter().filter(|other| self.proposal.in_same_zone(**other, to)).count()
+                >= MAX_ATTEMPTS_PER_ZONE
             {
                 continue;
             }
             if let Some(item) = choose(to) {
                 return Some((item, to));
             }
-            in_vain.push(to);
+            failed.push(to);
         }
         None
     }
@@ -304,9 +309,11 @@ impl<'a> Loads<'a> {
         from: usize,
         to: usize,
         weights: RangeInclusive<u64>,
-        memory: &Memory,
+        planner_state: &PlannerState,
     ) -> Option<usize> {
-        self.between(from, weights).rev().find(|item| self.accepts(to, &self.items[*item], memory))
+        self.items_in_range(from, weights)
+            .rev()
+            .find(|item| self.accepts(to, &self.items[*item], planner_state))
     }
 
     fn lightest(
@@ -314,13 +321,13 @@ impl<'a> Loads<'a> {
         from: usize,
         to: usize,
         weights: RangeInclusive<u64>,
-        memory: &Memory,
+        planner_state: &PlannerState,
     ) -> Option<usize> {
-        self.between(from, weights).find(|item| self.accepts(to, &self.items[*item], memory))
+        self.items_in_range(from, weights).find(|item| self.accepts(to, &self.items[*item], planner_state))
     }
 
     /// Returns a node's items in a weight range, ordered by weight.
-    fn between(
+    fn items_in_range(
         &self,
         node: usize,
         weights: RangeInclusive<u64>,
@@ -331,24 +338,27 @@ impl<'a> Loads<'a> {
 
     /// Returns whether a node may receive an item: it is not known to lack the key, and the replicas stay as
     /// far apart as before.
-    pub(super) fn accepts(&self, to: usize, item: &Item<'_>, memory: &Memory) -> bool {
+    pub(super) fn accepts(&self, to: usize, item: &Item<'_>, planner_state: &PlannerState) -> bool {
         let near = |node: usize| {
-            self.siblings(item).filter(|other| self.proposal.share_a_zone(*other, node)).count()
+            self.siblings(item).filter(|other| self.proposal.in_same_zone(*other, node)).count()
         };
-        let apart = self.copies.is_empty()
+        let apart = self.replicas.is_empty()
             || (self.siblings(item).all(|other| other != to) && near(to) <= near(item.node));
-        apart && !memory.refuses(item.domain, item.key, &self.proposal.ring().nodes()[to])
+        apart && !planner_state.lacks_key(item.domain, item.key, &self.proposal.ring().nodes()[to])
     }
 
     /// Returns the nodes that hold the other replicas of a key.
     pub(super) fn siblings<'b>(&'b self, item: &'b Item<'_>) -> impl Iterator<Item = usize> + 'b {
-        self.other_copies(item).map(|copy| copy.node)
+        self.other_replicas(item).map(|replica| replica.node)
     }
 
     /// Returns the other replicas of a key.
-    pub(super) fn other_copies<'b>(&'b self, item: &'b Item<'_>) -> impl Iterator<Item = &'b Item<'a>> + 'b {
-        let copies = self.copies.get(&(item.base, item.key)).map_or(&[][..], Vec::as_slice);
-        copies.iter().map(|copy| &self.items[*copy]).filter(|copy| copy.domain != item.domain)
+    pub(super) fn other_replicas<'b>(
+        &'b self,
+        item: &'b Item<'_>,
+    ) -> impl Iterator<Item = &'b Item<'a>> + 'b {
+        let replicas = self.replicas.get(&(item.base, item.key)).map_or(&[][..], Vec::as_slice);
+        replicas.iter().map(|replica| &self.items[*replica]).filter(|replica| replica.domain != item.domain)
     }
 
     pub(super) fn transfer(&mut self, index: usize, to: usize) {
@@ -359,46 +369,51 @@ impl<'a> Loads<'a> {
         self.sorted[to].insert((weight, index));
         self.loads[from] -= weight;
         self.loads[to] += weight;
-        self.given[from] += 1;
-        self.stuck[from] = self.given[from] >= MAX_GIVEN;
-        if weight >= self.giant {
+        self.moved_out[from] += 1;
+        self.exhausted[from] = self.moved_out[from] >= MAX_MOVES_PER_NODE;
+        if weight >= self.giant_threshold {
             self.giants[from] -= weight;
             self.giants[to] += weight;
         }
         // Otherwise the total load is unchanged, and so is the level.
-        if weight >= self.giant || self.stuck[from] {
-            self.find_level();
+        if weight >= self.giant_threshold || self.exhausted[from] {
+            self.update_level();
         }
     }
 }
 
 /// Returns the maximum weight of a key that may move to a node whose load is lower by `gap`. The move must
 /// leave a margin, so that keys with fluctuating weights do not oscillate.
-fn worthwhile(gap: u64, slack: u64) -> u64 {
-    gap.saturating_sub(slack).min(gap - gap / (GAIN_PART + 1))
+fn max_movable_weight(gap: u64, slack: u64) -> u64 {
+    gap.saturating_sub(slack).min(gap - gap / (GAIN_DIVISOR + 1))
 }
 
 /// Groups items by base domain and key. Returns an empty map if no domain is replicated.
-fn copies<'a>(items: &[Item<'a>]) -> HashMap<(&'a str, u64), Vec<usize>> {
+fn replicas<'a>(items: &[Item<'a>]) -> HashMap<(&'a str, u64), Vec<usize>> {
     if items.iter().all(|item| item.base.len() == item.domain.len()) {
         return HashMap::new();
     }
-    let mut copies: HashMap<(&str, u64), Vec<usize>> = HashMap::new();
+    let mut replicas: HashMap<(&str, u64), Vec<usize>> = HashMap::new();
     for (index, item) in items.iter().enumerate() {
-        copies.entry((item.base, item.key)).or_default().push(index);
+        replicas.entry((item.base, item.key)).or_default().push(index);
     }
-    copies
+    replicas
 }
 
 /// Returns the node to which a reported key is attributed, normally its proposed owner. If the current owner
 /// considers itself the proposed owner, the preferred nodes lack the key and it stays.
-fn whereabouts(proposal: &Proposal, reporter: usize, key: &Weighed, memory: &mut Memory) -> usize {
+fn attributed_node(
+    proposal: &Proposal,
+    reporter: usize,
+    key: &WeightedKey,
+    planner_state: &mut PlannerState,
+) -> usize {
     let proposed = proposal.owner(&key.domain, key.key).map_or(reporter, |node| node as usize);
-    if key.settled && proposed != reporter {
-        memory.refused(&key.domain, key.key, &proposal.ring().nodes()[proposed]);
+    if key.is_proposed_owner && proposed != reporter {
+        planner_state.record_missing(&key.domain, key.key, &proposal.ring().nodes()[proposed]);
         return reporter;
     }
-    memory.holds(&key.domain, key.key, &proposal.ring().nodes()[reporter]);
+    planner_state.record_held(&key.domain, key.key, &proposal.ring().nodes()[reporter]);
     proposed
 }
 

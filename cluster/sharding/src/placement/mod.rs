@@ -12,7 +12,6 @@
 
 mod forecast;
 mod loads;
-mod memory;
 mod plan;
 mod proposal;
 mod rank;
@@ -20,17 +19,18 @@ mod report;
 mod share;
 #[cfg(test)]
 mod sim;
+mod state;
 mod table;
 #[cfg(test)]
 mod tests;
 mod zones;
 
 pub use forecast::{Forecast, Move, forecast};
-pub use memory::Memory;
 pub use plan::{Plan, mostly_unmeasured, plan};
-pub(crate) use proposal::Seat;
+pub(crate) use proposal::KeyPlacement;
 pub use proposal::{Basis, Proposal};
 pub(crate) use rank::Rank;
 pub use rank::{MAX_RANKS, domain_of_rank, domain_without_rank};
-pub use report::{HEAVIEST, Report, Weighed};
-pub use table::{Place, Table, Version};
+pub use report::{MAX_REPORTED_KEYS, Report, WeightedKey};
+pub use state::PlannerState;
+pub use table::{Assignment, Table, Version};

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::loads::{Item, Loads};
-use super::table::{HEAVY_PART, MAX_PLACES, Place};
-use super::{Memory, Proposal, Report, Table, zones};
+use super::table::{Assignment, HEAVY_DIVISOR, MAX_ASSIGNMENTS};
+use super::{PlannerState, Proposal, Report, Table, zones};
 use crate::Name;
 
 /// A planned table and its effect.
@@ -19,7 +19,7 @@ pub struct Plan {
     /// The number of keys that the table moves.
     pub moved: usize,
     /// Whether the next table must continue the rebalance.
-    pub is_part: bool,
+    pub is_partial: bool,
 }
 
 /// Plans the table that follows `previous`. `reports` must match the nodes of the proposal's ring, in order.
@@ -29,28 +29,32 @@ pub fn plan(
     previous: &Table,
     reports: &[Report],
     author: &str,
-    memory: &mut Memory,
+    planner_state: &mut PlannerState,
 ) -> Option<Plan> {
     let nodes = proposal.ring().nodes();
     debug_assert_eq!(nodes.len(), reports.len());
     if nodes.len() < 2 || !reports.iter().flat_map(|report| &report.keys).any(|key| key.weight.is_some()) {
         return None;
     }
-    let mut loads = Loads::new(proposal, previous, reports, memory);
-    loads.even_out(memory);
+    let mut loads = Loads::new(proposal, previous, reports, planner_state);
+    loads.rebalance(planner_state);
     // Keys moved to their zone would be moved away again if their new owner does not report zones.
     if reports.iter().all(|report| report.includes_zones) {
-        zones::bring_home(&mut loads, proposal, memory);
+        zones::move_to_own_zones(&mut loads, proposal, planner_state);
     }
     let measured = loads.items.iter().filter(|item| item.measured);
-    memory.learn(measured.map(|item| (item.domain, item.key, item.weight)));
-    let table =
-        Table::following(previous.version(), author, nodes.to_vec(), places(&loads, proposal, previous));
+    planner_state.set_weights(measured.map(|item| (item.domain, item.key, item.weight)));
+    let table = Table::next_after(
+        previous.version(),
+        author,
+        nodes.to_vec(),
+        assignments(&loads, proposal, previous),
+    );
     let moved = loads.items.iter().filter(|item| item.has_moved()).count();
     Some(Plan {
         table,
         moved,
-        is_part: moved > 0 && (loads.is_unfinished() || reports.iter().any(|report| report.rest > 0)),
+        is_partial: moved > 0 && (loads.is_unfinished() || reports.iter().any(|report| report.rest > 0)),
     })
 }
 
@@ -62,32 +66,36 @@ pub fn mostly_unmeasured(reports: &[Report]) -> bool {
 }
 
 /// Builds the table entries: all heavy keys, and the light keys that deviate from the ring.
-fn places(loads: &Loads<'_>, proposal: &Proposal, previous: &Table) -> BTreeMap<Name, HashMap<u64, Place>> {
-    let heavy = (loads.level / HEAVY_PART).max(1);
-    let mut places: BTreeMap<Name, HashMap<u64, Place>> = BTreeMap::new();
-    let room = MAX_PLACES / loads.loads.len();
+fn assignments(
+    loads: &Loads<'_>,
+    proposal: &Proposal,
+    previous: &Table,
+) -> BTreeMap<Name, HashMap<u64, Assignment>> {
+    let heavy = (loads.level / HEAVY_DIVISOR).max(1);
+    let mut assignments: BTreeMap<Name, HashMap<u64, Assignment>> = BTreeMap::new();
+    let capacity = MAX_ASSIGNMENTS / loads.loads.len();
     for (node, sorted) in loads.sorted.iter().enumerate() {
         let mut extra = vec![0; loads.loads.len()];
         let is_listed = |(weight, index): &&(u64, usize)| {
             let item = &loads.items[*index];
-            let is_placed =
-                |item: &Item<'_>| item.has_moved() || previous.place(item.domain, item.key).is_some();
+            let is_assigned =
+                |item: &Item<'_>| item.has_moved() || previous.assignment(item.domain, item.key).is_some();
             // A replica's ring position depends on the other replicas, so pin it if one of them moves.
-            let strayed = || is_placed(item) || loads.other_copies(item).any(is_placed);
-            *weight >= heavy || (strayed() && !item.is_at_home_by(proposal.ring()))
+            let is_pinned = || is_assigned(item) || loads.other_replicas(item).any(is_assigned);
+            *weight >= heavy || (is_pinned() && !item.is_on_ring_owner(proposal.ring()))
         };
-        for (weight, index) in sorted.iter().rev().filter(is_listed).take(room) {
+        for (weight, index) in sorted.iter().rev().filter(is_listed).take(capacity) {
             let item = &loads.items[*index];
             let backup = backup(loads, item, &extra);
             extra[backup] += weight;
-            let place = Place { node: index_of(node), backup: index_of(backup), weight: *weight };
-            match places.get_mut(item.domain) {
-                Some(places) => places.insert(item.key, place),
-                None => places.entry(item.domain.clone()).or_default().insert(item.key, place),
+            let assignment = Assignment { node: index_of(node), backup: index_of(backup), weight: *weight };
+            match assignments.get_mut(item.domain) {
+                Some(assignments) => assignments.insert(item.key, assignment),
+                None => assignments.entry(item.domain.clone()).or_default().insert(item.key, assignment),
             };
         }
     }
-    places
+    assignments
 }
 
 /// Selects the least loaded node as backup, counting the keys for which it already is the backup.

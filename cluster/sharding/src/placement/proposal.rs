@@ -24,7 +24,7 @@ pub enum Basis {
 
 /// A node's index in the ring, and the basis for selecting it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Spot {
+struct NodeChoice {
     node: u32,
     basis: Basis,
 }
@@ -32,7 +32,7 @@ struct Spot {
 /// The placement of a key. Computed only when the ring or table changes, because a lookup in a large ring
 /// misses the CPU cache.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Seat {
+pub(crate) struct KeyPlacement {
     /// The index of the proposed owner, if any.
     pub(crate) owner: Option<u32>,
     /// The proposed owners of the lower-ranked replicas. They never hold this replica.
@@ -47,7 +47,7 @@ pub struct Proposal {
     ring: Ring,
     /// The zone of each ring node, if it reported one.
     zones: Vec<Option<Name>>,
-    spots: HashMap<Name, HashMap<u64, Spot>>,
+    choices: HashMap<Name, HashMap<u64, NodeChoice>>,
 }
 
 impl Proposal {
@@ -55,17 +55,20 @@ impl Proposal {
         let index =
             |name: &Name| ring.nodes().binary_search(name).ok().and_then(|index| u32::try_from(index).ok());
         let nodes: Vec<Option<u32>> = table.nodes().iter().map(index).collect();
-        let spots = table.domains().map(|(domain, places)| {
-            let spots = places.iter().filter_map(|(key, place)| {
-                let named = nodes[place.node as usize].map(|node| Spot { node, basis: Basis::Table });
-                let backup = || nodes[place.backup as usize].map(|node| Spot { node, basis: Basis::Backup });
+        let choices = table.domains().map(|(domain, assignments)| {
+            let choices = assignments.iter().filter_map(|(key, assignment)| {
+                let named =
+                    nodes[assignment.node as usize].map(|node| NodeChoice { node, basis: Basis::Table });
+                let backup = || {
+                    nodes[assignment.backup as usize].map(|node| NodeChoice { node, basis: Basis::Backup })
+                };
                 Some((*key, named.or_else(backup)?))
             });
-            (domain.clone(), spots.collect())
+            (domain.clone(), choices.collect())
         });
-        let spots = spots.collect();
+        let choices = choices.collect();
         let zones = ring.nodes().iter().map(|name| zones.get(name).cloned()).collect();
-        Self { zones, spots, ring }
+        Self { zones, choices, ring }
     }
 
     /// Returns the ring.
@@ -93,17 +96,20 @@ impl Proposal {
     }
 
     /// Returns the placement of a key.
-    pub(crate) fn seat(&self, domain: &str, key: u64) -> Seat {
-        let rank = Rank::of(domain);
+    pub(crate) fn seat(&self, domain: &str, key: u64) -> KeyPlacement {
+        let rank = Rank::parse(domain);
         if rank.number == 0 {
-            return Seat { owner: self.choose(domain, key, 0, &[]).map(|spot| spot.node), ..Seat::default() };
+            return KeyPlacement {
+                owner: self.choose(domain, key, 0, &[]).map(|choice| choice.node),
+                ..KeyPlacement::default()
+            };
         }
         let mut others = Vec::with_capacity(rank.number as usize);
         for lower in 0..rank.number {
-            others.extend(self.choose(&rank.sibling(lower), key, lower, &others).map(|spot| spot.node));
+            others.extend(self.choose(&rank.sibling(lower), key, lower, &others).map(|choice| choice.node));
         }
-        let owner = self.choose(domain, key, rank.number, &others).map(|spot| spot.node);
-        Seat { owner, others: others.into(), rank: rank.number }
+        let owner = self.choose(domain, key, rank.number, &others).map(|choice| choice.node);
+        KeyPlacement { owner, others: others.into(), rank: rank.number }
     }
 
     /// Returns the index of a key's proposed owner, if any.
@@ -119,14 +125,14 @@ impl Proposal {
     /// Returns the basis of a key's proposal.
     pub(crate) fn basis(&self, domain: &str, key: u64) -> Basis {
         let seat = self.seat(domain, key);
-        self.choose(domain, key, seat.rank, &seat.others).map_or(Basis::Ring, |spot| spot.basis)
+        self.choose(domain, key, seat.rank, &seat.others).map_or(Basis::Ring, |choice| choice.basis)
     }
 
     /// Returns the first node that satisfies `accepts`, starting with the seat's owner.
     pub(crate) fn first_accepted(
         &self,
         key: u64,
-        seat: &Seat,
+        seat: &KeyPlacement,
         accepts: impl Fn(usize) -> bool,
     ) -> Option<usize> {
         let free = |index: usize| !seat.others.iter().any(|other| *other as usize == index) && accepts(index);
@@ -134,11 +140,11 @@ impl Proposal {
     }
 
     /// Returns all nodes that may hold a key, in order of preference.
-    pub(crate) fn line(&self, key: u64, seat: &Seat) -> Vec<usize> {
+    pub(crate) fn preference_order(&self, key: u64, seat: &KeyPlacement) -> Vec<usize> {
         let Some(owner) = seat.owner else { return Vec::new() };
-        let mut line = self.ring.preference(owner as usize, salted(key, seat.rank));
-        line.retain(|index| !seat.others.iter().any(|other| *other as usize == *index));
-        line
+        let mut preference_order = self.ring.preference(owner as usize, salted(key, seat.rank));
+        preference_order.retain(|index| !seat.others.iter().any(|other| *other as usize == *index));
+        preference_order
     }
 
     /// Returns the zone of the node with this index.
@@ -147,35 +153,35 @@ impl Proposal {
     }
 
     /// Whether two nodes are known to be in one zone.
-    pub(crate) fn share_a_zone(&self, one: usize, other: usize) -> bool {
+    pub(crate) fn in_same_zone(&self, one: usize, other: usize) -> bool {
         self.zones[one].is_some() && self.zones[one] == self.zones[other]
     }
 
     /// Selects the owner of a replica, excluding `others`, which hold the earlier replicas. Prefers a zone
     /// that has no replica yet.
-    fn choose(&self, domain: &str, key: u64, rank: u32, others: &[u32]) -> Option<Spot> {
+    fn choose(&self, domain: &str, key: u64, rank: u32, others: &[u32]) -> Option<NodeChoice> {
         let free = |index: usize| !others.iter().any(|other| *other as usize == index);
-        if let Some(spot) = self.spot(domain, key).filter(|spot| free(spot.node as usize)) {
-            return Some(spot);
+        if let Some(choice) = self.choice(domain, key).filter(|choice| free(choice.node as usize)) {
+            return Some(choice);
         }
         let key = salted(key, rank);
         let owner = self.ring.owner_index(key)?;
-        let apart = |index: usize| {
-            free(index) && !others.iter().any(|other| self.share_a_zone(*other as usize, index))
+        let in_other_zone = |index: usize| {
+            free(index) && !others.iter().any(|other| self.in_same_zone(*other as usize, index))
         };
         let chosen = self
             .ring
-            .first_accepted_after(owner, key, apart)
+            .first_accepted_after(owner, key, in_other_zone)
             .or_else(|| self.ring.first_accepted_after(owner, key, free))?;
-        Some(Spot { node: u32::try_from(chosen).ok()?, basis: Basis::Ring })
+        Some(NodeChoice { node: u32::try_from(chosen).ok()?, basis: Basis::Ring })
     }
 
-    fn spot(&self, domain: &str, key: u64) -> Option<Spot> {
+    fn choice(&self, domain: &str, key: u64) -> Option<NodeChoice> {
         // Most clusters have few keys in the table, and many none.
-        if self.spots.is_empty() {
+        if self.choices.is_empty() {
             return None;
         }
-        self.spots.get(domain)?.get(&key).copied()
+        self.choices.get(domain)?.get(&key).copied()
     }
 }
 

@@ -18,10 +18,10 @@ pub(crate) struct Rank<'a> {
 
 impl<'a> Rank<'a> {
     /// Parses the rank of a domain. A name without a valid replica number has rank 0.
-    pub(crate) fn of(domain: &'a str) -> Self {
-        let copy =
+    pub(crate) fn parse(domain: &'a str) -> Self {
+        let replica =
             domain.rsplit_once(SEPARATOR).and_then(|(base, number)| Some((base, number.parse().ok()?)));
-        match copy.filter(|(_, number)| (1..MAX_RANKS).contains(number)) {
+        match replica.filter(|(_, number)| (1..MAX_RANKS).contains(number)) {
             Some((base, number)) => Self { base, number },
             None => Self { base: domain, number: 0 },
         }
@@ -52,7 +52,7 @@ pub fn domain_of_rank(domain: &str, rank: u32) -> String {
 /// Returns a domain name without its replica number.
 #[must_use]
 pub fn domain_without_rank(domain: &str) -> &str {
-    Rank::of(domain).base
+    Rank::parse(domain).base
 }
 
 #[cfg(test)]
@@ -61,17 +61,17 @@ mod tests {
 
     #[test]
     fn replica_number_is_encoded_in_domain_name() {
-        assert_eq!(Rank::of("prometheus.scrape.a"), Rank { base: "prometheus.scrape.a", number: 0 });
-        let copy = domain_of_rank("prometheus.scrape.a", 2);
-        assert_eq!(Rank::of(&copy), Rank { base: "prometheus.scrape.a", number: 2 });
-        assert_eq!(Rank::of(&copy).sibling(0), "prometheus.scrape.a");
-        assert_eq!(Rank::of(&copy).sibling(1), "prometheus.scrape.a#1");
+        assert_eq!(Rank::parse("prometheus.scrape.a"), Rank { base: "prometheus.scrape.a", number: 0 });
+        let replica = domain_of_rank("prometheus.scrape.a", 2);
+        assert_eq!(Rank::parse(&replica), Rank { base: "prometheus.scrape.a", number: 2 });
+        assert_eq!(Rank::parse(&replica).sibling(0), "prometheus.scrape.a");
+        assert_eq!(Rank::parse(&replica).sibling(1), "prometheus.scrape.a#1");
     }
 
     #[test]
     fn invalid_replica_suffix_is_part_of_base_name() {
         for name in ["a#", "a#x", "a#0", "a#5", "a#99999999999"] {
-            assert_eq!(Rank::of(name), Rank { base: name, number: 0 });
+            assert_eq!(Rank::parse(name), Rank { base: name, number: 0 });
         }
     }
 }

@@ -10,11 +10,11 @@ use crate::Name;
 
 /// The number of heaviest keys that a report lists; the others are reported as a sum. This is enough to
 /// balance a node to a thousandth, and a hundredth of a cluster of 150 nodes with 15,000 targets.
-pub const HEAVIEST: usize = 1024;
+pub const MAX_REPORTED_KEYS: usize = 1024;
 
 /// A key that a node holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Weighed {
+pub struct WeightedKey {
     /// The key's domain.
     pub domain: Name,
     /// The key.
@@ -23,7 +23,7 @@ pub struct Weighed {
     /// `None` if not measured yet.
     pub weight: Option<u64>,
     /// Whether the current owner considers itself the proposed owner. If not, the key is about to move.
-    pub settled: bool,
+    pub is_proposed_owner: bool,
     /// The zone of the key's target, if it is known and contains a node.
     pub zone: Option<Name>,
 }
@@ -36,7 +36,7 @@ pub struct Report {
     /// Hash of the nodes of its ring.
     pub nodes: u64,
     /// The heaviest keys, and those listed in the table.
-    pub keys: Vec<Weighed>,
+    pub keys: Vec<WeightedKey>,
     /// The total weight of all other keys.
     pub rest: u64,
     /// Whether the report includes key zones. Earlier releases omit them.
@@ -47,10 +47,10 @@ impl Report {
     /// Builds the report of a node in `zone` that uses `table`. It lists all keys in the table, because a key
     /// that the next table omits returns to its ring position. Of the other keys, it lists the `limit`
     /// heaviest and up to `limit` that belong in another zone.
-    pub fn new(table: &Table, nodes: u64, zone: Option<&str>, keys: Vec<Weighed>, limit: usize) -> Self {
+    pub fn new(table: &Table, nodes: u64, zone: Option<&str>, keys: Vec<WeightedKey>, limit: usize) -> Self {
         let mut rest = 0;
         let (mut listed, mut others): (Vec<_>, Vec<_>) = match keys.len() > limit {
-            true => keys.into_iter().partition(|key| table.place(&key.domain, key.key).is_some()),
+            true => keys.into_iter().partition(|key| table.assignment(&key.domain, key.key).is_some()),
             false => (keys, Vec::new()),
         };
         if others.len() > limit {
@@ -58,8 +58,9 @@ impl Report {
             // Shuffle per table, so that keys that cannot move to their zones do not hide the rest.
             let epoch = table.version().epoch;
             others[limit..].sort_by_cached_key(|key| xxh3_64_with_seed(&key.key.to_le_bytes(), epoch));
-            let is_misplaced =
-                |key: &mut Weighed| key.weight.is_some() && key.zone.is_some() && key.zone.as_deref() != zone;
+            let is_misplaced = |key: &mut WeightedKey| {
+                key.weight.is_some() && key.zone.is_some() && key.zone.as_deref() != zone
+            };
             listed.extend(others.extract_if(limit.., is_misplaced).take(limit));
             rest = others.drain(limit..).filter_map(|key| key.weight).sum();
         }
@@ -69,12 +70,12 @@ impl Report {
 
     /// Returns whether the report appears to omit unmeasured keys, so that the node's load is unknown. This
     /// happens after a node acquires many keys at once, until it has scraped them.
-    pub(crate) fn hides_unmeasured(&self, table: &Table) -> bool {
-        let others = || self.keys.iter().filter(|key| table.place(&key.domain, key.key).is_none());
+    pub(crate) fn omits_unmeasured(&self, table: &Table) -> bool {
+        let others = || self.keys.iter().filter(|key| table.assignment(&key.domain, key.key).is_none());
         self.rest == 0
-            && self.keys.len() >= HEAVIEST
+            && self.keys.len() >= MAX_REPORTED_KEYS
             && others().any(|key| key.weight.is_none())
-            && others().count() >= HEAVIEST
+            && others().count() >= MAX_REPORTED_KEYS
     }
 
     /// Returns the total measured weight of the node's keys.
@@ -88,16 +89,16 @@ impl Report {
         let zones: BTreeSet<&str> = self.keys.iter().filter_map(|key| key.zone.as_deref()).collect();
         let zones: Vec<String> = zones.into_iter().map(String::from).collect();
         for key in &self.keys {
-            let at = domains.iter().position(|domain| *domain.name == *key.domain).unwrap_or_else(|| {
+            let index = domains.iter().position(|domain| *domain.name == *key.domain).unwrap_or_else(|| {
                 domains.push(wire::Domain { name: key.domain.to_string(), ..wire::Domain::default() });
                 domains.len() - 1
             });
-            domains[at].keys.push(key.key);
+            domains[index].keys.push(key.key);
             // 0 means unmeasured, so a weight of 0 is encoded as 1.
-            domains[at].weights.push(key.weight.map_or(0, |weight| weight.max(1)));
-            domains[at].settled.push(key.settled);
+            domains[index].weights.push(key.weight.map_or(0, |weight| weight.max(1)));
+            domains[index].settled.push(key.is_proposed_owner);
             let zone = zones.iter().position(|zone| Some(&**zone) == key.zone.as_deref());
-            domains[at].zones.push(zone.map_or(0, |index| index as u32 + 1));
+            domains[index].zones.push(zone.map_or(0, |index| index as u32 + 1));
         }
         let Version { epoch, digest } = self.version;
         wire::Report {
@@ -124,11 +125,11 @@ impl Report {
             let name = Name::from(domain.name);
             let mut zones = domain.zones.iter().map(|zone| names.get(zone.checked_sub(1)? as usize).cloned());
             for ((key, weight), settled) in domain.keys.into_iter().zip(domain.weights).zip(domain.settled) {
-                keys.push(Weighed {
+                keys.push(WeightedKey {
                     domain: name.clone(),
                     key,
                     weight: (weight > 0).then_some(weight),
-                    settled,
+                    is_proposed_owner: settled,
                     zone: zones.next().flatten(),
                 });
             }
@@ -181,21 +182,22 @@ mod wire {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::placement::Place;
+    use crate::placement::Assignment;
 
-    fn weighed(domain: &str, key: u64, weight: Option<u64>) -> Weighed {
-        Weighed {
+    fn weighted_key(domain: &str, key: u64, weight: Option<u64>) -> WeightedKey {
+        WeightedKey {
             domain: Name::from(domain),
             key,
             weight,
-            settled: key.is_multiple_of(2),
+            is_proposed_owner: key.is_multiple_of(2),
             zone: (key == 1).then(|| domain.into()),
         }
     }
 
     #[test]
     fn report_round_trips() {
-        let keys = vec![weighed("a", 1, Some(5)), weighed("a", 2, None), weighed("b", 1, Some(7))];
+        let keys =
+            vec![weighted_key("a", 1, Some(5)), weighted_key("a", 2, None), weighted_key("b", 1, Some(7))];
         let report = Report {
             version: Version { epoch: 3, digest: 4 },
             nodes: 9,
@@ -209,10 +211,10 @@ mod tests {
 
     #[test]
     fn keys_beyond_limit_are_reported_as_a_sum() {
-        let keys = (0..10).map(|key| weighed("a", key, Some(key + 1))).collect();
-        let place = Place { node: 0, backup: 0, weight: 2 };
-        let places = [(Name::from("a"), [(1, place)].into())].into();
-        let table = Table::following(Version::default(), "n", vec![Name::from("n")], places);
+        let keys = (0..10).map(|key| weighted_key("a", key, Some(key + 1))).collect();
+        let assignment = Assignment { node: 0, backup: 0, weight: 2 };
+        let assignments = [(Name::from("a"), [(1, assignment)].into())].into();
+        let table = Table::next_after(Version::default(), "n", vec![Name::from("n")], assignments);
         let report = Report::new(&table, 0, None, keys, 3);
         assert_eq!(
             report.keys.iter().map(|key| key.key).collect::<Vec<_>>(),

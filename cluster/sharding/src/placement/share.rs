@@ -8,16 +8,16 @@
 /// `giants` is the weight of each node's giants, and `total` is the load of all nodes.
 pub(super) fn level(mut giants: Vec<u64>, total: u64) -> u64 {
     giants.sort_unstable_by_key(|weight| std::cmp::Reverse(*weight));
-    let mut rest = total;
+    let mut remaining = total;
     let mut nodes = giants.len() as u64;
     for weight in giants {
-        if u128::from(weight) * u128::from(nodes) <= u128::from(rest) {
+        if u128::from(weight) * u128::from(nodes) <= u128::from(remaining) {
             break;
         }
-        rest = rest.saturating_sub(weight);
+        remaining = remaining.saturating_sub(weight);
         nodes -= 1;
     }
-    rest.checked_div(nodes).unwrap_or(0)
+    remaining.checked_div(nodes).unwrap_or(0)
 }
 
 #[cfg(test)]

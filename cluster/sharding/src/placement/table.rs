@@ -10,11 +10,11 @@ use crate::Name;
 
 /// The maximum number of keys in a table, at 25 bytes each on the wire. A cluster of 150 nodes needs ten per
 /// node.
-pub(crate) const MAX_PLACES: usize = 1 << 17;
+pub(crate) const MAX_ASSIGNMENTS: usize = 1 << 17;
 
 /// A key that weighs at least a share divided by this is always listed. Lighter keys balance well enough by
 /// count.
-pub(super) const HEAVY_PART: u64 = 64;
+pub(super) const HEAVY_DIVISOR: u64 = 64;
 
 /// A table version. The greater version wins on every node. The default precedes the first table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,12 +27,12 @@ pub struct Version {
 
 /// The assignment of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct Assignment {
     /// Index of the node's name.
     pub node: u32,
     /// Index of the node that holds the key while the first one is not in the ring.
     pub backup: u32,
-    /// The key's weight when the table was written. See [`super::Weighed`].
+    /// The key's weight when the table was written. See [`super::WeightedKey`].
     pub weight: u64,
 }
 
@@ -42,7 +42,7 @@ pub struct Table {
     version: Version,
     author: String,
     nodes: Vec<Name>,
-    places: BTreeMap<Name, HashMap<u64, Place>>,
+    assignments: BTreeMap<Name, HashMap<u64, Assignment>>,
     /// The original encoding. It is forwarded unchanged, so that fields added by later versions keep the
     /// digest intact.
     encoded: Bytes,
@@ -55,21 +55,21 @@ pub enum TableError {
     Malformed,
     #[error("the table has lists of different lengths or refers to an unlisted node")]
     Inconsistent,
-    #[error("the table has more than {MAX_PLACES} keys")]
+    #[error("the table has more than {MAX_ASSIGNMENTS} keys")]
     TooLarge,
 }
 
 impl Table {
     /// Creates the table that follows `previous`. Assignments refer to `nodes` by index.
-    pub fn following(
+    pub fn next_after(
         previous: Version,
         author: &str,
         nodes: Vec<Name>,
-        places: BTreeMap<Name, HashMap<u64, Place>>,
+        assignments: BTreeMap<Name, HashMap<u64, Assignment>>,
     ) -> Self {
-        let encoded = Bytes::from(to_wire(author, &nodes, &places).encode_to_vec());
+        let encoded = Bytes::from(to_wire(author, &nodes, &assignments).encode_to_vec());
         let version = Version { epoch: previous.epoch + 1, digest: xxh3_64(&encoded) };
-        Self { version, author: author.to_owned(), nodes, places, encoded }
+        Self { version, author: author.to_owned(), nodes, assignments, encoded }
     }
 
     /// Returns the table's version.
@@ -89,7 +89,7 @@ impl Table {
 
     /// Keys in the table.
     pub fn len(&self) -> usize {
-        self.places.values().map(HashMap::len).sum()
+        self.assignments.values().map(HashMap::len).sum()
     }
 
     /// Whether the ring alone places all keys.
@@ -98,25 +98,26 @@ impl Table {
     }
 
     /// Returns the assignments of each domain.
-    pub fn domains(&self) -> impl Iterator<Item = (&Name, &HashMap<u64, Place>)> {
-        self.places.iter()
+    pub fn domains(&self) -> impl Iterator<Item = (&Name, &HashMap<u64, Assignment>)> {
+        self.assignments.iter()
     }
 
     /// Returns a key's assignment, if the table lists it.
-    pub fn place(&self, domain: &str, key: u64) -> Option<&Place> {
-        self.places.get(domain)?.get(&key)
+    pub fn assignment(&self, domain: &str, key: u64) -> Option<&Assignment> {
+        self.assignments.get(domain)?.get(&key)
     }
 
     /// Returns whether two tables have the same assignments, ignoring author, version and weights.
-    pub fn says_the_same(&self, other: &Self) -> bool {
+    pub fn has_same_assignments(&self, other: &Self) -> bool {
         let named = |table: &Self| -> BTreeMap<(Name, u64), (Name, Name)> {
-            let of = |index: u32| table.nodes[index as usize].clone();
-            let places = table
-                .places
-                .iter()
-                .flat_map(|(domain, places)| places.iter().map(move |(key, place)| (domain, *key, place)));
-            places
-                .map(|(domain, key, place)| ((domain.clone(), key), (of(place.node), of(place.backup))))
+            let node_name = |index: u32| table.nodes[index as usize].clone();
+            let assignments = table.assignments.iter().flat_map(|(domain, assignments)| {
+                assignments.iter().map(move |(key, assignment)| (domain, *key, assignment))
+            });
+            assignments
+                .map(|(domain, key, assignment)| {
+                    ((domain.clone(), key), (node_name(assignment.node), node_name(assignment.backup)))
+                })
                 .collect()
         };
         named(self) == named(other)
@@ -130,36 +131,40 @@ impl Table {
     /// Decodes the table of an epoch. The digest is computed locally.
     pub fn decode(epoch: u64, encoded: Bytes) -> Result<Self, TableError> {
         let wire = wire::Table::decode(encoded.clone()).map_err(|_| TableError::Malformed)?;
-        if wire.domains.iter().map(|domain| domain.keys.len()).sum::<usize>() > MAX_PLACES {
+        if wire.domains.iter().map(|domain| domain.keys.len()).sum::<usize>() > MAX_ASSIGNMENTS {
             return Err(TableError::TooLarge);
         }
         let nodes: Vec<Name> = wire.nodes.iter().map(|name| Name::from(name.as_str())).collect();
         let domains = wire
             .domains
             .iter()
-            .map(|domain| Ok((Name::from(domain.name.as_str()), domain.places(nodes.len())?)));
-        let places = domains.collect::<Result<_, _>>()?;
+            .map(|domain| Ok((Name::from(domain.name.as_str()), domain.assignments(nodes.len())?)));
+        let assignments = domains.collect::<Result<_, _>>()?;
         Ok(Self {
             version: Version { epoch, digest: xxh3_64(&encoded) },
             author: wire.author,
             nodes,
-            places,
+            assignments,
             encoded,
         })
     }
 }
 
 /// Converts to the wire format, sorted by key so that the encoding is deterministic.
-fn to_wire(author: &str, nodes: &[Name], places: &BTreeMap<Name, HashMap<u64, Place>>) -> wire::Table {
-    let domains = places.iter().map(|(name, places)| {
-        let mut sorted: Vec<_> = places.iter().collect();
+fn to_wire(
+    author: &str,
+    nodes: &[Name],
+    assignments: &BTreeMap<Name, HashMap<u64, Assignment>>,
+) -> wire::Table {
+    let domains = assignments.iter().map(|(name, assignments)| {
+        let mut sorted: Vec<_> = assignments.iter().collect();
         sorted.sort_unstable_by_key(|(key, _)| **key);
         wire::Domain {
             name: name.to_string(),
             keys: sorted.iter().map(|(key, _)| **key).collect(),
-            nodes: sorted.iter().map(|(_, place)| place.node).collect(),
-            backups: sorted.iter().map(|(_, place)| place.backup).collect(),
-            weights: sorted.iter().map(|(_, place)| place.weight).collect(),
+            nodes: sorted.iter().map(|(_, assignment)| assignment.node).collect(),
+            backups: sorted.iter().map(|(_, assignment)| assignment.backup).collect(),
+            weights: sorted.iter().map(|(_, assignment)| assignment.weight).collect(),
         }
     });
     wire::Table {
@@ -172,7 +177,7 @@ fn to_wire(author: &str, nodes: &[Name], places: &BTreeMap<Name, HashMap<u64, Pl
 mod wire {
     use std::collections::HashMap;
 
-    use super::{Place, TableError};
+    use super::{Assignment, TableError};
 
     #[derive(Clone, PartialEq, Eq, prost::Message)]
     pub(super) struct Table {
@@ -200,7 +205,7 @@ mod wire {
     }
 
     impl Domain {
-        pub(super) fn places(&self, nodes: usize) -> Result<HashMap<u64, Place>, TableError> {
+        pub(super) fn assignments(&self, nodes: usize) -> Result<HashMap<u64, Assignment>, TableError> {
             let count = self.keys.len();
             let listed = |indices: &[u32]| {
                 indices.len() == count && indices.iter().all(|index| (*index as usize) < nodes)
@@ -208,12 +213,12 @@ mod wire {
             if !listed(&self.nodes) || !listed(&self.backups) || self.weights.len() != count {
                 return Err(TableError::Inconsistent);
             }
-            let place = |at: usize| Place {
-                node: self.nodes[at],
-                backup: self.backups[at],
-                weight: self.weights[at],
+            let assignment = |index: usize| Assignment {
+                node: self.nodes[index],
+                backup: self.backups[index],
+                weight: self.weights[index],
             };
-            Ok(self.keys.iter().enumerate().map(|(at, key)| (*key, place(at))).collect())
+            Ok(self.keys.iter().enumerate().map(|(index, key)| (*key, assignment(index))).collect())
         }
     }
 }
@@ -223,13 +228,13 @@ mod tests {
     use super::*;
 
     fn table() -> Table {
-        let places = |count: u64| {
+        let assignments = |count: u64| {
             (0..count)
-                .map(|key| (key, Place { node: (key % 2) as u32, backup: 1, weight: key * 100 }))
+                .map(|key| (key, Assignment { node: (key % 2) as u32, backup: 1, weight: key * 100 }))
                 .collect()
         };
-        let domains = [(Name::from("a"), places(3)), (Name::from("b"), places(50))];
-        Table::following(
+        let domains = [(Name::from("a"), assignments(3)), (Name::from("b"), assignments(50))];
+        Table::next_after(
             Version { epoch: 6, digest: 1 },
             "n0",
             vec![Name::from("n0"), Name::from("n1")],
@@ -242,15 +247,15 @@ mod tests {
         let table = table();
         assert_eq!((table.version().epoch, table.len()), (7, 53));
         assert_eq!(Table::decode(7, table.encoded().clone()).unwrap(), table);
-        assert_eq!(table.place("b", 49), Some(&Place { node: 1, backup: 1, weight: 4_900 }));
-        assert_eq!(table.place("c", 0), None);
+        assert_eq!(table.assignment("b", 49), Some(&Assignment { node: 1, backup: 1, weight: 4_900 }));
+        assert_eq!(table.assignment("c", 0), None);
     }
 
     #[test]
     fn versions_order_by_epoch_and_differ_by_author() {
         let first = table();
-        let next = Table::following(first.version(), "n1", Vec::new(), BTreeMap::new());
-        let other = Table::following(first.version(), "n2", Vec::new(), BTreeMap::new());
+        let next = Table::next_after(first.version(), "n1", Vec::new(), BTreeMap::new());
+        let other = Table::next_after(first.version(), "n2", Vec::new(), BTreeMap::new());
         assert!(next.version() > first.version() && other.version() > first.version());
         assert_ne!(next.version(), other.version());
     }
@@ -258,14 +263,17 @@ mod tests {
     #[test]
     fn invalid_table_is_rejected() {
         assert_eq!(Table::decode(1, Bytes::from_static(b"\xff\xff")), Err(TableError::Malformed));
-        let spoilt = |spoil: fn(&mut wire::Table)| {
+        let decode_corrupted = |corrupt: fn(&mut wire::Table)| {
             let mut wire = wire::Table::decode(table().encoded().clone()).unwrap();
-            spoil(&mut wire);
+            corrupt(&mut wire);
             Table::decode(7, wire.encode_to_vec().into())
         };
-        assert_eq!(spoilt(|wire| wire.domains[0].nodes[0] = 2), Err(TableError::Inconsistent));
-        assert_eq!(spoilt(|wire| wire.domains[0].backups.clear()), Err(TableError::Inconsistent));
-        assert_eq!(spoilt(|wire| wire.domains[1].weights.push(1)), Err(TableError::Inconsistent));
-        assert_eq!(spoilt(|wire| wire.domains[1].keys = vec![0; MAX_PLACES + 1]), Err(TableError::TooLarge));
+        assert_eq!(decode_corrupted(|wire| wire.domains[0].nodes[0] = 2), Err(TableError::Inconsistent));
+        assert_eq!(decode_corrupted(|wire| wire.domains[0].backups.clear()), Err(TableError::Inconsistent));
+        assert_eq!(decode_corrupted(|wire| wire.domains[1].weights.push(1)), Err(TableError::Inconsistent));
+        assert_eq!(
+            decode_corrupted(|wire| wire.domains[1].keys = vec![0; MAX_ASSIGNMENTS + 1]),
+            Err(TableError::TooLarge)
+        );
     }
 }

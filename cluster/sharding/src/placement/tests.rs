@@ -21,9 +21,9 @@ struct Cluster {
     /// Weight by key.
     keys: BTreeMap<u64, u64>,
     /// One in this many (node, key) pairs is undiscovered. 0 means none.
-    strangers: u64,
+    undiscovered_one_in: u64,
     table: Table,
-    memory: Memory,
+    planner_state: PlannerState,
     zones: BTreeMap<Name, Name>,
     /// Keys are spread evenly over these.
     key_zones: Vec<Name>,
@@ -53,14 +53,14 @@ fn mix(count: u64, seed: u64) -> BTreeMap<u64, u64> {
 }
 
 impl Cluster {
-    fn new(nodes: usize, keys: BTreeMap<u64, u64>, strangers: u64) -> Self {
+    fn new(nodes: usize, keys: BTreeMap<u64, u64>, undiscovered_one_in: u64) -> Self {
         Self {
             nodes: sorted((0..nodes).map(name)),
             ring: Ring::new(Vec::<Name>::new()).into(),
             keys,
-            strangers,
+            undiscovered_one_in,
             table: Table::default(),
-            memory: Memory::default(),
+            planner_state: PlannerState::default(),
             zones: BTreeMap::new(),
             key_zones: Vec::new(),
         }
@@ -70,8 +70,9 @@ impl Cluster {
         key.checked_rem(self.key_zones.len() as u64).map(|index| self.key_zones[index as usize].clone())
     }
 
-    fn knows(&self, node: &str, key: u64) -> bool {
-        self.strangers == 0 || !hash(&[xxh3_64(node.as_bytes()), key]).is_multiple_of(self.strangers)
+    fn has_discovered(&self, node: &str, key: u64) -> bool {
+        self.undiscovered_one_in == 0
+            || !hash(&[xxh3_64(node.as_bytes()), key]).is_multiple_of(self.undiscovered_one_in)
     }
 
     fn proposal(&self) -> Proposal {
@@ -87,25 +88,26 @@ impl Cluster {
         let proposal = self.proposal();
         let owner = |key: u64| {
             let owner = proposal.owner(&domain(), key).unwrap() as usize;
-            let first =
-                proposal.ring().first_accepted_after(owner, key, |index| self.knows(&self.nodes[index], key));
+            let first = proposal
+                .ring()
+                .first_accepted_after(owner, key, |index| self.has_discovered(&self.nodes[index], key));
             self.nodes[first.unwrap()].clone()
         };
         self.keys.keys().map(|key| (*key, owner(*key))).collect()
     }
 
     fn reports(&self, limit: usize) -> Vec<Report> {
-        let mut held: BTreeMap<Name, Vec<Weighed>> =
+        let mut held: BTreeMap<Name, Vec<WeightedKey>> =
             self.nodes.iter().map(|name| (name.clone(), Vec::new())).collect();
         for (key, owner) in self.owners() {
-            let weighed = Weighed {
+            let weighted_key = WeightedKey {
                 domain: domain(),
                 key,
                 weight: Some(self.keys[&key]),
-                settled: true,
+                is_proposed_owner: true,
                 zone: self.zone_of(key),
             };
-            held.get_mut(&owner).unwrap().push(weighed);
+            held.get_mut(&owner).unwrap().push(weighted_key);
         }
         held.into_iter()
             .map(|(node, keys)| {
@@ -115,11 +117,16 @@ impl Cluster {
     }
 
     /// Plans until no key moves. Returns the number of rounds that moved keys.
-    fn rest(&mut self) -> usize {
+    fn converge(&mut self) -> usize {
         for round in 0..=ROUNDS {
-            let plan =
-                plan(&self.proposal(), &self.table, &self.reports(HEAVIEST), "collector-0", &mut self.memory)
-                    .unwrap();
+            let plan = plan(
+                &self.proposal(),
+                &self.table,
+                &self.reports(MAX_REPORTED_KEYS),
+                "collector-0",
+                &mut self.planner_state,
+            )
+            .unwrap();
             self.table = plan.table;
             if plan.moved == 0 {
                 return round;
@@ -138,7 +145,7 @@ impl Cluster {
 
     /// Returns the highest ratio of a node's load to its guaranteed limit. The limit is 0.15 × the mean above
     /// the mean or the node's largest key, whichever is greater.
-    fn worst(&self) -> f64 {
+    fn worst_load_ratio(&self) -> f64 {
         let owners = self.owners();
         let loads = self.loads();
         let mean = loads.values().sum::<u64>() as f64 / loads.len() as f64;
@@ -177,12 +184,12 @@ fn busiest_node_stays_within_balance_guarantee() {
     for (nodes, targets) in CLUSTERS {
         for seed in 0..3 {
             let mut cluster = Cluster::new(nodes, mix(targets, seed), 0);
-            let by_ring = cluster.worst();
-            let rounds = cluster.rest();
+            let by_ring = cluster.worst_load_ratio();
+            let rounds = cluster.converge();
             assert!(
-                cluster.worst() <= 1.0,
+                cluster.worst_load_ratio() <= 1.0,
                 "{nodes} nodes, {targets} targets: load is {} of the guaranteed limit",
-                cluster.worst()
+                cluster.worst_load_ratio()
             );
             assert!(rounds == 0 || by_ring > 1.0 / 1.15, "{by_ring}");
             assert!(
@@ -198,11 +205,11 @@ fn busiest_node_stays_within_balance_guarantee() {
 fn balances_when_discovered_sets_differ_by_one_percent() {
     for (nodes, targets) in CLUSTERS {
         let mut cluster = Cluster::new(nodes, mix(targets, 7), 100);
-        cluster.rest();
+        cluster.converge();
         assert!(
-            cluster.worst() <= 1.0,
+            cluster.worst_load_ratio() <= 1.0,
             "{nodes} nodes, {targets} targets: load is {} of the guaranteed limit",
-            cluster.worst()
+            cluster.worst_load_ratio()
         );
     }
 }
@@ -210,18 +217,18 @@ fn balances_when_discovered_sets_differ_by_one_percent() {
 #[test]
 fn new_author_moves_nothing_after_convergence() {
     let mut cluster = Cluster::new(10, mix(5_000, 1), 0);
-    cluster.rest();
+    cluster.converge();
     let before = cluster.owners();
     let again = plan(
         &cluster.proposal(),
         &cluster.table,
-        &cluster.reports(HEAVIEST),
+        &cluster.reports(MAX_REPORTED_KEYS),
         "collector-7",
-        &mut Memory::default(),
+        &mut PlannerState::default(),
     )
     .unwrap();
     assert_eq!(again.moved, 0);
-    assert!(again.table.says_the_same(&cluster.table));
+    assert!(again.table.has_same_assignments(&cluster.table));
     cluster.table = again.table;
     assert_eq!(cluster.owners(), before);
 }
@@ -229,19 +236,19 @@ fn new_author_moves_nothing_after_convergence() {
 #[test]
 fn small_weight_fluctuations_move_nothing() {
     let mut cluster = Cluster::new(10, mix(5_000, 2), 0);
-    cluster.rest();
+    cluster.converge();
     let before = cluster.owners();
     for round in 0..20 {
         for (key, weight) in &mut cluster.keys {
-            let sway = 98 + hash(&[*key, round]) % 5;
+            let factor = 98 + hash(&[*key, round]) % 5;
             *weight = match *weight {
                 80_000.. => 100_000,
                 4_000.. => 5_000,
                 _ => 500,
-            } * sway
+            } * factor
                 / 100;
         }
-        cluster.rest();
+        cluster.converge();
     }
     assert_eq!(cluster.moved_since(&before, 10), 0.0);
 }
@@ -250,13 +257,17 @@ fn small_weight_fluctuations_move_nothing() {
 fn adding_a_node_moves_little_and_stays_balanced() {
     for (nodes, targets) in CLUSTERS {
         let mut cluster = Cluster::new(nodes, mix(targets, 3), 0);
-        cluster.rest();
+        cluster.converge();
         let before = cluster.owners();
         cluster.nodes = sorted((0..=nodes).map(name));
-        cluster.rest();
+        cluster.converge();
         let moved = cluster.moved_since(&before, nodes);
         assert!(moved <= 1.5, "{nodes} nodes, {targets} targets: {moved} of a share moved");
-        assert!(cluster.worst() <= 1.0, "{nodes} nodes, {targets} targets: {}", cluster.worst());
+        assert!(
+            cluster.worst_load_ratio() <= 1.0,
+            "{nodes} nodes, {targets} targets: {}",
+            cluster.worst_load_ratio()
+        );
     }
 }
 
@@ -265,12 +276,12 @@ fn removing_a_node_moves_little_and_stays_balanced() {
     for (nodes, targets) in CLUSTERS {
         for gone in [0, nodes / 2] {
             let mut cluster = Cluster::new(nodes, mix(targets, 4), 0);
-            cluster.rest();
+            cluster.converge();
             let before = cluster.owners();
             let share = cluster.loads()[&name(gone)] as f64 * nodes as f64
                 / cluster.keys.values().sum::<u64>() as f64;
             cluster.nodes.retain(|node| *node != name(gone));
-            cluster.rest();
+            cluster.converge();
             let moved = cluster.moved_since(&before, nodes);
             // If one key exceeds a share, its new owner has to give up a share of its own.
             let mean = cluster.keys.values().sum::<u64>() / nodes as u64;
@@ -281,7 +292,11 @@ fn removing_a_node_moves_little_and_stays_balanced() {
                 "{nodes} nodes, {targets} targets without {gone}: {moved} shares moved, the node held \
                  {share}"
             );
-            assert!(cluster.worst() <= 1.0, "{nodes} nodes, {targets} targets: {}", cluster.worst());
+            assert!(
+                cluster.worst_load_ratio() <= 1.0,
+                "{nodes} nodes, {targets} targets: {}",
+                cluster.worst_load_ratio()
+            );
         }
     }
 }
@@ -290,7 +305,7 @@ fn removing_a_node_moves_little_and_stays_balanced() {
 fn forecast_matches_actual_moves() {
     for (add, remove) in [(2, None), (0, Some(3)), (1, Some(0))] {
         let mut cluster = Cluster::new(10, mix(5_000, 5), 0);
-        cluster.rest();
+        cluster.converge();
         let reports: Vec<_> = cluster.nodes.iter().cloned().zip(cluster.reports(usize::MAX)).collect();
         let (added, removed): (Vec<_>, Vec<_>) =
             ((10..10 + add).map(name).collect(), remove.map(name).into_iter().collect());
@@ -298,12 +313,12 @@ fn forecast_matches_actual_moves() {
         let before = cluster.owners();
         cluster.nodes =
             sorted(cluster.nodes.iter().filter(|node| !removed.contains(node)).cloned().chain(added));
-        cluster.rest();
-        let real: BTreeSet<_> =
+        cluster.converge();
+        let actual: BTreeSet<_> =
             cluster.owners().into_iter().filter(|(key, owner)| before[key] != *owner).collect();
-        let told: BTreeSet<_> = forecast.moves.iter().map(|step| (step.key, step.to.clone())).collect();
-        assert_eq!(told, real);
-        assert!(!real.is_empty());
+        let predicted: BTreeSet<_> = forecast.moves.iter().map(|step| (step.key, step.to.clone())).collect();
+        assert_eq!(predicted, actual);
+        assert!(!actual.is_empty());
         let loads: BTreeMap<_, _> =
             forecast.after.into_iter().map(|(node, (_, load))| (node, load)).collect();
         assert_eq!(loads, cluster.loads());
@@ -313,40 +328,42 @@ fn forecast_matches_actual_moves() {
 #[test]
 fn proposal_prefers_table_then_backup_then_ring() {
     let mut cluster = Cluster::new(10, mix(5_000, 6), 0);
-    cluster.rest();
-    let (_, places) = cluster.table.domains().next().unwrap();
-    let (key, place) = places.iter().next().unwrap();
-    let (node, backup) =
-        (&cluster.table.nodes()[place.node as usize], &cluster.table.nodes()[place.backup as usize]);
-    let among = |nodes: &[&Name]| {
+    cluster.converge();
+    let (_, assignments) = cluster.table.domains().next().unwrap();
+    let (key, assignment) = assignments.iter().next().unwrap();
+    let (node, backup) = (
+        &cluster.table.nodes()[assignment.node as usize],
+        &cluster.table.nodes()[assignment.backup as usize],
+    );
+    let proposal_for = |nodes: &[&Name]| {
         Proposal::new(Ring::new(nodes.iter().map(|name| Name::clone(name))), &cluster.zones, &cluster.table)
     };
     let other = cluster.nodes.iter().find(|name| *name != node && *name != backup).unwrap();
     let owner = |proposal: &Proposal| {
         (proposal.owner_name(&domain(), *key).unwrap().clone(), proposal.basis(&domain(), *key))
     };
-    assert_eq!(owner(&among(&[node, backup, other])), (node.clone(), Basis::Table));
-    assert_eq!(owner(&among(&[backup, other])), (backup.clone(), Basis::Backup));
-    assert_eq!(owner(&among(&[other])), (other.clone(), Basis::Ring));
-    assert_eq!(among(&[node]).basis("another.domain", *key), Basis::Ring);
+    assert_eq!(owner(&proposal_for(&[node, backup, other])), (node.clone(), Basis::Table));
+    assert_eq!(owner(&proposal_for(&[backup, other])), (backup.clone(), Basis::Backup));
+    assert_eq!(owner(&proposal_for(&[other])), (other.clone(), Basis::Ring));
+    assert_eq!(proposal_for(&[node]).basis("another.domain", *key), Basis::Ring);
 }
 
 #[test]
 fn no_plan_without_weights_or_second_node() {
     let mut cluster = Cluster::new(1, mix(100, 1), 0);
     let planned = |cluster: &Cluster, reports: &[Report]| {
-        plan(&cluster.proposal(), &cluster.table, reports, "", &mut Memory::default())
+        plan(&cluster.proposal(), &cluster.table, reports, "", &mut PlannerState::default())
     };
-    assert!(planned(&cluster, &cluster.reports(HEAVIEST)).is_none());
+    assert!(planned(&cluster, &cluster.reports(MAX_REPORTED_KEYS)).is_none());
     cluster.nodes = sorted((0..3).map(name));
-    let mut reports = cluster.reports(HEAVIEST);
+    let mut reports = cluster.reports(MAX_REPORTED_KEYS);
     assert!(planned(&cluster, &reports).is_some());
     reports.iter_mut().flat_map(|report| &mut report.keys).for_each(|key| key.weight = None);
     assert!(planned(&cluster, &reports).is_none());
 }
 
 /// Returns the proposed owner of each replica of each key.
-fn copies(proposal: &Proposal, keys: &[u64], ranks: u32) -> Vec<Vec<Option<Name>>> {
+fn replicas(proposal: &Proposal, keys: &[u64], ranks: u32) -> Vec<Vec<Option<Name>>> {
     let owner = |key: u64, rank: u32| proposal.owner_name(&domain_of_rank(&domain(), rank), key).cloned();
     keys.iter().map(|key| (0..ranks).map(|rank| owner(*key, rank)).collect()).collect()
 }
@@ -361,10 +378,10 @@ fn replicas_are_on_different_nodes_and_zones() {
     let zones = (0..9).map(|index| (name(index), Name::from(format!("zone-{}", index % 3)))).collect();
     let proposal = Proposal::new(Ring::new(nodes.clone()), &zones, &Table::default());
     let mut loads: BTreeMap<Name, usize> = BTreeMap::new();
-    for copies in copies(&proposal, &keys(), 3) {
-        let zones: BTreeSet<&Name> = copies.iter().map(|owner| &zones[owner.as_ref().unwrap()]).collect();
-        assert_eq!(zones.len(), 3, "{copies:?}");
-        copies.into_iter().for_each(|owner| *loads.entry(owner.unwrap()).or_default() += 1);
+    for replicas in replicas(&proposal, &keys(), 3) {
+        let zones: BTreeSet<&Name> = replicas.iter().map(|owner| &zones[owner.as_ref().unwrap()]).collect();
+        assert_eq!(zones.len(), 3, "{replicas:?}");
+        replicas.into_iter().for_each(|owner| *loads.entry(owner.unwrap()).or_default() += 1);
     }
     let mean = 3 * 2_000 / 9;
     assert!(loads.values().all(|load| (mean * 7 / 10..=mean * 13 / 10).contains(load)), "{loads:?}");
@@ -372,26 +389,26 @@ fn replicas_are_on_different_nodes_and_zones() {
     // owner.
     let crowded = Proposal::new(Ring::new(nodes[..2].to_vec()), &zones, &Table::default());
     assert!(
-        copies(&crowded, &keys(), 3)
+        replicas(&crowded, &keys(), 3)
             .iter()
-            .all(|copies| copies[0] != copies[1] && copies[1].is_some() && copies[2].is_none())
+            .all(|replicas| replicas[0] != replicas[1] && replicas[1].is_some() && replicas[2].is_none())
     );
 }
 
 #[test]
 fn removing_a_node_moves_few_other_replicas() {
     let nodes = sorted((0..10).map(name));
-    let among = |nodes: &[Name]| {
-        copies(&Proposal::new(Ring::new(nodes.to_vec()), &BTreeMap::new(), &Table::default()), &keys(), 2)
+    let proposal_for = |nodes: &[Name]| {
+        replicas(&Proposal::new(Ring::new(nodes.to_vec()), &BTreeMap::new(), &Table::default()), &keys(), 2)
     };
-    let (before, after) = (among(&nodes), among(&nodes[1..]));
+    let (before, after) = (proposal_for(&nodes), proposal_for(&nodes[1..]));
     let gone = &nodes[0];
     let changed = |one: &[Option<Name>], other: &[Option<Name>]| {
         one.iter().zip(other).filter(|(one, other)| one != other).count()
     };
     let moved: usize = before.iter().zip(&after).map(|(one, other)| changed(one, other)).sum();
-    let its_own: usize = before.iter().flatten().filter(|owner| owner.as_ref() == Some(gone)).count();
-    assert!(moved < its_own * 13 / 10, "{moved} replicas moved, the node held {its_own}");
+    let own_replicas: usize = before.iter().flatten().filter(|owner| owner.as_ref() == Some(gone)).count();
+    assert!(moved < own_replicas * 13 / 10, "{moved} replicas moved, the node held {own_replicas}");
 }
 
 #[test]
@@ -400,33 +417,34 @@ fn planner_keeps_replicas_on_different_nodes() {
     let nodes = sorted((0..6).map(name));
     let weights = mix(600, 3);
     let mut table = Table::default();
-    let mut memory = Memory::default();
+    let mut planner_state = PlannerState::default();
     for _ in 0..ROUNDS {
         let proposal = Proposal::new(Ring::new(nodes.clone()), &BTreeMap::new(), &table);
-        let mut held: BTreeMap<&Name, Vec<Weighed>> = nodes.iter().map(|name| (name, Vec::new())).collect();
+        let mut held: BTreeMap<&Name, Vec<WeightedKey>> =
+            nodes.iter().map(|name| (name, Vec::new())).collect();
         for (key, weight) in &weights {
             for domain in [domain(), Name::from(&*ranked)] {
                 let owner = proposal.owner_name(&domain, *key).unwrap();
-                held.get_mut(owner).unwrap().push(Weighed {
+                held.get_mut(owner).unwrap().push(WeightedKey {
                     domain,
                     key: *key,
                     weight: Some(*weight),
-                    settled: true,
+                    is_proposed_owner: true,
                     zone: None,
                 });
             }
         }
         let reports: Vec<_> =
-            held.into_values().map(|keys| Report::new(&table, 0, None, keys, HEAVIEST)).collect();
+            held.into_values().map(|keys| Report::new(&table, 0, None, keys, MAX_REPORTED_KEYS)).collect();
         let loads: Vec<u64> = reports.iter().map(Report::load).collect();
-        let plan = plan(&proposal, &table, &reports, "", &mut memory).unwrap();
+        let plan = plan(&proposal, &table, &reports, "", &mut planner_state).unwrap();
         if plan.moved == 0 {
             let mean = loads.iter().sum::<u64>() / 6;
             assert!(loads.iter().all(|load| load * 100 <= mean * 115), "{loads:?}");
             assert!(
-                copies(&proposal, &weights.keys().copied().collect::<Vec<_>>(), 2)
+                replicas(&proposal, &weights.keys().copied().collect::<Vec<_>>(), 2)
                     .iter()
-                    .all(|copies| copies[0] != copies[1])
+                    .all(|replicas| replicas[0] != replicas[1])
             );
             return;
         }

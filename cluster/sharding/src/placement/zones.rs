@@ -7,13 +7,13 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 
 use super::loads::Loads;
-use super::table::{HEAVY_PART, MAX_PLACES};
-use super::{Memory, Proposal};
+use super::table::{HEAVY_DIVISOR, MAX_ASSIGNMENTS};
+use super::{PlannerState, Proposal};
 
 /// The number of nodes in a key's zone to try, starting with those that hold the least in-zone load.
-const OFFERS: usize = 4;
+const MAX_CANDIDATES: usize = 4;
 
-pub(super) fn bring_home(loads: &mut Loads<'_>, proposal: &Proposal, memory: &Memory) {
+pub(super) fn move_to_own_zones(loads: &mut Loads<'_>, proposal: &Proposal, planner_state: &PlannerState) {
     if loads.items.iter().all(|item| item.zone.is_none()) {
         return;
     }
@@ -21,13 +21,13 @@ pub(super) fn bring_home(loads: &mut Loads<'_>, proposal: &Proposal, memory: &Me
     for (node, zone) in (0..loads.loads.len()).filter_map(|node| Some((node, proposal.zone(node)?))) {
         zones.entry(zone).or_default().push(node);
     }
-    let mut exchange = Exchange::new(loads, proposal, memory);
-    let mut guests: Vec<_> = exchange.guests.iter().flatten().copied().collect();
-    guests.sort_unstable_by_key(|guest| Reverse(*guest));
-    for (_, item) in guests {
+    let mut exchange = Exchange::new(loads, proposal, planner_state);
+    let mut out_of_zone: Vec<_> = exchange.out_of_zone.iter().flatten().copied().collect();
+    out_of_zone.sort_unstable_by_key(|foreign_item| Reverse(*foreign_item));
+    for (_, item) in out_of_zone {
         let nodes = exchange.loads.items[item].zone.and_then(|zone| zones.get(zone));
-        if let Some(nodes) = nodes.filter(|_| exchange.is_guest(item)) {
-            exchange.offer(item, nodes);
+        if let Some(nodes) = nodes.filter(|_| exchange.is_out_of_zone(item)) {
+            exchange.try_move(item, nodes);
         }
     }
 }
@@ -35,102 +35,112 @@ pub(super) fn bring_home(loads: &mut Loads<'_>, proposal: &Proposal, memory: &Me
 struct Exchange<'a, 'b> {
     loads: &'a mut Loads<'b>,
     proposal: &'a Proposal,
-    memory: &'a Memory,
+    planner_state: &'a PlannerState,
     goal: RangeInclusive<u64>,
     /// Each node's items that are not from its zone, ordered by weight.
-    guests: Vec<BTreeSet<(u64, usize)>>,
-    guest_loads: Vec<u64>,
+    out_of_zone: Vec<BTreeSet<(u64, usize)>>,
+    out_of_zone_loads: Vec<u64>,
     /// The number of each node's items that may need a table entry.
-    places: Vec<usize>,
+    table_entries: Vec<usize>,
 }
 
 impl<'a, 'b> Exchange<'a, 'b> {
-    fn new(loads: &'a mut Loads<'b>, proposal: &'a Proposal, memory: &'a Memory) -> Self {
+    fn new(loads: &'a mut Loads<'b>, proposal: &'a Proposal, planner_state: &'a PlannerState) -> Self {
         let nodes = loads.loads.len();
         let mut this = Self {
             goal: loads.goal(),
             loads,
             proposal,
-            memory,
-            guests: vec![BTreeSet::new(); nodes],
-            guest_loads: vec![0; nodes],
-            places: vec![0; nodes],
+            planner_state,
+            out_of_zone: vec![BTreeSet::new(); nodes],
+            out_of_zone_loads: vec![0; nodes],
+            table_entries: vec![0; nodes],
         };
-        (0..this.loads.items.len()).for_each(|item| this.note(item));
+        (0..this.loads.items.len()).for_each(|item| this.track(item));
         this
     }
 
     /// Returns whether an item is outside its zone and may move. Unmeasured keys stay, because they may be
     /// giants.
-    fn is_guest(&self, item: usize) -> bool {
+    fn is_out_of_zone(&self, item: usize) -> bool {
         let item = &self.loads.items[item];
         item.measured && (item.zone.is_none() || item.zone != self.proposal.zone(item.node))
     }
 
-    fn offer(&mut self, item: usize, nodes: &[usize]) {
+    fn try_move(&mut self, item: usize, nodes: &[usize]) {
         let loads = &*self.loads;
         let from = loads.items[item].node;
-        if !loads.may_trade(from) {
+        if !loads.may_move_keys(from) {
             return;
         }
-        let takes = |to: &usize| loads.may_trade(*to) && loads.accepts(*to, &loads.items[item], self.memory);
-        let mut nodes: Vec<usize> = nodes.iter().copied().filter(takes).collect();
-        nodes.sort_unstable_by_key(|to| (loads.loads[*to] - self.guest_loads[*to], *to));
-        let found = nodes.into_iter().take(OFFERS).find_map(|to| Some((to, self.in_return(item, to)?)));
-        if let Some((to, back)) = found {
+        let accepts = |to: &usize| {
+            loads.may_move_keys(*to) && loads.accepts(*to, &loads.items[item], self.planner_state)
+        };
+        let mut nodes: Vec<usize> = nodes.iter().copied().filter(accepts).collect();
+        nodes.sort_unstable_by_key(|to| (loads.loads[*to] - self.out_of_zone_loads[*to], *to));
+        let found = nodes
+            .into_iter()
+            .take(MAX_CANDIDATES)
+            .find_map(|to| Some((to, self.select_returned_items(item, to)?)));
+        if let Some((to, returned)) = found {
             self.transfer(item, to);
-            back.into_iter().for_each(|item| self.transfer(item, from));
+            returned.into_iter().for_each(|item| self.transfer(item, from));
         }
     }
 
     /// Selects the items that `to` returns in exchange for an item, so that both loads stay near a share or
     /// between their current values.
-    fn in_return(&self, item: usize, to: usize) -> Option<Vec<usize>> {
+    fn select_returned_items(&self, item: usize, to: usize) -> Option<Vec<usize>> {
         let loads = &*self.loads;
         let item = &loads.items[item];
-        let (here, there) = (loads.loads[item.node], loads.loads[to]);
-        let (least, most) = (here.min(there).min(*self.goal.start()), here.max(there).max(*self.goal.end()));
-        let owed = item.weight.saturating_sub((most - there).min(here - least));
-        let limit = item.weight + (most - here).min(there - least);
-        if owed > self.guest_loads[to] {
+        let (source_load, target_load) = (loads.loads[item.node], loads.loads[to]);
+        let (min, max) = (
+            source_load.min(target_load).min(*self.goal.start()),
+            source_load.max(target_load).max(*self.goal.end()),
+        );
+        let min_returned = item.weight.saturating_sub((max - target_load).min(source_load - min));
+        let limit = item.weight + (max - source_load).min(target_load - min);
+        if min_returned > self.out_of_zone_loads[to] {
             return None;
         }
-        let mut back = Vec::new();
-        let mut given = 0;
+        let mut returned = Vec::new();
+        let mut returned_weight = 0;
         let mut below = (limit + 1, 0);
-        while given < owed {
-            let fits =
-                |(_, guest): &&(u64, usize)| loads.accepts(item.node, &loads.items[*guest], self.memory);
-            let &(weight, guest) = self.guests[to].range(..below).rev().find(fits)?;
-            back.push(guest);
-            given += weight;
-            below = (weight, guest).min((limit - given + 1, 0));
+        while returned_weight < min_returned {
+            let fits = |(_, foreign_item): &&(u64, usize)| {
+                loads.accepts(item.node, &loads.items[*foreign_item], self.planner_state)
+            };
+            let &(weight, foreign_item) = self.out_of_zone[to].range(..below).rev().find(fits)?;
+            returned.push(foreign_item);
+            returned_weight += weight;
+            below = (weight, foreign_item).min((limit - returned_weight + 1, 0));
         }
         // Keys that do not fit in the table would return to their ring positions.
-        let room = MAX_PLACES / self.places.len();
-        (self.places[to] < room && self.places[item.node] + back.len() <= room).then_some(back)
+        let capacity = MAX_ASSIGNMENTS / self.table_entries.len();
+        (self.table_entries[to] < capacity && self.table_entries[item.node] + returned.len() <= capacity)
+            .then_some(returned)
     }
 
-    fn needs_place(&self, index: usize) -> bool {
+    fn needs_table_entry(&self, index: usize) -> bool {
         let item = &self.loads.items[index];
-        item.weight >= self.goal.start() / HEAVY_PART || !item.is_at_home_by(self.proposal.ring())
+        item.weight >= self.goal.start() / HEAVY_DIVISOR || !item.is_on_ring_owner(self.proposal.ring())
     }
 
     fn transfer(&mut self, index: usize, to: usize) {
         let item = &self.loads.items[index];
-        self.guests[item.node].remove(&(item.weight, index));
-        self.guest_loads[item.node] -= item.weight;
-        self.places[item.node] -= usize::from(self.needs_place(index));
+        self.out_of_zone[item.node].remove(&(item.weight, index));
+        self.out_of_zone_loads[item.node] -= item.weight;
+        self.table_entries[item.node] -= usize::from(self.needs_table_entry(index));
         self.loads.transfer(index, to);
-        self.note(index);
+        self.track(index);
     }
 
-    fn note(&mut self, index: usize) {
-        self.places[self.loads.items[index].node] += usize::from(self.needs_place(index));
-        if self.is_guest(index) {
+    fn track(&mut self, index: usize) {
+        self.table_entries[self.loads.items[index].node] += usize::from(self.needs_table_entry(index));
+        if self.is_out_of_zone(index) {
             let item = &self.loads.items[index];
-            self.guests[item.node].insert((item.weight, index));
-            self.guest_loads[item.node] += item.weight;
+            self.out_of_zone[item.node].insert((item.weight, index));
+            self.out_of_zone_loads[item.node] += item.weight;
         }
     }
 }

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::state::{Name, QuorumReport};
-use super::timing::REPLY_PAUSE_MS;
+use super::timing::MIN_REPORT_INTERVAL_MS;
 
 /// The state for one incarnation of a peer.
 #[derive(Debug)]
 pub(super) struct Contact {
     pub(super) generation: u64,
     /// The peer's last report number that this node acknowledges.
-    pub(super) heard: u64,
+    pub(super) acknowledged: u64,
     /// The peer's last report number.
     pub(super) number: u64,
     /// When this node sent the last number that the peer echoed. The peer was in contact at or after that
@@ -20,27 +20,27 @@ pub(super) struct Contact {
     pub(super) version: u64,
     lost: BTreeSet<(Name, u64)>,
     /// Whether the peer is waiting for a first response.
-    unanswered: bool,
+    awaiting_response: bool,
     /// When the last report was sent to it.
     sent_ms: Option<u64>,
     /// The version of this node's state last sent to the peer. `known` is the version that the peer has.
-    told: u64,
-    known: u64,
+    sent_version: u64,
+    peer_known_version: u64,
 }
 
 impl Contact {
     pub(super) fn new(generation: u64) -> Self {
         Self {
             generation,
-            heard: 0,
+            acknowledged: 0,
             number: 0,
             echoed_ms: None,
             version: 0,
             lost: BTreeSet::new(),
-            unanswered: false,
+            awaiting_response: false,
             sent_ms: None,
-            told: 0,
-            known: 0,
+            sent_version: 0,
+            peer_known_version: 0,
         }
     }
 
@@ -48,31 +48,38 @@ impl Contact {
     /// for a response or lacks the current version.
     pub(super) fn is_due(&self, all: bool, version: u64, now_ms: u64) -> bool {
         let Some(sent_ms) = self.sent_ms else { return true };
-        let news = self.told != version;
-        all || self.waits(now_ms) || (news && now_ms.saturating_sub(sent_ms) >= REPLY_PAUSE_MS)
+        let changed = self.sent_version != version;
+        all || self.needs_response(now_ms)
+            || (changed && now_ms.saturating_sub(sent_ms) >= MIN_REPORT_INTERVAL_MS)
     }
 
     /// Returns whether the peer is waiting for a first response and was not sent a report just now.
-    pub(super) fn waits(&self, now_ms: u64) -> bool {
-        self.unanswered && self.sent_ms.is_none_or(|sent_ms| now_ms.saturating_sub(sent_ms) >= REPLY_PAUSE_MS)
+    pub(super) fn needs_response(&self, now_ms: u64) -> bool {
+        self.awaiting_response
+            && self.sent_ms.is_none_or(|sent_ms| now_ms.saturating_sub(sent_ms) >= MIN_REPORT_INTERVAL_MS)
     }
 
     /// Records an outgoing report. Returns whether it must include the state of this version.
-    pub(super) fn sending(&mut self, version: u64, now_ms: u64) -> bool {
-        self.unanswered = false;
+    pub(super) fn record_sent(&mut self, version: u64, now_ms: u64) -> bool {
+        self.awaiting_response = false;
         self.sent_ms = Some(now_ms);
-        self.told = version;
-        self.known != version
+        self.sent_version = version;
+        self.peer_known_version != version
     }
 
     /// Records a report with a new number. `echoed_ms` is when this node sent the number that the report
     /// echoes.
-    pub(super) fn take(&mut self, report: &QuorumReport, echoed_ms: Option<u64>, held_for_lost: bool) {
-        self.unanswered = self.number == 0 || report.heard == 0;
+    pub(super) fn record_received(
+        &mut self,
+        report: &QuorumReport,
+        echoed_ms: Option<u64>,
+        considered_lost: bool,
+    ) {
+        self.awaiting_response = self.number == 0 || report.heard == 0;
         self.number = report.number;
-        self.known = report.known;
-        if !held_for_lost {
-            self.heard = report.number;
+        self.peer_known_version = report.known;
+        if !considered_lost {
+            self.acknowledged = report.number;
         }
         if echoed_ms.is_some() && echoed_ms >= self.echoed_ms {
             self.echoed_ms = echoed_ms;
@@ -86,7 +93,7 @@ impl Contact {
     }
 
     /// Returns whether the peer considered a process lost at some time in the last `bound_ms`.
-    pub(super) fn holds_for_lost(&self, process: &(Name, u64), now_ms: u64, bound_ms: u64) -> bool {
+    pub(super) fn considers_lost(&self, process: &(Name, u64), now_ms: u64, bound_ms: u64) -> bool {
         self.echoed_ms.is_some_and(|at| now_ms.saturating_sub(at) <= bound_ms) && self.lost.contains(process)
     }
 }

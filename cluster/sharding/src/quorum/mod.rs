@@ -24,7 +24,7 @@ pub use voters::Census;
 use voters::Electorate;
 
 /// The number of report numbers whose send times are kept. This covers several minutes, including responses.
-const REMEMBERED: usize = 1024;
+const MAX_SEND_TIMES: usize = 1024;
 
 /// A recipient of reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct Peer {
 #[derive(Debug)]
 pub struct Quorum {
     generation: u64,
-    born_ms: u64,
+    started_ms: u64,
     electorate: Electorate,
     contacts: BTreeMap<Name, Contact>,
     /// Losses that a majority has agreed on.
@@ -48,7 +48,7 @@ pub struct Quorum {
     sent: VecDeque<(u64, u64)>,
     number: u64,
     next_report_ms: u64,
-    told_lost: Vec<(Name, u64)>,
+    reported_lost: Vec<(Name, u64)>,
     mutant: Option<Mutant>,
 }
 
@@ -57,14 +57,14 @@ impl Quorum {
     pub fn new(me: Name, generation: u64, now_ms: u64) -> Self {
         Self {
             generation,
-            born_ms: now_ms,
+            started_ms: now_ms,
             electorate: Electorate::new(me, generation),
             contacts: BTreeMap::new(),
             agreed: BTreeSet::new(),
             sent: VecDeque::new(),
             number: 0,
             next_report_ms: 0,
-            told_lost: Vec::new(),
+            reported_lost: Vec::new(),
             mutant: None,
         }
     }
@@ -75,7 +75,7 @@ impl Quorum {
     }
 
     /// Returns whether this node may leave: it is not a voter, and a majority of the voters know that.
-    pub fn may_go(&self) -> bool {
+    pub fn may_leave(&self) -> bool {
         self.electorate.is_released()
     }
 
@@ -83,15 +83,15 @@ impl Quorum {
     /// losses have changed, otherwise those waiting for an update. `peers` are all known processes that have
     /// not left, and `lost` are those that this node considers lost.
     pub fn report(&mut self, now_ms: u64, peers: &[Peer], lost: &[(Name, u64)]) -> Vec<(Name, QuorumReport)> {
-        let lost: Vec<_> = lost.iter().cloned().chain(self.unknown(now_ms, peers)).collect();
-        let news = self.told_lost != lost;
-        let all = news || now_ms >= self.next_report_ms;
+        let lost: Vec<_> = lost.iter().cloned().chain(self.unknown_losses(now_ms, peers)).collect();
+        let changed = self.reported_lost != lost;
+        let all = changed || now_ms >= self.next_report_ms;
         if all {
             self.next_report_ms = now_ms.saturating_add(REPORT_MS);
-            self.told_lost = lost;
+            self.reported_lost = lost;
         }
         if all {
-            self.keep_contacts(peers);
+            self.sync_contacts(peers);
         }
         let due: Vec<Name> = self
             .contacts
@@ -102,26 +102,26 @@ impl Quorum {
         if due.is_empty() {
             return Vec::new();
         }
-        self.count_up(now_ms);
+        self.advance_number(now_ms);
         due.into_iter().filter_map(|name| self.report_for(name, now_ms)).collect()
     }
 
     /// Returns the response for a peer that this node has just heard from for the first time.
-    pub fn answer(&mut self, now_ms: u64, name: &Name) -> Option<QuorumReport> {
-        self.contacts.get(name).filter(|contact| contact.waits(now_ms))?;
-        self.count_up(now_ms);
+    pub fn first_response(&mut self, now_ms: u64, name: &Name) -> Option<QuorumReport> {
+        self.contacts.get(name).filter(|contact| contact.needs_response(now_ms))?;
+        self.advance_number(now_ms);
         self.report_for(name.clone(), now_ms).map(|(_, report)| report)
     }
 
-    fn count_up(&mut self, now_ms: u64) {
+    fn advance_number(&mut self, now_ms: u64) {
         self.number += 1;
         self.sent.push_back((self.number, now_ms));
-        if self.sent.len() > REMEMBERED {
+        if self.sent.len() > MAX_SEND_TIMES {
             self.sent.pop_front();
         }
     }
 
-    fn keep_contacts(&mut self, peers: &[Peer]) {
+    fn sync_contacts(&mut self, peers: &[Peer]) {
         let known: BTreeSet<&Name> = peers.iter().map(|peer| &peer.name).collect();
         let gone: Vec<Name> = self.contacts.keys().filter(|name| !known.contains(name)).cloned().collect();
         for name in gone {
@@ -136,8 +136,8 @@ impl Quorum {
     /// Returns the processes that peers report as lost and that this node does not know, because it joined
     /// later or saw them leave. This node has not heard from them either. A voter that has just restarted
     /// reports none, because it does not know what its previous incarnation heard.
-    fn unknown(&self, now_ms: u64, peers: &[Peer]) -> BTreeSet<(Name, u64)> {
-        if self.electorate.had_former_life() && now_ms.saturating_sub(self.born_ms) < SILENCE_MS {
+    fn unknown_losses(&self, now_ms: u64, peers: &[Peer]) -> BTreeSet<(Name, u64)> {
+        if self.electorate.has_earlier_incarnation() && now_ms.saturating_sub(self.started_ms) < SILENCE_MS {
             return BTreeSet::new();
         }
         let known = |(name, generation): &(Name, u64)| {
@@ -150,15 +150,15 @@ impl Quorum {
     fn report_for(&mut self, name: Name, now_ms: u64) -> Option<(Name, QuorumReport)> {
         let version = self.electorate.version();
         let contact = self.contacts.get_mut(&name)?;
-        let carries_state = contact.sending(version, now_ms);
+        let carries_state = contact.record_sent(version, now_ms);
         let report = QuorumReport {
             to: contact.generation,
             number: self.number,
-            heard: contact.heard,
+            heard: contact.acknowledged,
             version,
             state: if carries_state { self.electorate.state().cloned() } else { None },
             known: contact.version,
-            lost: self.told_lost.clone(),
+            lost: self.reported_lost.clone(),
         };
         Some((name, report))
     }
@@ -174,7 +174,7 @@ impl Quorum {
     }
 
     /// Handles a peer's report. The report is not acknowledged while this node considers the sender lost.
-    pub fn receive(&mut self, now_ms: u64, from: &Peer, report: QuorumReport, held_for_lost: bool) {
+    pub fn receive(&mut self, now_ms: u64, from: &Peer, report: QuorumReport, considered_lost: bool) {
         if report.to != self.generation {
             return;
         }
@@ -183,7 +183,7 @@ impl Quorum {
         if report.number <= contact.number {
             return;
         }
-        contact.take(&report, echoed_ms, held_for_lost);
+        contact.record_received(&report, echoed_ms, considered_lost);
         match report.state {
             Some(state) => {
                 contact.version = report.version;
@@ -198,8 +198,8 @@ impl Quorum {
     }
 
     /// Returns the last number received from `name`. Messages to that peer carry it as proof of their age.
-    pub fn heard(&self, name: &str) -> u64 {
-        self.contacts.get(name).map_or(0, |contact| contact.heard)
+    pub fn last_received(&self, name: &str) -> u64 {
+        self.contacts.get(name).map_or(0, |contact| contact.acknowledged)
     }
 
     /// Returns whether a message that echoes this report number is recent enough to accept.
@@ -217,7 +217,7 @@ impl Quorum {
         if self.mutant == Some(Mutant::NoLease) {
             return u64::MAX;
         }
-        let sets = self.electorate.in_force();
+        let sets = self.electorate.sets_in_force();
         let bounds = sets
             .iter()
             .map(|set| self.heard_by_majority(set, now_ms).map_or(0, |at| at.saturating_add(LEASE_MS)));
@@ -226,8 +226,8 @@ impl Quorum {
 
     /// Returns whether this node may work. A node that is not working resumes only with half a lease left, so
     /// that echoes delayed by a partition do not start work that must stop again immediately.
-    pub fn may_work(&self, now_ms: u64, works: bool) -> bool {
-        let needed_ms = if works { 0 } else { LEASE_MS / 2 };
+    pub fn may_work(&self, now_ms: u64, is_working: bool) -> bool {
+        let needed_ms = if is_working { 0 } else { LEASE_MS / 2 };
         self.lease_ms(now_ms) > now_ms.saturating_add(needed_ms)
     }
 
@@ -240,7 +240,10 @@ impl Quorum {
 
     fn size(&self, set: &Nodes) -> usize {
         if self.mutant == Some(Mutant::CrashShrinks) {
-            return set.keys().filter(|name| !self.told_lost.iter().any(|(lost, _)| lost == *name)).count();
+            return set
+                .keys()
+                .filter(|name| !self.reported_lost.iter().any(|(lost, _)| lost == *name))
+                .count();
         }
         set.len()
     }
@@ -257,7 +260,7 @@ impl Quorum {
 
     /// Returns the subset of `lost` that a majority also considers lost.
     pub fn agreed(&mut self, now_ms: u64, lost: &[(Name, u64)]) -> BTreeSet<(Name, u64)> {
-        if self.mutant == Some(Mutant::LossOfOneSuffices) {
+        if self.mutant == Some(Mutant::UnilateralLoss) {
             return lost.iter().cloned().collect();
         }
         let may_work = self.lease_ms(now_ms) > now_ms;
@@ -271,28 +274,28 @@ impl Quorum {
     }
 
     fn is_agreed(&self, now_ms: u64, process: &(Name, u64), bound_ms: u64) -> bool {
-        let says = |name: &Name| {
+        let agrees = |name: &Name| {
             self.electorate.is_me(name)
                 || self
                     .contacts
                     .get(name)
-                    .is_some_and(|contact| contact.holds_for_lost(process, now_ms, bound_ms))
+                    .is_some_and(|contact| contact.considers_lost(process, now_ms, bound_ms))
         };
-        let sets = self.electorate.for_losses(now_ms);
+        let sets = self.electorate.sets_for_losses(now_ms);
         !sets.is_empty()
             && sets.iter().all(|set| {
-                set.keys().filter(|name| self.electorate.counts(name) && says(name)).count()
+                set.keys().filter(|name| self.electorate.counts(name) && agrees(name)).count()
                     > self.size(set) / 2
             })
     }
 
     /// Founds an electorate from the given nodes. Only the designated founder may call this.
-    pub fn found(&mut self, wall_ms: u64, nodes: Nodes) {
-        self.electorate.found(wall_ms, nodes);
+    pub fn bootstrap(&mut self, wall_ms: u64, nodes: Nodes) {
+        self.electorate.bootstrap(wall_ms, nodes);
     }
 
     /// Maintains the electorate: commits accepted changes and proposes new ones.
-    pub fn govern(&mut self, now_ms: u64, census: &Census) {
+    pub fn maintain_electorate(&mut self, now_ms: u64, census: &Census) {
         let present = |name: &Name| {
             self.contacts
                 .get(name)
@@ -301,10 +304,10 @@ impl Quorum {
         };
         let others_present: BTreeSet<Name> =
             self.contacts.keys().filter(|name| present(name)).cloned().collect();
-        if self.mutant == Some(Mutant::ChangesAskNobody) {
-            return self.electorate.impose(now_ms, census, &others_present);
+        if self.mutant == Some(Mutant::UnilateralChange) {
+            return self.electorate.force_change(now_ms, census, &others_present);
         }
-        self.electorate.govern(now_ms, census, &others_present);
+        self.electorate.maintain(now_ms, census, &others_present);
     }
 }
 

@@ -6,9 +6,9 @@ pub(crate) enum Mutant {
     /// A node continues scraping without a quorum.
     NoLease,
     /// A node frees the keys of a peer that it considers lost without the agreement of other nodes.
-    LossOfOneSuffices,
+    UnilateralLoss,
     /// Crashes shrink the electorate.
     CrashShrinks,
     /// A node applies a change of the electorate without the agreement of other nodes.
-    ChangesAskNobody,
+    UnilateralChange,
 }

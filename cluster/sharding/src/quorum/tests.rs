@@ -37,26 +37,26 @@ impl Cluster {
         names.iter().for_each(|name| cluster.start(name));
         let nodes: Nodes = cluster.nodes.iter().map(|(name, node)| (name.clone(), node.generation)).collect();
         let wall_ms = cluster.now_ms;
-        cluster.node(names[0]).quorum.found(wall_ms, nodes);
-        cluster.pass(2_000);
+        cluster.node(names[0]).quorum.bootstrap(wall_ms, nodes);
+        cluster.advance(2_000);
         cluster
     }
 
-    fn start(&mut self, who: &str) {
+    fn start(&mut self, node_name: &str) {
         let generation = self.now_ms + 1;
-        let quorum = Quorum::new(name(who), generation, self.now_ms);
+        let quorum = Quorum::new(name(node_name), generation, self.now_ms);
         self.nodes.insert(
-            name(who),
+            name(node_name),
             Node { quorum, generation, heard_ms: BTreeMap::new(), leaving: false, agreed: BTreeSet::new() },
         );
     }
 
-    fn node(&mut self, who: &str) -> &mut Node {
-        self.nodes.get_mut(who).unwrap()
+    fn node(&mut self, node_name: &str) -> &mut Node {
+        self.nodes.get_mut(node_name).unwrap()
     }
 
-    fn crash(&mut self, who: &str) {
-        self.nodes.remove(who);
+    fn crash(&mut self, node_name: &str) {
+        self.nodes.remove(node_name);
     }
 
     fn cut(&mut self, sides: &[&[&str]]) {
@@ -69,27 +69,27 @@ impl Cluster {
         }
     }
 
-    fn pass(&mut self, ms: u64) {
+    fn advance(&mut self, ms: u64) {
         let end = self.now_ms + ms;
         while self.now_ms < end {
             self.now_ms += STEP_MS;
             let names: Vec<Name> = self.nodes.keys().cloned().collect();
-            names.iter().for_each(|name| self.look(name));
+            names.iter().for_each(|name| self.tick(name));
         }
     }
 
-    fn look(&mut self, who: &Name) {
+    fn tick(&mut self, node_name: &Name) {
         let now_ms = self.now_ms;
-        let lost = self.lost(who);
-        let peers: Vec<Peer> = self.peers(who);
-        let census = self.census(who, &lost);
-        let node = self.nodes.get_mut(who).unwrap();
-        node.quorum.govern(now_ms, &census);
+        let lost = self.lost(node_name);
+        let peers: Vec<Peer> = self.peers(node_name);
+        let census = self.census(node_name, &lost);
+        let node = self.nodes.get_mut(node_name).unwrap();
+        node.quorum.maintain_electorate(now_ms, &census);
         node.agreed = node.quorum.agreed(now_ms, &lost);
         let sends = node.quorum.report(now_ms, &peers, &lost);
-        let from = Peer { name: who.clone(), generation: node.generation };
+        let from = Peer { name: node_name.clone(), generation: node.generation };
         for (to, report) in sends {
-            if !self.cut.contains(&(who.clone(), to.clone())) {
+            if !self.cut.contains(&(node_name.clone(), to.clone())) {
                 self.deliver(&from, &to, report);
             }
         }
@@ -102,26 +102,27 @@ impl Cluster {
         node.quorum.receive(now_ms, from, report, false);
     }
 
-    fn peers(&self, who: &Name) -> Vec<Peer> {
+    fn peers(&self, node_name: &Name) -> Vec<Peer> {
         let known = |name: &Name| {
-            self.nodes[who].heard_ms.contains_key(name) || !self.cut.contains(&(name.clone(), who.clone()))
+            self.nodes[node_name].heard_ms.contains_key(name)
+                || !self.cut.contains(&(name.clone(), node_name.clone()))
         };
-        let others = self.nodes.iter().filter(|(name, _)| *name != who && known(name));
+        let others = self.nodes.iter().filter(|(name, _)| *name != node_name && known(name));
         others.map(|(name, node)| Peer { name: name.clone(), generation: node.generation }).collect()
     }
 
     /// Returns the peers that a node has not heard from for `SILENCE_MS`, including crashed ones.
-    fn lost(&self, who: &Name) -> Vec<(Name, u64)> {
-        let node = &self.nodes[who];
+    fn lost(&self, node_name: &Name) -> Vec<(Name, u64)> {
+        let node = &self.nodes[node_name];
         let silent = node.heard_ms.iter().filter(|(_, at)| self.now_ms - **at >= SILENCE_MS);
         silent
             .map(|(name, _)| (name.clone(), self.nodes.get(name).map_or(0, |node| node.generation)))
             .collect()
     }
 
-    fn census(&self, who: &Name, lost: &[(Name, u64)]) -> Census {
+    fn census(&self, node_name: &Name, lost: &[(Name, u64)]) -> Census {
         let gone = |name: &Name| lost.iter().any(|(lost, _)| lost == name);
-        let met = |name: &Name| name == who || self.nodes[who].heard_ms.contains_key(name);
+        let met = |name: &Name| name == node_name || self.nodes[node_name].heard_ms.contains_key(name);
         let live = self.nodes.iter().filter(|(name, node)| !gone(name) && met(name) && !node.leaving);
         Census {
             present: live.map(|(name, node)| (name.clone(), node.generation)).collect(),
@@ -145,16 +146,16 @@ impl Cluster {
     }
 
     /// The electorate as a node knows it.
-    fn voters(&self, who: &str) -> Vec<&str> {
-        self.nodes[who]
+    fn voters(&self, node_name: &str) -> Vec<&str> {
+        self.nodes[node_name]
             .quorum
             .state()
             .map(|state| state.nodes.keys().map(|name| &**name).collect())
             .unwrap_or_default()
     }
 
-    fn agree(&self, who: &str, lost: &str) -> bool {
-        self.nodes[who].agreed.iter().any(|(name, _)| **name == *lost)
+    fn has_agreed_loss(&self, node_name: &str, lost: &str) -> bool {
+        self.nodes[node_name].agreed.iter().any(|(name, _)| **name == *lost)
     }
 }
 
@@ -171,8 +172,8 @@ fn minority_stops_before_majority_agrees_on_loss() {
     let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
     cluster.cut(&[&["a", "b"], &["c", "d", "e"]]);
     let mut stopped = None;
-    while !cluster.agree("c", "a") {
-        cluster.pass(STEP_MS);
+    while !cluster.has_agreed_loss("c", "a") {
+        cluster.advance(STEP_MS);
         if cluster.working() == ["c", "d", "e"] {
             stopped = stopped.or(Some(cluster.now_ms));
         } else {
@@ -180,19 +181,22 @@ fn minority_stops_before_majority_agrees_on_loss() {
         }
     }
     assert!(cluster.now_ms - stopped.unwrap() >= 1_000, "expected a safety margin");
-    cluster.pass(1_000);
-    assert!(cluster.agree("c", "b") && !cluster.agree("a", "c"), "the minority must not agree on any loss");
+    cluster.advance(1_000);
+    assert!(
+        cluster.has_agreed_loss("c", "b") && !cluster.has_agreed_loss("a", "c"),
+        "the minority must not agree on any loss"
+    );
     cluster.cut.clear();
-    cluster.pass(1_500);
+    cluster.advance(1_500);
     assert_eq!(cluster.working(), ["a", "b", "c", "d", "e"]);
-    assert!(!cluster.agree("c", "a"));
+    assert!(!cluster.has_agreed_loss("c", "a"));
 }
 
 #[test]
 fn even_split_stops_both_sides() {
     let mut cluster = Cluster::of(&["a", "b", "c", "d"]);
     cluster.cut(&[&["a", "b"], &["c", "d"]]);
-    cluster.pass(LEASE_MS + 1_000);
+    cluster.advance(LEASE_MS + 1_000);
     assert!(cluster.working().is_empty());
 }
 
@@ -200,7 +204,7 @@ fn even_split_stops_both_sides() {
 fn node_with_only_inbound_links_stops() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     cluster.cut.extend([(name("a"), name("b")), (name("a"), name("c"))]);
-    cluster.pass(LEASE_MS + 1_000);
+    cluster.advance(LEASE_MS + 1_000);
     assert_eq!(cluster.working(), ["b", "c"]);
 }
 
@@ -208,25 +212,25 @@ fn node_with_only_inbound_links_stops() {
 fn single_link_failure_causes_no_loss() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     cluster.cut(&[&["a"], &["b"]]);
-    cluster.pass(30_000);
+    cluster.advance(30_000);
     assert_eq!(cluster.working(), ["a", "b", "c"]);
-    assert!(!cluster.agree("b", "a"), "c can still reach a");
+    assert!(!cluster.has_agreed_loss("b", "a"), "c can still reach a");
 }
 
 #[test]
 fn crashed_voters_count_until_forgotten() {
     let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
     cluster.crash("e");
-    cluster.pass(60_000);
+    cluster.advance(60_000);
     cluster.crash("d");
-    cluster.pass(60_000);
+    cluster.advance(60_000);
     assert_eq!(cluster.voters("a"), ["a", "b", "c", "d", "e"]);
     assert_eq!(cluster.working(), ["a", "b", "c"]);
     cluster.forgotten.insert(name("e"));
-    cluster.pass(10_000);
+    cluster.advance(10_000);
     assert_eq!(cluster.voters("a"), ["a", "b", "c", "d"]);
     cluster.crash("c");
-    cluster.pass(60_000);
+    cluster.advance(60_000);
     assert!(cluster.working().is_empty(), "two of four is not a majority");
 }
 
@@ -236,16 +240,16 @@ fn graceful_leaves_shrink_electorate_to_one() {
     for leaver in ["a", "c"] {
         cluster.node(leaver).leaving = true;
     }
-    cluster.pass(4_000);
+    cluster.advance(4_000);
     assert_eq!(cluster.voters("b"), ["b", "d"], "expected a single change");
     cluster.crash("a");
     cluster.crash("c");
-    cluster.pass(30_000);
+    cluster.advance(30_000);
     assert_eq!(cluster.working(), ["b", "d"]);
     cluster.node("d").leaving = true;
-    cluster.pass(5_000);
+    cluster.advance(5_000);
     cluster.crash("d");
-    cluster.pass(30_000);
+    cluster.advance(30_000);
     assert_eq!(cluster.working(), ["b"]);
 }
 
@@ -255,10 +259,10 @@ fn new_nodes_work_immediately_and_become_voters() {
     for newcomer in ["d", "e", "f", "g", "h", "i"] {
         cluster.start(newcomer);
     }
-    cluster.pass(1_000);
+    cluster.advance(1_000);
     assert_eq!(cluster.working().len(), 9);
     for _ in 0..20 {
-        cluster.pass(500);
+        cluster.advance(500);
         assert_eq!(cluster.working().len(), 9, "an electorate change must not stop any node");
     }
     assert_eq!(cluster.voters("i").len(), 9);
@@ -271,10 +275,10 @@ fn new_nodes_do_not_give_minority_a_quorum() {
     for newcomer in ["d", "e", "f"] {
         cluster.start(newcomer);
     }
-    cluster.pass(60_000);
+    cluster.advance(60_000);
     assert_eq!(cluster.working(), ["b", "c"]);
     cluster.cut.clear();
-    cluster.pass(10_000);
+    cluster.advance(10_000);
     assert_eq!(cluster.voters("a").len(), 6);
 }
 
@@ -282,14 +286,14 @@ fn new_nodes_do_not_give_minority_a_quorum() {
 fn new_nodes_do_not_revive_lost_node() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     cluster.cut(&[&["c"], &["a", "b", "d", "e", "f"]]);
-    cluster.pass(8_000);
-    assert!(cluster.agree("a", "c"));
+    cluster.advance(8_000);
+    assert!(cluster.has_agreed_loss("a", "c"));
     for newcomer in ["d", "e", "f"] {
         cluster.start(newcomer);
     }
     for _ in 0..150 {
-        cluster.pass(STEP_MS);
-        assert!(cluster.agree("a", "c"));
+        cluster.advance(STEP_MS);
+        assert!(cluster.has_agreed_loss("a", "c"));
     }
     assert_eq!(cluster.voters("a").len(), 6);
 }
@@ -301,7 +305,7 @@ fn voter_that_missed_a_change_adopts_new_electorate() {
     for newcomer in ["d", "e", "f"] {
         cluster.start(newcomer);
     }
-    cluster.pass(20_000);
+    cluster.advance(20_000);
     assert_eq!(
         cluster.voters("b"),
         ["b", "c", "d", "e", "f"]
@@ -314,7 +318,7 @@ fn voter_that_missed_a_change_adopts_new_electorate() {
     // Now `a` meets a node of the old majority: two of three in its own view, two of six in the other's.
     cluster.cut.clear();
     cluster.cut(&[&["a", "b"], &["c", "d", "e", "f"]]);
-    cluster.pass(10_000);
+    cluster.advance(10_000);
     assert_eq!(cluster.working(), ["c", "d", "e", "f"]);
 }
 
@@ -324,16 +328,16 @@ fn restarted_voter_counts_after_contacting_enough_voters() {
     cluster.crash("c");
     cluster.cut(&[&["a", "b"], &["c", "d", "e"]]);
     cluster.start("c");
-    cluster.pass(20_000);
+    cluster.advance(20_000);
     assert!(
         cluster.working().is_empty(),
         "c may have promised a ballot to a and b, so c, d and e are not a majority"
     );
     cluster.cut.clear();
-    cluster.pass(2_000);
+    cluster.advance(2_000);
     assert_eq!(cluster.working().len(), 5);
     cluster.cut(&[&["a", "b"], &["c", "d", "e"]]);
-    cluster.pass(LEASE_MS + 1_000);
+    cluster.advance(LEASE_MS + 1_000);
     assert_eq!(cluster.working(), ["c", "d", "e"]);
 }
 
@@ -341,10 +345,10 @@ fn restarted_voter_counts_after_contacting_enough_voters() {
 fn two_nodes_recover_from_one_crash() {
     let mut cluster = Cluster::of(&["a", "b"]);
     cluster.crash("b");
-    cluster.pass(LEASE_MS + 1_000);
+    cluster.advance(LEASE_MS + 1_000);
     assert!(cluster.working().is_empty());
     cluster.start("b");
-    cluster.pass(2_000);
+    cluster.advance(2_000);
     assert_eq!(cluster.working(), ["a", "b"]);
 }
 
@@ -355,10 +359,10 @@ fn restarted_majority_counts_once_all_voters_are_present() {
         cluster.crash(crashed);
     }
     cluster.start("b");
-    cluster.pass(10_000);
+    cluster.advance(10_000);
     assert!(cluster.working().is_empty());
     cluster.start("c");
-    cluster.pass(2_000);
+    cluster.advance(2_000);
     assert_eq!(cluster.working(), ["a", "b", "c"]);
 }
 
@@ -366,8 +370,8 @@ fn restarted_majority_counts_once_all_voters_are_present() {
 fn older_lineage_wins() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     cluster.cut(&[&["a", "b", "c"], &["x", "y"]]);
-    for stranger in ["x", "y"] {
-        cluster.start(stranger);
+    for outsider in ["x", "y"] {
+        cluster.start(outsider);
     }
     let nodes = cluster
         .nodes
@@ -376,11 +380,11 @@ fn older_lineage_wins() {
         .map(|(name, node)| (name.clone(), node.generation));
     let nodes = nodes.collect();
     let wall_ms = cluster.now_ms;
-    cluster.node("x").quorum.found(wall_ms, nodes);
-    cluster.pass(3_000);
+    cluster.node("x").quorum.bootstrap(wall_ms, nodes);
+    cluster.advance(3_000);
     assert_eq!(cluster.working().len(), 5, "two clusters");
     cluster.cut.clear();
-    cluster.pass(5_000);
+    cluster.advance(5_000);
     assert_eq!(cluster.voters("x"), ["a", "b", "c", "x", "y"]);
 }
 
@@ -390,10 +394,10 @@ fn ballot_of_crashed_proposer_is_completed() {
     cluster.start("f");
     // Run until others have accepted the proposal of `a`, then crash `a` before it is decided.
     while cluster.nodes["b"].quorum.state().unwrap().accepted.is_none() && cluster.voters("b").len() == 5 {
-        cluster.pass(STEP_MS);
+        cluster.advance(STEP_MS);
     }
     cluster.crash("a");
-    cluster.pass(HOLD_MS);
+    cluster.advance(HOLD_MS);
     assert_eq!(cluster.voters("e"), ["a", "b", "c", "d", "e", "f"]);
     assert_eq!(cluster.working(), ["b", "c", "d", "e", "f"]);
 }
@@ -401,9 +405,9 @@ fn ballot_of_crashed_proposer_is_completed() {
 #[test]
 fn old_messages_are_not_fresh() {
     let mut cluster = Cluster::of(&["a", "b"]);
-    let number = cluster.nodes["b"].quorum.heard("a");
+    let number = cluster.nodes["b"].quorum.last_received("a");
     assert!(cluster.nodes["a"].quorum.is_fresh(cluster.now_ms, number));
-    cluster.pass(2_100);
+    cluster.advance(2_100);
     assert!(!cluster.nodes["a"].quorum.is_fresh(cluster.now_ms, number));
     assert!(!cluster.nodes["a"].quorum.is_fresh(cluster.now_ms, 0), "report number 0 is never fresh");
 }

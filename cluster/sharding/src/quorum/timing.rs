@@ -23,7 +23,7 @@ pub(super) const KEEP_MS: u64 = 5_000;
 pub(super) const HOLD_MS: u64 = LEASE_MS + FRESH_MS + 500;
 
 /// The minimum interval between two reports to one node, in ms.
-pub(super) const REPLY_PAUSE_MS: u64 = 100;
+pub(super) const MIN_REPORT_INTERVAL_MS: u64 = 100;
 
 const _: () =
     assert!(LEASE_MS + FRESH_MS < SILENCE_MS, "the minority must stop before the majority takes over");

@@ -12,7 +12,7 @@ use super::timing::HOLD_MS;
 
 /// How long membership must be stable before a change is proposed, in ms. Nodes that join or leave together
 /// cause a single change.
-const SETTLE_MS: u64 = 1_500;
+const STABILIZATION_MS: u64 = 1_500;
 
 /// The delay between two ballots, in ms.
 const RETRY_MS: u64 = 2_000;
@@ -37,14 +37,14 @@ pub(super) struct Electorate {
     hold_until_ms: u64,
     /// Grows with each change of `state`.
     version: u64,
-    heard: BTreeMap<Name, State>,
+    peer_states: BTreeMap<Name, State>,
     proposal: Option<Proposal>,
     /// The desired electorate, and since when it has been unchanged.
-    wish: Option<(Nodes, u64)>,
+    desired: Option<(Nodes, u64)>,
     /// Since when a ballot of any proposer has been undecided.
     open_since: Option<u64>,
     /// Whether the peers' states must be re-evaluated, because one arrived or the hold period ended.
-    stirred: bool,
+    needs_reevaluation: bool,
 }
 
 /// This node's own ballot.
@@ -62,11 +62,11 @@ impl Electorate {
             state: None,
             hold_until_ms: 0,
             version: 0,
-            heard: BTreeMap::new(),
+            peer_states: BTreeMap::new(),
             proposal: None,
-            wish: None,
+            desired: None,
             open_since: None,
-            stirred: false,
+            needs_reevaluation: false,
         }
     }
 
@@ -84,7 +84,7 @@ impl Electorate {
 
     /// Discards a node's last state, because a newer version has not arrived yet or the node has restarted.
     pub(super) fn forget(&mut self, name: &str) {
-        self.heard.remove(name);
+        self.peer_states.remove(name);
     }
 
     /// Returns whether a node's vote counts: it has the same lineage and has not lost its voting state.
@@ -92,18 +92,19 @@ impl Electorate {
         let Some(mine) = &self.state else { return false };
         match self.is_me(name) {
             true => !mine.amnesic,
-            false => {
-                self.heard.get(name).is_some_and(|theirs| theirs.lineage == mine.lineage && !theirs.amnesic)
-            }
+            false => self
+                .peer_states
+                .get(name)
+                .is_some_and(|theirs| theirs.lineage == mine.lineage && !theirs.amnesic),
         }
     }
 
     /// Returns the sets whose majorities this node's lease needs: the electorate, and every accepted
     /// successor, which may already be in force elsewhere.
-    pub(super) fn in_force(&self) -> Vec<&Nodes> {
+    pub(super) fn sets_in_force(&self) -> Vec<&Nodes> {
         let Some(mine) = &self.state else { return Vec::new() };
         let mut sets = vec![&mine.nodes];
-        let accepted = self.present_epoch().filter_map(|(_, state)| state.accepted.as_ref());
+        let accepted = self.current_epoch_states().filter_map(|(_, state)| state.accepted.as_ref());
         for (_, nodes) in accepted {
             if !sets.contains(&nodes) {
                 sets.push(nodes);
@@ -114,51 +115,51 @@ impl Electorate {
 
     /// Returns the sets whose majorities an agreed loss needs. For a while this includes the previous
     /// electorate, which other nodes may still use.
-    pub(super) fn for_losses(&self, now_ms: u64) -> Vec<&Nodes> {
-        let mut sets = self.in_force();
+    pub(super) fn sets_for_losses(&self, now_ms: u64) -> Vec<&Nodes> {
+        let mut sets = self.sets_in_force();
         let previous = self.state.as_ref().map(|mine| &mine.previous);
         sets.extend(previous.filter(|previous| !previous.is_empty() && now_ms < self.hold_until_ms));
         sets
     }
 
     /// Returns the states of the current epoch, including this node's.
-    fn present_epoch(&self) -> impl Iterator<Item = (&Name, &State)> {
+    fn current_epoch_states(&self) -> impl Iterator<Item = (&Name, &State)> {
         let mine = self.state.iter().map(|state| (&self.me, state));
         let same = |state: &State| {
             self.state
                 .as_ref()
                 .is_some_and(|mine| (&mine.lineage, mine.epoch) == (&state.lineage, state.epoch))
         };
-        mine.chain(self.heard.iter().filter(move |(_, state)| same(state)))
+        mine.chain(self.peer_states.iter().filter(move |(_, state)| same(state)))
     }
 
     /// Returns the states of the voters whose votes count.
     fn voters(&self) -> impl Iterator<Item = &State> {
         let is_voter = |name: &Name| self.state.as_ref().is_some_and(|mine| mine.nodes.contains_key(name));
-        self.present_epoch()
+        self.current_epoch_states()
             .filter(move |(name, state)| is_voter(name) && !state.amnesic)
             .map(|(_, state)| state)
     }
 
     /// Returns whether an earlier process with this node's name was admitted to the electorate.
-    pub(super) fn had_former_life(&self) -> bool {
-        let taken_in = self.state.as_ref().and_then(|mine| mine.nodes.get(&self.me));
-        taken_in.is_some_and(|generation| *generation != self.generation)
+    pub(super) fn has_earlier_incarnation(&self) -> bool {
+        let admitted_generation = self.state.as_ref().and_then(|mine| mine.nodes.get(&self.me));
+        admitted_generation.is_some_and(|generation| *generation != self.generation)
     }
 
     /// Returns whether this node is not a voter and a majority of the voters know that.
     pub(super) fn is_released(&self) -> bool {
         let Some(mine) = &self.state else { return true };
-        let knowing = self.voters().count();
-        !mine.nodes.contains_key(&self.me) && knowing > mine.nodes.len() / 2
+        let informed_voters = self.voters().count();
+        !mine.nodes.contains_key(&self.me) && informed_voters > mine.nodes.len() / 2
     }
 
-    fn has_majority(&self, says: impl Fn(&State) -> bool) -> bool {
+    fn has_majority(&self, predicate: impl Fn(&State) -> bool) -> bool {
         let nodes = self.state.as_ref().map_or(0, |mine| mine.nodes.len());
-        nodes > 0 && self.voters().filter(|state| says(state)).count() > nodes / 2
+        nodes > 0 && self.voters().filter(|state| predicate(state)).count() > nodes / 2
     }
 
-    pub(super) fn found(&mut self, wall_ms: u64, nodes: Nodes) {
+    pub(super) fn bootstrap(&mut self, wall_ms: u64, nodes: Nodes) {
         let lineage = Lineage { founded_ms: wall_ms, by: self.me.clone() };
         let state = State {
             lineage,
@@ -176,8 +177,8 @@ impl Electorate {
     /// Handles a peer's state.
     pub(super) fn receive(&mut self, now_ms: u64, from: &Name, theirs: State) {
         self.consider(now_ms, &theirs);
-        self.heard.insert(from.clone(), theirs);
-        self.stirred = true;
+        self.peer_states.insert(from.clone(), theirs);
+        self.needs_reevaluation = true;
     }
 
     fn consider(&mut self, now_ms: u64, theirs: &State) {
@@ -201,15 +202,16 @@ impl Electorate {
     fn adopt(&mut self, now_ms: u64, theirs: &State) {
         let old = self.state.take().filter(|old| old.lineage == theirs.lineage);
         let was_voter = old.as_ref().is_some_and(|old| !old.amnesic && old.nodes.contains_key(&self.me));
-        let remembers = |taken_in: &u64| was_voter || *taken_in == self.generation;
-        let amnesic = theirs.nodes.get(&self.me).is_some_and(|taken_in| !remembers(taken_in));
+        let remembers = |admitted_generation: &u64| was_voter || *admitted_generation == self.generation;
+        let amnesic =
+            theirs.nodes.get(&self.me).is_some_and(|admitted_generation| !remembers(admitted_generation));
         let previous = match old {
             Some(old) if old.epoch.saturating_add(1) == theirs.epoch => old.nodes,
             _ => theirs.previous.clone(),
         };
         self.hold_until_ms = now_ms.saturating_add(HOLD_MS);
         self.state = Some(State { previous, amnesic, promised: None, accepted: None, ..theirs.clone() });
-        (self.proposal, self.wish, self.open_since) = (None, None, None);
+        (self.proposal, self.desired, self.open_since) = (None, None, None);
         self.version += 1;
     }
 
@@ -232,18 +234,18 @@ impl Electorate {
         }
     }
 
-    /// Performs the due work. `in_touch` are the nodes with which contact works in both directions.
-    pub(super) fn govern(&mut self, now_ms: u64, census: &Census, in_touch: &BTreeSet<Name>) {
+    /// Performs the due work. `reachable` are the nodes with which contact works in both directions.
+    pub(super) fn maintain(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
         self.end_hold(now_ms);
-        if std::mem::take(&mut self.stirred) {
-            for theirs in self.heard.values().cloned().collect::<Vec<_>>() {
+        if std::mem::take(&mut self.needs_reevaluation) {
+            for theirs in self.peer_states.values().cloned().collect::<Vec<_>>() {
                 self.consider(now_ms, &theirs);
             }
         }
-        self.remember(in_touch);
-        self.take_decided(now_ms);
-        self.propose(now_ms, census, in_touch);
-        self.take_decided(now_ms);
+        self.restore_vote(reachable);
+        self.commit_decided(now_ms);
+        self.propose(now_ms, census, reachable);
+        self.commit_decided(now_ms);
     }
 
     fn end_hold(&mut self, now_ms: u64) {
@@ -251,21 +253,20 @@ impl Electorate {
         if !mine.previous.is_empty() && now_ms >= self.hold_until_ms {
             mine.previous.clear();
             self.version += 1;
-            self.stirred = true;
+            self.needs_reevaluation = true;
         }
     }
 
     /// Restores the vote of a voter that lost its state. This requires enough other voters that one of them
     /// knows every ballot of its previous incarnation, or all voters, so that no other side exists.
-    fn remember(&mut self, in_touch: &BTreeSet<Name>) {
+    fn restore_vote(&mut self, reachable: &BTreeSet<Name>) {
         let Some(mine) = self.state.as_ref().filter(|mine| mine.amnesic) else { return };
         let enough = mine.nodes.len() - mine.nodes.len() / 2;
-        let knowing = self.voters().count();
-        let all_there = mine
-            .nodes
-            .keys()
-            .all(|name| self.is_me(name) || (in_touch.contains(name) && self.heard.contains_key(name)));
-        if knowing < enough && !all_there {
+        let informed_voters = self.voters().count();
+        let all_present = mine.nodes.keys().all(|name| {
+            self.is_me(name) || (reachable.contains(name) && self.peer_states.contains_key(name))
+        });
+        if informed_voters < enough && !all_present {
             return;
         }
         if let Some(mine) = &mut self.state {
@@ -275,11 +276,13 @@ impl Electorate {
     }
 
     /// Switches to the next electorate once a majority has accepted it in the same ballot.
-    fn take_decided(&mut self, now_ms: u64) {
+    fn commit_decided(&mut self, now_ms: u64) {
         let accepted: Vec<(Ballot, Nodes)> =
             self.voters().filter_map(|state| state.accepted.clone()).collect();
         let decided = accepted.into_iter().find(|(ballot, _)| {
-            self.has_majority(|state| state.accepted.as_ref().is_some_and(|(of, _)| of == ballot))
+            self.has_majority(|state| {
+                state.accepted.as_ref().is_some_and(|(accepted_ballot, _)| accepted_ballot == ballot)
+            })
         });
         if let (Some((_, nodes)), Some(mine)) = (decided, self.state.clone()) {
             let next =
@@ -288,52 +291,53 @@ impl Electorate {
         }
     }
 
-    fn propose(&mut self, now_ms: u64, census: &Census, in_touch: &BTreeSet<Name>) {
-        self.note_wish(now_ms, census, in_touch);
-        let open = self.present_epoch().any(|(_, state)| state.accepted.is_some());
+    fn propose(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
+        self.update_desired(now_ms, census, reachable);
+        let open = self.current_epoch_states().any(|(_, state)| state.accepted.is_some());
         self.open_since = open.then(|| self.open_since.unwrap_or(now_ms));
-        self.begin_ballot(now_ms, census, in_touch);
-        self.conclude_ballot(in_touch);
+        self.begin_ballot(now_ms, census, reachable);
+        self.conclude_ballot(reachable);
     }
 
     /// Computes the desired electorate: without leaving nodes, and with new nodes that are in contact.
-    fn note_wish(&mut self, now_ms: u64, census: &Census, in_touch: &BTreeSet<Name>) {
+    fn update_desired(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
         let Some(mine) = &self.state else { return };
         let stays = |name: &Name| !census.leaving.contains(name) && !census.forgotten.contains(name);
-        let mut wish: Nodes = mine
+        let mut desired: Nodes = mine
             .nodes
             .iter()
             .filter(|(name, _)| stays(name))
-            .map(|(name, taken)| (name.clone(), *taken))
+            .map(|(name, admitted)| (name.clone(), *admitted))
             .collect();
         for (name, generation) in &census.present {
-            if stays(name) && self.counts(name) && (self.is_me(name) || in_touch.contains(name)) {
-                wish.entry(name.clone()).or_insert(*generation);
+            if stays(name) && self.counts(name) && (self.is_me(name) || reachable.contains(name)) {
+                desired.entry(name.clone()).or_insert(*generation);
             }
         }
-        if self.wish.as_ref().is_none_or(|(known, _)| *known != wish) {
-            self.wish = Some((wish, now_ms));
+        if self.desired.as_ref().is_none_or(|(known, _)| *known != desired) {
+            self.desired = Some((desired, now_ms));
         }
     }
 
     /// Returns the desired electorate if it differs from the current one, is stable and has a reachable
     /// majority.
-    fn wanted(&self, now_ms: u64, in_touch: &BTreeSet<Name>) -> Option<&Nodes> {
-        let (wish, since) = self.wish.as_ref()?;
-        let is_change = self.state.as_ref().is_some_and(|mine| mine.nodes != *wish);
-        let reached = wish.keys().filter(|name| self.is_me(name) || in_touch.contains(*name)).count();
-        (is_change && reached > wish.len() / 2 && now_ms.saturating_sub(*since) >= SETTLE_MS).then_some(wish)
+    fn pending_change(&self, now_ms: u64, reachable: &BTreeSet<Name>) -> Option<&Nodes> {
+        let (desired, since) = self.desired.as_ref()?;
+        let is_change = self.state.as_ref().is_some_and(|mine| mine.nodes != *desired);
+        let reached = desired.keys().filter(|name| self.is_me(name) || reachable.contains(*name)).count();
+        (is_change && reached > desired.len() / 2 && now_ms.saturating_sub(*since) >= STABILIZATION_MS)
+            .then_some(desired)
     }
 
-    fn begin_ballot(&mut self, now_ms: u64, census: &Census, in_touch: &BTreeSet<Name>) {
+    fn begin_ballot(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
         let Some(mine) = self.state.as_ref().filter(|mine| mine.previous.is_empty() && !mine.amnesic) else {
             return;
         };
-        let reached = |name: &&Name| self.is_me(name) || (in_touch.contains(*name) && self.counts(name));
+        let reached = |name: &&Name| self.is_me(name) || (reachable.contains(*name) && self.counts(name));
         let stays = |name: &&Name| !census.leaving.contains(*name);
         let proposer =
             mine.nodes.keys().filter(reached).find(stays).or_else(|| mine.nodes.keys().find(reached));
-        let due = self.wanted(now_ms, in_touch).is_some()
+        let due = self.pending_change(now_ms, reachable).is_some()
             || self.open_since.is_some_and(|since| now_ms.saturating_sub(since) >= RETRY_MS);
         let waits = self
             .proposal
@@ -355,21 +359,21 @@ impl Electorate {
 
     /// Once a majority has promised, proposes the value accepted in the highest earlier ballot, or else the
     /// desired electorate.
-    fn conclude_ballot(&mut self, in_touch: &BTreeSet<Name>) {
+    fn conclude_ballot(&mut self, reachable: &BTreeSet<Name>) {
         let Some(Proposal { ballot, since_ms }) = self.proposal.clone() else { return };
         let promised = |state: &State| state.promised.as_ref() == Some(&ballot);
-        let begun = self
+        let already_accepted = self
             .state
             .as_ref()
             .and_then(|mine| mine.accepted.as_ref())
             .is_some_and(|(accepted, _)| *accepted == ballot);
-        if begun || !self.state.as_ref().is_some_and(promised) || !self.has_majority(promised) {
+        if already_accepted || !self.state.as_ref().is_some_and(promised) || !self.has_majority(promised) {
             return;
         }
         let earlier =
             self.voters().filter(|state| promised(state)).filter_map(|state| state.accepted.clone()).max();
-        let wish = || self.wanted(since_ms.saturating_add(SETTLE_MS), in_touch).cloned();
-        let value = earlier.map(|(_, nodes)| nodes).or_else(wish).filter(|nodes| !nodes.is_empty());
+        let desired = || self.pending_change(since_ms.saturating_add(STABILIZATION_MS), reachable).cloned();
+        let value = earlier.map(|(_, nodes)| nodes).or_else(desired).filter(|nodes| !nodes.is_empty());
         if let (Some(nodes), Some(mine)) = (value, &mut self.state) {
             mine.accepted = Some((ballot, nodes));
             self.version += 1;
@@ -377,10 +381,10 @@ impl Electorate {
     }
 
     /// Switches to the desired electorate without a vote. This is an injected fault.
-    pub(super) fn impose(&mut self, now_ms: u64, census: &Census, in_touch: &BTreeSet<Name>) {
-        self.note_wish(now_ms, census, in_touch);
-        let wanted = self.wanted(now_ms, in_touch).cloned();
-        if let (Some(nodes), Some(mine)) = (wanted, self.state.clone()) {
+    pub(super) fn force_change(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
+        self.update_desired(now_ms, census, reachable);
+        let pending_change = self.pending_change(now_ms, reachable).cloned();
+        if let (Some(nodes), Some(mine)) = (pending_change, self.state.clone()) {
             let next = State { epoch: mine.epoch + 1, nodes, previous: Nodes::new(), ..mine };
             self.adopt(now_ms, &next);
         }

@@ -15,14 +15,14 @@ pub(super) use requests::Requests;
 
 use super::{
     effect::Action,
-    input::{Checked, Commands, Input, Introduction, JoinInput, KeysInput},
+    input::{CheckResult, Commands, Input, JoinInput, JoinResponse, KeysInput},
     status::Status,
 };
 use crate::{
     gossip,
     membership::Identity,
     resolve::Resolver,
-    transport::{ConnectError, DialError, Local, frame::Kind, outbound::Outbound, wire::Intent},
+    transport::{ConnectError, DialError, LocalNode, frame::FrameKind, outbound::Outbound, wire::Intent},
 };
 
 /// The timeout for checking a new node, whose handshake waits 5 s.
@@ -35,7 +35,7 @@ pub(super) struct Io {
     requests: Requests,
     commands: Commands,
     closing: watch::Sender<bool>,
-    gossip_wanted: watch::Sender<bool>,
+    gossip_enabled: watch::Sender<bool>,
     tasks: JoinSet<()>,
 }
 
@@ -62,13 +62,13 @@ impl Io {
             requests,
             commands,
             closing,
-            gossip_wanted: watch::Sender::new(false),
+            gossip_enabled: watch::Sender::new(false),
             tasks: JoinSet::new(),
         }
     }
 
     /// Starts the task that runs gossip while it is enabled.
-    pub(super) fn start_gossip(&mut self, setup: gossip::Setup) {
+    pub(super) fn start_gossip(&mut self, setup: gossip::GossipSetup) {
         let commands = self.commands.clone();
         let report = move |seen| {
             commands.send(Input::Gossip(seen));
@@ -76,12 +76,12 @@ impl Io {
         self.tasks.spawn(gossip::run(
             setup,
             self.local().record.subscribe(),
-            self.gossip_wanted.subscribe(),
+            self.gossip_enabled.subscribe(),
             report,
         ));
     }
 
-    pub(super) fn local(&self) -> &Local {
+    pub(super) fn local(&self) -> &LocalNode {
         &self.outbound.transport.local
     }
 
@@ -97,14 +97,14 @@ impl Io {
                     tracing::debug!(peer = %to, ?kind, "dropping a message because there is no stream to the peer");
                 }
             }
-            Action::Broadcast(news) => pool.broadcast(Kind::Nodes, &news),
+            Action::Broadcast(payload) => pool.broadcast(FrameKind::Nodes, &payload),
             Action::Open { addr, stream } => self.outbound.dial(addr, stream),
             Action::Route { stream, peer } => pool.route(stream, peer),
             Action::Close(stream) => pool.close(stream),
             Action::Finish => self.closing.send_modify(|closing| *closing = true),
-            Action::Gossip(wanted) => self.gossip_wanted.send_modify(|present| *present = wanted),
-            Action::SetRecord(record) => self.local().record.send_modify(|present| *present = record),
-            Action::Show(shown) => self.requests.status.show(shown),
+            Action::Gossip(enabled) => self.gossip_enabled.send_modify(|current| *current = enabled),
+            Action::SetRecord(record) => self.local().record.send_modify(|current| *current = record),
+            Action::ReportStatus(update) => self.requests.status.apply(update),
             Action::Resolve { index, source, endpoints } => {
                 let resolver = self.resolver.clone();
                 self.spawn(async move {
@@ -113,11 +113,11 @@ impl Io {
                 });
             }
             Action::DialJoinAddress(addr) => {
-                self.ask_nodes(addr, move |result| JoinInput::Dialled { addr, result })
+                self.request_nodes(addr, move |result| JoinInput::Dialled { addr, result })
             }
-            Action::Resync(addr) => self.ask_nodes(addr, JoinInput::Resynced),
-            Action::Check { ticket, newcomer, namesake } => {
-                self.spawn(check(self.outbound.clone(), ticket, newcomer, namesake))
+            Action::Resync(addr) => self.request_nodes(addr, JoinInput::Resynced),
+            Action::Check { check_id, newcomer, same_name_peer } => {
+                self.spawn(check(self.outbound.clone(), check_id, newcomer, same_name_peer))
             }
             Action::Placement(job) => {
                 let running = placement::run(self.requests(), job);
@@ -127,10 +127,10 @@ impl Io {
     }
 
     /// Requests the identity and member list of the node at an address.
-    fn ask_nodes(
+    fn request_nodes(
         &mut self,
         addr: SocketAddr,
-        input: impl FnOnce(Introduction) -> JoinInput + Send + 'static,
+        input: impl FnOnce(JoinResponse) -> JoinInput + Send + 'static,
     ) {
         let outbound = self.outbound.clone();
         self.spawn(async move {
@@ -148,13 +148,18 @@ impl Io {
     }
 }
 
-async fn check(outbound: Outbound, ticket: u64, newcomer: SocketAddr, namesake: Option<SocketAddr>) -> Input {
-    let namesake = OptionFuture::from(namesake.map(|addr| who_answers(&outbound, addr)));
-    let (newcomer, namesake) = tokio::join!(who_answers(&outbound, newcomer), namesake);
-    Input::Checked(Checked { ticket, newcomer, namesake })
+async fn check(
+    outbound: Outbound,
+    check_id: u64,
+    newcomer: SocketAddr,
+    same_name_peer: Option<SocketAddr>,
+) -> Input {
+    let same_name_peer = OptionFuture::from(same_name_peer.map(|addr| identify(&outbound, addr)));
+    let (newcomer, same_name_peer) = tokio::join!(identify(&outbound, newcomer), same_name_peer);
+    Input::CheckResult(CheckResult { check_id, newcomer, same_name_peer })
 }
 
-async fn who_answers(outbound: &Outbound, addr: SocketAddr) -> Result<Identity, DialError> {
+async fn identify(outbound: &Outbound, addr: SocketAddr) -> Result<Identity, DialError> {
     let session = timeout(CHECK_TIMEOUT, outbound.connect(addr, Intent::Check))
         .await
         .map_err(|_| ConnectError::TimedOut)??;

@@ -9,15 +9,15 @@ use super::requests::Requests;
 use crate::{
     node::{
         input::{Commands, KeysInput},
-        placement_job::{Done, Job, Snapshot},
+        placement_job::{PlacementJob, PlacementResult, PlacementSnapshot},
     },
     ownership::Name,
-    placement::{Forecast, HEAVIEST, Report, Table, forecast, plan},
+    placement::{Forecast, MAX_REPORTED_KEYS, Report, Table, forecast, plan},
     transport::rpc::{Handlers, RequestError},
 };
 
 /// The maximum number of concurrent report requests.
-const ASKED_AT_ONCE: usize = 16;
+const MAX_CONCURRENT_REQUESTS: usize = 16;
 
 /// The request kinds.
 const TABLE: &str = "placement.table";
@@ -35,7 +35,7 @@ pub enum ForecastError {
     Nodes(String),
     /// A node did not return its report.
     #[error("failed to get the key report from {node}: {error}")]
-    Silent {
+    ReportFailed {
         /// The node's name.
         node: String,
         /// The request error.
@@ -46,20 +46,22 @@ pub enum ForecastError {
     Stopped,
 }
 
-pub(super) async fn run(requests: Requests, job: Job) -> Done {
+pub(super) async fn run(requests: Requests, job: PlacementJob) -> PlacementResult {
     match job {
-        Job::Fetch(peer) => Done::Fetched(fetch(&requests, &peer).await),
-        Job::Weigh(snapshot) => Done::Weighed(weigh(snapshot, HEAVIEST).await.map(|report| report.load())),
-        Job::AskReports(nodes) => {
-            let answers = ask_all(&requests, &nodes, HEAVIEST_ONLY).await;
-            Done::Reports(nodes.into_iter().zip(answers).collect())
+        PlacementJob::Fetch(peer) => PlacementResult::Fetched(fetch(&requests, &peer).await),
+        PlacementJob::Weigh(snapshot) => PlacementResult::Weighed(
+            build_report(snapshot, MAX_REPORTED_KEYS).await.map(|report| report.load()),
+        ),
+        PlacementJob::RequestReports(nodes) => {
+            let responses = request_reports(&requests, &nodes, HEAVIEST_ONLY).await;
+            PlacementResult::Reports(nodes.into_iter().zip(responses).collect())
         }
-        Job::Plan { proposal, table, reports, mut memory } => {
+        PlacementJob::Plan { proposal, table, reports, mut memory } => {
             let planning = spawn_blocking(move || {
                 (plan(&proposal, &table, &reports, &requests.me, &mut memory), memory)
             });
             let (plan, memory) = planning.await.unwrap_or_default();
-            Done::Planned(plan, memory)
+            PlacementResult::Planned(plan, memory)
         }
     }
 }
@@ -70,21 +72,22 @@ pub(super) fn serve(handlers: &Handlers, commands: &Commands) {
     let node = commands.clone();
     handlers.set(TABLE, move |_| {
         let node = node.clone();
-        async move { Ok(packed(&*node.ask(KeysInput::Table).await.ok_or(STOPPED)?)) }
+        async move { Ok(encode_table(&*node.request(KeysInput::Table).await.ok_or(STOPPED)?)) }
     });
     let node = commands.clone();
     handlers.set(REPORT, move |body| {
         let node = node.clone();
         async move {
-            let snapshot = node.ask(KeysInput::Snapshot).await.ok_or(STOPPED)?;
-            let report =
-                weigh(snapshot, if body == ALL { usize::MAX } else { HEAVIEST }).await.ok_or(STOPPED)?;
+            let snapshot = node.request(KeysInput::Snapshot).await.ok_or(STOPPED)?;
+            let report = build_report(snapshot, if body == ALL { usize::MAX } else { MAX_REPORTED_KEYS })
+                .await
+                .ok_or(STOPPED)?;
             Ok(report.encode().into())
         }
     });
 }
 
-async fn weigh(snapshot: Snapshot, limit: usize) -> Option<Report> {
+async fn build_report(snapshot: PlacementSnapshot, limit: usize) -> Option<Report> {
     spawn_blocking(move || snapshot.report(limit)).await.ok()
 }
 
@@ -95,13 +98,13 @@ pub(in crate::node) async fn predict(
     add: Vec<Name>,
     remove: Vec<Name>,
 ) -> Result<Forecast, ForecastError> {
-    let Snapshot { table, proposal, .. } =
-        commands.ask(KeysInput::Snapshot).await.ok_or(ForecastError::Stopped)?;
+    let PlacementSnapshot { table, proposal, .. } =
+        commands.request(KeysInput::Snapshot).await.ok_or(ForecastError::Stopped)?;
     let nodes = proposal.ring().nodes();
-    if let Some(stranger) = remove.iter().find(|name| !nodes.contains(name)) {
+    if let Some(unknown) = remove.iter().find(|name| !nodes.contains(name)) {
         let known = nodes.join(", ");
         return Err(ForecastError::Nodes(format!(
-            "cannot remove {stranger}: it is not a participant; the participants are {known}"
+            "cannot remove {unknown}: it is not a participant; the participants are {known}"
         )));
     }
     if let Some(known) = add.iter().find(|name| nodes.contains(name)) {
@@ -111,18 +114,19 @@ pub(in crate::node) async fn predict(
         return Err(ForecastError::Nodes("cannot remove all nodes".to_owned()));
     }
     let mut reports = Vec::with_capacity(nodes.len());
-    for (node, answer) in nodes.iter().zip(ask_all(requests, nodes, ALL).await) {
-        let report = answer.map_err(|error| ForecastError::Silent { node: node.to_string(), error })?;
+    for (node, response) in nodes.iter().zip(request_reports(requests, nodes, ALL).await) {
+        let report =
+            response.map_err(|error| ForecastError::ReportFailed { node: node.to_string(), error })?;
         reports.push((node.clone(), report));
     }
-    let foretelling = spawn_blocking(move || forecast(&proposal, &table, &reports, &add, &remove));
-    foretelling.await.map_err(|_| ForecastError::Stopped)
+    let task = spawn_blocking(move || forecast(&proposal, &table, &reports, &add, &remove));
+    task.await.map_err(|_| ForecastError::Stopped)
 }
 
 async fn fetch(requests: &Requests, peer: &str) -> Option<Table> {
     match requests.request(peer, TABLE, Bytes::new()).await {
-        Ok(answer) => {
-            let table = unpacked(answer);
+        Ok(response) => {
+            let table = decode_table(response);
             if table.is_none() {
                 tracing::warn!(peer, "discarding an invalid placement table");
             }
@@ -136,32 +140,33 @@ async fn fetch(requests: &Requests, peer: &str) -> Option<Table> {
 }
 
 /// Requests the reports of `nodes` and returns the responses in the same order.
-async fn ask_all(
+async fn request_reports(
     requests: &Requests,
     nodes: &[Name],
-    what: &'static [u8],
+    body: &'static [u8],
 ) -> Vec<Result<Report, RequestError>> {
     // Collected first: a stream over a borrowing closure would not be `Send` to the compiler.
-    let asking: Vec<_> = nodes.iter().map(|node| ask(requests.clone(), node.clone(), what)).collect();
-    futures_util::stream::iter(asking).buffered(ASKED_AT_ONCE).collect().await
+    let pending: Vec<_> =
+        nodes.iter().map(|node| request_report(requests.clone(), node.clone(), body)).collect();
+    futures_util::stream::iter(pending).buffered(MAX_CONCURRENT_REQUESTS).collect().await
 }
 
-async fn ask(requests: Requests, node: Name, what: &'static [u8]) -> Result<Report, RequestError> {
-    let answer = requests.request(&node, REPORT, Bytes::from_static(what)).await?;
-    Report::decode(&answer).ok_or_else(|| RequestError::Failed("invalid report".to_owned()))
+async fn request_report(requests: Requests, node: Name, body: &'static [u8]) -> Result<Report, RequestError> {
+    let response = requests.request(&node, REPORT, Bytes::from_static(body)).await?;
+    Report::decode(&response).ok_or_else(|| RequestError::Failed("invalid report".to_owned()))
 }
 
 /// Encodes a table with its epoch.
-fn packed(table: &Table) -> Bytes {
+fn encode_table(table: &Table) -> Bytes {
     let mut bytes = BytesMut::with_capacity(size_of::<u64>() + table.encoded().len());
     bytes.put_u64(table.version().epoch);
     bytes.extend_from_slice(table.encoded());
     bytes.freeze()
 }
 
-fn unpacked(answer: Bytes) -> Option<Table> {
-    let epoch = u64::from_be_bytes(*answer.first_chunk()?);
-    Table::decode(epoch, answer.slice(size_of::<u64>()..))
+fn decode_table(response: Bytes) -> Option<Table> {
+    let epoch = u64::from_be_bytes(*response.first_chunk()?);
+    Table::decode(epoch, response.slice(size_of::<u64>()..))
         .inspect_err(|error| tracing::debug!(%error, "failed to decode a placement table"))
         .ok()
 }
@@ -173,13 +178,13 @@ mod tests {
 
     #[test]
     fn table_round_trips_with_epoch() {
-        let table = Table::following(
+        let table = Table::next_after(
             Version { epoch: 4, digest: 0 },
             "a",
             vec![Name::from("a")],
             std::collections::BTreeMap::new(),
         );
-        assert_eq!(unpacked(packed(&table)), Some(table));
-        assert_eq!(unpacked(Bytes::from_static(b"short")), None);
+        assert_eq!(decode_table(encode_table(&table)), Some(table));
+        assert_eq!(decode_table(Bytes::from_static(b"short")), None);
     }
 }

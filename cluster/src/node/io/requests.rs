@@ -35,7 +35,7 @@ impl Requests {
         let is_known = || self.status.peers().iter().any(|known| known.name == peer);
         match self.transport.pool.request(peer, kind, body) {
             Err(RequestError::NotConnected(name)) if !is_known() => Err(RequestError::UnknownPeer(name)),
-            sent => sent?.answer().await,
+            sent => sent?.response().await,
         }
     }
 }

@@ -34,7 +34,7 @@ use std::{
 use rand::seq::SliceRandom;
 use tokio::time::Instant;
 
-use crate::{membership::Phase, resolve::Source};
+use crate::{membership::Phase, resolve::PeerSource};
 
 /// How long all join addresses must stay accounted for before a node starts a cluster.
 pub(super) const BOOTSTRAP_GRACE: Duration = Duration::from_secs(5);
@@ -51,17 +51,17 @@ pub(super) const STALE_GRACE: Duration = Duration::from_secs(40);
 const UNTRIED_GRACE: Duration = Duration::from_secs(300);
 
 /// The initial and maximum backoff between rounds while not in a cluster.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
 
 /// The result of dialling an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum DialOutcome {
     /// A peer admitted this node.
     Reached,
     /// The address is this node's own.
     Own,
     /// The connection was refused.
-    Refused,
+    ConnectionRefused,
     /// There was no response or an inconclusive one, so a peer may be there.
     Silent,
     /// A known other program responded. No collector is there now, but one may replace it.
@@ -72,11 +72,11 @@ pub(super) enum Outcome {
 
 /// The result of resolving a join address.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Resolved {
+pub(super) enum Resolution {
     /// Not resolved yet.
     Unknown,
     /// The name has no records.
-    Absent,
+    NoRecords,
     /// The lookup failed.
     Failed,
     /// The resolved addresses.
@@ -85,7 +85,7 @@ pub(super) enum Resolved {
 
 /// Counts of the other nodes, used to decide the phase.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Others {
+pub(super) struct PeerCounts {
     /// Live nodes that have joined.
     pub(super) joined: usize,
     /// Live nodes that still search.
@@ -96,13 +96,13 @@ pub(super) struct Others {
 
 /// A node's search for its cluster.
 pub(super) struct Bootstrap {
-    addresses: Vec<(Source, Resolved)>,
-    outcomes: BTreeMap<SocketAddr, (Outcome, Instant)>,
+    addresses: Vec<(PeerSource, Resolution)>,
+    outcomes: BTreeMap<SocketAddr, (DialOutcome, Instant)>,
     /// Whether all addresses are accounted for, or `None` if this must be recomputed.
     accounted: Option<bool>,
     max_peers: usize,
     /// Whether a minority must keep waiting for silent addresses.
-    cautious: bool,
+    require_majority: bool,
     /// This node's address, if a DNS response without it is stale.
     expected: Option<SocketAddr>,
     /// When the search began.
@@ -114,13 +114,13 @@ pub(super) struct Bootstrap {
 }
 
 impl Bootstrap {
-    pub(super) fn new(addresses: Vec<Source>, max_peers: usize, now: Instant) -> Self {
+    pub(super) fn new(addresses: Vec<PeerSource>, max_peers: usize, now: Instant) -> Self {
         Self {
-            addresses: addresses.into_iter().map(|address| (address, Resolved::Unknown)).collect(),
+            addresses: addresses.into_iter().map(|address| (address, Resolution::Unknown)).collect(),
             outcomes: BTreeMap::new(),
             accounted: None,
             max_peers: if max_peers == 0 { usize::MAX } else { max_peers },
-            cautious: false,
+            require_majority: false,
             expected: None,
             started: now,
             silent_since: now,
@@ -131,27 +131,28 @@ impl Bootstrap {
 
     /// Sets whether the node proceeds without silent addresses only when more than half of all nodes are in
     /// contact.
-    pub(super) fn cautious(mut self, cautious: bool) -> Self {
-        self.cautious = cautious;
+    pub(super) fn require_majority(mut self, require_majority: bool) -> Self {
+        self.require_majority = require_majority;
         self
     }
 
     /// Treats DNS responses as stale until a join address resolves to `own`.
-    pub(super) fn expecting(mut self, own: Option<SocketAddr>) -> Self {
-        self.expected = own.filter(|_| self.addresses().any(Source::is_dns_name));
+    pub(super) fn expect_own_address(mut self, own: Option<SocketAddr>) -> Self {
+        self.expected = own.filter(|_| self.addresses().any(PeerSource::is_dns_name));
         self
     }
 
     /// Whether the join addresses should list this node and do not.
     pub(super) fn is_unlisted(&self) -> bool {
         self.expected.is_some_and(|own| {
-            !self.is_target(own) && !self.outcomes.values().any(|(outcome, _)| *outcome == Outcome::Own)
+            !self.is_target(own) && !self.outcomes.values().any(|(outcome, _)| *outcome == DialOutcome::Own)
         })
     }
 
     /// Whether every lookup failed, so that nothing is known about the peers.
     pub(super) fn have_all_lookups_failed(&self) -> bool {
-        !self.addresses.is_empty() && self.addresses.iter().all(|(_, resolved)| *resolved == Resolved::Failed)
+        !self.addresses.is_empty()
+            && self.addresses.iter().all(|(_, record_resolved)| *record_resolved == Resolution::Failed)
     }
 
     fn is_stale(&self, now: Instant) -> bool {
@@ -161,11 +162,12 @@ impl Bootstrap {
     /// The DNS names whose stale responses the node is waiting out. `None` also if there is a more specific
     /// cause to report: a failed lookup, or a peer that rejects this node.
     pub(super) fn stale_names(&self, now: Instant) -> Option<String> {
-        let has_failure = self.addresses.iter().any(|(_, resolved)| *resolved == Resolved::Failed)
-            || self
-                .outcomes
-                .values()
-                .any(|(outcome, _)| matches!(outcome, Outcome::Rejected | Outcome::Foreign));
+        let has_failure =
+            self.addresses.iter().any(|(_, record_resolved)| *record_resolved == Resolution::Failed)
+                || self
+                    .outcomes
+                    .values()
+                    .any(|(outcome, _)| matches!(outcome, DialOutcome::Rejected | DialOutcome::Foreign));
         let names = self.addresses().filter(|source| source.is_dns_name()).map(ToString::to_string);
         (self.is_stale(now) && !has_failure).then(|| names.collect::<Vec<_>>().join(", "))
     }
@@ -178,34 +180,35 @@ impl Bootstrap {
         (self.accounted_since, self.rounds) = (None, 0);
     }
 
-    pub(super) fn addresses(&self) -> impl Iterator<Item = &Source> {
+    pub(super) fn addresses(&self) -> impl Iterator<Item = &PeerSource> {
         self.addresses.iter().map(|(address, _)| address)
     }
 
     /// Records the result of resolving the address at `index`.
-    pub(super) fn resolved(&mut self, index: usize, resolved: Resolved) {
-        let Some((_, slot)) = self.addresses.get_mut(index).filter(|(_, slot)| *slot != resolved) else {
+    pub(super) fn record_resolved(&mut self, index: usize, record_resolved: Resolution) {
+        let Some((_, slot)) = self.addresses.get_mut(index).filter(|(_, slot)| *slot != record_resolved)
+        else {
             return;
         };
-        let before = std::mem::replace(slot, resolved);
+        let before = std::mem::replace(slot, record_resolved);
         self.accounted = None;
-        if matches!(before, Resolved::Addrs(_)) {
+        if matches!(before, Resolution::Addrs(_)) {
             let wanted = self.targets();
             self.outcomes.retain(|addr, _| wanted.contains(addr));
         }
     }
 
     /// Returns whether `addrs` differs from the previous result for the address at `index`.
-    pub(super) fn is_news(&self, index: usize, addrs: &[SocketAddr]) -> bool {
+    pub(super) fn has_changed(&self, index: usize, addrs: &[SocketAddr]) -> bool {
         !self
             .addresses
             .get(index)
-            .is_some_and(|(_, known)| matches!(known, Resolved::Addrs(known) if known == addrs))
+            .is_some_and(|(_, known)| matches!(known, Resolution::Addrs(known) if known == addrs))
     }
 
     fn targets(&self) -> BTreeSet<SocketAddr> {
-        let addrs = self.addresses.iter().filter_map(|(_, resolved)| match resolved {
-            Resolved::Addrs(addrs) => Some(addrs),
+        let addrs = self.addresses.iter().filter_map(|(_, record_resolved)| match record_resolved {
+            Resolution::Addrs(addrs) => Some(addrs),
             _ => None,
         });
         addrs.flatten().copied().collect()
@@ -214,12 +217,12 @@ impl Bootstrap {
     fn is_target(&self, addr: SocketAddr) -> bool {
         self.addresses
             .iter()
-            .any(|(_, resolved)| matches!(resolved, Resolved::Addrs(addrs) if addrs.contains(&addr)))
+            .any(|(_, record_resolved)| matches!(record_resolved, Resolution::Addrs(addrs) if addrs.contains(&addr)))
     }
 
     /// Returns the addresses to dial in this round, excluding `known` ones. The least recently dialled come
     /// first, with ties in random order.
-    pub(super) fn round(&mut self, known: impl Fn(SocketAddr) -> bool) -> Vec<SocketAddr> {
+    pub(super) fn next_round(&mut self, known: impl Fn(SocketAddr) -> bool) -> Vec<SocketAddr> {
         self.rounds = self.rounds.saturating_add(1);
         let mut addrs: Vec<_> = self.targets().into_iter().filter(|addr| !known(*addr)).collect();
         addrs.shuffle(&mut rand::rng());
@@ -229,7 +232,7 @@ impl Bootstrap {
     }
 
     /// Records the result of dialling an address.
-    pub(super) fn dialled(&mut self, addr: SocketAddr, outcome: Outcome, now: Instant) {
+    pub(super) fn record_dialed(&mut self, addr: SocketAddr, outcome: DialOutcome, now: Instant) {
         if self.is_target(addr) {
             self.outcomes.insert(addr, (outcome, now));
             self.accounted = None;
@@ -238,46 +241,48 @@ impl Bootstrap {
 
     /// Records that a peer from the member list was reached. In a large cluster this covers nearly all join
     /// addresses long before they are dialled.
-    pub(super) fn reached(&mut self, addr: SocketAddr, now: Instant) {
-        self.dialled(addr, Outcome::Reached, now);
+    pub(super) fn record_reached(&mut self, addr: SocketAddr, now: Instant) {
+        self.record_dialed(addr, DialOutcome::Reached, now);
     }
 
     /// Marks join addresses that already have a stream as reached. Those peers found this node first, or the
     /// search was restarted.
-    pub(super) fn linked(&mut self, reaches: impl Fn(SocketAddr) -> bool, now: Instant) {
-        let missed = |addr: &SocketAddr| !matches!(self.outcomes.get(addr), Some((Outcome::Reached, _)));
-        let linked: Vec<SocketAddr> =
-            self.targets().into_iter().filter(|addr| missed(addr) && reaches(*addr)).collect();
-        linked.into_iter().for_each(|addr| self.reached(addr, now));
+    pub(super) fn record_connected(&mut self, is_connected: impl Fn(SocketAddr) -> bool, now: Instant) {
+        let missed = |addr: &SocketAddr| !matches!(self.outcomes.get(addr), Some((DialOutcome::Reached, _)));
+        let record_connected: Vec<SocketAddr> =
+            self.targets().into_iter().filter(|addr| missed(addr) && is_connected(*addr)).collect();
+        record_connected.into_iter().for_each(|addr| self.record_reached(addr, now));
     }
 
     /// Returns the backoff after this round while not in a cluster.
-    pub(super) fn pause(&self) -> Duration {
-        PAUSES.0.saturating_mul(1 << self.rounds.saturating_sub(1).min(8)).min(PAUSES.1)
+    pub(super) fn backoff(&self) -> Duration {
+        BACKOFF_RANGE.0.saturating_mul(1 << self.rounds.saturating_sub(1).min(8)).min(BACKOFF_RANGE.1)
     }
 
     /// Returns the join addresses and peer sources that are not accounted for, as text.
     pub(super) fn unaccounted(&self) -> Vec<String> {
-        self.unanswered(|outcome| matches!(outcome, Outcome::Silent | Outcome::Foreign | Outcome::Rejected))
+        self.unresponsive(|outcome| {
+            matches!(outcome, DialOutcome::Silent | DialOutcome::Foreign | DialOutcome::Rejected)
+        })
     }
 
     /// Returns whether undiscovered peers may exist, at a silent address or behind a name without records.
     /// The records of a new headless Service appear late, so each of its pods may have started alone.
     pub(super) fn may_lack_peers(&self) -> bool {
-        self.addresses.iter().any(|(_, resolved)| *resolved == Resolved::Absent)
+        self.addresses.iter().any(|(_, record_resolved)| *record_resolved == Resolution::NoRecords)
             || !self.unaccounted().is_empty()
             || self.is_unlisted()
     }
 
     /// Returns the unresolved sources, and the addresses whose outcome is missing or satisfies `counts`.
-    fn unanswered(&self, counts: impl Fn(Outcome) -> bool) -> Vec<String> {
+    fn unresponsive(&self, counts: impl Fn(DialOutcome) -> bool) -> Vec<String> {
         let missing = |addr: &SocketAddr| self.outcomes.get(addr).is_none_or(|(outcome, _)| counts(*outcome));
         let mut texts = Vec::new();
-        for (address, resolved) in &self.addresses {
-            match resolved {
-                Resolved::Unknown | Resolved::Failed => texts.push(address.to_string()),
-                Resolved::Absent => {}
-                Resolved::Addrs(addrs) => {
+        for (address, record_resolved) in &self.addresses {
+            match record_resolved {
+                Resolution::Unknown | Resolution::Failed => texts.push(address.to_string()),
+                Resolution::NoRecords => {}
+                Resolution::Addrs(addrs) => {
                     texts.extend(addrs.iter().filter(|addr| missing(addr)).map(SocketAddr::to_string))
                 }
             }
@@ -286,14 +291,14 @@ impl Bootstrap {
     }
 
     /// Returns the phase according to the rules in the module documentation.
-    pub(super) fn phase(&mut self, others: Others, now: Instant) -> Phase {
-        if self.addresses.is_empty() || others.joined > 0 {
+    pub(super) fn phase(&mut self, peers: PeerCounts, now: Instant) -> Phase {
+        if self.addresses.is_empty() || peers.joined > 0 {
             return Phase::Joined;
         }
-        if !self.may_bootstrap(others, now) || self.is_stale(now) {
+        if !self.may_bootstrap(peers, now) || self.is_stale(now) {
             return Phase::Searching;
         }
-        if others.searching == 0 || now.duration_since(self.silent_since) >= SILENT_GRACE {
+        if peers.searching == 0 || now.duration_since(self.silent_since) >= SILENT_GRACE {
             return Phase::Joined;
         }
         Phase::Bootstrapping
@@ -304,16 +309,20 @@ impl Bootstrap {
         *self.accounted.insert(accounted)
     }
 
-    fn may_bootstrap(&mut self, others: Others, now: Instant) -> bool {
+    fn may_bootstrap(&mut self, peers: PeerCounts, now: Instant) -> bool {
         if !self.is_accounted() {
             self.accounted_since = None;
-            return self.may_go_on_without(others, now);
+            return self.may_proceed_without_unaccounted(peers, now);
         }
         let since = *self.accounted_since.get_or_insert(now);
-        let met_all = !self.addresses.iter().any(|(_, resolved)| *resolved == Resolved::Absent)
-            && self.outcomes.values().all(|(outcome, _)| matches!(outcome, Outcome::Reached | Outcome::Own))
-            && self.outcomes.values().any(|(outcome, _)| *outcome == Outcome::Reached);
-        met_all || now.duration_since(since) >= BOOTSTRAP_GRACE
+        let reached_all =
+            !self.addresses.iter().any(|(_, record_resolved)| *record_resolved == Resolution::NoRecords)
+                && self
+                    .outcomes
+                    .values()
+                    .all(|(outcome, _)| matches!(outcome, DialOutcome::Reached | DialOutcome::Own))
+                && self.outcomes.values().any(|(outcome, _)| *outcome == DialOutcome::Reached);
+        reached_all || now.duration_since(since) >= BOOTSTRAP_GRACE
     }
 
     fn has_tried_all(&self) -> bool {
@@ -321,14 +330,15 @@ impl Bootstrap {
     }
 
     /// Returns whether the node has waited long enough for the unaccounted addresses.
-    fn may_go_on_without(&mut self, others: Others, now: Instant) -> bool {
-        if others.alive == 0 && self.outcomes.values().any(|(outcome, _)| *outcome == Outcome::Rejected) {
+    fn may_proceed_without_unaccounted(&mut self, peers: PeerCounts, now: Instant) -> bool {
+        if peers.alive == 0 && self.outcomes.values().any(|(outcome, _)| *outcome == DialOutcome::Rejected) {
             self.silent_since = now;
             return false;
         }
-        let missing =
-            || self.unanswered(|outcome| matches!(outcome, Outcome::Silent | Outcome::Rejected)).len();
-        let enough = !self.cautious || others.alive + 1 > missing();
+        let missing = || {
+            self.unresponsive(|outcome| matches!(outcome, DialOutcome::Silent | DialOutcome::Rejected)).len()
+        };
+        let enough = !self.require_majority || peers.alive + 1 > missing();
         let grace = if self.has_tried_all() { SILENT_GRACE } else { UNTRIED_GRACE };
         enough && self.rounds > 0 && now.duration_since(self.silent_since) >= grace
     }
@@ -338,7 +348,7 @@ impl Bootstrap {
 mod tests {
     use super::*;
 
-    const ALONE: Others = Others { joined: 0, searching: 0, alive: 0 };
+    const ALONE: PeerCounts = PeerCounts { joined: 0, searching: 0, alive: 0 };
 
     fn addr(last: u8) -> SocketAddr {
         SocketAddr::from(([10, 0, 0, last], 1))
@@ -346,23 +356,23 @@ mod tests {
 
     fn join(addresses: &[&str]) -> (Bootstrap, Instant) {
         let now = Instant::now();
-        let addresses = addresses.iter().map(|text| Source::Address(text.parse().unwrap())).collect();
+        let addresses = addresses.iter().map(|text| PeerSource::Address(text.parse().unwrap())).collect();
         (Bootstrap::new(addresses, 5, now), now)
     }
 
-    fn with_outcomes(outcomes: &[Outcome]) -> (Bootstrap, Instant) {
+    fn with_outcomes(outcomes: &[DialOutcome]) -> (Bootstrap, Instant) {
         let (mut join, now) = join(&["peers"]);
         let addrs: Vec<_> = (1..=outcomes.len() as u8).map(addr).collect();
-        join.resolved(0, Resolved::Addrs(addrs.clone()));
-        join.round(|_| true);
+        join.record_resolved(0, Resolution::Addrs(addrs.clone()));
+        join.next_round(|_| true);
         for (addr, outcome) in addrs.into_iter().zip(outcomes) {
-            join.dialled(addr, *outcome, now);
+            join.record_dialed(addr, *outcome, now);
         }
         (join, now)
     }
 
-    fn after(mut join: Bootstrap, start: Instant, others: Others, seconds: u64) -> Phase {
-        (0..=seconds).map(|second| join.phase(others, start + Duration::from_secs(second))).last().unwrap()
+    fn phase_after(mut join: Bootstrap, start: Instant, peers: PeerCounts, seconds: u64) -> Phase {
+        (0..=seconds).map(|second| join.phase(peers, start + Duration::from_secs(second))).last().unwrap()
     }
 
     #[test]
@@ -373,37 +383,37 @@ mod tests {
 
     #[test]
     fn joined_peer_ends_the_search() {
-        let (mut join, now) = with_outcomes(&[Outcome::Silent, Outcome::Rejected]);
-        assert_eq!(join.phase(Others { joined: 1, searching: 3, alive: 4 }, now), Phase::Joined);
+        let (mut join, now) = with_outcomes(&[DialOutcome::Silent, DialOutcome::Rejected]);
+        assert_eq!(join.phase(PeerCounts { joined: 1, searching: 3, alive: 4 }, now), Phase::Joined);
     }
 
     #[test]
     fn lone_node_skips_silent_and_foreign_addresses_after_a_minute() {
         for outcomes in [
-            &[Outcome::Silent][..],
-            &[Outcome::Foreign],
-            &[Outcome::Refused, Outcome::Silent, Outcome::Own, Outcome::Foreign],
+            &[DialOutcome::Silent][..],
+            &[DialOutcome::Foreign],
+            &[DialOutcome::ConnectionRefused, DialOutcome::Silent, DialOutcome::Own, DialOutcome::Foreign],
         ] {
             let (join, now) = with_outcomes(outcomes);
-            assert_eq!(after(join, now, ALONE, 59), Phase::Searching, "{outcomes:?}");
+            assert_eq!(phase_after(join, now, ALONE, 59), Phase::Searching, "{outcomes:?}");
             let (join, now) = with_outcomes(outcomes);
-            assert_eq!(after(join, now, ALONE, 60), Phase::Joined, "{outcomes:?}");
+            assert_eq!(phase_after(join, now, ALONE, 60), Phase::Joined, "{outcomes:?}");
         }
-        let (mut unanswered, now) = join(&["peers"]);
-        unanswered.resolved(0, Resolved::Failed);
-        unanswered.round(|_| false);
-        assert_eq!(after(unanswered, now, ALONE, 60), Phase::Joined, "DNS lookups that fail");
+        let (mut unresponsive, now) = join(&["peers"]);
+        unresponsive.record_resolved(0, Resolution::Failed);
+        unresponsive.next_round(|_| false);
+        assert_eq!(phase_after(unresponsive, now, ALONE, 60), Phase::Joined, "DNS lookups that fail");
     }
 
     #[test]
     fn flapping_address_does_not_extend_the_wait() {
-        let (mut join, now) = with_outcomes(&[Outcome::Silent]);
+        let (mut join, now) = with_outcomes(&[DialOutcome::Silent]);
         let phase = |second| {
             let (outcome, now) = (
-                if second % 4 < 2 { Outcome::Silent } else { Outcome::Refused },
+                if second % 4 < 2 { DialOutcome::Silent } else { DialOutcome::ConnectionRefused },
                 now + Duration::from_secs(second),
             );
-            join.dialled(addr(1), outcome, now);
+            join.record_dialed(addr(1), outcome, now);
             join.phase(ALONE, now)
         };
         assert_eq!((0..=60).map(phase).position(|phase| phase == Phase::Joined), Some(60));
@@ -412,42 +422,47 @@ mod tests {
     #[test]
     fn node_waits_until_first_round() {
         let (untried, now) = join(&["peers"]);
-        assert_eq!(after(untried, now, ALONE, 3600), Phase::Searching);
+        assert_eq!(phase_after(untried, now, ALONE, 3600), Phase::Searching);
     }
 
     #[test]
     fn lone_node_waits_while_a_peer_rejects_it() {
-        let (join, now) = with_outcomes(&[Outcome::Refused, Outcome::Rejected, Outcome::Silent]);
-        assert_eq!(after(join, now, ALONE, 3600), Phase::Searching);
-        let (mut join, now) = with_outcomes(&[Outcome::Rejected]);
+        let (join, now) =
+            with_outcomes(&[DialOutcome::ConnectionRefused, DialOutcome::Rejected, DialOutcome::Silent]);
+        assert_eq!(phase_after(join, now, ALONE, 3600), Phase::Searching);
+        let (mut join, now) = with_outcomes(&[DialOutcome::Rejected]);
         assert_eq!(join.phase(ALONE, now + Duration::from_secs(300)), Phase::Searching);
-        join.dialled(addr(1), Outcome::Silent, now);
+        join.record_dialed(addr(1), DialOutcome::Silent, now);
         assert_eq!(join.phase(ALONE, now + Duration::from_secs(359)), Phase::Searching);
         assert_eq!(join.phase(ALONE, now + Duration::from_secs(360)), Phase::Joined);
     }
 
     #[test]
     fn accounted_addresses_allow_bootstrap_after_grace() {
-        for outcomes in [&[Outcome::Refused][..], &[Outcome::Own], &[Outcome::Own, Outcome::Refused]] {
+        for outcomes in [
+            &[DialOutcome::ConnectionRefused][..],
+            &[DialOutcome::Own],
+            &[DialOutcome::Own, DialOutcome::ConnectionRefused],
+        ] {
             let (join, now) = with_outcomes(outcomes);
-            assert_eq!(after(join, now, ALONE, 4), Phase::Searching, "{outcomes:?}");
+            assert_eq!(phase_after(join, now, ALONE, 4), Phase::Searching, "{outcomes:?}");
             let (join, now) = with_outcomes(outcomes);
-            assert_eq!(after(join, now, ALONE, 5), Phase::Joined, "{outcomes:?}");
+            assert_eq!(phase_after(join, now, ALONE, 5), Phase::Joined, "{outcomes:?}");
         }
         let (mut absent, now) = join(&["peers"]);
-        absent.resolved(0, Resolved::Absent);
+        absent.record_resolved(0, Resolution::NoRecords);
         assert!(absent.may_lack_peers(), "DNS records may appear late");
-        assert_eq!(after(absent, now, ALONE, 5), Phase::Joined);
+        assert_eq!(phase_after(absent, now, ALONE, 5), Phase::Joined);
     }
 
     #[test]
     fn grace_restarts_when_address_becomes_silent() {
-        let (mut join, now) = with_outcomes(&[Outcome::Refused]);
+        let (mut join, now) = with_outcomes(&[DialOutcome::ConnectionRefused]);
         assert_eq!(join.phase(ALONE, now), Phase::Searching);
         let later = now + Duration::from_secs(4);
-        join.dialled(addr(1), Outcome::Silent, later);
+        join.record_dialed(addr(1), DialOutcome::Silent, later);
         assert_eq!(join.phase(ALONE, later), Phase::Searching);
-        join.dialled(addr(1), Outcome::Refused, later);
+        join.record_dialed(addr(1), DialOutcome::ConnectionRefused, later);
         assert_eq!(join.phase(ALONE, later), Phase::Searching);
         assert_eq!(join.phase(ALONE, now + Duration::from_secs(6)), Phase::Searching);
         assert_eq!(join.phase(ALONE, later + Duration::from_secs(5)), Phase::Joined);
@@ -455,43 +470,48 @@ mod tests {
 
     #[test]
     fn peers_that_reached_each_other_bootstrap_immediately() {
-        let (mut join, now) = with_outcomes(&[Outcome::Own, Outcome::Reached, Outcome::Reached]);
-        assert_eq!(join.phase(Others { joined: 0, searching: 0, alive: 2 }, now), Phase::Joined);
+        let (mut join, now) = with_outcomes(&[DialOutcome::Own, DialOutcome::Reached, DialOutcome::Reached]);
+        assert_eq!(join.phase(PeerCounts { joined: 0, searching: 0, alive: 2 }, now), Phase::Joined);
     }
 
     #[test]
     fn wait_for_searching_peers_is_bounded() {
-        let others = Others { joined: 0, searching: 1, alive: 1 };
-        let (join, now) = with_outcomes(&[Outcome::Reached]);
-        assert_eq!(after(join, now, others, 59), Phase::Bootstrapping);
-        let (join, now) = with_outcomes(&[Outcome::Reached]);
-        assert_eq!(after(join, now, others, 60), Phase::Joined);
+        let peers = PeerCounts { joined: 0, searching: 1, alive: 1 };
+        let (join, now) = with_outcomes(&[DialOutcome::Reached]);
+        assert_eq!(phase_after(join, now, peers, 59), Phase::Bootstrapping);
+        let (join, now) = with_outcomes(&[DialOutcome::Reached]);
+        assert_eq!(phase_after(join, now, peers, 60), Phase::Joined);
     }
 
     #[test]
     fn connected_peers_skip_silent_address_after_grace() {
-        let others = Others { joined: 0, searching: 0, alive: 1 };
-        let (join, now) = with_outcomes(&[Outcome::Reached, Outcome::Silent]);
+        let peers = PeerCounts { joined: 0, searching: 0, alive: 1 };
+        let (join, now) = with_outcomes(&[DialOutcome::Reached, DialOutcome::Silent]);
         assert_eq!(join.unaccounted(), ["10.0.0.2:1"]);
-        assert_eq!(after(join, now, others, 59), Phase::Searching);
-        let (join, now) = with_outcomes(&[Outcome::Reached, Outcome::Silent]);
-        assert_eq!(after(join, now, others, 60), Phase::Joined);
+        assert_eq!(phase_after(join, now, peers, 59), Phase::Searching);
+        let (join, now) = with_outcomes(&[DialOutcome::Reached, DialOutcome::Silent]);
+        assert_eq!(phase_after(join, now, peers, 60), Phase::Joined);
     }
 
     #[test]
     fn minority_waits_indefinitely_under_majority_policy() {
-        let outcomes = [Outcome::Reached, Outcome::Silent, Outcome::Silent];
+        let outcomes = [DialOutcome::Reached, DialOutcome::Silent, DialOutcome::Silent];
         for (alive, phase) in [(0, Phase::Searching), (1, Phase::Searching), (2, Phase::Joined)] {
             let (join, now) = with_outcomes(&outcomes);
             assert_eq!(
-                after(join.cautious(true), now, Others { joined: 0, searching: 0, alive }, 3600),
+                phase_after(
+                    join.require_majority(true),
+                    now,
+                    PeerCounts { joined: 0, searching: 0, alive },
+                    3600
+                ),
                 phase,
                 "{alive} others"
             );
         }
-        let (join, now) = with_outcomes(&[Outcome::Foreign, Outcome::Foreign]);
+        let (join, now) = with_outcomes(&[DialOutcome::Foreign, DialOutcome::Foreign]);
         assert_eq!(
-            after(join.cautious(true), now, ALONE, 60),
+            phase_after(join.require_majority(true), now, ALONE, 60),
             Phase::Joined,
             "an address where Alloy runs is not a voter"
         );
@@ -499,22 +519,22 @@ mod tests {
 
     #[test]
     fn address_removed_from_dns_is_not_awaited() {
-        let (mut join, now) = with_outcomes(&[Outcome::Reached, Outcome::Silent]);
-        join.resolved(0, Resolved::Addrs(vec![addr(1)]));
-        assert_eq!(join.phase(Others { joined: 0, searching: 0, alive: 1 }, now), Phase::Joined);
+        let (mut join, now) = with_outcomes(&[DialOutcome::Reached, DialOutcome::Silent]);
+        join.record_resolved(0, Resolution::Addrs(vec![addr(1)]));
+        assert_eq!(join.phase(PeerCounts { joined: 0, searching: 0, alive: 1 }, now), Phase::Joined);
     }
 
     #[test]
     fn rounds_are_bounded_and_rotate_addresses() {
         let (mut join, now) = join(&["peers"]);
         let all: Vec<_> = (1..=12).map(addr).collect();
-        join.resolved(0, Resolved::Addrs(all.clone()));
+        join.record_resolved(0, Resolution::Addrs(all.clone()));
         let mut seen = BTreeSet::new();
         for round in 0..3 {
-            let dialled = join.round(|addr| addr == all[0]);
-            assert!(dialled.len() <= 5);
-            for addr in dialled {
-                join.dialled(addr, Outcome::Silent, now + Duration::from_secs(round));
+            let dialed = join.next_round(|addr| addr == all[0]);
+            assert!(dialed.len() <= 5);
+            for addr in dialed {
+                join.record_dialed(addr, DialOutcome::Silent, now + Duration::from_secs(round));
                 seen.insert(addr);
             }
         }
@@ -524,12 +544,12 @@ mod tests {
     #[test]
     fn backoff_doubles_up_to_two_seconds() {
         let (mut join, _) = join(&["peers"]);
-        let pauses: Vec<_> = (0..6)
+        let delays: Vec<_> = (0..6)
             .map(|_| {
-                join.round(|_| false);
-                join.pause().as_millis()
+                join.next_round(|_| false);
+                join.backoff().as_millis()
             })
             .collect();
-        assert_eq!(pauses, [250, 500, 1000, 2000, 2000, 2000]);
+        assert_eq!(delays, [250, 500, 1000, 2000, 2000, 2000]);
     }
 }

@@ -25,19 +25,19 @@ struct Failure {
 
 impl Failures {
     /// Records a failure. Returns whether its reason is new for this peer.
-    pub(super) fn note(&mut self, peer: &str, step: Step, cause: &str, remedy: &str) -> bool {
+    pub(super) fn record(&mut self, peer: &str, step: Step, cause: &str, remedy: &str) -> bool {
         if !self.0.contains_key(peer) && self.0.len() >= MAX_PEERS {
             self.0.clear();
         }
         let reasons = self.0.entry(peer.to_owned()).or_default();
         let known = reasons.iter().position(|known| known.step == step && known.remedy == remedy);
         // Keep the latest failure last.
-        let is_news = known.map(|index| reasons.remove(index)).is_none();
+        let is_new = known.map(|index| reasons.remove(index)).is_none();
         if reasons.len() >= MAX_REASONS {
             reasons.remove(0);
         }
         reasons.push(Failure { step, cause: cause.to_owned(), remedy: remedy.to_owned() });
-        is_news
+        is_new
     }
 
     /// Returns the cause of the last failure of a peer or join address.
@@ -66,36 +66,36 @@ mod tests {
     #[test]
     fn reason_is_new_once_until_cleared() {
         let mut failures = Failures::default();
-        assert!(failures.note("a:1", Step::Tls, "expired 22 seconds ago", "renew"));
-        assert!(!failures.note("a:1", Step::Tls, "expired 23 seconds ago", "renew"));
-        assert!(failures.note("a:1", Step::Tcp, "refused", "start it"));
+        assert!(failures.record("a:1", Step::Tls, "expired 22 seconds ago", "renew"));
+        assert!(!failures.record("a:1", Step::Tls, "expired 23 seconds ago", "renew"));
+        assert!(failures.record("a:1", Step::Tcp, "refused", "start it"));
         assert!(
-            !failures.note("a:1", Step::Tls, "expired 25 seconds ago", "renew"),
+            !failures.record("a:1", Step::Tls, "expired 25 seconds ago", "renew"),
             "alternating reasons are not new"
         );
         assert_eq!(failures.cause("a:1"), Some("expired 25 seconds ago"));
-        assert!(failures.note("b:1", Step::Tls, "expired 22 seconds ago", "renew"), "another peer");
+        assert!(failures.record("b:1", Step::Tls, "expired 22 seconds ago", "renew"), "another peer");
         failures.forget("a:1");
         assert_eq!(failures.cause("a:1"), None);
-        assert!(failures.note("a:1", Step::Tls, "expired 2 seconds ago", "renew"));
+        assert!(failures.record("a:1", Step::Tls, "expired 2 seconds ago", "renew"));
     }
 
     #[test]
     fn successful_lookup_clears_only_lookup_failures() {
         let mut failures = Failures::default();
-        failures.note("a:1", Step::Dns, "no records", "check the name");
-        failures.note("a:1", Step::Tcp, "refused", "start it");
+        failures.record("a:1", Step::Dns, "no records", "check the name");
+        failures.record("a:1", Step::Tcp, "refused", "start it");
         failures.forget_lookups("a:1");
-        assert!(!failures.note("a:1", Step::Tcp, "refused", "start it"));
-        assert!(failures.note("a:1", Step::Dns, "no records", "check the name"));
+        assert!(!failures.record("a:1", Step::Tcp, "refused", "start it"));
+        assert!(failures.record("a:1", Step::Dns, "no records", "check the name"));
     }
 
     #[test]
     fn stored_failures_are_bounded() {
         let mut failures = Failures::default();
         for index in 0..3 * MAX_PEERS {
-            failures.note(&index.to_string(), Step::Tcp, "refused", "start it");
-            failures.note("a:1", Step::Discovery, "refused", &index.to_string());
+            failures.record(&index.to_string(), Step::Tcp, "refused", "start it");
+            failures.record("a:1", Step::Discovery, "refused", &index.to_string());
             assert!(failures.0.len() <= MAX_PEERS && failures.0["a:1"].len() <= MAX_REASONS);
         }
     }

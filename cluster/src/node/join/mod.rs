@@ -16,16 +16,16 @@ mod tests;
 
 use std::net::SocketAddr;
 
-use bootstrap::{Bootstrap, Others, Outcome, Resolved};
-use lookup::{Lookup, Reaches};
-use name_conflict::Consequence;
-use progress::Progress;
+use bootstrap::{Bootstrap, DialOutcome, PeerCounts, Resolution};
+use lookup::{IsConnected, Lookup};
+use name_conflict::IdentityChange;
+use progress::JoinProgress;
 use readiness::Readiness;
 use resync::Resync;
 
 use super::{
     context::Context,
-    input::{Introduction, JoinInput},
+    input::{JoinInput, JoinResponse},
     join_event::JoinEvent,
 };
 use crate::{
@@ -41,20 +41,20 @@ pub(super) struct Join {
     lookup: Lookup,
     resync: Resync,
     readiness: Readiness,
-    progress: Progress,
+    progress: JoinProgress,
 }
 
 impl Join {
     pub(super) fn new(cx: &Context) -> Self {
-        let cautious = cx.config.partition_policy == PartitionPolicy::Majority;
+        let require_majority = cx.config.partition_policy == PartitionPolicy::Majority;
         Self {
             bootstrap: Bootstrap::new(cx.config.sources(), cx.config.max_join_peers, cx.now)
-                .cautious(cautious)
-                .expecting(cx.config.dns_is_cached.then_some(cx.me().identity.addr)),
+                .require_majority(require_majority)
+                .expect_own_address(cx.config.dns_is_cached.then_some(cx.me().identity.addr)),
             lookup: Lookup::new(cx),
             resync: Resync::default(),
             readiness: Readiness::new(cx),
-            progress: Progress::default(),
+            progress: JoinProgress::default(),
         }
     }
 
@@ -67,40 +67,40 @@ impl Join {
         self.resync.version()
     }
 
-    pub(super) fn poll(&mut self, cx: &mut Context, leaving: bool, reaches: Reaches<'_>) {
+    pub(super) fn poll(&mut self, cx: &mut Context, leaving: bool, is_connected: IsConnected<'_>) {
         self.decide_phase(cx);
         // A node dials no join address before its configuration runs, so peers never see a node that fails to
         // load.
         let configured = self.readiness.wants_to_participate();
         if configured && !leaving && self.lookup.begin_round(cx, &self.bootstrap) {
-            self.continue_round(cx, reaches);
+            self.continue_round(cx, is_connected);
         }
         self.resync.poll(cx);
-        self.progress.tell_ring(cx, configured);
+        self.progress.emit_ring(cx, configured);
         if let Some(event) = self.readiness.poll(cx, leaving, self.resync.is_done()) {
-            self.progress.tell(cx, event);
+            self.progress.emit(cx, event);
         }
-        self.progress.tell_admitted(cx);
+        self.progress.emit_admitted(cx);
     }
 
-    pub(super) fn receive(&mut self, cx: &mut Context, input: JoinInput, reaches: Reaches<'_>) {
+    pub(super) fn receive(&mut self, cx: &mut Context, input: JoinInput, is_connected: IsConnected<'_>) {
         match input {
             JoinInput::Participate if self.readiness.participate(cx) => self.bootstrap.restart(cx.now),
             JoinInput::Participate => {}
             JoinInput::Discovering(is_discovering) => self.readiness.set_discovering(is_discovering),
             JoinInput::Resolved { index, result } => {
                 self.resolved(cx, index, result);
-                self.lookup.answered();
-                self.continue_round(cx, reaches);
+                self.lookup.record_result();
+                self.continue_round(cx, is_connected);
             }
             JoinInput::Dialled { addr, result } => {
-                let outcome = self.outcome(cx, addr, result, reaches);
-                self.bootstrap.dialled(addr, outcome, cx.now);
-                self.lookup.answered();
-                self.continue_round(cx, reaches);
+                let outcome = self.outcome(cx, addr, result, is_connected);
+                self.bootstrap.record_dialed(addr, outcome, cx.now);
+                self.lookup.record_result();
+                self.continue_round(cx, is_connected);
             }
             JoinInput::Resynced(result) => {
-                if self.resync.answered(cx, result) {
+                if self.resync.on_response(cx, result) {
                     self.progress.resynced();
                 }
             }
@@ -109,20 +109,20 @@ impl Join {
 
     pub(super) fn connected(&mut self, cx: &mut Context, peer: &Identity) {
         self.progress.reached(cx, peer.addr, &peer.name);
-        self.bootstrap.reached(peer.addr, cx.now);
+        self.bootstrap.record_reached(peer.addr, cx.now);
     }
 
     pub(super) fn dial_failed(&mut self, cx: &mut Context, addr: SocketAddr, error: &DialError) {
         self.progress.failed(cx, &addr.to_string(), error.step(), error.to_string(), error.remedy());
-        let consequence = name_conflict::rejected(cx, error);
-        self.follow(cx, consequence);
+        let consequence = name_conflict::on_rejected(cx, error);
+        self.apply_consequence(cx, consequence);
     }
 
     /// Handles a newer process with this node's name in the cluster.
     pub(super) fn superseded(&mut self, cx: &mut Context, by: &Identity) {
         let consequence =
             name_conflict::lose_name(cx, &format!("the process at {} has a higher generation", by.addr));
-        self.follow(cx, consequence);
+        self.apply_consequence(cx, consequence);
     }
 
     pub(super) fn fenced(&mut self, cx: &Context) {
@@ -131,21 +131,21 @@ impl Join {
 
     /// Clears earlier problems, so that they do not hide the loss of quorum.
     pub(super) fn quorum_lost(&mut self, cx: &mut Context) {
-        self.progress.set_trouble(cx, None);
+        self.progress.set_problem(cx, None);
     }
 
     pub(super) fn quorum_regained(&mut self, cx: &mut Context) {
         tracing::info!("quorum regained; synchronizing with peers before resuming");
-        self.progress.set_trouble(cx, None);
+        self.progress.set_problem(cx, None);
         self.resync.require(cx);
     }
 
-    fn follow(&mut self, cx: &mut Context, consequence: Option<Consequence>) {
+    fn apply_consequence(&mut self, cx: &mut Context, consequence: Option<IdentityChange>) {
         let Some(consequence) = consequence else { return };
-        self.lookup.hurry(cx);
-        if let Consequence::NameLost { cause } = consequence {
+        self.lookup.schedule_now(cx);
+        if let IdentityChange::NameLost { cause } = consequence {
             self.progress.superseded(cx, cause);
-            self.resync.set_introduced(false);
+            self.resync.set_has_member_list(false);
             self.bootstrap.restart(cx.now);
             cx.change_record(|record| record.phase = Phase::Searching);
         }
@@ -156,61 +156,61 @@ impl Join {
         let resolved = match result {
             Ok(addrs) => {
                 self.progress.resolved(&address);
-                if self.bootstrap.is_news(index, &addrs) {
-                    self.progress.tell(cx, JoinEvent::Resolved { address, addrs: addrs.clone() });
+                if self.bootstrap.has_changed(index, &addrs) {
+                    self.progress.emit(cx, JoinEvent::Resolved { address, addrs: addrs.clone() });
                 }
-                Resolved::Addrs(addrs)
+                Resolution::Addrs(addrs)
             }
             Err(error) => {
                 self.progress.failed(cx, &address, error.step, error.to_string(), error.remedy());
-                if error.absent { Resolved::Absent } else { Resolved::Failed }
+                if error.no_records { Resolution::NoRecords } else { Resolution::Failed }
             }
         };
-        self.bootstrap.resolved(index, resolved);
+        self.bootstrap.record_resolved(index, resolved);
     }
 
     fn outcome(
         &mut self,
         cx: &mut Context,
         addr: SocketAddr,
-        result: Introduction,
-        reaches: Reaches<'_>,
-    ) -> Outcome {
+        result: JoinResponse,
+        is_connected: IsConnected<'_>,
+    ) -> DialOutcome {
         match result {
-            Ok((peer, _)) if peer.identity == cx.me().identity => Outcome::Own,
+            Ok((peer, _)) if peer.identity == cx.me().identity => DialOutcome::Own,
             Ok((peer, nodes)) => {
                 self.admitted_by(cx, addr, &peer, &nodes);
-                Outcome::Reached
+                DialOutcome::Reached
             }
             // The dial failed but a stream to the peer exists. All nodes may be short of CPU while a large
             // cluster starts.
-            Err(_) if reaches(addr) => Outcome::Reached,
+            Err(_) if is_connected(addr) => DialOutcome::Reached,
             Err(error) => {
                 self.dial_failed(cx, addr, &error);
                 match error {
-                    DialError::Connect(ConnectError::Refused) => Outcome::Refused,
-                    DialError::Connect(ConnectError::Alloy) => Outcome::Foreign,
-                    error if error.is_refusal() => Outcome::Rejected,
-                    _ => Outcome::Silent,
+                    DialError::Connect(ConnectError::ConnectionRefused) => DialOutcome::ConnectionRefused,
+                    DialError::Connect(ConnectError::Alloy) => DialOutcome::Foreign,
+                    error if error.is_rejection() => DialOutcome::Rejected,
+                    _ => DialOutcome::Silent,
                 }
             }
         }
     }
 
     fn admitted_by(&mut self, cx: &mut Context, addr: SocketAddr, peer: &Record, nodes: &Nodes) {
-        if cx.is_twin(peer) {
+        if cx.has_duplicate_name(peer) {
             return;
         }
-        name_conflict::admitted(cx, &peer.identity);
+        name_conflict::on_admitted(cx, &peer.identity);
         self.progress.reached(cx, addr, &peer.identity.name);
         if peer.phase == Phase::Joined {
-            self.resync.set_introduced(true);
+            self.resync.set_has_member_list(true);
         }
-        cx.learn(nodes);
+        cx.merge_nodes(nodes);
     }
 
-    fn continue_round(&mut self, cx: &mut Context, reaches: Reaches<'_>) {
-        if !self.lookup.advance(cx, &mut self.bootstrap, reaches) {
+    fn continue_round(&mut self, cx: &mut Context, is_connected: IsConnected<'_>) {
+        if !self.lookup.advance(cx, &mut self.bootstrap, is_connected) {
             return;
         }
         self.decide_phase(cx);
@@ -226,7 +226,7 @@ impl Join {
             return;
         }
         let count = |phase| cx.members.alive().filter(|record| record.phase == phase).count();
-        let others = Others {
+        let others = PeerCounts {
             joined: count(Phase::Joined),
             searching: count(Phase::Searching),
             alive: cx.members.summary().count - 1,
@@ -244,7 +244,7 @@ impl Join {
         if phase == cx.me().phase {
             return;
         }
-        name_conflict::forget(cx);
+        name_conflict::clear_conflict(cx);
         cx.change_record(|record| record.phase = phase);
         if phase == Phase::Joined {
             let new_cluster = others.joined == 0;

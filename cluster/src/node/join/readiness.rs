@@ -45,17 +45,20 @@ impl Readiness {
 
     /// Whether the node leaves the work to its peers until it has discovered its keys. Before it has the list
     /// of members, it must assume that one of them works.
-    fn defers(&self, cx: &Context, knows_members: bool) -> bool {
-        let works = |record: &Record| record.state == State::Participant && record.ready;
+    fn defers_to_peers(&self, cx: &Context, knows_members: bool) -> bool {
+        let is_active = |record: &Record| record.state == State::Participant && record.ready;
         self.is_discovering
             && cx.me().state == State::Viewer
-            && (!knows_members || cx.members.alive().any(works))
+            && (!knows_members || cx.members.alive().any(is_active))
     }
 
     /// Updates the record and returns an event to report, if any.
     pub(super) fn poll(&mut self, cx: &mut Context, leaving: bool, knows_members: bool) -> Option<JoinEvent> {
         let joined = cx.has_joined() && !cx.record.has_name_conflict();
-        let state = match (leaving, joined && self.wants_to_participate && !self.defers(cx, knows_members)) {
+        let state = match (
+            leaving,
+            joined && self.wants_to_participate && !self.defers_to_peers(cx, knows_members),
+        ) {
             (true, _) => State::Terminating,
             (false, true) => State::Participant,
             (false, false) => State::Viewer,

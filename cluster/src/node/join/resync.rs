@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::{
     membership::Phase,
-    node::{context::Context, effect::Action, input::Introduction},
+    node::{context::Context, effect::Action, input::JoinResponse},
 };
 
 #[derive(Default, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,7 @@ enum Exchange {
 pub(super) struct Resync {
     exchange: Exchange,
     /// Whether a joined node has sent its member list.
-    introduced: bool,
+    has_member_list: bool,
     version: u64,
 }
 
@@ -42,13 +42,13 @@ impl Resync {
         self.version += 1;
     }
 
-    pub(super) fn set_introduced(&mut self, introduced: bool) {
-        self.introduced = introduced;
+    pub(super) fn set_has_member_list(&mut self, has_member_list: bool) {
+        self.has_member_list = has_member_list;
     }
 
     /// A node that was found by a peer knows only that peer, so it must fetch the member list.
     pub(super) fn joined(&mut self, cx: &Context, new_cluster: bool) {
-        if !new_cluster && !self.introduced {
+        if !new_cluster && !self.has_member_list {
             self.require(cx);
         }
     }
@@ -61,16 +61,16 @@ impl Resync {
             None => self.finish(),
             Some(addr) if cx.now >= at => {
                 self.exchange = Exchange::Running;
-                cx.act(Action::Resync(addr));
+                cx.push_action(Action::Resync(addr));
             }
             Some(_) => {}
         }
     }
 
     /// Handles a response. Returns whether it completes the exchange, which it does not after another fence.
-    pub(super) fn answered(&mut self, cx: &mut Context, result: Introduction) -> bool {
+    pub(super) fn on_response(&mut self, cx: &mut Context, result: JoinResponse) -> bool {
         if let Ok((_, nodes)) = &result {
-            cx.learn(nodes);
+            cx.merge_nodes(nodes);
         }
         if self.exchange != Exchange::Running {
             return false;

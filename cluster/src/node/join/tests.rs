@@ -5,49 +5,49 @@ use std::time::Duration;
 use super::*;
 use crate::{
     membership::State,
-    node::effect::{Action, Shown, Signal},
-    transport::{Reason, wire::Node},
+    node::effect::{Action, Signal, StatusUpdate},
+    transport::{RejectReason, wire::Node},
 };
 
 struct Fixture {
     cx: Context,
     join: Join,
-    told: Vec<JoinEvent>,
+    events: Vec<JoinEvent>,
 }
 
 impl Fixture {
     /// A node that has just started, with one join address.
     fn new() -> Self {
-        let mut cx = Context::among(&[]);
+        let mut cx = Context::with_peers(&[]);
         cx.change_record(|record| *record = Record::new(record.identity.clone()));
         cx.configure().join_addresses = vec!["seed".parse().unwrap()];
-        Self { join: Join::new(&cx), cx, told: Vec::new() }
+        Self { join: Join::new(&cx), cx, events: Vec::new() }
     }
 
     /// Advances time and returns the network actions.
     fn after(&mut self, ms: u64) -> Vec<Action> {
-        self.cx.pass(ms);
+        self.cx.advance(ms);
         self.join.poll(&mut self.cx, false, &|_| false);
         let mut actions = self.cx.actions();
-        for shown in actions.extract_if(.., |action| matches!(action, Action::Show(_))) {
-            if let Action::Show(Shown::Join(event)) = shown {
-                self.told.push(event);
+        for update in actions.extract_if(.., |action| matches!(action, Action::ReportStatus(_))) {
+            if let Action::ReportStatus(StatusUpdate::Join(event)) = update {
+                self.events.push(event);
             }
         }
         actions
     }
 
-    fn give(&mut self, input: JoinInput) -> Vec<Action> {
+    fn send_input(&mut self, input: JoinInput) -> Vec<Action> {
         self.join.receive(&mut self.cx, input, &|_| false);
         self.after(0)
     }
 
     /// Runs the due round.
-    fn round(&mut self, result: Introduction) {
-        assert!(matches!(self.give(JoinInput::Participate)[..], [Action::Resolve { .. }]));
-        let dialled = self.give(JoinInput::Resolved { index: 0, result: Ok(vec![seed()]) });
-        assert!(matches!(dialled[..], [Action::DialJoinAddress(addr)] if addr == seed()));
-        self.give(JoinInput::Dialled { addr: seed(), result });
+    fn round(&mut self, result: JoinResponse) {
+        assert!(matches!(self.send_input(JoinInput::Participate)[..], [Action::Resolve { .. }]));
+        let dialed = self.send_input(JoinInput::Resolved { index: 0, result: Ok(vec![seed()]) });
+        assert!(matches!(dialed[..], [Action::DialJoinAddress(addr)] if addr == seed()));
+        self.send_input(JoinInput::Dialled { addr: seed(), result });
     }
 }
 
@@ -55,12 +55,12 @@ fn seed() -> SocketAddr {
     Record::named("seed").identity.addr
 }
 
-fn welcome() -> Introduction {
+fn accepted() -> JoinResponse {
     let [sender, other] = ["seed", "other"].map(|name| Node::from(&Record::named(name)));
     Ok((Record::named("seed"), Nodes { sender: Some(sender), others: vec![other], ..Nodes::default() }))
 }
 
-fn refusal(reason: Reason, generation: u64) -> DialError {
+fn rejection(reason: RejectReason, generation: u64) -> DialError {
     DialError::Rejected { reason, detail: "no".into(), generation }
 }
 
@@ -68,14 +68,14 @@ fn refusal(reason: Reason, generation: u64) -> DialError {
 fn configured_node_joins_and_reports_each_step() {
     let mut node = Fixture::new();
     assert!(node.after(60_000).is_empty());
-    node.round(welcome());
+    node.round(accepted());
     assert!(node.cx.me().state == State::Participant && node.join.is_synced(&node.cx));
     let steps = [
         JoinEvent::Reached { addr: seed(), name: "seed".into() },
         JoinEvent::Ring { nodes: 3, same_config: 3, new_cluster: false },
         JoinEvent::Admitting,
     ];
-    assert_eq!(node.told[1..], steps);
+    assert_eq!(node.events[1..], steps);
     assert!(node.after(59_000).is_empty());
     assert!(
         matches!(node.after(1_000)[..], [Action::Resolve { .. }]),
@@ -88,40 +88,40 @@ fn silent_address_is_retried_even_with_rejoin_disabled() {
     let mut node = Fixture::new();
     node.cx.configure().rejoin_interval = Duration::ZERO;
     node.round(Err(ConnectError::TimedOut.into()));
-    node.cx.pass(2_000);
+    node.cx.advance(2_000);
     node.round(Err(ConnectError::TimedOut.into()));
     assert!(
-        matches!(node.told[1..], [JoinEvent::Failed { .. }, JoinEvent::Waiting { .. }]),
+        matches!(node.events[1..], [JoinEvent::Failed { .. }, JoinEvent::Waiting { .. }]),
         "the failure must be reported once"
     );
     assert!(node.after(60_000).is_empty() && node.cx.has_joined());
-    node.cx.pass(10_000);
-    node.round(welcome());
+    node.cx.advance(10_000);
+    node.round(accepted());
     assert!(node.after(3_600_000).is_empty());
 }
 
 #[test]
 fn discovered_or_fenced_node_resyncs_before_claiming() {
     let mut node = Fixture::new();
-    node.cx.members.met(Record::named("seed"), node.cx.now);
+    node.cx.members.merge_direct(Record::named("seed"), node.cx.now);
     assert!(matches!(node.after(0)[..], [Action::Resync(_)]));
-    assert!(node.give(JoinInput::Resynced(Err(DialError::Handshake))).is_empty());
+    assert!(node.send_input(JoinInput::Resynced(Err(DialError::HandshakeTimeout))).is_empty());
     assert!(matches!(node.after(250)[..], [Action::Resync(_)]));
     node.join.fenced(&node.cx);
-    assert!(matches!(node.give(JoinInput::Resynced(welcome()))[..], [Action::Resync(_)]));
+    assert!(matches!(node.send_input(JoinInput::Resynced(accepted()))[..], [Action::Resync(_)]));
     assert!(!node.join.is_synced(&node.cx), "the member list predates the fence");
-    node.give(JoinInput::Resynced(welcome()));
+    node.send_input(JoinInput::Resynced(accepted()));
     assert!(node.join.is_synced(&node.cx));
 }
 
 #[test]
 fn only_newer_process_takes_name_of_joined_node() {
     let mut node = Fixture::new();
-    node.round(welcome());
-    node.join.dial_failed(&mut node.cx, seed(), &refusal(Reason::Conflict, 0));
+    node.round(accepted());
+    node.join.dial_failed(&mut node.cx, seed(), &rejection(RejectReason::Conflict, 0));
     assert_eq!(node.cx.signals(), []);
     for _ in 0..2 {
-        node.join.dial_failed(&mut node.cx, seed(), &refusal(Reason::Conflict, 2));
+        node.join.dial_failed(&mut node.cx, seed(), &rejection(RejectReason::Conflict, 2));
     }
     assert_eq!(node.cx.signals(), [Signal::NameLost]);
     node.after(3_600_000);
@@ -131,9 +131,9 @@ fn only_newer_process_takes_name_of_joined_node() {
 #[test]
 fn node_switches_to_generation_above_remembered_one() {
     let mut node = Fixture::new();
-    node.round(Err(refusal(Reason::Generation, 7)));
+    node.round(Err(rejection(RejectReason::Generation, 7)));
     assert_eq!((node.cx.me().identity.generation, node.cx.signals()), (8, vec![Signal::NewGeneration]));
-    node.join.dial_failed(&mut node.cx, seed(), &refusal(Reason::Generation, u64::MAX));
+    node.join.dial_failed(&mut node.cx, seed(), &rejection(RejectReason::Generation, u64::MAX));
     assert_eq!(node.cx.me().identity.generation, 8, "no generation exists above u64::MAX");
 }
 
@@ -142,27 +142,27 @@ fn new_cluster_waits_for_minimum_size_until_timeout() {
     let mut node = Fixture::new();
     node.cx.configure().wait_for_size = 2;
     node.cx.configure().wait_timeout = Duration::from_secs(30);
-    node.round(Err(ConnectError::Refused.into()));
+    node.round(Err(ConnectError::ConnectionRefused.into()));
     node.after(29_000);
-    assert_eq!(node.told.last(), Some(&JoinEvent::BelowSize { participants: 1, wanted: 2 }));
+    assert_eq!(node.events.last(), Some(&JoinEvent::BelowSize { participants: 1, wanted: 2 }));
     node.after(1_000);
-    assert_eq!(node.told.last(), Some(&JoinEvent::Admitting));
+    assert_eq!(node.events.last(), Some(&JoinEvent::Admitting));
 }
 
 #[test]
 fn discovering_node_stays_viewer_while_a_peer_works() {
     let mut node = Fixture::new();
-    node.give(JoinInput::Discovering(true));
-    node.round(welcome());
+    node.send_input(JoinInput::Discovering(true));
+    node.round(accepted());
     assert!(node.cx.has_joined() && node.cx.me().state == State::Viewer);
-    node.give(JoinInput::Discovering(false));
+    node.send_input(JoinInput::Discovering(false));
     assert_eq!(node.cx.me().state, State::Participant);
-    node.give(JoinInput::Discovering(true));
+    node.send_input(JoinInput::Discovering(true));
     assert_eq!(node.cx.me().state, State::Participant, "a participant never becomes a viewer again");
 
     let mut alone = Fixture::new();
-    alone.give(JoinInput::Discovering(true));
-    alone.round(Err(ConnectError::Refused.into()));
+    alone.send_input(JoinInput::Discovering(true));
+    alone.round(Err(ConnectError::ConnectionRefused.into()));
     alone.after(5_000);
     assert_eq!(alone.cx.me().state, State::Participant);
 }
@@ -172,19 +172,19 @@ fn in_pod(result: Result<Vec<SocketAddr>, ResolveError>) -> Fixture {
     let mut node = Fixture::new();
     node.cx.configure().dns_is_cached = true;
     node.join = Join::new(&node.cx);
-    node.give(JoinInput::Participate);
+    node.send_input(JoinInput::Participate);
     resolve(&mut node, result);
     node
 }
 
 fn resolve(node: &mut Fixture, result: Result<Vec<SocketAddr>, ResolveError>) {
-    for action in node.give(JoinInput::Resolved { index: 0, result }) {
+    for action in node.send_input(JoinInput::Resolved { index: 0, result }) {
         if let Action::DialJoinAddress(addr) = action {
             let result = match addr == node.cx.me().identity.addr {
                 true => Ok((node.cx.me().clone(), Nodes::default())),
-                false => Err(ConnectError::Refused.into()),
+                false => Err(ConnectError::ConnectionRefused.into()),
             };
-            node.give(JoinInput::Dialled { addr, result });
+            node.send_input(JoinInput::Dialled { addr, result });
         }
     }
 }
@@ -195,8 +195,8 @@ fn stale_dns_response_does_not_start_a_cluster() {
         let mut node = in_pod(stale);
         assert!(matches!(node.after(31_000)[..], [Action::Resolve { .. }]));
         assert!(!node.cx.has_joined());
-        let trouble = node.told.iter().rev().find_map(JoinEvent::trouble).unwrap();
-        assert!(trouble.contains("does not list this node"), "{trouble}");
+        let problem = node.events.iter().rev().find_map(JoinEvent::problem).unwrap();
+        assert!(problem.contains("does not list this node"), "{problem}");
         let own = node.cx.me().identity.addr;
         resolve(&mut node, Ok(vec![own]));
         node.after(5_000);
@@ -218,18 +218,18 @@ fn cluster_found_through_stale_response_is_joined_immediately() {
     let mut node = Fixture::new();
     node.cx.configure().dns_is_cached = true;
     node.join = Join::new(&node.cx);
-    node.round(welcome());
+    node.round(accepted());
     assert_eq!(node.cx.me().state, State::Participant);
 }
 
 #[test]
 fn node_without_peers_or_targets_starts_no_cluster() {
     let mut node = Fixture::new();
-    node.give(JoinInput::Discovering(true));
-    node.give(JoinInput::Participate);
+    node.send_input(JoinInput::Discovering(true));
+    node.send_input(JoinInput::Participate);
     resolve(&mut node, Err(ResolveError::dns(false, "SERVFAIL".into())));
     node.after(3_600_000);
     assert!(!node.cx.has_joined());
-    node.give(JoinInput::Discovering(false));
+    node.send_input(JoinInput::Discovering(false));
     assert_eq!(node.cx.me().state, State::Participant);
 }

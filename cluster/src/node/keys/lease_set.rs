@@ -8,48 +8,48 @@ use crate::{claims::Lease, ownership::KeySpec};
 #[derive(Default)]
 pub(super) struct LeaseSet {
     /// The keys that the component has discovered, with their intervals in milliseconds.
-    known: HashMap<u64, u64>,
+    discovered: HashMap<u64, u64>,
     open: HashMap<u64, Lease>,
-    left: HashMap<u64, Lease>,
+    retained: HashMap<u64, Lease>,
 }
 
 impl LeaseSet {
     /// Replaces the discovered keys and closes the leases of all others.
-    pub(super) fn know(&mut self, keys: &[KeySpec]) {
+    pub(super) fn set_discovered(&mut self, keys: &[KeySpec]) {
         // Reversed, because the first of several specs with the same key counts.
-        self.known = keys.iter().rev().map(|spec| (spec.key, spec.interval_ms)).collect();
-        let known = &self.known;
-        let left = self.open.extract_if(|key, _| !known.contains_key(key)).inspect(|(_, lease)| {
+        self.discovered = keys.iter().rev().map(|spec| (spec.key, spec.interval_ms)).collect();
+        let discovered = &self.discovered;
+        let retained = self.open.extract_if(|key, _| !discovered.contains_key(key)).inspect(|(_, lease)| {
             lease.close();
         });
-        self.left.extend(left);
+        self.retained.extend(retained);
     }
 
     /// Returns the interval of a key, or 0 if the component has not discovered it.
     pub(super) fn interval_ms(&self, key: u64) -> u64 {
-        self.known.get(&key).copied().unwrap_or(0)
+        self.discovered.get(&key).copied().unwrap_or(0)
     }
 
     /// Replaces a key's lease. The lease is closed immediately if the key was returned but is no longer
     /// discovered.
     pub(super) fn open(&mut self, key: u64, lease: Lease) {
         self.close(key);
-        if self.known.contains_key(&key) {
+        if self.discovered.contains_key(&key) {
             self.open.insert(key, lease);
         } else {
             lease.close();
-            self.left.insert(key, lease);
+            self.retained.insert(key, lease);
         }
     }
 
     /// Closes a key's lease and returns the last slot that started.
     pub(super) fn close(&mut self, key: u64) -> Option<u64> {
-        self.open.remove(&key).or_else(|| self.left.remove(&key))?.close()
+        self.open.remove(&key).or_else(|| self.retained.remove(&key))?.close()
     }
 
     /// Closes all leases and returns their keys in order.
     pub(super) fn close_all(&mut self) -> Vec<u64> {
-        let mut keys: Vec<u64> = self.open.keys().chain(self.left.keys()).copied().collect();
+        let mut keys: Vec<u64> = self.open.keys().chain(self.retained.keys()).copied().collect();
         keys.sort_unstable();
         for key in &keys {
             self.close(*key);
@@ -69,7 +69,7 @@ mod tests {
     use crate::{claims::NodeLease, clock::Clock};
 
     fn lease() -> Lease {
-        Lease::new(NodeLease::open(Clock::system()), 0, 1_000)
+        Lease::new(NodeLease::unbounded(Clock::system()), 0, 1_000)
     }
 
     fn spec(key: u64) -> KeySpec {
@@ -81,11 +81,11 @@ mod tests {
         let mut leases = LeaseSet::default();
         let one = lease();
         let other = lease();
-        leases.know(&[spec(1), spec(2)]);
+        leases.set_discovered(&[spec(1), spec(2)]);
         leases.open(1, one.clone());
         leases.open(2, other.clone());
         assert!(one.begin(7) && leases.len() == 2);
-        leases.know(&[spec(2)]);
+        leases.set_discovered(&[spec(2)]);
         assert!(!one.begin(8) && other.begin(8));
         assert_eq!((leases.len(), leases.close(1), leases.close(1)), (1, Some(7), None));
     }
@@ -94,7 +94,7 @@ mod tests {
     fn lease_for_undiscovered_key_is_closed_immediately() {
         let mut leases = LeaseSet::default();
         let one = lease();
-        leases.know(&[spec(2)]);
+        leases.set_discovered(&[spec(2)]);
         leases.open(1, one.clone());
         assert!(!one.begin(1));
         assert_eq!((leases.len(), leases.close_all()), (0, vec![1]));

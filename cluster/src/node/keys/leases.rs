@@ -7,17 +7,17 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::{
-    handover_log::{MoveLog, Moves},
+    handover_log::{MoveLog, PendingMoves},
     lease_set::LeaseSet,
 };
 use crate::{
     claims::{
-        HANDOVER_TIMEOUT, Handover, Lease, NodeLease, Port, Progress, Request, StartEvent, StopEvent,
-        Stopping, ToNode,
+        DomainChannel, HANDOVER_TIMEOUT, Handover, HandoverProgress, Lease, NodeLease, NodeSender, Request,
+        StartEvent, StopCause, StopEvent,
     },
     clock::Clock,
     metrics::Metrics,
-    node::{context::Context, effect::Signal, placement_job::Snapshot},
+    node::{context::Context, effect::Signal, placement_job::PlacementSnapshot},
     ownership::{
         Action, Counters, Envelope, KeySpec, Name, Now, Ownership, Settings, Start, StopReason, Stopped, View,
     },
@@ -27,7 +27,7 @@ use crate::{
 /// A component's domain.
 struct Domain {
     number: u64,
-    port: Arc<Port>,
+    channel: Arc<DomainChannel>,
     keys: Option<Vec<KeySpec>>,
     leases: LeaseSet,
 }
@@ -37,7 +37,7 @@ struct Releasing {
     number: u64,
     last_slot: Option<u64>,
     started_ms: u64,
-    progress: Arc<Mutex<Progress>>,
+    progress: Arc<Mutex<HandoverProgress>>,
 }
 
 impl Releasing {
@@ -57,33 +57,33 @@ impl Releasing {
 pub(in crate::node) struct KeyLeases {
     machine: Ownership,
     node_lease: NodeLease,
-    answers_required: bool,
+    responses_required: bool,
     /// The time until which the quorum permits slots to start.
     lease_ms: u64,
-    node: ToNode,
+    node: NodeSender,
     domains: HashMap<Name, Domain>,
     releasing: HashMap<(Name, u64), Releasing>,
-    answers: HashMap<Name, Vec<Stopped>>,
+    stopped_keys: HashMap<Name, Vec<Stopped>>,
     next_release: u64,
     /// The counters of replaced machines.
-    past: Counters,
-    moves: Moves,
+    past_counters: Counters,
+    moves: PendingMoves,
 }
 
 impl KeyLeases {
-    pub(super) fn new(cx: &Context, clock: Clock, node: ToNode) -> Self {
+    pub(super) fn new(cx: &Context, clock: Clock, node: NodeSender) -> Self {
         Self {
             machine: machine(cx),
-            node_lease: NodeLease::new(clock, cx.metrics.slots_refused.clone()),
-            answers_required: false,
+            node_lease: NodeLease::new(clock, cx.metrics.slots_rejected.clone()),
+            responses_required: false,
             lease_ms: u64::MAX,
             node,
             domains: HashMap::new(),
             releasing: HashMap::new(),
-            answers: HashMap::new(),
+            stopped_keys: HashMap::new(),
             next_release: 0,
-            past: Counters::default(),
-            moves: Moves::default(),
+            past_counters: Counters::default(),
+            moves: PendingMoves::default(),
         }
     }
 
@@ -102,41 +102,46 @@ impl KeyLeases {
     }
 
     /// Returns a snapshot of the placement inputs.
-    pub(super) fn snapshot(&self, cx: &Context) -> Snapshot {
-        Snapshot {
+    pub(super) fn snapshot(&self, cx: &Context) -> PlacementSnapshot {
+        PlacementSnapshot {
             table: self.machine.table().clone(),
             proposal: self.machine.proposal().clone(),
             held: self.machine.held(),
-            ports: self.domains.iter().map(|(name, domain)| (name.clone(), domain.port.clone())).collect(),
+            channels: self
+                .domains
+                .iter()
+                .map(|(name, domain)| (name.clone(), domain.channel.clone()))
+                .collect(),
             zone: cx.me().zone.as_str().into(),
         }
     }
 
     /// Logs the moves since the last call.
     pub(in crate::node) fn log_handovers(&mut self) {
-        self.moves.tell();
+        self.moves.flush();
     }
 
     /// Applies a newer placement table.
-    pub(super) fn adopt(&mut self, cx: &mut Context, table: Arc<Table>) {
+    pub(super) fn apply_table(&mut self, cx: &mut Context, table: Arc<Table>) {
         self.input(cx, |machine, now| machine.set_table(now, table));
     }
 
     pub(super) fn report_metrics(&self, metrics: &Metrics) {
         metrics.observers.set(self.domains.len() as i64);
         metrics.held_keys.set(self.held() as i64);
-        metrics.ownership(&sum(&self.past, self.machine.counters()));
+        metrics.ownership(&sum(&self.past_counters, self.machine.counters()));
     }
 
     pub(super) fn request(&mut self, cx: &mut Context, request: Request) {
         match request {
             // Evict the domain's previous component.
-            Request::Register { domain, number, port } => {
+            Request::Register { domain, claim_id: number, channel } => {
                 self.remove(cx, &domain);
-                self.domains.insert(domain, Domain { number, port, keys: None, leases: LeaseSet::default() });
+                self.domains
+                    .insert(domain, Domain { number, channel, keys: None, leases: LeaseSet::default() });
             }
-            Request::SetKeys { domain, number } => self.keys_changed(cx, &domain, number),
-            Request::Release { domain, number } => {
+            Request::SetKeys { domain, claim_id: number } => self.keys_changed(cx, &domain, number),
+            Request::Release { domain, claim_id: number } => {
                 if self.domains.get(&domain).is_some_and(|known| known.number == number) {
                     self.remove(cx, &domain);
                 }
@@ -150,10 +155,10 @@ impl KeyLeases {
             return;
         };
         domain.leases.close_all();
-        domain.port.inbox.close();
+        domain.channel.inbox.close();
         let released: Vec<_> = self.releasing.keys().filter(|(domain, _)| domain == name).cloned().collect();
         for key in released {
-            self.answer(&key, None);
+            self.complete_handover(&key, None);
         }
         self.input(cx, |machine, now| machine.remove_domain(now, name));
     }
@@ -163,10 +168,10 @@ impl KeyLeases {
         let Some(domain) = self.domains.get_mut(name).filter(|domain| domain.number == number) else {
             return;
         };
-        let Some(keys) = domain.port.take_keys() else {
+        let Some(keys) = domain.channel.take_keys() else {
             return;
         };
-        domain.leases.know(&keys);
+        domain.leases.set_discovered(&keys);
         domain.keys = Some(keys.clone());
         self.input(cx, |machine, now| machine.set_keys(now, name, &keys));
     }
@@ -175,20 +180,20 @@ impl KeyLeases {
     fn stopped(&mut self, domain: Name, key: u64, number: u64, state: Option<Bytes>) {
         let id = (domain, key);
         if self.releasing.get(&id).is_some_and(|releasing| releasing.number == number) {
-            self.answer(&id, state);
+            self.complete_handover(&id, state);
         }
     }
 
-    fn answer(&mut self, id: &(Name, u64), state: Option<Bytes>) {
+    fn complete_handover(&mut self, id: &(Name, u64), state: Option<Bytes>) {
         if let Some(releasing) = self.releasing.remove(id) {
             let stopped = Stopped { key: id.1, last_slot: releasing.last_completed_slot(), state };
-            self.answers.entry(id.0.clone()).or_default().push(stopped);
+            self.stopped_keys.entry(id.0.clone()).or_default().push(stopped);
         }
     }
 
     /// Passes the components' handover responses to the machine.
     pub(super) fn flush(&mut self, cx: &mut Context) {
-        for (domain, stopped) in std::mem::take(&mut self.answers) {
+        for (domain, stopped) in std::mem::take(&mut self.stopped_keys) {
             self.input(cx, |machine, now| machine.stopped(now, &domain, stopped));
         }
     }
@@ -213,7 +218,7 @@ impl KeyLeases {
     }
 
     fn extend_node_lease(&self) {
-        self.node_lease.move_to(self.machine.scrape_until_ms().min(self.lease_ms));
+        self.node_lease.set_deadline(self.machine.scrape_until_ms().min(self.lease_ms));
     }
 
     /// Releases all keys after this node lost quorum.
@@ -223,9 +228,9 @@ impl KeyLeases {
     }
 
     /// Sets whether claims wait for every node's response.
-    pub(in crate::node) fn require_answers(&mut self, required: bool) {
-        self.answers_required = required;
-        self.machine.require_answers(required);
+    pub(in crate::node) fn require_responses(&mut self, required: bool) {
+        self.responses_required = required;
+        self.machine.require_responses(required);
     }
 
     /// Resends outstanding messages after the stream to a peer was reopened.
@@ -236,15 +241,15 @@ impl KeyLeases {
     /// Advances time and expires overdue handovers.
     pub(super) fn tick(&mut self, cx: &mut Context) {
         let now_ms = cx.clock.mono_ms;
-        let late: Vec<_> = self
+        let overdue: Vec<_> = self
             .releasing
             .iter()
             .filter(|(_, releasing)| releasing.has_timed_out(now_ms))
             .map(|(id, _)| id.clone())
             .collect();
-        for id in late {
+        for id in overdue {
             tracing::warn!(domain = %id.0, key = id.1, "timed out waiting for the component's handover state");
-            self.answer(&id, None);
+            self.complete_handover(&id, None);
         }
         self.input(cx, |machine, now| machine.tick(now));
         self.flush(cx);
@@ -253,12 +258,12 @@ impl KeyLeases {
     /// Replaces the machine with one for the current generation that holds no keys.
     pub(in crate::node) fn restart(&mut self, cx: &mut Context) {
         self.fence_all();
-        self.past = sum(&self.past, self.machine.counters());
+        self.past_counters = sum(&self.past_counters, self.machine.counters());
         let table = self.machine.table().clone();
         self.machine = machine(cx);
-        self.machine.require_answers(self.answers_required);
-        self.answers.clear();
-        self.adopt(cx, table);
+        self.machine.require_responses(self.responses_required);
+        self.stopped_keys.clear();
+        self.apply_table(cx, table);
         let keys: Vec<_> = self
             .domains
             .iter()
@@ -271,13 +276,13 @@ impl KeyLeases {
 
     fn input(&mut self, cx: &mut Context, input: impl FnOnce(&mut Ownership, Now) -> Vec<Action>) {
         for action in input(&mut self.machine, cx.clock) {
-            self.carry_out(cx, action);
+            self.execute(cx, action);
         }
         // Extend last, so that a stalled node has closed its leases before slots may start again.
         self.extend_node_lease();
     }
 
-    fn carry_out(&mut self, cx: &mut Context, action: Action) {
+    fn execute(&mut self, cx: &mut Context, action: Action) {
         match action {
             Action::Send { to, envelope } => cx.signal(Signal::Ownership { to, message: envelope.encode() }),
             Action::Start(start) => self.start(start),
@@ -301,8 +306,8 @@ impl KeyLeases {
         let interval_ms = domain.leases.interval_ms(start.key);
         let lease = Lease::new(self.node_lease.clone(), start.first_slot, interval_ms);
         domain.leases.open(start.key, lease.clone());
-        self.moves.arrived(&start);
-        domain.port.inbox.start(StartEvent {
+        self.moves.record_start(&start);
+        domain.channel.inbox.start(StartEvent {
             key: start.key,
             first_slot: start.first_slot,
             lease,
@@ -313,19 +318,19 @@ impl KeyLeases {
     }
 
     fn stop(&mut self, cx: &Context, name: Name, key: u64, reason: StopReason) {
-        self.moves.left(&name, &reason);
+        self.moves.record_stop(&name, &reason);
         let mut last_slot = None;
-        let mut port = None;
+        let mut channel = None;
         if let Some(domain) = self.domains.get_mut(&name) {
             // Closing takes the lease's lock, so the returned slot is the last one to start.
             last_slot = domain.leases.close(key);
-            port = Some(domain.port.clone());
+            channel = Some(domain.channel.clone());
         }
         let handover =
             matches!(reason, StopReason::Handover { .. }).then(|| self.handover(cx, name, key, last_slot));
         // Without a component the handover is dropped here, which completes it.
-        if let Some(port) = port {
-            port.inbox.stop(StopEvent { key, reason: reason.into(), handover });
+        if let Some(channel) = channel {
+            channel.inbox.stop(StopEvent { key, reason: reason.into(), handover });
         }
     }
 
@@ -345,7 +350,7 @@ impl KeyLeases {
         self.releasing.clear();
         for domain in self.domains.values_mut() {
             for key in domain.leases.close_all() {
-                domain.port.inbox.stop(StopEvent { key, reason: Stopping::Fenced, handover: None });
+                domain.channel.inbox.stop(StopEvent { key, reason: StopCause::Fenced, handover: None });
             }
         }
     }
@@ -354,9 +359,9 @@ impl KeyLeases {
 impl Drop for KeyLeases {
     fn drop(&mut self) {
         // Without a machine, no key is known to be safe to scrape.
-        self.node_lease.move_to(0);
+        self.node_lease.set_deadline(0);
         for domain in self.domains.values() {
-            domain.port.inbox.close();
+            domain.channel.inbox.close();
         }
     }
 }
@@ -380,14 +385,14 @@ fn sum(one: &Counters, other: &Counters) -> Counters {
         duplicates_stopped: one.duplicates_stopped + other.duplicates_stopped,
         fences: one.fences + other.fences,
         stale_messages: one.stale_messages + other.stale_messages,
-        handover_latency: added(one.handover_latency, other.handover_latency),
+        handover_latency: add_buckets(one.handover_latency, other.handover_latency),
         handover_latency_sum_ms: one.handover_latency_sum_ms + other.handover_latency_sum_ms,
-        handover_gap: added(one.handover_gap, other.handover_gap),
+        handover_gap: add_buckets(one.handover_gap, other.handover_gap),
         handover_gap_sum: one.handover_gap_sum.saturating_add(other.handover_gap_sum),
     }
 }
 
-fn added<const BUCKETS: usize>(mut one: [u64; BUCKETS], other: [u64; BUCKETS]) -> [u64; BUCKETS] {
+fn add_buckets<const BUCKETS: usize>(mut one: [u64; BUCKETS], other: [u64; BUCKETS]) -> [u64; BUCKETS] {
     one.iter_mut().zip(other).for_each(|(sum, more)| *sum += more);
     one
 }

@@ -8,14 +8,14 @@ pub(super) mod next_owner;
 mod placement;
 mod target_sets;
 
-pub use handover_log::{MoveLog, Moved, Way as MovedWay};
+pub use handover_log::{MoveDirection as MovedWay, MoveEntry, MoveLog};
 use leases::KeyLeases;
 pub use next_owner::NextOwner;
 use placement::PlacementCoordinator;
 use target_sets::TargetSets;
 
 use super::{context::Context, input::KeysInput};
-use crate::{claims::ToNode, clock::Clock};
+use crate::{claims::NodeSender, clock::Clock};
 
 /// The parts that deal with keys.
 pub(super) struct Keys {
@@ -26,7 +26,7 @@ pub(super) struct Keys {
 
 impl Keys {
     /// Creates the parts. `clock` and `node` are passed to components with their leases and handovers.
-    pub(super) fn new(cx: &Context, clock: Clock, node: ToNode) -> Self {
+    pub(super) fn new(cx: &Context, clock: Clock, node: NodeSender) -> Self {
         Self {
             leases: KeyLeases::new(cx, clock, node),
             placement: PlacementCoordinator::new(cx),
@@ -45,14 +45,14 @@ impl Keys {
             KeysInput::Claims(request) => self.leases.request(cx, request),
             KeysInput::Placement(done) => {
                 if let Some(table) = self.placement.receive(cx, done, &self.leases) {
-                    self.leases.adopt(cx, table);
+                    self.leases.apply_table(cx, table);
                 }
             }
-            KeysInput::Owners(answer) => drop(answer.send(self.leases.machine().owners().collect())),
-            KeysInput::Table(answer) => drop(answer.send(self.leases.machine().table().clone())),
-            KeysInput::Snapshot(answer) => drop(answer.send(self.leases.snapshot(cx))),
-            KeysInput::Candidates { domain, key, answer } => {
-                drop(answer.send(self.leases.machine().candidates(&domain, key)))
+            KeysInput::Owners(reply) => drop(reply.send(self.leases.machine().owners().collect())),
+            KeysInput::Table(reply) => drop(reply.send(self.leases.machine().table().clone())),
+            KeysInput::Snapshot(reply) => drop(reply.send(self.leases.snapshot(cx))),
+            KeysInput::Candidates { domain, key, reply } => {
+                drop(reply.send(self.leases.machine().candidates(&domain, key)))
             }
         }
     }
@@ -78,7 +78,7 @@ impl Keys {
     }
 
     /// Whether a node's keys have differed from this one's for too long.
-    pub(super) fn differ_at(&self, name: &str) -> bool {
+    pub(super) fn keys_differ(&self, name: &str) -> bool {
         self.target_sets.differs(name)
     }
 }

@@ -16,16 +16,16 @@ pub struct NextOwner {
 
 /// Returns the next owners of the keys that this node released. For a key in several domains, the latest move
 /// is used.
-pub(in crate::node) fn of(owners: Vec<Owner>) -> HashMap<u64, NextOwner> {
-    let left = |owner: Owner| match owner.last_move {
+pub(in crate::node) fn next_owners(owners: Vec<Owner>) -> HashMap<u64, NextOwner> {
+    let released = |owner: Owner| match owner.last_move {
         Some(Move { arrived: false, at_ms, peer }) => {
             Some((at_ms, owner.key, NextOwner { new_owner: peer, proposed: owner.proposed }))
         }
         _ => None,
     };
-    let mut left: Vec<_> = owners.into_iter().filter_map(left).collect();
-    left.sort_unstable_by_key(|(at_ms, key, _)| (*at_ms, *key));
-    left.into_iter().map(|(_, key, next_owner)| (key, next_owner)).collect()
+    let mut released: Vec<_> = owners.into_iter().filter_map(released).collect();
+    released.sort_unstable_by_key(|(at_ms, key, _)| (*at_ms, *key));
+    released.into_iter().map(|(_, key, next_owner)| (key, next_owner)).collect()
 }
 
 #[cfg(test)]
@@ -48,7 +48,8 @@ mod tests {
         };
         let moved = |arrived, at_ms, peer: &str| Some(Move { at_ms, arrived, peer: Some(peer.into()) });
         let gone = [owner(3, moved(false, 2, "a")), owner(3, moved(false, 1, "c"))];
-        let found = of([owner(1, None), owner(2, moved(true, 9, "a"))].into_iter().chain(gone).collect());
+        let found =
+            next_owners([owner(1, None), owner(2, moved(true, 9, "a"))].into_iter().chain(gone).collect());
         let expected = NextOwner { new_owner: Some("a".into()), proposed: Some("b".into()) };
         assert_eq!(found, HashMap::from([(3, expected)]));
     }

@@ -15,45 +15,45 @@ use crate::{
     node::{
         context::Context,
         effect::Action,
-        placement_job::{Done, Job},
+        placement_job::{PlacementJob, PlacementResult},
     },
     ownership::{Name, Ownership},
-    placement::{Memory, Plan, Report, Table, mostly_unmeasured},
+    placement::{Plan, PlannerState, Report, Table, mostly_unmeasured},
     transport::rpc::RequestError,
 };
 
 /// The interval between checks of the members.
-const LOOK: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long membership must be stable before planning, because changes come in bursts after a start or crash.
-const STABLE: Duration = Duration::from_secs(3);
+const STABILIZATION_DELAY: Duration = Duration::from_secs(3);
 
 /// The interval between plans. Loads follow the series that targets expose, so they change slowly.
-const PERIOD: Duration = Duration::from_secs(30);
+const PLAN_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The retry delay if nodes did not respond, or use another table or set of nodes.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The delay after a table that reached the move limit, when more moves may be needed.
-const NEXT_PART: Duration = Duration::from_secs(10);
+const PARTIAL_PLAN_DELAY: Duration = Duration::from_secs(10);
 
 /// How long planning is deferred while most keys are unmeasured: twice the usual scrape interval. After that,
 /// most targets are assumed to be down and are given a typical weight.
-const MEASURING: Duration = Duration::from_secs(120);
+const MEASUREMENT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The interval after which a table is written even if it moves no key, so that keys that have become heavy
 /// get an entry.
-const RENEWAL: Duration = Duration::from_secs(300);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The interval at which this node's keys are weighed.
-const WEIGHING: Duration = Duration::from_secs(10);
+const WEIGH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Keeps this node's table up to date, and plans the next table while this node is the author.
 pub(super) struct PlacementCoordinator {
-    next_look: Instant,
+    next_check: Instant,
     fetching: bool,
     /// Whether reports or a plan are outstanding.
-    writing: bool,
+    planning: bool,
     /// The participants, and since when they are the same.
     participants: Vec<Name>,
     since: Instant,
@@ -65,72 +65,91 @@ pub(super) struct PlacementCoordinator {
     next_weighing: Option<Instant>,
     /// Since when most keys have not been measured.
     unmeasured: Option<Instant>,
-    memory: Memory,
+    planner_state: PlannerState,
 }
 
 impl PlacementCoordinator {
     pub(super) fn new(cx: &Context) -> Self {
         Self {
-            next_look: cx.now,
+            next_check: cx.now,
             fetching: false,
-            writing: false,
+            planning: false,
             participants: Vec::new(),
             since: cx.now,
             planned_for: Vec::new(),
             next_plan: cx.now,
             last_written: None,
-            next_weighing: Some(cx.now + WEIGHING),
+            next_weighing: Some(cx.now + WEIGH_INTERVAL),
             unmeasured: None,
-            memory: Memory::default(),
+            planner_state: PlannerState::default(),
         }
     }
 
     pub(super) fn tick(&mut self, cx: &mut Context, leases: &KeyLeases) {
-        if cx.now < self.next_look {
+        if cx.now < self.next_check {
             return;
         }
-        self.next_look = cx.now + LOOK;
-        cx.metrics.load_ratio.set(ratio(participants(cx).map(|record| record.load)));
+        self.next_check = cx.now + CHECK_INTERVAL;
+        cx.metrics.load_ratio.set(max_to_mean_ratio(participants(cx).map(|record| record.load)));
         if !self.fetching
-            && let Some(peer) = ahead(cx)
+            && let Some(peer) = peer_with_newer_table(cx)
         {
             self.fetching = true;
-            cx.act(Action::Placement(Job::Fetch(peer)));
+            cx.push_action(Action::Placement(PlacementJob::Fetch(peer)));
         }
         if self.next_weighing.take_if(|at| *at <= cx.now).is_some() {
-            cx.act(Action::Placement(Job::Weigh(leases.snapshot(cx))));
+            cx.push_action(Action::Placement(PlacementJob::Weigh(leases.snapshot(cx))));
         }
-        if !self.writing && self.watch(cx) && cx.now >= self.next_plan.max(self.since + STABLE) {
-            self.writing = true;
-            cx.act(Action::Placement(Job::AskReports(leases.machine().proposal().ring().nodes().to_vec())));
+        if !self.planning
+            && self.track_participants(cx)
+            && cx.now >= self.next_plan.max(self.since + STABILIZATION_DELAY)
+        {
+            self.planning = true;
+            cx.push_action(Action::Placement(PlacementJob::RequestReports(
+                leases.machine().proposal().ring().nodes().to_vec(),
+            )));
         }
     }
 
     /// Handles a job result. Returns a newer table to apply, if any.
-    pub(super) fn receive(&mut self, cx: &mut Context, done: Done, leases: &KeyLeases) -> Option<Arc<Table>> {
+    pub(super) fn receive(
+        &mut self,
+        cx: &mut Context,
+        done: PlacementResult,
+        leases: &KeyLeases,
+    ) -> Option<Arc<Table>> {
         let machine = leases.machine();
         match done {
-            Done::Fetched(table) => {
+            PlacementResult::Fetched(table) => {
                 self.fetching = false;
                 return adopt(cx, table?);
             }
-            Done::Weighed(load) => {
-                self.next_weighing = Some(cx.now + WEIGHING);
-                tell_load(cx, load?);
+            PlacementResult::Weighed(load) => {
+                self.next_weighing = Some(cx.now + WEIGH_INTERVAL);
+                publish_load(cx, load?);
             }
-            Done::Reports(answers) => match self.usable(cx, answers, machine) {
+            PlacementResult::Reports(responses) => match self.validate_reports(cx, responses, machine) {
                 Ok(reports) => {
                     let (proposal, table) = (machine.proposal().clone(), machine.table().clone());
-                    let memory = std::mem::take(&mut self.memory);
-                    cx.act(Action::Placement(Job::Plan { proposal, table, reports, memory }));
+                    let planner_state = std::mem::take(&mut self.planner_state);
+                    cx.push_action(Action::Placement(PlacementJob::Plan {
+                        proposal,
+                        table,
+                        reports,
+                        memory: planner_state,
+                    }));
                 }
-                Err(pause) => self.rest(cx, pause),
+                Err(delay) => self.schedule_next_plan(cx, delay),
             },
-            Done::Planned(plan, memory) => {
-                self.memory = memory;
-                self.rest(
+            PlacementResult::Planned(plan, planner_state) => {
+                self.planner_state = planner_state;
+                self.schedule_next_plan(
                     cx,
-                    if plan.as_ref().is_some_and(|plan| plan.is_part) { NEXT_PART } else { PERIOD },
+                    if plan.as_ref().is_some_and(|plan| plan.is_partial) {
+                        PARTIAL_PLAN_DELAY
+                    } else {
+                        PLAN_INTERVAL
+                    },
                 );
                 return self.write(cx, plan?, machine.table());
             }
@@ -139,7 +158,7 @@ impl PlacementCoordinator {
     }
 
     /// Tracks the participants. Returns whether this node is the author.
-    fn watch(&mut self, cx: &Context) -> bool {
+    fn track_participants(&mut self, cx: &Context) -> bool {
         let names = || participants(cx).map(|record| &record.identity.name);
         if !names().eq(&self.participants) {
             (self.participants, self.since, self.next_plan) = (names().cloned().collect(), cx.now, cx.now);
@@ -149,52 +168,56 @@ impl PlacementCoordinator {
         }
         let discovered =
             participants(cx).filter_map(|record| Some((record.identity.name.clone(), record.targets?.count)));
-        if self.memory.set_discovered(discovered) {
+        if self.planner_state.set_discovered(discovered) {
             // Let the node first claim the keys that the ring assigns to it.
-            self.next_plan = cx.now + STABLE;
+            self.next_plan = cx.now + STABILIZATION_DELAY;
         }
         true
     }
 
     /// Returns the reports if they are usable for planning, otherwise the retry delay.
-    fn usable(
+    fn validate_reports(
         &mut self,
         cx: &Context,
-        answers: Vec<(Name, Result<Report, RequestError>)>,
+        responses: Vec<(Name, Result<Report, RequestError>)>,
         machine: &Ownership,
     ) -> Result<Vec<Report>, Duration> {
-        if !answers.iter().map(|(node, _)| node).eq(machine.proposal().ring().nodes()) {
-            return Err(RETRY);
+        if !responses.iter().map(|(node, _)| node).eq(machine.proposal().ring().nodes()) {
+            return Err(RETRY_DELAY);
         }
-        let present = (machine.table().version(), machine.proposal().nodes_hash());
-        let report = |(node, answer): (Name, Result<Report, _>)| match answer {
-            Ok(report) if (report.version, report.nodes) == present => Ok(report),
-            Ok(_) => Err(RETRY),
+        let current = (machine.table().version(), machine.proposal().nodes_hash());
+        let report = |(node, response): (Name, Result<Report, _>)| match response {
+            Ok(report) if (report.version, report.nodes) == current => Ok(report),
+            Ok(_) => Err(RETRY_DELAY),
             // Earlier releases do not support the request, so the table is unchanged during an upgrade.
             Err(error) => {
                 tracing::debug!(%node, %error, "skipping placement planning because a node did not return its report");
-                Err(if matches!(error, RequestError::Failed(_)) { PERIOD } else { RETRY })
+                Err(if matches!(error, RequestError::Failed(_)) { PLAN_INTERVAL } else { RETRY_DELAY })
             }
         };
-        let reports = answers.into_iter().map(report).collect::<Result<Vec<_>, _>>()?;
-        if mostly_unmeasured(&reports) && cx.now - *self.unmeasured.get_or_insert(cx.now) < MEASURING {
-            return Err(RETRY * 5);
+        let reports = responses.into_iter().map(report).collect::<Result<Vec<_>, _>>()?;
+        if mostly_unmeasured(&reports)
+            && cx.now - *self.unmeasured.get_or_insert(cx.now) < MEASUREMENT_TIMEOUT
+        {
+            return Err(RETRY_DELAY * 5);
         }
         self.unmeasured = None;
         Ok(reports)
     }
 
-    fn rest(&mut self, cx: &Context, pause: Duration) {
-        self.writing = false;
-        self.next_plan = cx.now + pause;
+    fn schedule_next_plan(&mut self, cx: &Context, delay: Duration) {
+        self.planning = false;
+        self.next_plan = cx.now + delay;
     }
 
     /// Adopts a planned table if it moves keys or is due for renewal.
-    fn write(&mut self, cx: &mut Context, plan: Plan, present: &Table) -> Option<Arc<Table>> {
-        let others = self.planned_for != self.participants;
+    fn write(&mut self, cx: &mut Context, plan: Plan, current: &Table) -> Option<Arc<Table>> {
+        let participants_changed = self.planned_for != self.participants;
         self.planned_for.clone_from(&self.participants);
-        let old = self.last_written.is_none_or(|at| cx.now - at >= RENEWAL);
-        if plan.moved == 0 && (!(others || old) || plan.table.says_the_same(present)) {
+        let renewal_due = self.last_written.is_none_or(|at| cx.now - at >= RENEWAL_INTERVAL);
+        if plan.moved == 0
+            && (!(participants_changed || renewal_due) || plan.table.has_same_assignments(current))
+        {
             return None;
         }
         self.last_written = Some(cx.now);
@@ -228,17 +251,17 @@ fn adopt(cx: &mut Context, table: Table) -> Option<Arc<Table>> {
 }
 
 /// Publishes the load if it changed by more than 5%, because each change is broadcast.
-fn tell_load(cx: &mut Context, load: u64) {
+fn publish_load(cx: &mut Context, load: u64) {
     cx.metrics.load.set(load as i64);
-    let told = cx.me().load;
-    if load.abs_diff(told) > told / 20 {
+    let published = cx.me().load;
+    if load.abs_diff(published) > published / 20 {
         cx.change_record(|record| record.load = load);
     }
 }
 
 /// Returns a random peer with the newest table, unless this node has it. The random choice spreads the
 /// requests and avoids always retrying an unreachable peer.
-fn ahead(cx: &Context) -> Option<Name> {
+fn peer_with_newer_table(cx: &Context) -> Option<Name> {
     let newer = cx.members.alive().filter(|record| record.placement > cx.me().placement);
     newer
         .max_by_key(|record| (record.placement, rand::random::<u32>()))
@@ -250,7 +273,7 @@ fn participants(cx: &Context) -> impl Iterator<Item = &Record> {
 }
 
 /// The largest load over the mean; 0 while nothing has been weighed.
-fn ratio(loads: impl Iterator<Item = u64>) -> f64 {
+fn max_to_mean_ratio(loads: impl Iterator<Item = u64>) -> f64 {
     let loads: Vec<u64> = loads.collect();
     let sum: u64 = loads.iter().fold(0, |sum, load| sum.saturating_add(*load));
     let largest = loads.iter().max().copied().unwrap_or(0);
@@ -262,51 +285,57 @@ mod tests {
     use super::*;
     use crate::{clock::Clock, placement::Version};
 
-    fn among(names: &[&str]) -> (Context, PlacementCoordinator, KeyLeases) {
-        let mut cx = Context::among(names);
+    fn with_peers(names: &[&str]) -> (Context, PlacementCoordinator, KeyLeases) {
+        let mut cx = Context::with_peers(names);
         let leases = KeyLeases::new(&cx, Clock::system(), Arc::new(|_| true));
         let mut placement = PlacementCoordinator::new(&cx);
         placement.tick(&mut cx, &leases);
         (cx, placement, leases)
     }
 
-    fn after(
+    fn advance(
         ms: u64,
         (cx, placement, leases): &mut (Context, PlacementCoordinator, KeyLeases),
     ) -> Vec<Action> {
-        cx.pass(ms);
+        cx.advance(ms);
         placement.tick(cx, leases);
         cx.actions()
     }
 
     #[test]
     fn author_requests_reports_when_stable_and_retries_on_timeout() {
-        assert!(after(3_000, &mut among(&["a"])).is_empty());
-        let node = &mut among(&["z"]);
-        assert!(after(2_500, node).is_empty());
-        assert!(matches!(after(500, node)[..], [Action::Placement(Job::AskReports(_))]));
-        assert!(after(3_000, node).is_empty(), "one round at a time");
-        node.1.receive(&mut node.0, Done::Reports(vec![("z".into(), Err(RequestError::TimedOut))]), &node.2);
-        assert_eq!((after(500, node).len(), after(500, node).len()), (0, 1));
+        assert!(advance(3_000, &mut with_peers(&["a"])).is_empty());
+        let node = &mut with_peers(&["z"]);
+        assert!(advance(2_500, node).is_empty());
+        assert!(matches!(advance(500, node)[..], [Action::Placement(PlacementJob::RequestReports(_))]));
+        assert!(advance(3_000, node).is_empty(), "one round at a time");
+        node.1.receive(
+            &mut node.0,
+            PlacementResult::Reports(vec![("z".into(), Err(RequestError::TimedOut))]),
+            &node.2,
+        );
+        assert_eq!((advance(500, node).len(), advance(500, node).len()), (0, 1));
     }
 
     #[test]
     fn newer_table_is_fetched_and_applied_once() {
-        let node = &mut among(&[]);
-        let table = Table::following(Version::default(), "a", Vec::new(), [].into());
-        node.0.hear_of(Record { placement: table.version(), ..Record::named("a") });
-        assert!(matches!(&after(500, node)[..], [Action::Placement(Job::Fetch(from))] if &**from == "a"));
-        for is_news in [true, false] {
-            assert!(after(500, node).is_empty());
-            let adopted = node.1.receive(&mut node.0, Done::Fetched(Some(table.clone())), &node.2);
-            assert_eq!((adopted.is_some(), node.0.me().placement), (is_news, table.version()));
+        let node = &mut with_peers(&[]);
+        let table = Table::next_after(Version::default(), "a", Vec::new(), [].into());
+        node.0.merge_relayed(Record { placement: table.version(), ..Record::named("a") });
+        assert!(
+            matches!(&advance(500, node)[..], [Action::Placement(PlacementJob::Fetch(from))] if &**from == "a")
+        );
+        for is_new in [true, false] {
+            assert!(advance(500, node).is_empty());
+            let adopted = node.1.receive(&mut node.0, PlacementResult::Fetched(Some(table.clone())), &node.2);
+            assert_eq!((adopted.is_some(), node.0.me().placement), (is_new, table.version()));
         }
     }
 
     #[test]
     fn ratio_is_max_load_over_mean() {
-        assert!((ratio([1, 2, 3].into_iter()) - 1.5).abs() < 1e-9);
-        assert!(ratio([0, 0].into_iter()).abs() < 1e-9);
-        assert!(ratio(std::iter::empty()).abs() < 1e-9);
+        assert!((max_to_mean_ratio([1, 2, 3].into_iter()) - 1.5).abs() < 1e-9);
+        assert!(max_to_mean_ratio([0, 0].into_iter()).abs() < 1e-9);
+        assert!(max_to_mean_ratio(std::iter::empty()).abs() < 1e-9);
     }
 }

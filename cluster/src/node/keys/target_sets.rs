@@ -21,14 +21,14 @@ const DIFFERS_AFTER: Duration = Duration::from_secs(120);
 
 /// The minimum interval between publications of this node's digest. Far below [`DIFFERS_AFTER`], and costs
 /// less than 5 KB/s per node in a cluster of 150 with constantly changing targets.
-const KEYS_PAUSE: Duration = Duration::from_secs(10);
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The number of digests kept per node. At one per [`KEYS_PAUSE`], this covers more than [`DIFFERS_AFTER`].
+/// The number of digests kept per node. At one per [`PUBLISH_INTERVAL`], this covers more than [`DIFFERS_AFTER`].
 const MAX_DIGESTS: usize = 16;
 
 /// A change to log.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Finding {
+pub(super) enum MismatchChange {
     /// A node's keys have differed for too long.
     Differs { name: Name, ours: u64, theirs: u64 },
     /// A node's keys match again.
@@ -38,16 +38,16 @@ pub(super) enum Finding {
 /// How this node's keys and the other nodes' compare.
 #[derive(Debug, Default)]
 pub(super) struct TargetSets {
-    own: History,
+    own: DigestHistory,
     /// When a changed digest was last published.
     published: Option<Instant>,
-    peers: BTreeMap<Name, Compared>,
+    peers: BTreeMap<Name, PeerComparison>,
 }
 
 #[derive(Debug)]
-struct Compared {
+struct PeerComparison {
     generation: u64,
-    history: History,
+    history: DigestHistory,
     /// When both nodes last had the same keys, not necessarily simultaneously, since one may lag.
     agreed: Instant,
     differs: bool,
@@ -55,10 +55,10 @@ struct Compared {
 
 /// The latest digests of a node, each with the last time at which it was in force. The newest comes last.
 #[derive(Debug, Default)]
-struct History(VecDeque<(KeysDigest, Instant)>);
+struct DigestHistory(VecDeque<(KeysDigest, Instant)>);
 
-impl History {
-    fn note(&mut self, digest: KeysDigest, now: Instant) {
+impl DigestHistory {
+    fn record(&mut self, digest: KeysDigest, now: Instant) {
         match self.0.back_mut() {
             Some((last, at)) if *last == digest => *at = now,
             _ => self.0.push_back((digest, now)),
@@ -77,7 +77,7 @@ impl History {
 impl TargetSets {
     /// Publishes the digest of this node's discovered keys.
     pub(super) fn publish(&mut self, cx: &mut Context, keys: KeysDigest) {
-        if cx.me().targets != Some(keys) && self.published.is_none_or(|at| cx.now - at >= KEYS_PAUSE) {
+        if cx.me().targets != Some(keys) && self.published.is_none_or(|at| cx.now - at >= PUBLISH_INTERVAL) {
             self.published = Some(cx.now);
             cx.change_record(|record| record.targets = Some(keys));
         }
@@ -85,11 +85,11 @@ impl TargetSets {
 
     /// Logs the peers whose keys have differed for too long or match again.
     pub(super) fn compare(&mut self, cx: &Context) {
-        let findings = self.look(cx.me(), cx.members.alive(), cx.now);
+        let findings = self.find_changes(cx.me(), cx.members.alive(), cx.now);
         cx.metrics.target_set_mismatch.set(self.count() as i64);
         for finding in findings {
             match finding {
-                Finding::Differs { name, ours, theirs } => tracing::warn!(
+                MismatchChange::Differs { name, ours, theirs } => tracing::warn!(
                     peer = %name,
                     ours,
                     theirs,
@@ -98,7 +98,7 @@ impl TargetSets {
                                          failing or lagging on one node, or target keys may depend on the node; a target that \
                                          only one node discovers is scraped by that node"
                 ),
-                Finding::Agrees { name } => {
+                MismatchChange::Agrees { name } => {
                     tracing::info!(peer = %name, "the peer's discovered targets match this node's again")
                 }
             }
@@ -117,12 +117,12 @@ impl TargetSets {
 
     /// Compares the peers' digests with this node's. Only participants with the same configuration are
     /// compared.
-    fn look<'a>(
+    fn find_changes<'a>(
         &mut self,
         me: &Record,
         others: impl Iterator<Item = &'a Record>,
         now: Instant,
-    ) -> Vec<Finding> {
+    ) -> Vec<MismatchChange> {
         let comparable = |record: &Record| {
             let same = !me.config_hash.is_empty() && record.config_hash == me.config_hash;
             record
@@ -133,27 +133,27 @@ impl TargetSets {
             self.peers.clear();
             return Vec::new();
         };
-        self.own.note(ours, now);
+        self.own.record(ours, now);
         let mut findings = Vec::new();
         let mut before = std::mem::take(&mut self.peers);
         for (record, theirs) in others.filter_map(|record| Some((record, comparable(record)?))) {
             let (name, generation) = (record.identity.name.clone(), record.identity.generation);
             let known = before.remove(&name).filter(|known| known.generation == generation);
-            let mut peer = known.unwrap_or_else(|| Compared {
+            let mut peer = known.unwrap_or_else(|| PeerComparison {
                 generation,
-                history: History::default(),
+                history: DigestHistory::default(),
                 agreed: now,
                 differs: false,
             });
             peer.compare(&self.own, (ours, theirs), now);
             let differs = now.duration_since(peer.agreed) >= DIFFERS_AFTER;
             match (std::mem::replace(&mut peer.differs, differs), differs) {
-                (false, true) => findings.push(Finding::Differs {
+                (false, true) => findings.push(MismatchChange::Differs {
                     name: name.clone(),
                     ours: ours.count,
                     theirs: theirs.count,
                 }),
-                (true, false) => findings.push(Finding::Agrees { name: name.clone() }),
+                (true, false) => findings.push(MismatchChange::Agrees { name: name.clone() }),
                 _ => {}
             }
             self.peers.insert(name, peer);
@@ -162,9 +162,9 @@ impl TargetSets {
     }
 }
 
-impl Compared {
-    fn compare(&mut self, own: &History, (ours, theirs): (KeysDigest, KeysDigest), now: Instant) {
-        self.history.note(theirs, now);
+impl PeerComparison {
+    fn compare(&mut self, own: &DigestHistory, (ours, theirs): (KeysDigest, KeysDigest), now: Instant) {
+        self.history.record(theirs, now);
         for agreed in [own.last(theirs), self.history.last(ours)].into_iter().flatten() {
             self.agreed = self.agreed.max(agreed);
         }
@@ -191,27 +191,27 @@ mod tests {
         seconds: u64,
         ours: impl Fn(u64) -> u64,
         theirs: impl Fn(u64) -> Record,
-    ) -> Vec<(u64, Finding)> {
+    ) -> Vec<(u64, MismatchChange)> {
         let mut sets = TargetSets::default();
         let start = Instant::now();
-        let look = |second| {
-            let found = sets.look(
+        let find_changes = |second| {
+            let found = sets.find_changes(
                 &record("me", ours(second)),
                 [&theirs(second)].into_iter(),
                 start + SECOND * second as u32,
             );
             found.into_iter().map(move |finding| (second, finding)).collect::<Vec<_>>()
         };
-        (0..seconds).flat_map(look).collect()
+        (0..seconds).flat_map(find_changes).collect()
     }
 
     #[test]
     fn mismatch_is_reported_once_after_two_minutes_and_on_recovery() {
         let theirs = |second| record("b", if (10..500).contains(&second) { 3 } else { 4 });
-        let differs = Finding::Differs { name: "b".into(), ours: 4, theirs: 3 };
+        let differs = MismatchChange::Differs { name: "b".into(), ours: 4, theirs: 3 };
         assert_eq!(
             findings(600, |_| 4, theirs),
-            [(9 + 120, differs), (500, Finding::Agrees { name: "b".into() })]
+            [(9 + 120, differs), (500, MismatchChange::Agrees { name: "b".into() })]
         );
     }
 
@@ -221,7 +221,7 @@ mod tests {
         assert_eq!(findings(600, now, |second| record("b", now(second.saturating_sub(45)))), []);
         assert_eq!(findings(600, now, |second| record("b", now(second + 45))), []);
         let stuck = findings(600, now, |second| record("b", now(second.min(100))));
-        assert_eq!(stuck, [(109 + 120, Finding::Differs { name: "b".into(), ours: 22, theirs: 10 })]);
+        assert_eq!(stuck, [(109 + 120, MismatchChange::Differs { name: "b".into(), ours: 22, theirs: 10 })]);
     }
 
     #[test]
@@ -245,12 +245,12 @@ mod tests {
 
     #[test]
     fn peer_restart_resets_mismatch_timer() {
-        let reborn = |second: u64| {
-            let mut reborn = record("b", 3);
-            reborn.identity.generation += second / 100;
-            reborn
+        let restarted = |second: u64| {
+            let mut restarted = record("b", 3);
+            restarted.identity.generation += second / 100;
+            restarted
         };
-        assert_eq!(findings(600, |_| 4, reborn), []);
+        assert_eq!(findings(600, |_| 4, restarted), []);
     }
 
     #[test]
@@ -258,10 +258,10 @@ mod tests {
         let mut sets = TargetSets::default();
         let now = Instant::now();
         for keys in 0..1_000 {
-            sets.look(&record("me", keys), [&record("b", keys + 7)].into_iter(), now);
+            sets.find_changes(&record("me", keys), [&record("b", keys + 7)].into_iter(), now);
         }
         assert!(sets.own.0.len() <= MAX_DIGESTS && sets.peers["b"].history.0.len() <= MAX_DIGESTS);
-        sets.look(&record("me", 1), std::iter::empty(), now);
+        sets.find_changes(&record("me", 1), std::iter::empty(), now);
         assert!(sets.peers.is_empty());
     }
 }

@@ -27,14 +27,14 @@ impl ClockSkew {
     pub(super) fn watch_peers(&mut self, cx: &Context, measured: &Skews) {
         let alive = cx.members.alive().map(|record| &record.identity.name);
         let skews: BTreeMap<Name, Skew> =
-            alive.filter_map(|name| Some((name.clone(), measured.of(name)?))).collect();
+            alive.filter_map(|name| Some((name.clone(), measured.get(name)?))).collect();
         if skews == self.skews {
             return;
         }
         measured.retain(|peer| skews.contains_key(peer));
-        cx.metrics.clock_skews(skews.iter().map(|(name, skew)| (name.clone(), skew.ahead_ms)));
+        cx.metrics.set_clock_skews(skews.iter().map(|(name, skew)| (name.clone(), skew.ahead_ms)));
         self.warned.retain(|peer| skews.contains_key(peer));
-        skews.iter().for_each(|(peer, skew)| self.judge(peer, *skew));
+        skews.iter().for_each(|(peer, skew)| self.check_skew(peer, *skew));
         self.skews = skews;
     }
 
@@ -47,8 +47,8 @@ impl ClockSkew {
         self.skews.get(name).map(|skew| skew.ahead_ms)
     }
 
-    fn judge(&mut self, peer: &Name, skew: Skew) {
-        if skew.at_least_ms() > REPORTED_OFFSET_MS {
+    fn check_skew(&mut self, peer: &Name, skew: Skew) {
+        if skew.lower_bound_ms() > REPORTED_OFFSET_MS {
             if self.warned.insert(peer.clone()) {
                 tracing::warn!(
                     %peer,
@@ -74,7 +74,7 @@ mod tests {
         for (ahead_ms, within_ms, warned) in
             [(limit + 5, 10, 0), (-limit - 5, 1, 1), (limit - 5, 1, 1), (5, 1, 0)]
         {
-            clocks.judge(&"a".into(), Skew { ahead_ms, within_ms });
+            clocks.check_skew(&"a".into(), Skew { ahead_ms, error_ms: within_ms });
             assert_eq!(clocks.warned.len(), warned, "{ahead_ms} ms");
         }
     }

@@ -11,22 +11,22 @@ use crate::{membership::table::Change, node::context::Context};
 const BURST: u32 = 2_000;
 
 /// The interval at which one more line is allowed after the burst is used up.
-const PAUSE: Duration = Duration::from_secs(1);
+const REFILL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The token bucket for log lines.
 #[derive(Debug)]
 pub(super) struct MemberLog {
-    left: u32,
-    filled: Instant,
-    kept: u64,
+    tokens: u32,
+    refilled_at: Instant,
+    suppressed: u64,
 }
 
 impl MemberLog {
     pub(super) fn new(now: Instant) -> Self {
-        Self { left: BURST, filled: now, kept: 0 }
+        Self { tokens: BURST, refilled_at: now, suppressed: 0 }
     }
 
-    pub(super) fn tell(&mut self, cx: &Context, change: &Change) {
+    pub(super) fn record(&mut self, cx: &Context, change: &Change) {
         cx.metrics.gossip_event(match change {
             Change::Joined(_) => "node_join",
             Change::Updated(_) | Change::Replaced { .. } => "node_update",
@@ -42,26 +42,26 @@ impl MemberLog {
     }
 
     fn log(&mut self, change: &Change, now: Instant) {
-        match self.spend(now) {
+        match self.take_token(now) {
             None => return,
             Some(0) => {}
-            Some(kept) => tracing::warn!(
-                kept,
+            Some(suppressed) => tracing::warn!(
+                suppressed,
                 "suppressed log lines for frequent membership changes; a peer may be sending fake nodes"
             ),
         }
         match change {
-            Change::Joined(who) => {
-                tracing::info!(node = %who.name, addr = %who.addr, "node joined the cluster")
+            Change::Joined(identity) => {
+                tracing::info!(node = %identity.name, addr = %identity.addr, "node joined the cluster")
             }
             Change::Replaced { old, new } => {
                 tracing::info!(node = %new.name, old = %old.addr, new = %new.addr, "node restarted");
             }
-            Change::Left(who) => {
-                tracing::info!(node = %who.name, addr = %who.addr, "node left the cluster")
+            Change::Left(identity) => {
+                tracing::info!(node = %identity.name, addr = %identity.addr, "node left the cluster")
             }
-            Change::Lost { who, why } => {
-                tracing::warn!(node = %who.name, addr = %who.addr, why, "node lost without leaving gracefully")
+            Change::Lost { identity, reason } => {
+                tracing::warn!(node = %identity.name, addr = %identity.addr, reason, "node lost without leaving gracefully")
             }
             Change::Updated(_) | Change::Superseded(_) => {}
         }
@@ -69,19 +69,20 @@ impl MemberLog {
 
     /// Takes a token. Returns the number of lines suppressed since the last one, or `None` if this line must
     /// be suppressed.
-    fn spend(&mut self, now: Instant) -> Option<u64> {
+    fn take_token(&mut self, now: Instant) -> Option<u64> {
         let earned =
-            u32::try_from(now.duration_since(self.filled).as_secs() / PAUSE.as_secs()).unwrap_or(BURST);
+            u32::try_from(now.duration_since(self.refilled_at).as_secs() / REFILL_INTERVAL.as_secs())
+                .unwrap_or(BURST);
         if earned > 0 {
-            self.left = self.left.saturating_add(earned).min(BURST);
-            self.filled = now;
+            self.tokens = self.tokens.saturating_add(earned).min(BURST);
+            self.refilled_at = now;
         }
-        if self.left == 0 {
-            self.kept += 1;
+        if self.tokens == 0 {
+            self.suppressed += 1;
             return None;
         }
-        self.left -= 1;
-        Some(std::mem::take(&mut self.kept))
+        self.tokens -= 1;
+        Some(std::mem::take(&mut self.suppressed))
     }
 }
 
@@ -93,11 +94,11 @@ mod tests {
     fn burst_is_logged_and_flood_is_rate_limited() {
         let start = Instant::now();
         let mut budget = MemberLog::new(start);
-        assert_eq!((0..BURST).filter_map(|_| budget.spend(start)).count(), BURST as usize);
-        assert_eq!((budget.spend(start), budget.spend(start)), (None, None));
-        assert_eq!(budget.spend(start + PAUSE), Some(2), "suppressed lines must be counted");
-        assert_eq!(budget.spend(start + PAUSE), None);
-        let later = start + PAUSE * (2 * BURST);
-        assert_eq!((0..2 * BURST).filter_map(|_| budget.spend(later)).count(), BURST as usize);
+        assert_eq!((0..BURST).filter_map(|_| budget.take_token(start)).count(), BURST as usize);
+        assert_eq!((budget.take_token(start), budget.take_token(start)), (None, None));
+        assert_eq!(budget.take_token(start + REFILL_INTERVAL), Some(2), "suppressed lines must be counted");
+        assert_eq!(budget.take_token(start + REFILL_INTERVAL), None);
+        let later = start + REFILL_INTERVAL * (2 * BURST);
+        assert_eq!((0..2 * BURST).filter_map(|_| budget.take_token(later)).count(), BURST as usize);
     }
 }

@@ -5,7 +5,7 @@
 mod admission;
 mod clock_skew;
 mod connections;
-mod hearsay;
+mod indirect_probe;
 mod member_log;
 
 use std::{collections::HashSet, net::SocketAddr};
@@ -13,23 +13,23 @@ use std::{collections::HashSet, net::SocketAddr};
 use admission::Admission;
 use clock_skew::ClockSkew;
 use connections::Connections;
-use hearsay::Hearsay;
+use indirect_probe::IndirectProber;
 use member_log::MemberLog;
 
 use super::{
     context::Context,
-    effect::{Shown, Signal},
-    input::Checked,
+    effect::{Signal, StatusUpdate},
+    input::CheckResult,
     quorum::QuorumGuard,
 };
 use crate::{
-    gossip::Seen,
+    gossip::GossipedNode,
     membership::{Identity, table::Change},
     slots::Reading,
     transport::{
         clock_skew::Skews,
         event::PeerEvent,
-        frame::Kind,
+        frame::FrameKind,
         wire::{Intent, Mode, Node, Nodes, Process},
     },
 };
@@ -38,7 +38,7 @@ use crate::{
 pub(super) struct Peers {
     admission: Admission,
     connections: Connections,
-    hearsay: Hearsay,
+    prober: IndirectProber,
     log: MemberLog,
     clocks: ClockSkew,
 }
@@ -48,7 +48,7 @@ impl Peers {
         Self {
             admission: Admission::default(),
             connections: Connections::default(),
-            hearsay: Hearsay::new(cx),
+            prober: IndirectProber::new(cx),
             log: MemberLog::new(cx.now),
             clocks: ClockSkew::default(),
         }
@@ -56,40 +56,45 @@ impl Peers {
 
     pub(super) fn receive(&mut self, cx: &mut Context, event: PeerEvent, quorum: &QuorumGuard) {
         match event {
-            PeerEvent::Hello { hello, verdict } => {
+            PeerEvent::Hello { hello, decision_tx } => {
                 if (hello.intent, hello.mode) == (Intent::Link, Mode::CallBack) {
                     self.connections.call_back(cx, &hello.peer.identity);
                 }
-                let has_room = self.hearsay.has_room(cx, &hello);
-                self.admission.hello(cx, hello, verdict, has_room, quorum);
+                let has_capacity = self.prober.has_capacity(cx, &hello);
+                self.admission.on_hello(cx, hello, decision_tx, has_capacity, quorum);
             }
-            PeerEvent::Dialled { addr, stream, peer, nodes, mode } => {
-                if self.connections.dialled(cx, addr, stream, &peer, &nodes, mode) {
-                    greet(cx, peer.identity, &nodes);
+            PeerEvent::Dialed { addr, stream, peer, nodes, mode } => {
+                if self.connections.on_dialed(cx, addr, stream, &peer, &nodes, mode) {
+                    send_initial_nodes(cx, peer.identity, &nodes);
                 }
             }
             PeerEvent::Accepted { peer, duplex } => {
                 if self.connections.accepted(cx, &peer, duplex) {
-                    greet(cx, peer.identity, &Nodes::default());
+                    send_initial_nodes(cx, peer.identity, &Nodes::default());
                 }
             }
             PeerEvent::Closed { addr, stream, error } => self.connections.closed(cx, addr, stream, error),
-            PeerEvent::Nodes { from, nodes } => take_news(cx, &from, &nodes),
-            PeerEvent::Probe { from, probe } => self.hearsay.receive(cx, &from, &probe),
+            PeerEvent::Nodes { from, nodes } => merge_update(cx, &from, &nodes),
+            PeerEvent::Probe { from, probe } => self.prober.receive(cx, &from, &probe),
         }
     }
 
-    pub(super) fn checked(&mut self, cx: &mut Context, checked: Checked, quorum: &QuorumGuard) {
-        self.admission.checked(cx, checked, quorum);
+    pub(super) fn on_check_result(
+        &mut self,
+        cx: &mut Context,
+        on_check_result: CheckResult,
+        quorum: &QuorumGuard,
+    ) {
+        self.admission.on_check_result(cx, on_check_result, quorum);
     }
 
-    pub(super) fn gossiped(&mut self, cx: &mut Context, seen: Vec<Seen>) {
-        self.hearsay.gossiped(cx, seen);
+    pub(super) fn on_gossip(&mut self, cx: &mut Context, seen: Vec<GossipedNode>) {
+        self.prober.on_gossip(cx, seen);
     }
 
     pub(super) fn member_changed(&mut self, cx: &mut Context, change: Change) {
-        self.log.tell(cx, &change);
-        cx.show(Shown::Member(change));
+        self.log.record(cx, &change);
+        cx.report_status(StatusUpdate::Member(change));
     }
 
     pub(super) fn poll(&mut self, cx: &mut Context) {
@@ -98,7 +103,7 @@ impl Peers {
 
     /// Runs the periodic checks. `own` is the reading of this node's clock.
     pub(super) fn each_second(&mut self, cx: &mut Context, skews: &Skews, own: Reading) {
-        self.hearsay.each_second(cx, &self.connections);
+        self.prober.each_second(cx, &self.connections);
         self.clocks.watch_peers(cx, skews);
         ClockSkew::watch_own(cx, own);
     }
@@ -108,8 +113,8 @@ impl Peers {
         self.connections.close_all(cx);
     }
 
-    pub(super) fn reaches(&self, addr: SocketAddr) -> bool {
-        self.connections.reaches(addr)
+    pub(super) fn is_connected(&self, addr: SocketAddr) -> bool {
+        self.connections.is_connected(addr)
     }
 
     pub(super) fn open_streams(&self) -> usize {
@@ -123,8 +128,8 @@ impl Peers {
 
 /// Sends the first message on a stream: this node's record, which may have changed since the handshake, and
 /// the members missing from the peer's list.
-fn greet(cx: &mut Context, peer: Identity, theirs: &Nodes) {
-    let mut news = cx.record.news();
+fn send_initial_nodes(cx: &mut Context, peer: Identity, theirs: &Nodes) {
+    let mut update = cx.record.to_message();
     if theirs.complete {
         let listed = theirs.others.iter().chain(&theirs.sender);
         let listed: HashSet<_> = listed.map(|node| (&*node.name, node.generation)).collect();
@@ -132,19 +137,19 @@ fn greet(cx: &mut Context, peer: Identity, theirs: &Nodes) {
             .members
             .alive()
             .filter(|record| !listed.contains(&(&*record.identity.name, record.identity.generation)));
-        news.others = missing.map(Node::from).collect();
+        update.others = missing.map(Node::from).collect();
     }
-    cx.send(&peer.name, Kind::Nodes, &news);
+    cx.send(&peer.name, FrameKind::Nodes, &update);
     cx.signal(Signal::Connected(peer));
 }
 
-fn take_news(cx: &mut Context, from: &Identity, nodes: &Nodes) {
+fn merge_update(cx: &mut Context, from: &Identity, nodes: &Nodes) {
     if nodes.sender.as_ref().and_then(Node::record).is_none_or(|sender| sender.identity != *from) {
         // The sender must match the stream. A process with a new generation announces it on a new stream.
         return;
     }
-    for process in nodes.refused.iter().filter_map(Process::identity) {
-        cx.members.reported(&from.name, &process, cx.now);
+    for process in nodes.rejected.iter().filter_map(Process::identity) {
+        cx.members.record_refusal_report(&from.name, &process, cx.now);
     }
-    cx.learn(nodes);
+    cx.merge_nodes(nodes);
 }

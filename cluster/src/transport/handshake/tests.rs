@@ -6,9 +6,12 @@ use tokio::sync::mpsc;
 use super::*;
 use crate::{clock::Clock, metrics::Metrics};
 
-fn local(name: &str, cluster: &str, key: Option<&str>) -> Local {
+fn local(name: &str, cluster: &str, key: Option<&str>) -> LocalNode {
     let key = ArcSwapOption::from_pointee(key.map(|key| Key::new(key.as_bytes()).unwrap()));
-    Local { key, ..Local::new(cluster, Record::named(name), Clock::system(), Metrics::unregistered()) }
+    LocalNode {
+        key,
+        ..LocalNode::new(cluster, Record::named(name), Clock::system(), Metrics::unregistered())
+    }
 }
 
 fn pipes() -> (Pipe, Pipe) {
@@ -29,21 +32,24 @@ async fn admit_all(hello: PeerHello, me: Record) -> Result<Nodes, Reject> {
     Ok(Nodes { sender: Some(Node::from(&me)), others: vec![Node::from(&hello.peer)], ..Nodes::default() })
 }
 
-async fn shake(opener: &Local, accepter: &Local) -> (Result<Session, DialError>, Result<Session, Refused>) {
-    let (dialled, accepted) = pipes();
+async fn handshake(
+    opener: &LocalNode,
+    accepter: &LocalNode,
+) -> (Result<Session, DialError>, Result<Session, RejectedStream>) {
+    let (dialed, accepted) = pipes();
     let me = accepter.record();
     tokio::join!(
-        open(dialled, opener, accepter.identity().addr, Intent::Link),
+        open(dialed, opener, accepter.identity().addr, Intent::Link),
         accept(accepted, accepter, |hello| admit_all(hello, me)),
     )
 }
 
-async fn refusal(opener: &Local, accepter: &Local) -> (Reason, String, Option<Reason>) {
-    let (opened, accepted) = shake(opener, accepter).await;
+async fn rejection(opener: &LocalNode, accepter: &LocalNode) -> (RejectReason, String, Option<RejectReason>) {
+    let (opened, accepted) = handshake(opener, accepter).await;
     let Err(DialError::Rejected { reason, detail, .. }) = opened else {
         panic!("expected the stream to be rejected")
     };
-    (reason, detail, accepted.err().map(|refused| refused.reason))
+    (reason, detail, accepted.err().map(|rejected| rejected.reason))
 }
 
 const KEY: &str = "0123456789abcdef";
@@ -52,7 +58,7 @@ const KEY: &str = "0123456789abcdef";
 async fn handshake_exchanges_identities_and_frames_flow() {
     for key in [None, Some(KEY)] {
         let (a, b) = (local("a", "blue", key), local("b", "blue", key));
-        let (opened, accepted) = shake(&a, &b).await;
+        let (opened, accepted) = handshake(&a, &b).await;
         let mut opened = opened.unwrap();
         let mut accepted = accepted.ok().unwrap();
         assert_eq!(
@@ -61,50 +67,50 @@ async fn handshake_exchanges_identities_and_frames_flow() {
         );
         assert_eq!(accepted.intent, Intent::Link);
         assert_eq!(opened.nodes.others.len(), 1);
-        opened.writer.send(Kind::Ping, Bytes::new()).await.unwrap();
-        assert_eq!(accepted.reader.next().await.unwrap().unwrap().kind, Kind::Ping);
-        accepted.writer.send(Kind::Pong, Bytes::new()).await.unwrap();
-        assert_eq!(opened.reader.next().await.unwrap().unwrap().kind, Kind::Pong);
+        opened.writer.send(FrameKind::Ping, Bytes::new()).await.unwrap();
+        assert_eq!(accepted.reader.next().await.unwrap().unwrap().kind, FrameKind::Ping);
+        accepted.writer.send(FrameKind::Pong, Bytes::new()).await.unwrap();
+        assert_eq!(opened.reader.next().await.unwrap().unwrap().kind, FrameKind::Pong);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn different_cluster_name_is_rejected_with_both_names() {
-    let (reason, detail, counted) = refusal(&local("a", "blue", None), &local("b", "green", None)).await;
-    assert_eq!((reason, counted), (Reason::Name, Some(Reason::Name)));
+    let (reason, detail, counted) = rejection(&local("a", "blue", None), &local("b", "green", None)).await;
+    assert_eq!((reason, counted), (RejectReason::Name, Some(RejectReason::Name)));
     assert!(detail.contains("\"green\"") && detail.contains("\"blue\""), "{detail}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn different_key_is_rejected_by_accepter() {
     let other = local("b", "blue", Some("fedcba9876543210"));
-    let (reason, detail, counted) = refusal(&local("a", "blue", Some(KEY)), &other).await;
-    assert_eq!((reason, counted), (Reason::Key, Some(Reason::Key)));
+    let (reason, detail, counted) = rejection(&local("a", "blue", Some(KEY)), &other).await;
+    assert_eq!((reason, counted), (RejectReason::Key, Some(RejectReason::Key)));
     assert!(detail.contains("differs"), "{detail}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn key_on_only_one_side_is_rejected() {
     let (keyed, bare) = (local("a", "blue", Some(KEY)), local("b", "blue", None));
-    let (reason, detail, _) = refusal(&keyed, &bare).await;
-    assert_eq!(reason, Reason::Key);
+    let (reason, detail, _) = rejection(&keyed, &bare).await;
+    assert_eq!(reason, RejectReason::Key);
     assert!(detail.contains("peer that it dialed has none"), "{detail}");
-    let (reason, detail, _) = refusal(&bare, &keyed).await;
-    assert_eq!(reason, Reason::Key);
+    let (reason, detail, _) = rejection(&bare, &keyed).await;
+    assert_eq!(reason, RejectReason::Key);
     assert!(detail.contains("requires a cluster key"), "{detail}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn accepter_without_key_fails_proof() {
     let a = local("a", "blue", Some(KEY));
-    let (dialled, accepted) = pipes();
+    let (dialed, accepted) = pipes();
     let impostor = async {
-        let mut reader = FrameReader::new(accepted.incoming, MAX_STRANGER_FRAME);
+        let mut reader = FrameReader::new(accepted.incoming, MAX_UNAUTHENTICATED_FRAME);
         let mut writer = FrameWriter::new(accepted.outgoing);
         reader.next().await.unwrap();
         writer
             .send(
-                Kind::Challenge,
+                FrameKind::Challenge,
                 Challenge {
                     nonce: nonce(),
                     keyed: true,
@@ -120,37 +126,37 @@ async fn accepter_without_key_fails_proof() {
         reader.next().await.unwrap();
         let body = Nodes { sender: Some(Node::from(&local("b", "blue", None).record())), ..Nodes::default() };
         let accept = Accept { body: body.encode_to_vec(), tag: vec![0; 32] };
-        writer.send(Kind::Accept, accept.encode_to_vec()).await.unwrap();
+        writer.send(FrameKind::Accept, accept.encode_to_vec()).await.unwrap();
         writer
     };
     let (opened, _writer) =
-        tokio::join!(open(dialled, &a, Record::named("b").identity.addr, Intent::Link), impostor);
-    assert!(matches!(opened.err(), Some(DialError::Rejected { reason: Reason::Key, .. })));
+        tokio::join!(open(dialed, &a, Record::named("b").identity.addr, Intent::Link), impostor);
+    assert!(matches!(opened.err(), Some(DialError::Rejected { reason: RejectReason::Key, .. })));
 }
 
 /// Responds, up to the proof, like a release that uses the raw bytes of the key file.
-async fn answer_as_before(pipe: Pipe, key: &Key) -> Result<(), Reject> {
-    let mut reader = FrameReader::new(pipe.incoming, MAX_STRANGER_FRAME);
+async fn accept_as_legacy_release(pipe: Pipe, key: &Key) -> Result<(), Reject> {
+    let mut reader = FrameReader::new(pipe.incoming, MAX_UNAUTHENTICATED_FRAME);
     let mut writer = FrameWriter::new(pipe.outgoing);
     let hello = reader.next().await.unwrap().unwrap().payload;
     let challenge =
         Challenge { nonce: nonce(), keyed: true, compression: 0, protocol: 1, textual_key: false, mode: 0 }
             .encode_to_vec();
-    writer.send(Kind::Challenge, challenge.clone()).await.unwrap();
+    writer.send(FrameKind::Challenge, challenge.clone()).await.unwrap();
     let proof = reader.next().await.unwrap().unwrap().payload;
     let transcript = auth::transcript(&hello, &challenge);
-    let verdict = check_proof(&proof, Some(key), &transcript).map(drop);
-    match &verdict {
-        Err(reject) => writer.send(Kind::Reject, reject.encode_to_vec()).await.unwrap(),
+    let result = check_proof(&proof, Some(key), &transcript).map(drop);
+    match &result {
+        Err(reject) => writer.send(FrameKind::Reject, reject.encode_to_vec()).await.unwrap(),
         Ok(()) => {
             let body =
                 Nodes { sender: Some(Node::from(&local("b", "blue", None).record())), ..Nodes::default() }
                     .encode_to_vec();
             let tag = key.accepter_proof(&transcript, &body).to_vec();
-            writer.send(Kind::Accept, Accept { body, tag }.encode_to_vec()).await.unwrap();
+            writer.send(FrameKind::Accept, Accept { body, tag }.encode_to_vec()).await.unwrap();
         }
     }
-    verdict
+    result
 }
 
 #[tokio::test(start_paused = true)]
@@ -158,14 +164,14 @@ async fn key_file_with_bom_connects_to_earlier_releases() {
     let marked = format!("\u{feff}{KEY}");
     for theirs in [&marked, KEY] {
         // An earlier release has only the raw-bytes form of the key.
-        let theirs = Key::new(theirs.as_bytes()).unwrap().for_earlier().0.clone();
+        let theirs = Key::new(theirs.as_bytes()).unwrap().legacy_key().0.clone();
         let ours = local("a", "blue", Some(&marked));
         let mut opened = Vec::new();
         for _ in 0..3 {
-            let (dialled, accepted) = pipes();
+            let (dialed, accepted) = pipes();
             let (session, _) = tokio::join!(
-                open(dialled, &ours, Record::named("b").identity.addr, Intent::Join),
-                answer_as_before(accepted, &theirs)
+                open(dialed, &ours, Record::named("b").identity.addr, Intent::Join),
+                accept_as_legacy_release(accepted, &theirs)
             );
             opened.push(session.is_ok());
         }
@@ -176,69 +182,70 @@ async fn key_file_with_bom_connects_to_earlier_releases() {
 #[tokio::test(start_paused = true)]
 async fn unsupported_protocol_version_is_rejected_with_both_versions() {
     let b = local("b", "blue", None);
-    let (dialled, accepted) = pipes();
-    let stranger = async {
-        let mut writer = FrameWriter::new(dialled.outgoing);
+    let (dialed, accepted) = pipes();
+    let client = async {
+        let mut writer = FrameWriter::new(dialed.outgoing);
         let hello = Hello { protocol: 99, cluster: "blue".into(), nonce: nonce(), ..Hello::default() };
-        writer.send(Kind::Hello, hello.encode_to_vec()).await.unwrap();
-        let mut reader = FrameReader::new(dialled.incoming, MAX_STRANGER_FRAME);
+        writer.send(FrameKind::Hello, hello.encode_to_vec()).await.unwrap();
+        let mut reader = FrameReader::new(dialed.incoming, MAX_UNAUTHENTICATED_FRAME);
         Reject::decode(reader.next().await.unwrap().unwrap().payload).unwrap()
     };
     let me = b.record();
-    let (reject, refused) = tokio::join!(stranger, accept(accepted, &b, |hello| admit_all(hello, me)));
-    assert_eq!(Reason::from_wire(reject.reason), Reason::Version);
+    let (reject, rejected) = tokio::join!(client, accept(accepted, &b, |hello| admit_all(hello, me)));
+    assert_eq!(RejectReason::from_wire(reject.reason), RejectReason::Version);
     assert!(reject.detail.contains('1') && reject.detail.contains("99"), "{}", reject.detail);
-    assert_eq!(refused.err().unwrap().reason, Reason::Version);
+    assert_eq!(rejected.err().unwrap().reason, RejectReason::Version);
 }
 
 #[tokio::test(start_paused = true)]
 async fn admission_rejection_reaches_opener() {
     let (a, b) = (local("a", "blue", Some(KEY)), local("b", "blue", Some(KEY)));
-    let (dialled, accepted) = pipes();
-    let conflict = |_| async { Err(Reject { generation: 7, ..Reason::Conflict.reject("taken") }) };
-    let (opened, refused) = tokio::join!(
-        open(dialled, &a, Record::named("b").identity.addr, Intent::Join),
+    let (dialed, accepted) = pipes();
+    let conflict = |_| async { Err(Reject { generation: 7, ..RejectReason::Conflict.reject("taken") }) };
+    let (opened, rejected) = tokio::join!(
+        open(dialed, &a, Record::named("b").identity.addr, Intent::Join),
         accept(accepted, &b, conflict)
     );
-    let expected = DialError::Rejected { reason: Reason::Conflict, detail: "taken".into(), generation: 7 };
+    let expected =
+        DialError::Rejected { reason: RejectReason::Conflict, detail: "taken".into(), generation: 7 };
     assert_eq!(opened.err(), Some(expected));
-    assert_eq!(refused.err().unwrap().claimed, Some(("a".into(), a.identity().addr)));
+    assert_eq!(rejected.err().unwrap().claimed, Some(("a".into(), a.identity().addr)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn garbage_instead_of_hello_is_a_protocol_error() {
     let b = local("b", "blue", None);
     for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0, 0, 0, 4, 0, 0, 0xff, 0xff], &[0, 0, 0, 2, 5, 0]] {
-        let (dialled, accepted) = pipes();
-        dialled.outgoing.send(Bytes::copy_from_slice(bytes)).await.unwrap();
+        let (dialed, accepted) = pipes();
+        dialed.outgoing.send(Bytes::copy_from_slice(bytes)).await.unwrap();
         let me = b.record();
-        let refused = accept(accepted, &b, |hello| admit_all(hello, me)).await.err().unwrap();
-        assert_eq!(refused.reason, Reason::Protocol, "{bytes:?}: {}", refused.detail);
+        let rejected = accept(accepted, &b, |hello| admit_all(hello, me)).await.err().unwrap();
+        assert_eq!(rejected.reason, RejectReason::Protocol, "{bytes:?}: {}", rejected.detail);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn silent_peer_times_out_on_both_sides() {
     let b = local("b", "blue", None);
-    let (dialled, accepted) = pipes();
+    let (dialed, accepted) = pipes();
     let me = b.record();
-    let refused = accept(accepted, &b, |hello| admit_all(hello, me)).await.err().unwrap();
-    assert_eq!(refused.reason, Reason::Protocol);
-    drop(dialled);
-    let (dialled, _silent) = pipes();
+    let rejected = accept(accepted, &b, |hello| admit_all(hello, me)).await.err().unwrap();
+    assert_eq!(rejected.reason, RejectReason::Protocol);
+    drop(dialed);
+    let (dialed, _silent) = pipes();
     assert_eq!(
-        open(dialled, &b, Record::named("b").identity.addr, Intent::Link).await.err(),
-        Some(DialError::Handshake)
+        open(dialed, &b, Record::named("b").identity.addr, Intent::Link).await.err(),
+        Some(DialError::HandshakeTimeout)
     );
 }
 
 /// Returns the compression that an accepter selects from the `offered` methods.
-async fn chosen(offered: u32) -> u32 {
+async fn negotiated_compression(offered: u32) -> u32 {
     let b = local("b", "blue", None);
-    let (dialled, accepted) = pipes();
+    let (dialed, accepted) = pipes();
     let me = b.record();
     let opener = async {
-        let mut writer = FrameWriter::new(dialled.outgoing);
+        let mut writer = FrameWriter::new(dialed.outgoing);
         let sender = Some(Node::from(&local("a", "blue", None).record()));
         let hello = Hello {
             protocol: 1,
@@ -249,10 +256,10 @@ async fn chosen(offered: u32) -> u32 {
             compression: offered,
             ..Hello::default()
         };
-        writer.send(Kind::Hello, hello.encode_to_vec()).await.unwrap();
-        let mut reader = FrameReader::new(dialled.incoming, MAX_STRANGER_FRAME);
+        writer.send(FrameKind::Hello, hello.encode_to_vec()).await.unwrap();
+        let mut reader = FrameReader::new(dialed.incoming, MAX_UNAUTHENTICATED_FRAME);
         let challenge = Challenge::decode(reader.next().await.unwrap().unwrap().payload).unwrap();
-        writer.send(Kind::Proof, Proof::default().encode_to_vec()).await.unwrap();
+        writer.send(FrameKind::Proof, Proof::default().encode_to_vec()).await.unwrap();
         (challenge.compression, reader)
     };
     let ((compression, _reader), accepted) =
@@ -263,23 +270,23 @@ async fn chosen(offered: u32) -> u32 {
 
 #[tokio::test(start_paused = true)]
 async fn compression_is_limited_to_common_methods() {
-    assert_eq!(chosen(0).await, 0);
-    assert_eq!(chosen(COMPRESSION).await, COMPRESSION);
-    assert_eq!(chosen(COMPRESSION | 4).await, COMPRESSION);
+    assert_eq!(negotiated_compression(0).await, 0);
+    assert_eq!(negotiated_compression(COMPRESSION).await, COMPRESSION);
+    assert_eq!(negotiated_compression(COMPRESSION | 4).await, COMPRESSION);
 }
 
 #[tokio::test(start_paused = true)]
 async fn gossip_is_compressed_both_ways_and_counted_in_wire_bytes() {
     let (a, b) = (local("a", "blue", Some(KEY)), local("b", "blue", Some(KEY)));
-    let (opened, accepted) = shake(&a, &b).await;
+    let (opened, accepted) = handshake(&a, &b).await;
     let mut opened = opened.unwrap();
     let mut accepted = accepted.unwrap();
     let before = a.metrics.wire_sent.get();
     let digest = Bytes::from(vec![7; 4000]);
     for _ in 0..2 {
-        opened.writer.send(Kind::Gossip, digest.clone()).await.unwrap();
+        opened.writer.send(FrameKind::Gossip, digest.clone()).await.unwrap();
         assert_eq!(accepted.reader.next().await.unwrap().unwrap().payload, digest);
-        accepted.writer.send(Kind::Gossip, digest.clone()).await.unwrap();
+        accepted.writer.send(FrameKind::Gossip, digest.clone()).await.unwrap();
         assert_eq!(opened.reader.next().await.unwrap().unwrap().payload, digest);
     }
     assert!(a.metrics.wire_sent.get() - before < 300);
@@ -287,22 +294,22 @@ async fn gossip_is_compressed_both_ways_and_counted_in_wire_bytes() {
 }
 
 /// Returns a node that supports these protocol versions.
-fn speaking(name: &str, oldest: u32, newest: u32) -> Local {
-    Local { protocols: Protocols::new(oldest, newest), ..local(name, "blue", None) }
+fn with_protocols(name: &str, oldest: u32, newest: u32) -> LocalNode {
+    LocalNode { protocols: Protocols::new(oldest, newest), ..local(name, "blue", None) }
 }
 
 #[tokio::test(start_paused = true)]
 async fn overlapping_protocol_ranges_connect_in_both_directions() {
-    let (before, after) = (speaking("a", 1, 1), speaking("b", 1, 2));
-    for (opener, accepter) in [(&before, &after), (&after, &before), (&after, &speaking("c", 2, 3))] {
-        let (opened, accepted) = shake(opener, accepter).await;
+    let (before, after) = (with_protocols("a", 1, 1), with_protocols("b", 1, 2));
+    for (opener, accepter) in [(&before, &after), (&after, &before), (&after, &with_protocols("c", 2, 3))] {
+        let (opened, accepted) = handshake(opener, accepter).await;
         assert!(opened.is_ok() && accepted.is_ok());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn disjoint_protocol_ranges_are_reported() {
-    let (opened, accepted) = shake(&speaking("a", 2, 3), &speaking("b", 1, 1)).await;
+    let (opened, accepted) = handshake(&with_protocols("a", 2, 3), &with_protocols("b", 1, 1)).await;
     assert!(
         opened
             .err()
@@ -310,24 +317,24 @@ async fn disjoint_protocol_ranges_are_reported() {
             .to_string()
             .contains("this peer supports cluster protocol 1, but the node supports 2 to 3")
     );
-    assert_eq!(accepted.err().unwrap().reason, Reason::Version);
+    assert_eq!(accepted.err().unwrap().reason, RejectReason::Version);
 }
 
 #[tokio::test(start_paused = true)]
 async fn stream_mode_depends_on_opener_and_release() {
     let (a, b) = (local("a", "blue", None), local("b", "blue", None));
-    let earlier = Local { duplex: false, ..local("c", "blue", None) };
+    let earlier = LocalNode { duplex: false, ..local("c", "blue", None) };
     for (opener, accepter, mode) in [
         (&b, &a, Mode::Duplex),
         (&a, &b, Mode::CallBack),
         (&earlier, &a, Mode::Simplex),
         (&a, &earlier, Mode::Simplex),
     ] {
-        let (opened, accepted) = shake(opener, accepter).await;
+        let (opened, accepted) = handshake(opener, accepter).await;
         assert_eq!((opened.unwrap().mode, accepted.ok().unwrap().mode), (mode, mode));
     }
     assert_eq!(
-        purpose(&a, &b.record(), Intent::Link, "127.0.0.1:9"),
+        negotiate_mode(&a, &b.record(), Intent::Link, "127.0.0.1:9"),
         (Intent::Join, Mode::CallBack),
         "the opener dialed another node's address"
     );
@@ -335,21 +342,21 @@ async fn stream_mode_depends_on_opener_and_release() {
 
 #[tokio::test(start_paused = true)]
 async fn fragments_are_rejected_before_authentication() {
-    let (dialled, accepted) = pipes();
+    let (dialed, accepted) = pipes();
     let a = local("a", "blue", Some(KEY));
-    let piece = Bytes::from_static(&[0, 0, 0, 3, Kind::Request as u8, 1, 7]);
-    dialled.outgoing.send(piece).await.unwrap();
-    let refused = accept(accepted, &a, |hello| admit_all(hello, a.record())).await.err().unwrap();
-    assert_eq!(refused.detail, FrameError::UnexpectedFragment.to_string());
+    let fragment = Bytes::from_static(&[0, 0, 0, 3, FrameKind::Request as u8, 1, 7]);
+    dialed.outgoing.send(fragment).await.unwrap();
+    let rejected = accept(accepted, &a, |hello| admit_all(hello, a.record())).await.err().unwrap();
+    assert_eq!(rejected.detail, FrameError::UnexpectedFragment.to_string());
 }
 
 #[tokio::test(start_paused = true)]
 async fn member_list_may_span_several_frames() {
-    let (dialled, accepted) = pipes();
+    let (dialed, accepted) = pipes();
     let (a, b) = (local("a", "blue", Some(KEY)), local("b", "blue", Some(KEY)));
     let others = (0..2000).map(|index| Node::from(&Record::named(&format!("{index:0>128}")))).collect();
     let nodes = Nodes { sender: Some(Node::from(&a.record())), others, ..Nodes::default() };
-    let opening = open(dialled, &b, a.identity().addr, Intent::Join);
+    let opening = open(dialed, &b, a.identity().addr, Intent::Join);
     let (opened, _) = tokio::join!(opening, accept(accepted, &a, async |_| Ok(nodes)));
     assert_eq!(opened.unwrap().nodes.others.len(), 2000);
 }

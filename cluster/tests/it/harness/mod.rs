@@ -1,6 +1,6 @@
 //! Test nodes over HTTP/2 on loopback and on the in-memory network, and a mock component.
 
-pub mod papers;
+pub mod certificates;
 
 use std::{
     cell::Cell,
@@ -14,15 +14,15 @@ use std::{
 };
 
 use bytes::Bytes;
+use certificates::Certificates;
 use cluster::{
-    Channel, ClaimEvent, Claims, Clock, Cluster, Config, Key, Lease, Peer, State, Stopping, memory::Network,
+    Channel, ClaimEvent, Claims, Clock, Cluster, Config, Key, Lease, Peer, State, StopCause, memory::Network,
     ownership::KeySpec, resolve::Dns,
 };
 use hyper_util::{
     rt::{TokioExecutor, TokioIo},
     server::conn::auto,
 };
-use papers::Papers;
 use parking_lot::Mutex;
 use prometheus::{Registry, TextEncoder};
 use tokio::{
@@ -91,36 +91,37 @@ impl Node {
         Self { cluster, addr, registry, listener }
     }
 
-    /// Starts a node that uses TLS with the certificates in `papers`.
+    /// Starts a node that uses TLS with the certificates in `certificates`.
     pub async fn start_tls(
         name: &str,
         peers: &[SocketAddr],
-        papers: &Arc<Papers>,
+        certificates: &Arc<Certificates>,
         change: impl FnOnce(&mut Config),
     ) -> Self {
-        Self::start_tls_on(bind_at(CERTIFIED_HOST).await.0, name, peers, papers, change)
+        Self::start_tls_on(bind_at(CERTIFIED_HOST).await.0, name, peers, certificates, change)
     }
 
     pub fn start_tls_on(
         listener: TcpListener,
         name: &str,
         peers: &[SocketAddr],
-        papers: &Arc<Papers>,
+        certificates: &Arc<Certificates>,
         change: impl FnOnce(&mut Config),
     ) -> Self {
         let addr = listener.local_addr().unwrap();
         let registry = Registry::new();
         let mut config = config(name, addr, peers);
-        config.tls = Some(papers.clone());
+        config.tls = Some(certificates.clone());
         change(&mut config);
         let cluster = Cluster::start(config, &registry, &Handle::current()).unwrap();
         cluster.participate();
-        let listener = tokio::spawn(serve(listener, cluster.clone(), Some(papers.clone()))).abort_handle();
+        let listener =
+            tokio::spawn(serve(listener, cluster.clone(), Some(certificates.clone()))).abort_handle();
         Self { cluster, addr, registry, listener }
     }
 
     /// Starts a node with a mock DNS.
-    pub fn start_resolving(listener: TcpListener, config: Config, dns: Arc<dyn Dns>) -> Self {
+    pub fn start_with_dns(listener: TcpListener, config: Config, dns: Arc<dyn Dns>) -> Self {
         let addr = config.advertise_addr;
         let registry = Registry::new();
         let cluster = Cluster::start_with_dns(config, dns, &registry, &Handle::current()).unwrap();
@@ -140,7 +141,7 @@ impl Node {
     }
 }
 
-async fn serve(listener: TcpListener, cluster: Cluster, papers: Option<Arc<Papers>>) {
+async fn serve(listener: TcpListener, cluster: Cluster, certificates: Option<Arc<Certificates>>) {
     // Connections end with this task.
     let mut connections = JoinSet::new();
     loop {
@@ -148,27 +149,29 @@ async fn serve(listener: TcpListener, cluster: Cluster, papers: Option<Arc<Paper
         // Match the collector's listener.
         drop(socket.set_nodelay(true));
         let cluster = cluster.clone();
-        let papers = papers.clone();
+        let certificates = certificates.clone();
         connections.spawn(async move {
-            let Some(papers) = papers else { return answer(socket, remote, Channel::Plain, cluster).await };
+            let Some(certificates) = certificates else {
+                return serve_connection(socket, remote, Channel::Plain, cluster).await;
+            };
             // Like the collector's listener, accept both TLS and plain text.
             let mut first = [0];
             if socket.peek(&mut first).await.is_ok() && first != [0x16] {
-                return answer(socket, remote, Channel::Plain, cluster).await;
+                return serve_connection(socket, remote, Channel::Plain, cluster).await;
             }
-            match TlsAcceptor::from(papers.server()).accept(socket).into_fallible().await {
+            match TlsAcceptor::from(certificates.server()).accept(socket).into_fallible().await {
                 Ok(stream) => {
-                    let shown = stream.get_ref().1.peer_certificates().is_some();
-                    answer(
+                    let has_client_cert = stream.get_ref().1.peer_certificates().is_some();
+                    serve_connection(
                         stream,
                         remote,
-                        if shown { Channel::Verified } else { Channel::Encrypted },
+                        if has_client_cert { Channel::Verified } else { Channel::Encrypted },
                         cluster,
                     )
                     .await;
                 }
                 Err((error, mut socket)) => {
-                    cluster.refuse_tls(remote, &error.to_string());
+                    cluster.reject_tls(remote, &error.to_string());
                     drop(socket.shutdown().await);
                     drop(
                         tokio::time::timeout(
@@ -183,7 +186,7 @@ async fn serve(listener: TcpListener, cluster: Cluster, papers: Option<Arc<Paper
     }
 }
 
-async fn answer<S>(stream: S, remote: SocketAddr, channel: Channel, cluster: Cluster)
+async fn serve_connection<S>(stream: S, remote: SocketAddr, channel: Channel, cluster: Cluster)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -287,11 +290,15 @@ pub fn metric(registry: &Registry, line_start: &str) -> Option<f64> {
     line.rsplit(' ').next()?.parse().ok()
 }
 
-/// Waits until `condition` holds. Panics with `what` if that takes longer than `bound`.
-pub async fn within(bound: Duration, what: &str, mut condition: impl FnMut() -> bool) -> Duration {
+/// Waits until `condition` holds. Panics with `description` if that takes longer than `max_wait`.
+pub async fn wait_until(
+    max_wait: Duration,
+    description: &str,
+    mut condition: impl FnMut() -> bool,
+) -> Duration {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < bound, "timed out after {bound:?} waiting until {what}");
+        assert!(start.elapsed() < max_wait, "timed out after {max_wait:?} waiting until {description}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     start.elapsed()
@@ -299,37 +306,37 @@ pub async fn within(bound: Duration, what: &str, mut condition: impl FnMut() -> 
 
 /// A thread stall of this length may exceed the nodes' timeouts. The shortest is the connect timeout (2 s),
 /// and after 3 s the nodes correctly fence themselves.
-const STANDSTILL: Duration = Duration::from_millis(1_900);
+const STALL_THRESHOLD: Duration = Duration::from_millis(1_900);
 
 thread_local! {
-    static STANDSTILLS: Cell<u32> = const { Cell::new(0) };
+    static STALL_COUNT: Cell<u32> = const { Cell::new(0) };
 }
 
 /// Starts detecting stalls of this thread, for tests whose nodes all run on it.
-pub fn watch_for_standstills() {
+pub fn watch_for_stalls() {
     tokio::spawn(async {
-        let mut looked = std::time::Instant::now();
-        let mut worked = time_at_work();
+        let mut checked_at = std::time::Instant::now();
+        let mut cpu_before = thread_cpu_time();
         loop {
             tokio::time::sleep(Duration::from_millis(50)).await;
-            let pause = looked.elapsed();
-            let work = time_at_work() - worked;
-            (looked, worked) = (std::time::Instant::now(), time_at_work());
+            let elapsed = checked_at.elapsed();
+            let cpu_used = thread_cpu_time() - cpu_before;
+            (checked_at, cpu_before) = (std::time::Instant::now(), thread_cpu_time());
             // A thread that was busy the whole time stalled because of the nodes, so that does not count.
-            if pause >= STANDSTILL && work < pause / 2 {
-                STANDSTILLS.set(STANDSTILLS.get() + 1);
+            if elapsed >= STALL_THRESHOLD && cpu_used < elapsed / 2 {
+                STALL_COUNT.set(STALL_COUNT.get() + 1);
             }
         }
     });
 }
 
 /// Returns the number of detected stalls caused by the machine not scheduling this thread.
-pub fn standstills() -> u32 {
-    STANDSTILLS.get()
+pub fn stall_count() -> u32 {
+    STALL_COUNT.get()
 }
 
 /// Returns the CPU time of this thread.
-fn time_at_work() -> Duration {
+fn thread_cpu_time() -> Duration {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let nanoseconds = text.split(' ').next().and_then(|number| number.parse().ok());
     Duration::from_nanos(nanoseconds.unwrap_or_default())
@@ -346,19 +353,19 @@ pub fn names(cluster: &Cluster, filter: impl Fn(&Peer) -> bool) -> Vec<String> {
 
 /// A mock component that holds the keys assigned to it and records its events.
 #[derive(Clone, Default)]
-pub struct Component {
-    pub state: Arc<Mutex<Held>>,
+pub struct MockComponent {
+    pub state: Arc<Mutex<ComponentState>>,
 }
 
 #[derive(Default)]
-pub struct Held {
+pub struct ComponentState {
     pub leases: BTreeMap<u64, (Lease, u64)>,
     pub states: BTreeMap<u64, Bytes>,
-    pub stops: Vec<(u64, Stopping)>,
+    pub stops: Vec<(u64, StopCause)>,
     pub ended: bool,
 }
 
-impl Component {
+impl MockComponent {
     /// Claims `keys` in `domain`. The component's task ends with the claims.
     pub fn claim(cluster: &Cluster, domain: &str, keys: &[u64], interval_ms: u64) -> Self {
         Self::run(cluster.claims(domain), keys, interval_ms).0
@@ -370,7 +377,7 @@ impl Component {
         let state = component.state.clone();
         let task = tokio::spawn(async move {
             while let Some(event) = claims.next_event().await {
-                state.lock().take(event);
+                state.lock().apply(event);
             }
             state.lock().ended = true;
         });
@@ -383,7 +390,7 @@ impl Component {
         let state = component.state.clone();
         tokio::spawn(async move {
             while let Some(event) = claims.next_event().await {
-                state.lock().take(event);
+                state.lock().apply(event);
             }
             state.lock().ended = true;
         });
@@ -396,8 +403,8 @@ impl Component {
     }
 }
 
-impl Held {
-    fn take(&mut self, event: ClaimEvent) {
+impl ComponentState {
+    fn apply(&mut self, event: ClaimEvent) {
         match event {
             ClaimEvent::Start(start) => {
                 if let Some(state) = start.state {
@@ -417,7 +424,7 @@ impl Held {
 }
 
 /// Whether each of `keys` is held by exactly one of the components.
-pub fn each_held_once(components: &[&Component], keys: &[u64]) -> bool {
+pub fn each_held_once(components: &[&MockComponent], keys: &[u64]) -> bool {
     let held: Vec<_> = components.iter().map(|component| component.keys()).collect();
     keys.iter().all(|key| held.iter().filter(|held| held.contains(key)).count() == 1)
 }

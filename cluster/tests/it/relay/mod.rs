@@ -25,10 +25,10 @@ const HEADER: usize = 9;
 const DATA: u8 = 0;
 
 /// The recorded traffic, by connection.
-type Recorded = Arc<Mutex<Vec<Said>>>;
+type Recorded = Arc<Mutex<Vec<Recording>>>;
 
 #[derive(Default)]
-struct Said {
+struct Recording {
     bytes: Vec<u8>,
     /// The end of the last DATA frame.
     end_of_data: usize,
@@ -61,11 +61,11 @@ impl Relay {
                 let (recorded, repeat) = shared.clone();
                 let Ok(to) = TcpStream::connect(to).await else { continue };
                 let number = recorded.lock().len();
-                recorded.lock().push(Said::default());
-                let ((from, mut back), (mut answers, to)) = (from.into_split(), to.into_split());
+                recorded.lock().push(Recording::default());
+                let ((from, mut back), (mut responses, to)) = (from.into_split(), to.into_split());
                 // Either side may close at any time.
-                tokio::spawn(async move { drop(copy(&mut answers, &mut back).await) });
-                tokio::spawn(async move { drop(pass(from, to, recorded, number, repeat).await) });
+                tokio::spawn(async move { drop(copy(&mut responses, &mut back).await) });
+                tokio::spawn(async move { drop(forward(from, to, recorded, number, repeat).await) });
             }
         });
         Self { addr, recorded, repeat, task: task.abort_handle() }
@@ -83,7 +83,7 @@ impl Relay {
     }
 }
 
-async fn pass(
+async fn forward(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     recorded: Recorded,
@@ -100,7 +100,7 @@ async fn pass(
         let length = u32::from_be_bytes([0, frame[0], frame[1], frame[2]]) as usize;
         frame.resize(HEADER + length, 0);
         from.read_exact(&mut frame[HEADER..]).await?;
-        note(&mut recorded.lock()[number], &frame);
+        record(&mut recorded.lock()[number], &frame);
         to.write_all(&frame).await?;
         if frame[3] == DATA && length > 0 && repeat.swap(false, Ordering::Relaxed) {
             to.write_all(&frame).await?;
@@ -108,16 +108,16 @@ async fn pass(
     }
 }
 
-fn note(said: &mut Said, frame: &[u8]) {
-    said.bytes.extend(frame);
+fn record(recording: &mut Recording, frame: &[u8]) {
+    recording.bytes.extend(frame);
     if frame[3] == DATA {
-        said.end_of_data = said.bytes.len();
+        recording.end_of_data = recording.bytes.len();
     }
 }
 
 /// Replays recorded bytes to a node. The connection is returned, so that it stays open until the caller has
 /// seen the result.
-pub async fn say(addr: SocketAddr, bytes: &[u8]) -> TcpStream {
+pub async fn replay(addr: SocketAddr, bytes: &[u8]) -> TcpStream {
     let mut socket = TcpStream::connect(addr).await.unwrap();
     // The node may close the connection before all bytes are written.
     drop(socket.write_all(bytes).await);

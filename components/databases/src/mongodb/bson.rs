@@ -99,19 +99,19 @@ impl Document {
     }
 
     /// Returns the value at a path through nested documents.
-    pub fn at(&self, path: &[&str]) -> Option<&Bson> {
+    pub fn get_path(&self, path: &[&str]) -> Option<&Bson> {
         let (last, documents) = path.split_last()?;
         documents.iter().try_fold(self, |document, name| document.get(name)?.document())?.get(last)
     }
 
     /// Returns the string at a path, or an empty string.
     pub fn text(&self, path: &[&str]) -> &str {
-        self.at(path).and_then(Bson::text).unwrap_or_default()
+        self.get_path(path).and_then(Bson::text).unwrap_or_default()
     }
 
     /// Returns the number at a path.
     pub fn number(&self, path: &[&str]) -> Option<f64> {
-        self.at(path)?.number()
+        self.get_path(path)?.number()
     }
 
     /// Encodes the document.
@@ -147,7 +147,7 @@ impl Bson {
             Self::Document(document) => (3, document.bytes()),
             Self::Array(items) => {
                 let items =
-                    items.iter().zip(0..).map(|(item, at): (_, usize)| (at.to_string(), item.clone()));
+                    items.iter().zip(0..).map(|(item, index): (_, usize)| (index.to_string(), item.clone()));
                 (4, Document(items.collect()).bytes())
             }
             Self::Binary(bytes) => (5, [&(bytes.len() as u32).to_le_bytes()[..], &[0], bytes].concat()),
@@ -162,21 +162,21 @@ impl Bson {
     }
 }
 
-const CUT_OFF: &str = "the server response is truncated";
+const TRUNCATED: &str = "the server response is truncated";
 
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8], &'static str> {
-        let (taken, rest) = self.0.split_at_checked(count).ok_or(CUT_OFF)?;
+        let (bytes, rest) = self.0.split_at_checked(count).ok_or(TRUNCATED)?;
         self.0 = rest;
-        Ok(taken)
+        Ok(bytes)
     }
 
     fn fixed<const N: usize>(&mut self) -> Result<[u8; N], &'static str> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(CUT_OFF)?;
+        let (bytes, rest) = self.0.split_first_chunk().ok_or(TRUNCATED)?;
         self.0 = rest;
-        Ok(*taken)
+        Ok(*bytes)
     }
 
     fn length(&mut self) -> Result<usize, &'static str> {
@@ -185,7 +185,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a NUL-terminated string.
     fn name(&mut self) -> Result<String, &'static str> {
-        let end = self.0.iter().position(|byte| *byte == 0).ok_or(CUT_OFF)?;
+        let end = self.0.iter().position(|byte| *byte == 0).ok_or(TRUNCATED)?;
         let name = String::from_utf8_lossy(self.take(end)?).into_owned();
         self.take(1)?;
         Ok(name)
@@ -202,7 +202,7 @@ impl<'a> Reader<'a> {
             return Err("the documents in the server response are nested too deeply");
         }
         let length = self.length()?;
-        let mut inner = Reader(self.take(length.checked_sub(4).ok_or(CUT_OFF)?)?);
+        let mut inner = Reader(self.take(length.checked_sub(4).ok_or(TRUNCATED)?)?);
         let mut document = Document::default();
         loop {
             let kind = inner.take(1)?[0];
@@ -241,7 +241,7 @@ impl<'a> Reader<'a> {
                     12 => drop((self.text()?, self.take(12)?)),
                     15 => {
                         let length = self.length()?;
-                        self.take(length.checked_sub(4).ok_or(CUT_OFF)?)?;
+                        self.take(length.checked_sub(4).ok_or(TRUNCATED)?)?;
                     }
                     19 => drop(self.take(16)?.len()),
                     127 | 255 => {}

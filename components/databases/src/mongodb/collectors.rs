@@ -4,7 +4,7 @@ use component::exporter::Kind;
 use jiff::Timestamp;
 
 use super::bson::{Bson, Document, doc};
-use super::connection::{Connection, Failure};
+use super::connection::{CommandError, Connection};
 use super::names::{Labels, Metrics};
 
 /// Error codes of a server without an initialized replica set (`NoReplicationEnabled`, `NotYetInitialized`).
@@ -18,7 +18,7 @@ const TEN_MINUTES: i64 = 600_000;
 
 /// The role of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Node {
+pub enum NodeRole {
     Mongod,
     /// The query router of a sharded cluster.
     Mongos,
@@ -29,34 +29,34 @@ pub enum Node {
 /// A connected server.
 pub struct Server {
     pub connection: Connection,
-    pub node: Node,
+    pub node: NodeRole,
     /// The topology labels added to the server's metrics.
     pub labels: Labels,
 }
 
-type Done = Result<(), Failure>;
+type CollectResult = Result<(), CommandError>;
 
 impl Server {
-    pub async fn meet(mut connection: Connection) -> Result<Self, Failure> {
+    pub async fn identify(mut connection: Connection) -> Result<Self, CommandError> {
         let hello = connection.run("admin", doc([("isMaster", 1.into())])).await?;
         let node = match hello.get("arbiterOnly") {
-            Some(Bson::Bool(true)) => Node::Arbiter,
-            _ if hello.text(&["msg"]) == "isdbgrid" => Node::Mongos,
-            _ => Node::Mongod,
+            Some(Bson::Bool(true)) => NodeRole::Arbiter,
+            _ if hello.text(&["msg"]) == "isdbgrid" => NodeRole::Mongos,
+            _ => NodeRole::Mongod,
         };
         let mut server = Self { connection, node, labels: Labels::new() };
         server.labels = server.topology().await;
         Ok(server)
     }
 
-    async fn admin(&mut self, command: &str) -> Result<Document, Failure> {
+    async fn admin(&mut self, command: &str) -> Result<Document, CommandError> {
         self.connection.run("admin", doc([(command, 1.into())])).await
     }
 
     /// Returns the labels for the server's cluster and replica set. Values that cannot be queried are empty.
     async fn topology(&mut self) -> Labels {
         let options = self.admin("getCmdLineOpts").await.unwrap_or_default();
-        let role = match options.at(&["parsed", "sharding", "configDB"]) {
+        let role = match options.get_path(&["parsed", "sharding", "configDB"]) {
             Some(_) => "mongos",
             None => options.text(&["parsed", "sharding", "clusterRole"]),
         };
@@ -67,15 +67,18 @@ impl Server {
             ("config", "version", doc([])),
             ("admin", "system.version", doc([("_id", "shardIdentity".into())])),
         ] {
-            let question = doc([("find", collection.into()), ("filter", filter.into()), ("limit", 1.into())]);
-            let found = self.connection.all(database, question).await.unwrap_or_default();
-            if let Some(found) = found.first() {
-                id = found.get("clusterId").map(Bson::to_string).unwrap_or_default();
+            let command = doc([("find", collection.into()), ("filter", filter.into()), ("limit", 1.into())]);
+            let documents = self.connection.fetch_all(database, command).await.unwrap_or_default();
+            if let Some(documents) = documents.first() {
+                id = documents.get("clusterId").map(Bson::to_string).unwrap_or_default();
                 break;
             }
         }
         if id.is_empty() {
-            id = config.at(&["config", "settings", "replicaSetId"]).map(Bson::to_string).unwrap_or_default();
+            id = config
+                .get_path(&["config", "settings", "replicaSetId"])
+                .map(Bson::to_string)
+                .unwrap_or_default();
         }
         Labels::from([
             ("cl_role", role.to_owned()),
@@ -85,114 +88,115 @@ impl Server {
         ])
     }
 
-    fn labelled(&self, database: &str, collection: &str) -> Labels {
+    fn collection_labels(&self, database: &str, collection: &str) -> Labels {
         let mut labels = self.labels.clone();
         labels.extend([("database", database.to_owned()), ("collection", collection.to_owned())]);
         labels
     }
 
-    async fn databases(&mut self) -> Result<Vec<String>, Failure> {
-        let question = doc([
+    async fn databases(&mut self) -> Result<Vec<String>, CommandError> {
+        let command = doc([
             ("listDatabases", 1.into()),
             ("nameOnly", Bson::Bool(true)),
             ("authorizedDatabases", Bson::Bool(true)),
         ]);
-        let answer = self.connection.run("admin", question).await?;
-        let databases = answer.get("databases").into_iter().flat_map(Bson::documents);
+        let response = self.connection.run("admin", command).await?;
+        let databases = response.get("databases").into_iter().flat_map(Bson::documents);
         Ok(databases.map(|database| database.text(&["name"]).to_owned()).collect())
     }
 
     /// Lists the user collections as pairs of database and collection name.
-    async fn collections(&mut self) -> Result<Vec<(String, String)>, Failure> {
+    async fn collections(&mut self) -> Result<Vec<(String, String)>, CommandError> {
         let kinds = Bson::Array(vec!["collection".into(), "timeseries".into()]);
-        let mut found = Vec::new();
+        let mut collections = Vec::new();
         for database in self.databases().await?.into_iter().filter(|name| !SYSTEM.contains(&&**name)) {
-            let question = doc([
+            let command = doc([
                 ("listCollections", 1.into()),
                 ("filter", doc([("type", doc([("$in", kinds.clone())]).into())]).into()),
                 ("nameOnly", Bson::Bool(true)),
                 ("authorizedCollections", Bson::Bool(true)),
             ]);
-            let all = self.connection.all(&database, question).await?;
+            let all = self.connection.fetch_all(&database, command).await?;
             let names = all.iter().map(|collection| collection.text(&["name"]));
             let names = names.filter(|name| !name.starts_with("system."));
-            found.extend(names.map(|name| (database.clone(), name.to_owned())));
+            collections.extend(names.map(|name| (database.clone(), name.to_owned())));
         }
-        Ok(found)
+        Ok(collections)
     }
 
     async fn aggregate(
         &mut self,
         database: &str,
         name: &str,
-        steps: Vec<Document>,
-    ) -> Result<Vec<Document>, Failure> {
-        let steps = Bson::Array(steps.into_iter().map(Bson::from).collect());
-        let question = doc([("aggregate", name.into()), ("pipeline", steps), ("cursor", doc([]).into())]);
-        self.connection.all(database, question).await
+        pipeline: Vec<Document>,
+    ) -> Result<Vec<Document>, CommandError> {
+        let pipeline = Bson::Array(pipeline.into_iter().map(Bson::from).collect());
+        let command = doc([("aggregate", name.into()), ("pipeline", pipeline), ("cursor", doc([]).into())]);
+        self.connection.fetch_all(database, command).await
     }
 
     /// Runs an aggregation on a collection. A server error yields no documents, because the collection may
     /// have been dropped or may not support the stage. Only authorization errors are reported.
-    async fn of_collection(
+    async fn aggregate_collection(
         &mut self,
         database: &str,
         name: &str,
-        steps: Vec<Document>,
+        pipeline: Vec<Document>,
         out: &mut Metrics,
-    ) -> Result<Vec<Document>, Failure> {
-        match self.aggregate(database, name, steps).await {
-            Err(Failure::Refused { code, text }) => {
+    ) -> Result<Vec<Document>, CommandError> {
+        match self.aggregate(database, name, pipeline).await {
+            Err(CommandError::Rejected { code, text }) => {
                 if code == UNAUTHORIZED {
-                    out.trouble(format!("{database}.{name}: {text}"));
+                    out.report_error(format!("{database}.{name}: {text}"));
                 }
                 Ok(Vec::new())
             }
-            answer => answer,
+            response => response,
         }
     }
 
     /// Counts the documents that match `filter` in a collection of the `config` database.
-    async fn count(&mut self, name: &str, filter: Document) -> Result<f64, Failure> {
-        let steps = vec![doc([("$match", filter.into())]), doc([("$count", "n".into())])];
-        let counted = self.aggregate("config", name, steps).await?;
+    async fn count(&mut self, name: &str, filter: Document) -> Result<f64, CommandError> {
+        let pipeline = vec![doc([("$match", filter.into())]), doc([("$count", "n".into())])];
+        let counted = self.aggregate("config", name, pipeline).await?;
         Ok(counted.first().and_then(|counted| counted.number(&["n"])).unwrap_or_default())
     }
 
     /// Collects `getDiagnosticData`, which is the source of most metrics.
-    pub async fn diagnostics(&mut self, out: &mut Metrics) -> Done {
-        let answer = self.admin("getDiagnosticData").await;
-        let data = answer.as_ref().ok().and_then(|answer| answer.get("data")?.document()).cloned();
+    pub async fn diagnostics(&mut self, out: &mut Metrics) -> CollectResult {
+        let response = self.admin("getDiagnosticData").await;
+        let data = response.as_ref().ok().and_then(|response| response.get("data")?.document()).cloned();
         let mut data = data.unwrap_or_default();
         // Since MongoDB 8, the data is grouped into sections.
         if data.get("common").is_some() {
             let blocks = data.0.into_iter().filter_map(|(_, block)| block.document().cloned());
             data = Document(blocks.flat_map(|block| block.0).collect());
         }
-        out.of("", &data, &self.labels);
+        out.add_document("", &data, &self.labels);
         locks(&data, out);
         self.encryption(out).await;
         if out.compatible {
             self.version(out).await?;
-            self.older(&data, out).await;
+            self.legacy_metrics(&data, out).await;
         }
-        match answer {
-            Err(error) if self.node != Node::Arbiter => Err(error),
+        match response {
+            Err(error) if self.node != NodeRole::Arbiter => Err(error),
             _ => Ok(()),
         }
     }
 
     async fn encryption(&mut self, out: &mut Metrics) {
         let Ok(options) = self.admin("getCmdLineOpts").await else { return };
-        if options.at(&["parsed", "security", "enableEncryption"]).is_some() {
-            let ways = [("encryptionKeyFile", "localKeyFile"), ("vault", "vault"), ("kmip", "kmip")];
-            let way = ways.iter().find(|(name, _)| options.at(&["parsed", "security", name]).is_some());
-            let labels = Labels::from([("type", way.map_or("", |(_, way)| way).to_owned())]);
+        if options.get_path(&["parsed", "security", "enableEncryption"]).is_some() {
+            let methods = [("encryptionKeyFile", "localKeyFile"), ("vault", "vault"), ("kmip", "kmip")];
+            let method =
+                methods.iter().find(|(name, _)| options.get_path(&["parsed", "security", name]).is_some());
+            let labels = Labels::from([("type", method.map_or("", |(_, method)| method).to_owned())]);
             out.add("mongodb_security_encryption_enabled", Kind::Gauge, labels, 1.0);
         }
     }
 
-    async fn version(&mut self, out: &mut Metrics) -> Done {
+    async fn version(&mut self, out: &mut Metrics) -> CollectResult {
         let info = self.admin("buildInfo").await?;
         let is_enterprise = matches!(info.get("modules"), Some(Bson::Array(all)) if all.first() == Some(&"enterprise".into()));
         let vendor = if info.text(&["psmdbVersion"]).is_empty() { "MongoDB" } else { "Percona" };
@@ -206,7 +210,7 @@ impl Server {
     }
 
     /// Collects the metrics that exist only in compatible mode.
-    async fn older(&mut self, data: &Document, out: &mut Metrics) {
+    async fn legacy_metrics(&mut self, data: &Document, out: &mut Metrics) {
         let sum = |paths: [&[&str]; 2]| paths.iter().filter_map(|path| data.number(path)).sum();
         let acquiring = ["serverStatus", "locks", "Global", "timeAcquiringMicros"];
         let time = sum([&[&acquiring[..], &["r"]].concat(), &[&acquiring[..], &["w"]].concat()]);
@@ -223,14 +227,14 @@ impl Server {
         ]);
         out.add("mongodb_mongod_wiredtiger_cache_evicted_total", Kind::Gauge, Labels::new(), evicted);
         let engine = data.text(&["serverStatus", "storageEngine", "name"]);
-        if self.node != Node::Mongos && !engine.is_empty() {
+        if self.node != NodeRole::Mongos && !engine.is_empty() {
             let labels = Labels::from([("engine", engine.to_owned())]);
             out.add("mongodb_mongod_storage_engine", Kind::Gauge, labels, 1.0);
         }
         match self.node {
-            Node::Mongod => self.replication(data, out).await,
-            Node::Arbiter => self.arbiter(out).await,
-            Node::Mongos => {}
+            NodeRole::Mongod => self.replication(data, out).await,
+            NodeRole::Arbiter => self.arbiter(out).await,
+            NodeRole::Mongos => {}
         }
     }
 
@@ -243,13 +247,13 @@ impl Server {
             members(status, out);
         }
         for (name, order) in [("head", -1), ("tail", 1)] {
-            let question = doc([
+            let command = doc([
                 ("find", "oplog.rs".into()),
                 ("sort", doc([("$natural", order.into())]).into()),
                 ("limit", 1.into()),
                 ("projection", doc([("ts", 1.into())]).into()),
             ]);
-            let entry = self.connection.all("local", question).await.unwrap_or_default();
+            let entry = self.connection.fetch_all("local", command).await.unwrap_or_default();
             if let Some(time) = entry.first().and_then(|entry| entry.number(&["ts"])) {
                 let name = format!("mongodb_mongod_replset_oplog_{name}_timestamp");
                 out.add(&name, Kind::Gauge, Labels::new(), time);
@@ -267,51 +271,51 @@ impl Server {
     }
 
     /// Collects the size of each database.
-    pub async fn databases_sizes(&mut self, free: bool, out: &mut Metrics) -> Done {
+    pub async fn database_sizes(&mut self, include_free_storage: bool, out: &mut Metrics) -> CollectResult {
         for database in self.databases().await? {
-            let mut question = doc([("dbStats", 1.into()), ("scale", 1.into())]);
-            if free {
-                question.0.push(("freeStorage".to_owned(), 1.into()));
+            let mut command = doc([("dbStats", 1.into()), ("scale", 1.into())]);
+            if include_free_storage {
+                command.0.push(("freeStorage".to_owned(), 1.into()));
             }
-            let stats = match self.connection.run(&database, question).await {
-                Err(error @ Failure::Refused { .. }) => {
-                    out.trouble(format!("failed to query the size of database {database}: {error}"));
+            let stats = match self.connection.run(&database, command).await {
+                Err(error @ CommandError::Rejected { .. }) => {
+                    out.report_error(format!("failed to query the size of database {database}: {error}"));
                     continue;
                 }
                 stats => stats?,
             };
-            out.of("dbstats", &stats, &self.labelled(&database, ""));
-            if self.node == Node::Mongos && out.compatible {
-                shards_of(&stats, out);
+            out.add_document("dbstats", &stats, &self.collection_labels(&database, ""));
+            if self.node == NodeRole::Mongos && out.compatible {
+                add_shard_stats(&stats, out);
             }
         }
         Ok(())
     }
 
     /// Collects the size and latency statistics of each collection.
-    pub async fn collection_sizes(&mut self, out: &mut Metrics) -> Done {
+    pub async fn collection_sizes(&mut self, out: &mut Metrics) -> CollectResult {
         for (database, collection) in self.collections().await? {
             let latency = doc([("histograms", Bson::Bool(false))]);
             let stats =
                 doc([("latencyStats", latency.into()), ("storageStats", doc([("scale", 1.into())]).into())]);
-            let without =
+            let projection =
                 doc([("storageStats.wiredTiger", 0.into()), ("storageStats.indexDetails", 0.into())]);
-            let steps = vec![doc([("$collStats", stats.into())]), doc([("$project", without.into())])];
-            for stats in self.of_collection(&database, &collection, steps, out).await? {
-                let mut labels = self.labelled(&database, &collection);
+            let pipeline = vec![doc([("$collStats", stats.into())]), doc([("$project", projection.into())])];
+            for stats in self.aggregate_collection(&database, &collection, pipeline, out).await? {
+                let mut labels = self.collection_labels(&database, &collection);
                 labels.insert("shard", stats.text(&["shard"]).to_owned());
-                out.of("collstats", &stats, &labels);
+                out.add_document("collstats", &stats, &labels);
             }
         }
         Ok(())
     }
 
     /// Collects the usage count of each index.
-    pub async fn indexes(&mut self, out: &mut Metrics) -> Done {
+    pub async fn indexes(&mut self, out: &mut Metrics) -> CollectResult {
         for (database, collection) in self.collections().await? {
-            let steps = vec![doc([("$indexStats", doc([]).into())])];
-            for index in self.of_collection(&database, &collection, steps, out).await? {
-                let mut labels = self.labelled(&database, &collection);
+            let pipeline = vec![doc([("$indexStats", doc([]).into())])];
+            for index in self.aggregate_collection(&database, &collection, pipeline, out).await? {
+                let mut labels = self.collection_labels(&database, &collection);
                 labels.insert("key_name", index.text(&["name"]).to_owned());
                 let uses = index.number(&["accesses", "ops"]).unwrap_or_default();
                 out.add("mongodb_indexstats_accesses_ops", Kind::Untyped, labels.clone(), uses);
@@ -324,34 +328,35 @@ impl Server {
     }
 
     /// Collects the time spent on operations per collection.
-    pub async fn top(&mut self, out: &mut Metrics) -> Done {
-        let answer = self.admin("top").await?;
-        for (name, totals) in answer.get("totals").and_then(Bson::document).into_iter().flat_map(|all| &all.0)
+    pub async fn top(&mut self, out: &mut Metrics) -> CollectResult {
+        let response = self.admin("top").await?;
+        for (name, totals) in
+            response.get("totals").and_then(Bson::document).into_iter().flat_map(|all| &all.0)
         {
             if let Some(totals) = totals.document() {
                 let (database, collection) = name.split_once('.').unwrap_or((name, ""));
-                out.of("top", totals, &self.labelled(database, collection));
+                out.add_document("top", totals, &self.collection_labels(database, collection));
             }
         }
         Ok(())
     }
 
     /// Collects the operations that have been running for at least `slow`.
-    pub async fn operations(&mut self, slow: std::time::Duration, out: &mut Metrics) -> Done {
+    pub async fn operations(&mut self, slow: std::time::Duration, out: &mut Metrics) -> CollectResult {
         let running = doc([("$exists", Bson::Bool(true)), ("$gte", Bson::Long(slow.as_micros() as i64))]);
-        let own = doc([("$regex", "^admin.*|^local.*".into())]);
-        let question = doc([
+        let system_namespaces = doc([("$regex", "^admin.*|^local.*".into())]);
+        let command = doc([
             ("currentOp", Bson::Bool(true)),
             ("active", Bson::Bool(true)),
             ("microsecs_running", running.into()),
             ("op", doc([("$ne", "".into())]).into()),
-            ("ns", doc([("$ne", "".into()), ("$not", own.into())]).into()),
+            ("ns", doc([("$ne", "".into()), ("$not", system_namespaces.into())]).into()),
         ]);
-        let answer = self.connection.run("admin", question).await?;
-        for operation in answer.get("inprog").into_iter().flat_map(Bson::documents) {
+        let response = self.connection.run("admin", command).await?;
+        for operation in response.get("inprog").into_iter().flat_map(Bson::documents) {
             let name = operation.text(&["ns"]);
             let (database, collection) = name.split_once('.').unwrap_or((name, ""));
-            let mut labels = self.labelled(database, collection);
+            let mut labels = self.collection_labels(database, collection);
             let id = operation.number(&["opid"]).unwrap_or_default().to_string();
             labels.extend([("opid", id), ("ns", name.to_owned())]);
             labels.insert("op", operation.text(&["op"]).to_owned());
@@ -363,25 +368,25 @@ impl Server {
     }
 
     /// Collects `replSetGetStatus`, or `replSetGetConfig` under the prefix `rs_cfg`.
-    pub async fn replica_set(&mut self, command: &str, out: &mut Metrics) -> Done {
+    pub async fn replica_set(&mut self, command: &str, out: &mut Metrics) -> CollectResult {
         match self.admin(command).await {
-            Ok(answer) => {
-                match answer.get("config").and_then(Bson::document) {
-                    Some(config) => out.of("rs_cfg", config, &self.labels),
-                    None => out.of("", &answer, &self.labels),
+            Ok(response) => {
+                match response.get("config").and_then(Bson::document) {
+                    Some(config) => out.add_document("rs_cfg", config, &self.labels),
+                    None => out.add_document("", &response, &self.labels),
                 }
                 Ok(())
             }
-            Err(Failure::Refused { code, .. }) if NO_REPLICATION.contains(&code) => Ok(()),
+            Err(CommandError::Rejected { code, .. }) if NO_REPLICATION.contains(&code) => Ok(()),
             Err(error) => Err(error),
         }
     }
 
     /// Collects the feature compatibility version.
-    pub async fn compatibility(&mut self, out: &mut Metrics) -> Done {
-        let question = doc([("getParameter", 1.into()), ("featureCompatibilityVersion", 1.into())]);
-        let answer = self.connection.run("admin", question).await?;
-        let version = answer.text(&["featureCompatibilityVersion", "version"]);
+    pub async fn compatibility(&mut self, out: &mut Metrics) -> CollectResult {
+        let command = doc([("getParameter", 1.into()), ("featureCompatibilityVersion", 1.into())]);
+        let response = self.connection.run("admin", command).await?;
+        let version = response.text(&["featureCompatibilityVersion", "version"]);
         if let Ok(number) = version.parse() {
             let labels = Labels::from([("version", version.to_owned())]);
             out.add("mongodb_fcv_feature_compatibility_version", Kind::Gauge, labels, number);
@@ -390,7 +395,7 @@ impl Server {
     }
 
     /// Collects the data distribution of a sharded cluster.
-    pub async fn shards(&mut self, out: &mut Metrics) -> Done {
+    pub async fn shards(&mut self, out: &mut Metrics) -> CollectResult {
         let gauge = |out: &mut Metrics, name: &str, labels: Labels, value| {
             out.add(&format!("mongodb_mongos_sharding_{name}"), Kind::Gauge, labels, value);
         };
@@ -424,14 +429,15 @@ impl Server {
 
     /// Collects the chunk count of each collection. Chunks reference their collection by name, or by UUID
     /// since MongoDB 5.
-    async fn chunks(&mut self, out: &mut Metrics) -> Done {
-        let collections = self.connection.all("config", doc([("find", "collections".into())])).await?;
+    async fn chunks(&mut self, out: &mut Metrics) -> CollectResult {
+        let collections = self.connection.fetch_all("config", doc([("find", "collections".into())])).await?;
         let key = doc([("ns", "$ns".into()), ("uuid", "$uuid".into()), ("shard", "$shard".into())]);
         let group = doc([("_id", key.into()), ("count", doc([("$sum", 1.into())]).into())]);
         for chunks in self.aggregate("config", "chunks", vec![doc([("$group", group.into())])]).await? {
-            let id = chunks.at(&["_id", "uuid"]);
-            let collection = collections.iter().find(|one| id.is_some() && one.get("uuid") == id);
-            let name = collection.map_or_else(|| chunks.text(&["_id", "ns"]), |one| one.text(&["_id"]));
+            let id = chunks.get_path(&["_id", "uuid"]);
+            let collection = collections.iter().find(|candidate| id.is_some() && candidate.get("uuid") == id);
+            let name =
+                collection.map_or_else(|| chunks.text(&["_id", "ns"]), |candidate| candidate.text(&["_id"]));
             let Some((database, collection)) = name.split_once('.') else { continue };
             let labels = Labels::from([
                 ("database", database.to_owned()),
@@ -439,19 +445,19 @@ impl Server {
                 ("shard", chunks.text(&["_id", "shard"]).to_owned()),
             ]);
             let count = doc([("count", chunks.get("count").cloned().unwrap_or(Bson::Null))]);
-            out.of("shards collection chunks", &count, &labels);
+            out.add_document("shards collection chunks", &count, &labels);
         }
         Ok(())
     }
 
     /// Counts the sharding changelog events of the last ten minutes.
-    async fn changes(&mut self, out: &mut Metrics) -> Done {
+    async fn changes(&mut self, out: &mut Metrics) -> CollectResult {
         let since = Bson::Time(Timestamp::now().as_millisecond() - TEN_MINUTES);
         let event = doc([("event", "$what".into()), ("note", "$details.note".into())]);
         let group = doc([("_id", event.into()), ("count", doc([("$sum", 1.into())]).into())]);
         let recent = doc([("time", doc([("$gt", since)]).into())]);
-        let steps = vec![doc([("$match", recent.into())]), doc([("$group", group.into())])];
-        for change in self.aggregate("config", "changelog", steps).await? {
+        let pipeline = vec![doc([("$match", recent.into())]), doc([("$group", group.into())])];
+        for change in self.aggregate("config", "changelog", pipeline).await? {
             let (event, note) = (change.text(&["_id", "event"]), change.text(&["_id", "note"]));
             let event = if note.is_empty() { event.to_owned() } else { format!("{event}.{note}") };
             let count = change.number(&["count"]).unwrap_or_default();
@@ -467,7 +473,7 @@ impl Server {
 }
 
 /// Adds the per-shard statistics of a database.
-fn shards_of(stats: &Document, out: &mut Metrics) {
+fn add_shard_stats(stats: &Document, out: &mut Metrics) {
     for (shard, stats) in stats.get("raw").and_then(Bson::document).into_iter().flat_map(|raw| &raw.0) {
         let Some(stats) = stats.document() else { continue };
         let shard = shard.split('/').next().unwrap_or_default();
@@ -531,14 +537,14 @@ fn members(status: &Document, out: &mut Metrics) {
     let primary = primary.and_then(|member| seconds(member, "optimeDate")).filter(|time| *time != 0.0);
     for member in members {
         let (name, state) = (member.text(&["name"]), member.text(&["stateStr"]));
-        let is_own = member.get("self") == Some(&Bson::Bool(true));
+        let is_self = member.get("self") == Some(&Bson::Bool(true));
         let labels = Labels::from([
             ("name", name.to_owned()),
             ("state", state.to_owned()),
             ("set", set.to_owned()),
-            ("self", u8::from(is_own).to_string()),
+            ("self", u8::from(is_self).to_string()),
         ]);
-        if is_own {
+        if is_self {
             gauge("my_name", &labels, 1.0);
         }
         let lag = || Some((seconds(member, "optimeDate").filter(|time| *time != 0.0)? - primary?).abs());

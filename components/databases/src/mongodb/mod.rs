@@ -17,8 +17,8 @@ use component::{BuildError, Setup};
 use net::Dialer;
 use syntax::{Block, Secret};
 
-use collectors::{Node, Server};
-use connection::{Connection, Failure};
+use collectors::{NodeRole, Server};
+use connection::{CommandError, Connection};
 use names::{Labels, Metrics};
 use uri::Uri;
 
@@ -103,26 +103,30 @@ impl Exporter for MongoDb {
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let deadline = scrape.deadline.into();
         let mut metrics = Metrics::new(self.arguments.compatible_mode);
-        let meet = async {
+        let connect = async {
             let direct = self.arguments.direct_connect;
             let connection = Connection::open(&self.uri, &self.dialer, direct, deadline).await?;
-            Server::meet(connection).await.map_err(|error| error.to_string())
+            Server::identify(connection).await.map_err(|error| error.to_string())
         };
-        let met = tokio::time::timeout_at(deadline, meet).await;
-        let role = match met.unwrap_or_else(|_| Err("timed out".to_owned())) {
+        let connected = tokio::time::timeout_at(deadline, connect).await;
+        let role = match connected.unwrap_or_else(|_| Err("timed out".to_owned())) {
             Ok(mut server) => {
                 let role = match server.node {
-                    Node::Mongod => "mongod",
-                    Node::Mongos => "mongos",
-                    Node::Arbiter => "arbiter",
+                    NodeRole::Mongod => "mongod",
+                    NodeRole::Mongos => "mongos",
+                    NodeRole::Arbiter => "arbiter",
                 };
-                if tokio::time::timeout_at(deadline, self.look(&mut server, &mut metrics)).await.is_err() {
-                    metrics.trouble(format!("{}: some metrics are missing: timed out", self.uri.instance));
+                if tokio::time::timeout_at(deadline, self.run_collectors(&mut server, &mut metrics))
+                    .await
+                    .is_err()
+                {
+                    metrics
+                        .report_error(format!("{}: some metrics are missing: timed out", self.uri.instance));
                 }
                 Some(role)
             }
             Err(error) => {
-                metrics.trouble(format!("failed to query {}: {error}", self.uri.instance));
+                metrics.report_error(format!("failed to query {}: {error}", self.uri.instance));
                 None
             }
         };
@@ -137,59 +141,59 @@ impl Exporter for MongoDb {
 macro_rules! collect {
     ($out:ident, $name:literal, $run:expr) => {{
         let start = Instant::now();
-        let result: Result<(), Failure> = $run.await;
+        let result: Result<(), CommandError> = $run.await;
         let labels = Labels::from([("collector", $name.to_owned()), ("exporter", "mongodb".to_owned())]);
         $out.add("collector_scrape_time_ms", Kind::Gauge, labels, start.elapsed().as_millis() as f64);
         match result {
-            Err(error @ Failure::Lost(_)) => {
-                $out.trouble(format!(
+            Err(error @ CommandError::ConnectionLost(_)) => {
+                $out.report_error(format!(
                     "collector {} failed, and the remaining collectors were skipped: {error}",
                     $name
                 ));
                 return;
             }
-            Err(error) => $out.trouble(format!("collector {} failed: {error}", $name)),
+            Err(error) => $out.report_error(format!("collector {} failed: {error}", $name)),
             Ok(()) => {}
         }
     }};
 }
 
 impl MongoDb {
-    async fn look(&self, server: &mut Server, out: &mut Metrics) {
-        let wanted = &self.arguments;
-        let all = wanted.collect_all;
-        let (has_data, is_mongod) = (server.node != Node::Arbiter, server.node == Node::Mongod);
-        let finds_collections = has_data && (all || wanted.discovering_mode);
-        if all || wanted.enable_diagnostic_data {
+    async fn run_collectors(&self, server: &mut Server, out: &mut Metrics) {
+        let arguments = &self.arguments;
+        let all = arguments.collect_all;
+        let (has_data, is_mongod) = (server.node != NodeRole::Arbiter, server.node == NodeRole::Mongod);
+        let finds_collections = has_data && (all || arguments.discovering_mode);
+        if all || arguments.enable_diagnostic_data {
             collect!(out, "diagnostic_data", server.diagnostics(out));
         }
-        if has_data && (all || wanted.enable_db_stats) {
-            let free = all || wanted.enable_db_stats_free_storage;
-            collect!(out, "dbstats", server.databases_sizes(free, out));
+        if has_data && (all || arguments.enable_db_stats) {
+            let free = all || arguments.enable_db_stats_free_storage;
+            collect!(out, "dbstats", server.database_sizes(free, out));
         }
-        if is_mongod && (all || wanted.enable_currentop_metrics) {
-            collect!(out, "currentop", server.operations(wanted.currentop_slow_time, out));
+        if is_mongod && (all || arguments.enable_currentop_metrics) {
+            collect!(out, "currentop", server.operations(arguments.currentop_slow_time, out));
         }
-        if is_mongod && (all || wanted.enable_top_metrics) {
+        if is_mongod && (all || arguments.enable_top_metrics) {
             collect!(out, "top", server.top(out));
         }
-        if is_mongod && (all || wanted.enable_replicaset_status) {
+        if is_mongod && (all || arguments.enable_replicaset_status) {
             collect!(out, "replset_status", server.replica_set("replSetGetStatus", out));
         }
-        if server.node != Node::Mongos && (all || wanted.enable_replicaset_config) {
+        if server.node != NodeRole::Mongos && (all || arguments.enable_replicaset_config) {
             collect!(out, "replset_config", server.replica_set("replSetGetConfig", out));
         }
-        if server.node == Node::Mongos && (all || wanted.enable_shards) {
+        if server.node == NodeRole::Mongos && (all || arguments.enable_shards) {
             collect!(out, "shards", server.shards(out));
         }
-        if is_mongod && (all || wanted.enable_fcv) {
+        if is_mongod && (all || arguments.enable_fcv) {
             collect!(out, "fcv", server.compatibility(out));
         }
         // These run last because they are slow on servers with many collections.
-        if finds_collections && (all || wanted.enable_coll_stats) {
+        if finds_collections && (all || arguments.enable_coll_stats) {
             collect!(out, "collstats", server.collection_sizes(out));
         }
-        if finds_collections && (all || wanted.enable_index_stats) {
+        if finds_collections && (all || arguments.enable_index_stats) {
             collect!(out, "indexstats", server.indexes(out));
         }
     }

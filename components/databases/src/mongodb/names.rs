@@ -13,7 +13,7 @@ use super::bson::{Bson, Document};
 pub type Labels = BTreeMap<&'static str, String>;
 
 /// Path prefixes and their abbreviations. The first match applies.
-const SHORT: &[(&str, &str)] = &[
+const ABBREVIATIONS: &[(&str, &str)] = &[
     ("serverStatus.wiredTiger.transaction", "ss_wt_txn"),
     ("serverStatus.wiredTiger", "ss_wt"),
     ("serverStatus.queues.execution", "ss_wt_concurrentTransactions"),
@@ -60,10 +60,10 @@ const INNER_LABELS: &[&str] = &[
 
 /// A rule that merges several metrics into one: the resulting name, the common prefix, the label, and pairs
 /// of suffix and label value.
-type Gathered = (&'static str, &'static str, &'static str, &'static [(&'static str, &'static str)]);
+type MergeRule = (&'static str, &'static str, &'static str, &'static [(&'static str, &'static str)]);
 
 /// Rules whose result replaces the original metric.
-const GATHERED: &[Gathered] = &[
+const MERGE_RULES: &[MergeRule] = &[
     (
         "mongodb_ss_opLatencies_ops",
         "mongodb_ss_opLatencies",
@@ -107,7 +107,7 @@ const GATHERED: &[Gathered] = &[
 ];
 
 /// Rules whose result is a legacy metric in addition to the original.
-const GATHERED_TOO: &[Gathered] = &[
+const LEGACY_MERGE_RULES: &[MergeRule] = &[
     (
         "mongodb_mongod_global_lock_client",
         "mongodb_ss_globalLock_activeClients",
@@ -219,7 +219,7 @@ const GATHERED_TOO: &[Gathered] = &[
 ];
 
 /// Legacy aliases: the metric name, the legacy name, and the legacy name of its label.
-const OLDER: &[(&str, &str, &str)] = &[
+const LEGACY_ALIASES: &[(&str, &str, &str)] = &[
     ("mongodb_ss_asserts", "mongodb_asserts_total", "type"),
     ("mongodb_ss_connections", "mongodb_connections", "state"),
     ("mongodb_ss_connections_totalCreated", "mongodb_connections_metrics_created_total", ""),
@@ -366,13 +366,18 @@ pub struct Metrics {
     /// Whether metrics are also added under their legacy names.
     pub compatible: bool,
     families: Families,
-    places: HashMap<String, usize>,
+    family_indexes: HashMap<String, usize>,
     seen: HashSet<(usize, Labels)>,
 }
 
 impl Metrics {
     pub fn new(compatible: bool) -> Self {
-        Self { compatible, families: Families::default(), places: HashMap::new(), seen: HashSet::new() }
+        Self {
+            compatible,
+            families: Families::default(),
+            family_indexes: HashMap::new(),
+            seen: HashSet::new(),
+        }
     }
 
     pub fn into_families(self) -> Families {
@@ -380,29 +385,29 @@ impl Metrics {
     }
 
     /// Reports that some metrics could not be collected.
-    pub fn trouble(&mut self, what: String) {
-        self.families.trouble(what);
+    pub fn report_error(&mut self, message: String) {
+        self.families.report_error(message);
     }
 
     /// Adds a metric. Labels with an empty value are omitted.
     pub fn add(&mut self, name: &str, kind: Kind, mut labels: Labels, value: f64) {
         labels.retain(|_, value| !value.is_empty());
-        let place = *self.places.entry(name.to_owned()).or_insert_with(|| {
+        let family_index = *self.family_indexes.entry(name.to_owned()).or_insert_with(|| {
             self.families.family(name.to_owned(), name.to_owned(), kind);
             self.families.0.len() - 1
         });
-        if self.seen.insert((place, labels.clone())) {
+        if self.seen.insert((family_index, labels.clone())) {
             let labels = labels.into_iter().map(|(name, value)| (name.into(), value)).collect();
-            self.families.0[place].metrics.push(Metric {
+            self.families.0[family_index].metrics.push(Metric {
                 labels,
                 timestamp: None,
-                points: Points::One(value),
+                points: Points::Single(value),
             });
         }
     }
 
     /// Adds a metric for each number in a document, recursively.
-    pub fn of(&mut self, prefix: &str, document: &Document, labels: &Labels) {
+    pub fn add_document(&mut self, prefix: &str, document: &Document, labels: &Labels) {
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}.") };
         for (name, value) in document.0.iter().filter(|(name, _)| name != "histograms") {
             let mut labels = labels.clone();
@@ -412,22 +417,24 @@ impl Metrics {
                 next = format!("{prefix}index_name");
             }
             match value {
-                Bson::Document(inner) => self.of(&next, inner, &labels),
-                Bson::Array(_) => value.documents().for_each(|member| self.of_member(&next, member, &labels)),
+                Bson::Document(inner) => self.add_document(&next, inner, &labels),
+                Bson::Array(_) => {
+                    value.documents().for_each(|member| self.add_member(&next, member, &labels))
+                }
                 other => self.number(&prefix, name, other, labels),
             }
         }
     }
 
     /// Adds the metrics of a replica set member, labelled with its name and state.
-    fn of_member(&mut self, prefix: &str, member: &Document, labels: &Labels) {
+    fn add_member(&mut self, prefix: &str, member: &Document, labels: &Labels) {
         let mut labels = labels.clone();
         for (label, field) in [("member_idx", "name"), ("member_state", "stateStr"), ("member_idx", "host")] {
             if let Some(value) = member.get(field).and_then(Bson::text) {
                 labels.insert(label, value.to_owned());
             }
         }
-        self.of(prefix, member, &labels);
+        self.add_document(prefix, member, &labels);
     }
 
     fn number(&mut self, prefix: &str, name: &str, value: &Bson, mut labels: Labels) {
@@ -436,26 +443,26 @@ impl Metrics {
         let metric = match LABELS.iter().find(|(path, _)| *path == prefix) {
             Some((_, label)) => {
                 labels.insert(label, name.to_owned());
-                named(prefix)
+                metric_name(prefix)
             }
-            None => named(&format!("{prefix}{name}")),
+            None => metric_name(&format!("{prefix}{name}")),
         };
-        let gathered: Vec<_> = gathered(GATHERED, &metric).collect();
-        if gathered.is_empty() {
-            self.with_older(&metric, kind, labels, value);
+        let merged: Vec<_> = merged(MERGE_RULES, &metric).collect();
+        if merged.is_empty() {
+            self.add_with_legacy(&metric, kind, labels, value);
         }
-        for (name, labels) in gathered {
-            self.with_older(name, kind, labels, value);
+        for (name, labels) in merged {
+            self.add_with_legacy(name, kind, labels, value);
         }
     }
 
-    fn with_older(&mut self, name: &str, kind: Kind, labels: Labels, value: f64) {
+    fn add_with_legacy(&mut self, name: &str, kind: Kind, labels: Labels, value: f64) {
         if self.compatible {
-            for (older, labels) in gathered(GATHERED_TOO, name) {
-                self.add(older, kind, labels, value);
+            for (legacy_name, labels) in merged(LEGACY_MERGE_RULES, name) {
+                self.add(legacy_name, kind, labels, value);
             }
-            for (_, older, label) in OLDER.iter().filter(|(new, _, _)| *new == name) {
-                self.add(older, kind, renamed(older, label, &labels), value);
+            for (_, legacy_name, label) in LEGACY_ALIASES.iter().filter(|(new, _, _)| *new == name) {
+                self.add(legacy_name, kind, legacy_labels(legacy_name, label, &labels), value);
             }
         }
         self.add(name, kind, labels, value);
@@ -463,36 +470,36 @@ impl Metrics {
 }
 
 /// Converts labels for a legacy metric, in which the distinguishing label is named `label`.
-fn renamed(older: &str, label: &'static str, labels: &Labels) -> Labels {
-    let is_own = |name: &str| name.ends_with("_type") || name == "txn_rw";
-    let renamed = labels.iter().map(|(name, value)| {
-        if !is_own(name) || label.is_empty() {
+fn legacy_labels(legacy_name: &str, label: &'static str, labels: &Labels) -> Labels {
+    let is_discriminator = |name: &str| name.ends_with("_type") || name == "txn_rw";
+    let legacy_labels = labels.iter().map(|(name, value)| {
+        if !is_discriminator(name) || label.is_empty() {
             return (*name, value.clone());
         }
-        let spelled = SINGULAR.iter().find(|(metric, plural, _)| *metric == older && plural == value);
+        let spelled = SINGULAR.iter().find(|(metric, plural, _)| *metric == legacy_name && plural == value);
         (label, spelled.map_or_else(|| value.clone(), |(_, _, singular)| (*singular).to_owned()))
     });
-    renamed.collect()
+    legacy_labels.collect()
 }
 
-fn gathered<'a>(table: &'a [Gathered], name: &'a str) -> impl Iterator<Item = (&'static str, Labels)> + 'a {
-    table.iter().filter_map(move |(gathered, beginning, label, ends)| {
-        let end = name.strip_prefix(beginning)?.trim_start_matches('_');
-        let (_, value) = ends.iter().find(|(known, _)| *known == end)?;
-        Some((*gathered, Labels::from([(*label, (*value).to_owned())])))
+fn merged<'a>(table: &'a [MergeRule], name: &'a str) -> impl Iterator<Item = (&'static str, Labels)> + 'a {
+    table.iter().filter_map(move |(merged, prefix, label, suffixes)| {
+        let suffix = name.strip_prefix(prefix)?.trim_start_matches('_');
+        let (_, value) = suffixes.iter().find(|(candidate, _)| *candidate == suffix)?;
+        Some((*merged, Labels::from([(*label, (*value).to_owned())])))
     })
 }
 
 /// Converts a path to a metric name. Each run of invalid characters becomes one underscore.
-fn named(path: &str) -> String {
-    let short = SHORT.iter().find_map(|(long, short)| {
+fn metric_name(path: &str) -> String {
+    let short = ABBREVIATIONS.iter().find_map(|(long, short)| {
         path.strip_prefix(long).filter(|rest| rest.starts_with('.')).map(|rest| format!("{short}{rest}"))
     });
     let mut name = "mongodb_".to_owned();
-    for letter in short.as_deref().unwrap_or(path).chars() {
-        let letter = if letter.is_ascii_alphanumeric() { letter } else { '_' };
-        if letter != '_' || !name.ends_with('_') {
-            name.push(letter);
+    for character in short.as_deref().unwrap_or(path).chars() {
+        let character = if character.is_ascii_alphanumeric() { character } else { '_' };
+        if character != '_' || !name.ends_with('_') {
+            name.push(character);
         }
     }
     name.truncate(name.trim_end_matches('_').len());
@@ -504,9 +511,13 @@ mod tests {
     use super::super::bson::doc;
     use super::*;
 
-    fn shown(prefix: &str, document: Document, compatible: bool) -> Vec<String> {
+    fn render(prefix: &str, document: Document, compatible: bool) -> Vec<String> {
         let mut metrics = Metrics::new(compatible);
-        metrics.of(prefix, &document, &Labels::from([("cl_id", "c".to_owned()), ("rs_nm", String::new())]));
+        metrics.add_document(
+            prefix,
+            &document,
+            &Labels::from([("cl_id", "c".to_owned()), ("rs_nm", String::new())]),
+        );
         let text = component::exporter::text(&metrics.into_families().0);
         let mut lines: Vec<_> =
             text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect();
@@ -522,7 +533,7 @@ mod tests {
             ("host", "text".into()),
         ]);
         assert_eq!(
-            shown("", doc([("serverStatus", status.into())]), true),
+            render("", doc([("serverStatus", status.into())]), true),
             [
                 r#"mongodb_asserts_total{cl_id="c",type="regular"} 1"#,
                 r#"mongodb_mongod_wiredtiger_cache_bytes_total{type="read"} 7"#,
@@ -537,7 +548,7 @@ mod tests {
         let member =
             doc([("name", "a:1".into()), ("stateStr", "PRIMARY".into()), ("health", Bson::Double(1.0))]);
         assert_eq!(
-            shown("", doc([("members", Bson::Array(vec![member.into()]))]), false),
+            render("", doc([("members", Bson::Array(vec![member.into()]))]), false),
             [r#"mongodb_members_health{cl_id="c",member_idx="a:1",member_state="PRIMARY"} 1"#]
         );
     }

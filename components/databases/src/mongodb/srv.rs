@@ -7,33 +7,33 @@ use hickory_resolver::proto::rr::RData;
 use super::uri::Uri;
 
 /// Returns the URI with its hosts and options resolved from SRV and TXT records.
-pub async fn resolved(uri: &Uri) -> Result<Uri, String> {
+pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, String> {
     let (name, _) = uri.hosts.first().ok_or("mongodb_uri has no host name")?;
     let built = TokioResolver::builder_tokio().and_then(|builder| builder.build());
     let resolver = built.map_err(|error| format!("cannot use the system's DNS configuration: {error}"))?;
     let service = format!("_mongodb._tcp.{name}.");
-    let found = resolver.srv_lookup(service).await.map_err(|error| format!("{name}: {error}"))?;
-    let servers = found.answers().iter().filter_map(|record| match &record.data {
+    let lookup = resolver.srv_lookup(service).await.map_err(|error| format!("{name}: {error}"))?;
+    let servers = lookup.answers().iter().filter_map(|record| match &record.data {
         RData::SRV(server) => Some((server.target.to_utf8().trim_end_matches('.').to_owned(), server.port)),
         _ => None,
     });
     let mut uri = uri.clone();
     uri.hosts = servers.collect();
-    if let Some((other, _)) = uri.hosts.iter().find(|(server, _)| !is_near(name, server)) {
+    if let Some((other, _)) = uri.hosts.iter().find(|(server, _)| !is_in_parent_domain(name, server)) {
         // A spoofed DNS response could otherwise send the credentials to another domain.
         return Err(format!("{name}: SRV target {other} is in a different domain"));
     }
     let options = resolver.txt_lookup(format!("{name}.")).await; // TXT records are optional.
-    for record in options.iter().flat_map(|found| found.answers()) {
+    for record in options.iter().flat_map(|lookup| lookup.answers()) {
         if let RData::TXT(text) = &record.data {
-            uri.add(&String::from_utf8_lossy(&text.txt_data.concat()));
+            uri.add_txt_options(&String::from_utf8_lossy(&text.txt_data.concat()));
         }
     }
     Ok(uri)
 }
 
 /// Returns whether `server` is in the parent domain of `name`.
-fn is_near(name: &str, server: &str) -> bool {
+fn is_in_parent_domain(name: &str, server: &str) -> bool {
     let domain =
         name.split_once('.').filter(|(_, domain)| domain.contains('.')).map_or(name, |parts| parts.1);
     server.to_lowercase().ends_with(&format!(".{}", domain.to_lowercase()))
@@ -45,9 +45,9 @@ mod tests {
 
     #[test]
     fn rejects_servers_outside_parent_domain() {
-        assert!(is_near("shop.abc.mongodb.net", "shop-00.ABC.mongodb.net"));
-        assert!(is_near("example.com", "a.example.com"));
-        assert!(!is_near("shop.abc.mongodb.net", "evilabc.mongodb.net"));
-        assert!(!is_near("example.com", "example.com.evil.com"));
+        assert!(is_in_parent_domain("shop.abc.mongodb.net", "shop-00.ABC.mongodb.net"));
+        assert!(is_in_parent_domain("example.com", "a.example.com"));
+        assert!(!is_in_parent_domain("shop.abc.mongodb.net", "evilabc.mongodb.net"));
+        assert!(!is_in_parent_domain("example.com", "example.com.evil.com"));
     }
 }

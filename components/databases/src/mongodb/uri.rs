@@ -6,7 +6,7 @@ use net::TlsConfig;
 use percent_encoding::percent_decode_str;
 use syntax::Secret;
 
-const WRITE: &str = "use mongodb://user:password@host:27017/, and escape the user and password: %40 for @, %3A for :, %2F \
+const FORMAT_HINT: &str = "use mongodb://user:password@host:27017/, and escape the user and password: %40 for @, %3A for :, %2F \
      for /, %25 for %";
 
 /// A connection string.
@@ -16,7 +16,7 @@ pub struct Uri {
     pub user: String,
     pub password: Secret,
     /// Whether the scheme is `mongodb+srv`, in which case `hosts` holds the name to resolve.
-    pub is_in_dns: bool,
+    pub is_srv: bool,
     database: String,
     auth_source: String,
     pub mechanism: Option<String>,
@@ -40,13 +40,13 @@ impl Uri {
     /// Parses a connection string. Errors do not quote it, because it contains a password.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
-        let in_dns = text.strip_prefix("mongodb+srv://");
-        let rest = in_dns.or_else(|| text.strip_prefix("mongodb://"));
-        let rest = rest.ok_or_else(|| format!("mongodb_uri is invalid; {WRITE}"))?;
-        let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (place, database) = place.split_once('/').unwrap_or((place, ""));
-        let (who, hosts) = place.rsplit_once('@').unwrap_or(("", place));
-        let (user, password) = who.split_once(':').unwrap_or((who, ""));
+        let srv = text.strip_prefix("mongodb+srv://");
+        let rest = srv.or_else(|| text.strip_prefix("mongodb://"));
+        let rest = rest.ok_or_else(|| format!("mongodb_uri is invalid; {FORMAT_HINT}"))?;
+        let (authority, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let (authority, database) = authority.split_once('/').unwrap_or((authority, ""));
+        let (userinfo, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
+        let (user, password) = userinfo.split_once(':').unwrap_or((userinfo, ""));
         let options = options(query);
         let option = |name: &str| options.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let mechanism = option("authmechanism").map(str::to_owned);
@@ -57,14 +57,14 @@ impl Uri {
         let servers = hosts.split(',').map(host).collect::<Option<Vec<_>>>();
         Ok(Self {
             hosts: servers
-                .ok_or_else(|| format!("mongodb_uri has a missing host or an invalid port; {WRITE}"))?,
+                .ok_or_else(|| format!("mongodb_uri has a missing host or an invalid port; {FORMAT_HINT}"))?,
             user: decoded(user),
             password: decoded(password).as_str().into(),
-            is_in_dns: in_dns.is_some(),
+            is_srv: srv.is_some(),
             database: decoded(database),
             auth_source: option("authsource").unwrap_or_default().to_owned(),
             mechanism,
-            tls: tls(&option, in_dns.is_some())?,
+            tls: tls(&option, srv.is_some())?,
             instance: hosts.to_owned(),
         })
     }
@@ -75,7 +75,7 @@ impl Uri {
     }
 
     /// Adds the options from a TXT record. Options in the URI take precedence.
-    pub fn add(&mut self, query: &str) {
+    pub fn add_txt_options(&mut self, query: &str) {
         if let Some(source) = options(query).remove("authsource").filter(|_| self.auth_source.is_empty()) {
             self.auth_source = source;
         }
@@ -90,11 +90,13 @@ fn options(query: &str) -> BTreeMap<String, String> {
 
 /// Builds the TLS configuration. Without a `tls` or `ssl` option, TLS is used for `mongodb+srv` or if a
 /// certificate file is given.
-fn tls<'a>(option: &impl Fn(&str) -> Option<&'a str>, in_dns: bool) -> Result<Option<TlsConfig>, String> {
+fn tls<'a>(option: &impl Fn(&str) -> Option<&'a str>, srv: bool) -> Result<Option<TlsConfig>, String> {
     let is_set = |names: [&str; 2]| names.iter().find_map(|name| option(name)) == Some("true");
-    let given = option("tls").or_else(|| option("ssl"));
+    let tls_option = option("tls").or_else(|| option("ssl"));
     let files = ["tlscafile", "tlscertificatekeyfile"];
-    if !given.map_or(in_dns || files.iter().any(|name| option(name).is_some()), |given| given == "true") {
+    if !tls_option
+        .map_or(srv || files.iter().any(|name| option(name).is_some()), |tls_option| tls_option == "true")
+    {
         return Ok(None);
     }
     let file = |name: &str| option(name).unwrap_or_default().to_owned();
@@ -124,14 +126,14 @@ mod tests {
         assert_eq!((&*uri.user, uri.password.expose(), uri.auth_source()), ("m@e", "p:w", "admin"));
         assert!(uri.tls.unwrap().insecure_skip_verify && uri.instance == "a,[::1]:1");
         let mut uri = Uri::parse("mongodb+srv://a.b.c/shop").unwrap();
-        assert!(uri.is_in_dns && uri.tls.is_some() && uri.auth_source() == "shop");
-        uri.add("authSource=users&replicaSet=r");
+        assert!(uri.is_srv && uri.tls.is_some() && uri.auth_source() == "shop");
+        uri.add_txt_options("authSource=users&replicaSet=r");
         assert_eq!(uri.auth_source(), "users");
         assert!(Uri::parse("mongodb+srv://a.b.c/?tls=false").unwrap().tls.is_none());
-        for wrong in
+        for invalid in
             ["http://a", "mongodb://", "mongodb://secret@a:b", "mongodb://secret@a/?authMechanism=PLAIN"]
         {
-            let error = Uri::parse(wrong).unwrap_err();
+            let error = Uri::parse(invalid).unwrap_err();
             assert!(error.starts_with("mongodb_uri") && !error.contains("secret"), "{error}");
         }
     }

@@ -4,7 +4,7 @@ use component::BuildError;
 use syntax::{Block, Secret};
 
 use super::collectors::Collector;
-use super::source::Source;
+use super::source::DataSource;
 
 /// Exposes the metrics of a MySQL or `MariaDB` server as a scrape target. The database user needs the
 /// privileges `PROCESS`, `REPLICATION CLIENT` and `SELECT`.
@@ -142,28 +142,31 @@ pub struct User {
 
 impl Arguments {
     fn check(&self) -> Result<(), String> {
-        let given = self.data_source_name.expose();
-        if given.is_empty() { Ok(()) } else { Source::parse(given).map(drop) }
+        let configured = self.data_source_name.expose();
+        if configured.is_empty() { Ok(()) } else { DataSource::parse(configured).map(drop) }
     }
 
     pub(super) fn data_source(&self) -> Result<String, BuildError> {
         const VARIABLE: &str = "MYSQLD_EXPORTER_DATA_SOURCE_NAME";
-        let given = self.data_source_name.expose();
-        let found =
-            if given.is_empty() { std::env::var(VARIABLE).unwrap_or_default() } else { given.to_owned() };
-        if found.is_empty() {
+        let configured = self.data_source_name.expose();
+        let data_source = if configured.is_empty() {
+            std::env::var(VARIABLE).unwrap_or_default()
+        } else {
+            configured.to_owned()
+        };
+        if data_source.is_empty() {
             return Err(BuildError::new(format!(
                 "set data_source_name or the {VARIABLE} environment variable"
             )));
         }
-        Ok(found)
+        Ok(data_source)
     }
 
     /// Returns whether a collector runs. As in Alloy, `enable_collectors` overrides `disable_collectors`.
-    pub(super) fn wants(&self, collector: &Collector) -> bool {
+    pub(super) fn is_enabled(&self, collector: &Collector) -> bool {
         let has = |names: &[String]| names.iter().any(|name| name == collector.name);
         let set = &self.set_collectors;
-        let runs = if set.is_empty() { collector.is_usual } else { has(set) };
+        let runs = if set.is_empty() { collector.is_default } else { has(set) };
         has(&self.enable_collectors) || runs && !has(&self.disable_collectors)
     }
 }

@@ -4,7 +4,7 @@ use component::exporter::Families;
 
 use super::Arguments;
 use super::status;
-use crate::table::{Rows, Table, Value, counter, gauge};
+use crate::table::{MetricColumn, Rows, Table, counter, gauge};
 
 /// Picoseconds per second. The Performance Schema reports times in picoseconds.
 const PICO: f64 = 1e12;
@@ -13,23 +13,23 @@ const PICO: f64 = 1e12;
 pub struct Collector {
     pub name: &'static str,
     /// The first MySQL version that supports the collector.
-    pub since: f64,
-    pub is_usual: bool,
+    pub min_version: f64,
+    pub is_default: bool,
     /// An optional precondition query. The collector is skipped if it fails or returns 0 or `OFF`.
-    pub needs: &'static str,
-    pub parts: &'static [Part],
+    pub precondition: &'static str,
+    pub parts: &'static [CollectorQuery],
 }
 
 /// A query and the conversion of its result.
-pub struct Part {
+pub struct CollectorQuery {
     /// Alternative queries. The first one that succeeds is used.
     pub queries: fn(&Arguments, &Server) -> Vec<String>,
-    pub show: Show,
+    pub convert: Converter,
 }
 
-pub enum Show {
+pub enum Converter {
     Table(Table),
-    Own(fn(&Arguments, &Rows, &mut Families)),
+    Custom(fn(&Arguments, &Rows, &mut Families)),
 }
 
 /// The server's version and flavor.
@@ -43,7 +43,7 @@ impl Server {
     /// Parses a version string such as `10.11.19-MariaDB-0+deb12u1`.
     pub fn new(text: &str) -> Self {
         let mut numbers =
-            text.split(|letter: char| !letter.is_ascii_digit()).map(|number| number.parse::<f64>());
+            text.split(|character: char| !character.is_ascii_digit()).map(|number| number.parse::<f64>());
         let mut next = || numbers.next().and_then(Result::ok).unwrap_or_default();
         let (major, minor, patch) = (next(), next(), next());
         Self { version: major + minor / 100.0, patch, is_mariadb: text.to_lowercase().contains("mariadb") }
@@ -61,26 +61,34 @@ const USERSTAT: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('userstat'
 
 macro_rules! table {
     ($query:expr, [$($label:expr),*], [$($value:expr),* $(,)?]) => {
-        Part {
+        CollectorQuery {
             queries: |_, _| vec![$query.to_owned()],
-            show: Show::Table(Table { labels: &[$($label),*], values: const { &[$($value),*] as &[Value] } }),
+            convert: Converter::Table(Table { labels: &[$($label),*], values: const { &[$($value),*] as &[MetricColumn] } }),
         }
     };
 }
 
-const fn usual(name: &'static str, since: f64, parts: &'static [Part]) -> Collector {
-    Collector { name, since, is_usual: true, needs: "", parts }
+const fn default_collector(
+    name: &'static str,
+    min_version: f64,
+    parts: &'static [CollectorQuery],
+) -> Collector {
+    Collector { name, min_version, is_default: true, precondition: "", parts }
 }
 
-const fn other(name: &'static str, since: f64, parts: &'static [Part]) -> Collector {
-    Collector { name, since, is_usual: false, needs: "", parts }
+const fn optional_collector(
+    name: &'static str,
+    min_version: f64,
+    parts: &'static [CollectorQuery],
+) -> Collector {
+    Collector { name, min_version, is_default: false, precondition: "", parts }
 }
 
-const fn own(
+const fn custom_query(
     query: fn(&Arguments, &Server) -> Vec<String>,
-    show: fn(&Arguments, &Rows, &mut Families),
-) -> Part {
-    Part { queries: query, show: Show::Own(show) }
+    convert: fn(&Arguments, &Rows, &mut Families),
+) -> CollectorQuery {
+    CollectorQuery { queries: query, convert: Converter::Custom(convert) }
 }
 
 /// The columns for operations on tables and indexes.
@@ -88,14 +96,18 @@ const OPERATIONS: &str = "COUNT_FETCH, COUNT_INSERT, COUNT_UPDATE, COUNT_DELETE,
     SUM_TIMER_FETCH, SUM_TIMER_INSERT, SUM_TIMER_UPDATE, SUM_TIMER_DELETE";
 
 pub const COLLECTORS: &[Collector] = &[
-    usual("global_status", V51, &[own(|_, _| vec!["SHOW GLOBAL STATUS".to_owned()], status::global_status)]),
-    usual(
+    default_collector(
+        "global_status",
+        V51,
+        &[custom_query(|_, _| vec!["SHOW GLOBAL STATUS".to_owned()], status::global_status)],
+    ),
+    default_collector(
         "global_variables",
         V51,
-        &[own(|_, _| vec!["SHOW GLOBAL VARIABLES".to_owned()], status::variables)],
+        &[custom_query(|_, _| vec!["SHOW GLOBAL VARIABLES".to_owned()], status::variables)],
     ),
-    usual("slave_status", V51, &[own(status::replica_queries, status::replica)]),
-    usual(
+    default_collector("slave_status", V51, &[custom_query(status::replica_queries, status::replica)]),
+    default_collector(
         "info_schema.innodb_cmp",
         V55,
         &[table!(
@@ -111,7 +123,7 @@ pub const COLLECTORS: &[Collector] = &[
             ]
         )],
     ),
-    usual(
+    default_collector(
         "info_schema.innodb_cmpmem",
         V55,
         &[table!(
@@ -122,21 +134,21 @@ pub const COLLECTORS: &[Collector] = &[
                 counter("info_schema_innodb_cmpmem_pages_used_total"),
                 counter("info_schema_innodb_cmpmem_pages_free_total"),
                 counter("info_schema_innodb_cmpmem_relocation_ops_total"),
-                counter("info_schema_innodb_cmpmem_relocation_time_seconds_total").per(1000.0),
+                counter("info_schema_innodb_cmpmem_relocation_time_seconds_total").divided_by(1000.0),
             ]
         )],
     ),
     Collector {
         name: "info_schema.query_response_time",
-        since: V55,
-        is_usual: true,
-        needs: "SELECT @@query_response_time_stats",
-        parts: &[own(
+        min_version: V55,
+        is_default: true,
+        precondition: "SELECT @@query_response_time_stats",
+        parts: &[custom_query(
             |_, _| vec!["SELECT time, count, total FROM information_schema.query_response_time".to_owned()],
             status::response_times,
         )],
     },
-    other(
+    optional_collector(
         "auto_increment.columns",
         V51,
         &[table!(
@@ -152,36 +164,36 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     Collector {
         name: "binlog_size",
-        since: V51,
-        is_usual: false,
-        needs: "SELECT @@log_bin",
-        parts: &[own(|_, _| vec!["SHOW BINARY LOGS".to_owned()], status::binary_logs)],
+        min_version: V51,
+        is_default: false,
+        precondition: "SELECT @@log_bin",
+        parts: &[custom_query(|_, _| vec!["SHOW BINARY LOGS".to_owned()], status::binary_logs)],
     },
     Collector {
         name: "info_schema.clientstats",
-        since: V55,
-        is_usual: false,
-        needs: USERSTAT,
-        parts: &[own(
+        min_version: V55,
+        is_default: false,
+        precondition: USERSTAT,
+        parts: &[custom_query(
             |_, _| vec!["SELECT * FROM information_schema.client_statistics".to_owned()],
             |_, rows, out| status::usage("client", rows, out),
         )],
     },
     Collector {
         name: "info_schema.userstats",
-        since: V51,
-        is_usual: false,
-        needs: USERSTAT,
-        parts: &[own(
+        min_version: V51,
+        is_default: false,
+        precondition: USERSTAT,
+        parts: &[custom_query(
             |_, _| vec!["SELECT * FROM information_schema.user_statistics".to_owned()],
             |_, rows, out| status::usage("user", rows, out),
         )],
     },
     Collector {
         name: "info_schema.schemastats",
-        since: V51,
-        is_usual: false,
-        needs: USERSTAT,
+        min_version: V51,
+        is_default: false,
+        precondition: USERSTAT,
         parts: &[table!(
             "SELECT table_schema, SUM(rows_read), SUM(rows_changed), SUM(rows_changed_x_indexes) \
              FROM information_schema.table_statistics GROUP BY table_schema",
@@ -195,9 +207,9 @@ pub const COLLECTORS: &[Collector] = &[
     },
     Collector {
         name: "info_schema.tablestats",
-        since: V51,
-        is_usual: false,
-        needs: USERSTAT,
+        min_version: V51,
+        is_default: false,
+        precondition: USERSTAT,
         parts: &[table!(
             "SELECT table_schema, table_name, rows_read, rows_changed, rows_changed_x_indexes \
              FROM information_schema.table_statistics",
@@ -209,21 +221,21 @@ pub const COLLECTORS: &[Collector] = &[
             ]
         )],
     },
-    other(
+    optional_collector(
         "engine_innodb_status",
         V51,
-        &[own(|_, _| vec!["SHOW ENGINE INNODB STATUS".to_owned()], status::innodb)],
+        &[custom_query(|_, _| vec!["SHOW ENGINE INNODB STATUS".to_owned()], status::innodb)],
     ),
-    other(
+    optional_collector(
         "engine_tokudb_status",
         V56,
-        &[own(|_, _| vec!["SHOW ENGINE TOKUDB STATUS".to_owned()], status::tokudb)],
+        &[custom_query(|_, _| vec!["SHOW ENGINE TOKUDB STATUS".to_owned()], status::tokudb)],
     ),
-    other(
+    optional_collector(
         "info_schema.innodb_tablespaces",
         V57,
         &[
-            Part {
+            CollectorQuery {
                 queries: |_, server| {
                     let types = if server.is_mariadb { "''" } else { "IFNULL(space_type, 'NONE')" };
                     let query = |table: &str| {
@@ -234,19 +246,19 @@ pub const COLLECTORS: &[Collector] = &[
                     };
                     vec![query("innodb_tablespaces"), query("innodb_sys_tablespaces")]
                 },
-                show: Show::Table(Table {
+                convert: Converter::Table(Table {
                     labels: &["tablespace_name", "file_format", "row_format", "space_type"],
                     values: &[gauge("info_schema_innodb_tablespace_space_info")],
                 }),
             },
-            Part {
+            CollectorQuery {
                 queries: |_, _| {
                     let query = |table: &str| {
                         format!("SELECT name, file_size, allocated_size FROM information_schema.{table}")
                     };
                     vec![query("innodb_tablespaces"), query("innodb_sys_tablespaces")]
                 },
-                show: Show::Table(Table {
+                convert: Converter::Table(Table {
                     labels: &["tablespace_name"],
                     values: &[
                         gauge("info_schema_innodb_tablespace_file_size_bytes"),
@@ -256,10 +268,10 @@ pub const COLLECTORS: &[Collector] = &[
             },
         ],
     ),
-    other(
+    optional_collector(
         "info_schema.innodb_metrics",
         V56,
-        &[own(
+        &[custom_query(
             |_, _| {
                 let query = |condition: &str| {
                     format!(
@@ -271,45 +283,49 @@ pub const COLLECTORS: &[Collector] = &[
             status::innodb_metrics,
         )],
     ),
-    other("info_schema.processlist", V51, &[own(status::connection_queries, status::connections)]),
-    other(
+    optional_collector(
+        "info_schema.processlist",
+        V51,
+        &[custom_query(status::connection_queries, status::connections)],
+    ),
+    optional_collector(
         "info_schema.tables",
         V51,
         &[
-            Part {
-                queries: |given, _| {
+            CollectorQuery {
+                queries: |arguments, _| {
                     vec![format!(
                         "SELECT table_schema, table_name, table_type, IFNULL(engine, 'NONE'), IFNULL(row_format, 'NONE'), \
                      IFNULL(create_options, 'NONE'), IFNULL(version, 0) FROM information_schema.tables WHERE {}",
-                        status::databases(given)
+                        status::databases(arguments)
                     )]
                 },
-                show: Show::Table(Table {
+                convert: Converter::Table(Table {
                     labels: &["schema", "table", "type", "engine", "row_format", "create_options"],
                     values: &[gauge("info_schema_table_version")],
                 }),
             },
-            Part {
-                queries: |given, _| {
+            CollectorQuery {
+                queries: |arguments, _| {
                     vec![format!(
                         "SELECT table_schema, table_name, IFNULL(table_rows, 0), IFNULL(data_length, 0), \
                      IFNULL(index_length, 0), IFNULL(data_free, 0) FROM information_schema.tables WHERE {}",
-                        status::databases(given)
+                        status::databases(arguments)
                     )]
                 },
-                show: Show::Table(Table {
+                convert: Converter::Table(Table {
                     labels: &["schema", "table"],
                     values: &[
                         gauge("info_schema_table_rows"),
-                        gauge("info_schema_table_size").of("component", "data_length"),
-                        gauge("info_schema_table_size").of("component", "index_length"),
-                        gauge("info_schema_table_size").of("component", "data_free"),
+                        gauge("info_schema_table_size").with_label("component", "data_length"),
+                        gauge("info_schema_table_size").with_label("component", "index_length"),
+                        gauge("info_schema_table_size").with_label("component", "data_free"),
                     ],
                 }),
             },
         ],
     ),
-    other(
+    optional_collector(
         "info_schema.replica_host",
         V56,
         &[table!(
@@ -319,26 +335,26 @@ pub const COLLECTORS: &[Collector] = &[
             ["server_id", "role"],
             [
                 gauge("info_schema_replica_host_cpu_percent"),
-                gauge("info_schema_replica_host_replica_latency_seconds").per(1e6),
-                gauge("info_schema_replica_host_lag_seconds").per(1e3),
+                gauge("info_schema_replica_host_replica_latency_seconds").divided_by(1e6),
+                gauge("info_schema_replica_host_lag_seconds").divided_by(1e3),
                 gauge("info_schema_replica_host_log_stream_speed"),
-                gauge("info_schema_replica_host_replay_latency_seconds").per(1e6),
+                gauge("info_schema_replica_host_replay_latency_seconds").divided_by(1e6),
             ]
         )],
     ),
-    other(
+    optional_collector(
         "heartbeat",
         V51,
-        &[Part {
-            queries: |given, _| {
-                let now = if given.heartbeat.utc { "UTC_TIMESTAMP(6)" } else { "NOW(6)" };
-                let [database, table] =
-                    [&given.heartbeat.database, &given.heartbeat.table].map(|name| name.replace('`', "``"));
+        &[CollectorQuery {
+            queries: |arguments, _| {
+                let now = if arguments.heartbeat.utc { "UTC_TIMESTAMP(6)" } else { "NOW(6)" };
+                let [database, table] = [&arguments.heartbeat.database, &arguments.heartbeat.table]
+                    .map(|name| name.replace('`', "``"));
                 vec![format!(
                     "SELECT server_id, UNIX_TIMESTAMP({now}), UNIX_TIMESTAMP(ts) FROM `{database}`.`{table}`"
                 )]
             },
-            show: Show::Table(Table {
+            convert: Converter::Table(Table {
                 labels: &["server_id"],
                 values: &[
                     gauge("heartbeat_now_timestamp_seconds"),
@@ -347,13 +363,20 @@ pub const COLLECTORS: &[Collector] = &[
             }),
         }],
     ),
-    other("mysql.user", V51, &[own(|_, _| vec!["SELECT * FROM mysql.user".to_owned()], status::users)]),
-    other(
+    optional_collector(
+        "mysql.user",
+        V51,
+        &[custom_query(|_, _| vec!["SELECT * FROM mysql.user".to_owned()], status::users)],
+    ),
+    optional_collector(
         "slave_hosts",
         V51,
-        &[own(|_, _| vec!["SHOW SLAVE HOSTS".to_owned(), "SHOW REPLICAS".to_owned()], status::replica_hosts)],
+        &[custom_query(
+            |_, _| vec!["SHOW SLAVE HOSTS".to_owned(), "SHOW REPLICAS".to_owned()],
+            status::replica_hosts,
+        )],
     ),
-    other(
+    optional_collector(
         "sys.user_summary",
         V57,
         &[table!(
@@ -362,10 +385,10 @@ pub const COLLECTORS: &[Collector] = &[
             ["user"],
             [
                 counter("sys_statements_total"),
-                counter("sys_statement_latency").per(PICO),
+                counter("sys_statement_latency").divided_by(PICO),
                 counter("sys_table_scans_total"),
                 counter("sys_file_ios_total"),
-                counter("sys_file_io_seconds_total").per(PICO),
+                counter("sys_file_io_seconds_total").divided_by(PICO),
                 gauge("sys_current_connections"),
                 counter("sys_connections_total"),
                 counter("sys_unique_hosts_total"),
@@ -374,13 +397,17 @@ pub const COLLECTORS: &[Collector] = &[
             ]
         )],
     ),
-    other("perf_schema.eventsstatements", V56, &[own(status::statement_queries, status::statements)]),
-    other(
+    optional_collector(
+        "perf_schema.eventsstatements",
+        V56,
+        &[custom_query(status::statement_queries, status::statements)],
+    ),
+    optional_collector(
         "perf_schema.eventsstatementssum",
         V57,
-        &[own(status::statement_sum_queries, status::statement_sums)],
+        &[custom_query(status::statement_sum_queries, status::statement_sums)],
     ),
-    other(
+    optional_collector(
         "perf_schema.eventswaits",
         V55,
         &[table!(
@@ -389,11 +416,11 @@ pub const COLLECTORS: &[Collector] = &[
             ["event_name"],
             [
                 counter("perf_schema_events_waits_total"),
-                counter("perf_schema_events_waits_seconds_total").per(PICO)
+                counter("perf_schema_events_waits_seconds_total").divided_by(PICO)
             ]
         )],
     ),
-    other(
+    optional_collector(
         "perf_schema.file_events",
         V56,
         &[table!(
@@ -401,49 +428,49 @@ pub const COLLECTORS: &[Collector] = &[
          sum_number_of_bytes_read, sum_number_of_bytes_write FROM performance_schema.file_summary_by_event_name",
             ["event_name"],
             [
-                counter("perf_schema_file_events_total").of("mode", "read"),
-                counter("perf_schema_file_events_total").of("mode", "write"),
-                counter("perf_schema_file_events_total").of("mode", "misc"),
-                counter("perf_schema_file_events_seconds_total").of("mode", "read").per(PICO),
-                counter("perf_schema_file_events_seconds_total").of("mode", "write").per(PICO),
-                counter("perf_schema_file_events_seconds_total").of("mode", "misc").per(PICO),
-                counter("perf_schema_file_events_bytes_total").of("mode", "read"),
-                counter("perf_schema_file_events_bytes_total").of("mode", "write"),
+                counter("perf_schema_file_events_total").with_label("mode", "read"),
+                counter("perf_schema_file_events_total").with_label("mode", "write"),
+                counter("perf_schema_file_events_total").with_label("mode", "misc"),
+                counter("perf_schema_file_events_seconds_total").with_label("mode", "read").divided_by(PICO),
+                counter("perf_schema_file_events_seconds_total").with_label("mode", "write").divided_by(PICO),
+                counter("perf_schema_file_events_seconds_total").with_label("mode", "misc").divided_by(PICO),
+                counter("perf_schema_file_events_bytes_total").with_label("mode", "read"),
+                counter("perf_schema_file_events_bytes_total").with_label("mode", "write"),
             ]
         )],
     ),
-    other(
+    optional_collector(
         "perf_schema.file_instances",
         V55,
-        &[Part {
-            queries: |given, _| {
-                let given = &given.file_instances;
-                let prefix = status::quoted(&given.remove_prefix);
+        &[CollectorQuery {
+            queries: |arguments, _| {
+                let arguments = &arguments.file_instances;
+                let prefix = status::quoted(&arguments.remove_prefix);
                 vec![format!(
                     "SELECT IF(LEFT(file_name, CHAR_LENGTH({prefix})) = {prefix}, \
                  SUBSTRING(file_name, CHAR_LENGTH({prefix}) + 1), file_name), event_name, count_read, count_write, \
                  sum_number_of_bytes_read, sum_number_of_bytes_write FROM performance_schema.file_summary_by_instance \
                  WHERE file_name REGEXP {}",
-                    status::quoted(&given.filter)
+                    status::quoted(&arguments.filter)
                 )]
             },
-            show: Show::Table(Table {
+            convert: Converter::Table(Table {
                 labels: &["file_name", "event_name"],
                 values: &[
-                    counter("perf_schema_file_instances_total").of("mode", "read"),
-                    counter("perf_schema_file_instances_total").of("mode", "write"),
-                    counter("perf_schema_file_instances_bytes").of("mode", "read"),
-                    counter("perf_schema_file_instances_bytes").of("mode", "write"),
+                    counter("perf_schema_file_instances_total").with_label("mode", "read"),
+                    counter("perf_schema_file_instances_total").with_label("mode", "write"),
+                    counter("perf_schema_file_instances_bytes").with_label("mode", "read"),
+                    counter("perf_schema_file_instances_bytes").with_label("mode", "write"),
                 ],
             }),
         }],
     ),
-    other(
+    optional_collector(
         "perf_schema.memory_events",
         V57,
-        &[Part {
-            queries: |given, _| {
-                let prefix = status::quoted(&given.memory_events.remove_prefix);
+        &[CollectorQuery {
+            queries: |arguments, _| {
+                let prefix = status::quoted(&arguments.memory_events.remove_prefix);
                 vec![format!(
                     "SELECT IF(LEFT(event_name, CHAR_LENGTH({prefix})) = {prefix}, \
                  SUBSTRING(event_name, CHAR_LENGTH({prefix}) + 1), event_name), sum_number_of_bytes_alloc, \
@@ -451,7 +478,7 @@ pub const COLLECTORS: &[Collector] = &[
                  FROM performance_schema.memory_summary_global_by_event_name WHERE count_alloc > 0"
                 )]
             },
-            show: Show::Table(Table {
+            convert: Converter::Table(Table {
                 labels: &["event_name"],
                 values: &[
                     counter("perf_schema_memory_events_alloc_bytes_total"),
@@ -461,10 +488,10 @@ pub const COLLECTORS: &[Collector] = &[
             }),
         }],
     ),
-    other(
+    optional_collector(
         "perf_schema.tableiowaits",
         V56,
-        &[Part {
+        &[CollectorQuery {
             queries: |_, _| {
                 vec![format!(
                     "SELECT object_schema, object_name, {OPERATIONS} \
@@ -472,25 +499,33 @@ pub const COLLECTORS: &[Collector] = &[
                  WHERE object_schema NOT IN ('mysql', 'performance_schema')"
                 )]
             },
-            show: Show::Table(Table {
+            convert: Converter::Table(Table {
                 labels: &["schema", "name"],
                 values: &[
-                    counter("perf_schema_table_io_waits_total").of("operation", "fetch"),
-                    counter("perf_schema_table_io_waits_total").of("operation", "insert"),
-                    counter("perf_schema_table_io_waits_total").of("operation", "update"),
-                    counter("perf_schema_table_io_waits_total").of("operation", "delete"),
-                    counter("perf_schema_table_io_waits_seconds_total").of("operation", "fetch").per(PICO),
-                    counter("perf_schema_table_io_waits_seconds_total").of("operation", "insert").per(PICO),
-                    counter("perf_schema_table_io_waits_seconds_total").of("operation", "update").per(PICO),
-                    counter("perf_schema_table_io_waits_seconds_total").of("operation", "delete").per(PICO),
+                    counter("perf_schema_table_io_waits_total").with_label("operation", "fetch"),
+                    counter("perf_schema_table_io_waits_total").with_label("operation", "insert"),
+                    counter("perf_schema_table_io_waits_total").with_label("operation", "update"),
+                    counter("perf_schema_table_io_waits_total").with_label("operation", "delete"),
+                    counter("perf_schema_table_io_waits_seconds_total")
+                        .with_label("operation", "fetch")
+                        .divided_by(PICO),
+                    counter("perf_schema_table_io_waits_seconds_total")
+                        .with_label("operation", "insert")
+                        .divided_by(PICO),
+                    counter("perf_schema_table_io_waits_seconds_total")
+                        .with_label("operation", "update")
+                        .divided_by(PICO),
+                    counter("perf_schema_table_io_waits_seconds_total")
+                        .with_label("operation", "delete")
+                        .divided_by(PICO),
                 ],
             }),
         }],
     ),
-    other(
+    optional_collector(
         "perf_schema.indexiowaits",
         V56,
-        &[Part {
+        &[CollectorQuery {
             // Inserts are attributed to the table rather than an index, so only the row without an index has
             // them.
             queries: |_, _| {
@@ -503,31 +538,39 @@ pub const COLLECTORS: &[Collector] = &[
                  WHERE object_schema NOT IN ('mysql', 'performance_schema')"
                 )]
             },
-            show: Show::Table(Table {
+            convert: Converter::Table(Table {
                 labels: &["schema", "name", "index"],
                 values: &[
-                    counter("perf_schema_index_io_waits_total").of("operation", "fetch"),
-                    counter("perf_schema_index_io_waits_total").of("operation", "insert"),
-                    counter("perf_schema_index_io_waits_total").of("operation", "update"),
-                    counter("perf_schema_index_io_waits_total").of("operation", "delete"),
-                    counter("perf_schema_index_io_waits_seconds_total").of("operation", "fetch").per(PICO),
-                    counter("perf_schema_index_io_waits_seconds_total").of("operation", "insert").per(PICO),
-                    counter("perf_schema_index_io_waits_seconds_total").of("operation", "update").per(PICO),
-                    counter("perf_schema_index_io_waits_seconds_total").of("operation", "delete").per(PICO),
+                    counter("perf_schema_index_io_waits_total").with_label("operation", "fetch"),
+                    counter("perf_schema_index_io_waits_total").with_label("operation", "insert"),
+                    counter("perf_schema_index_io_waits_total").with_label("operation", "update"),
+                    counter("perf_schema_index_io_waits_total").with_label("operation", "delete"),
+                    counter("perf_schema_index_io_waits_seconds_total")
+                        .with_label("operation", "fetch")
+                        .divided_by(PICO),
+                    counter("perf_schema_index_io_waits_seconds_total")
+                        .with_label("operation", "insert")
+                        .divided_by(PICO),
+                    counter("perf_schema_index_io_waits_seconds_total")
+                        .with_label("operation", "update")
+                        .divided_by(PICO),
+                    counter("perf_schema_index_io_waits_seconds_total")
+                        .with_label("operation", "delete")
+                        .divided_by(PICO),
                 ],
             }),
         }],
     ),
-    other("perf_schema.tablelocks", V56, &[own(status::lock_queries, status::locks)]),
-    other(
+    optional_collector("perf_schema.tablelocks", V56, &[custom_query(status::lock_queries, status::locks)]),
+    optional_collector(
         "perf_schema.replication_group_members",
         V57,
-        &[own(
+        &[custom_query(
             |_, _| vec!["SELECT * FROM performance_schema.replication_group_members".to_owned()],
             status::group_members,
         )],
     ),
-    other(
+    optional_collector(
         "perf_schema.replication_group_member_stats",
         V57,
         &[table!(
@@ -548,10 +591,10 @@ pub const COLLECTORS: &[Collector] = &[
             ]
         )],
     ),
-    other(
+    optional_collector(
         "perf_schema.replication_applier_status_by_worker",
         V80,
-        &[own(status::worker_queries, status::workers)],
+        &[custom_query(status::worker_queries, status::workers)],
     ),
 ];
 

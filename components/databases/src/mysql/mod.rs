@@ -11,19 +11,19 @@ mod status;
 use std::time::Instant;
 
 pub use arguments::Arguments;
-use collectors::{COLLECTORS, Collector, Server, Show};
+use collectors::{COLLECTORS, Collector, Converter, Server};
 use component::exporter::{Exporter, Families, Kind, Scrape, build_info};
 use component::{BuildError, Setup};
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, DriverError, Error};
-use source::Source;
+use source::DataSource;
 
 use crate::table::Rows;
 
 /// The `prometheus.exporter.mysql` component.
 pub struct Mysql {
     arguments: Arguments,
-    source: Source,
+    source: DataSource,
     collectors: Vec<&'static Collector>,
     unknown: Vec<String>,
 }
@@ -33,11 +33,12 @@ impl Exporter for Mysql {
     type Arguments = Arguments;
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        let source = Source::parse(&arguments.data_source()?).map_err(BuildError::new)?;
-        let given = [&arguments.enable_collectors, &arguments.disable_collectors, &arguments.set_collectors];
+        let source = DataSource::parse(&arguments.data_source()?).map_err(BuildError::new)?;
+        let configured =
+            [&arguments.enable_collectors, &arguments.disable_collectors, &arguments.set_collectors];
         let is_unknown = |name: &&String| !COLLECTORS.iter().any(|collector| collector.name == **name);
-        let unknown = given.into_iter().flatten().filter(is_unknown).cloned().collect();
-        let collectors = COLLECTORS.iter().filter(|collector| arguments.wants(collector)).collect();
+        let unknown = configured.into_iter().flatten().filter(is_unknown).cloned().collect();
+        let collectors = COLLECTORS.iter().filter(|collector| arguments.is_enabled(collector)).collect();
         Ok(Self { arguments: arguments.clone(), source, collectors, unknown })
     }
 
@@ -45,24 +46,25 @@ impl Exporter for Mysql {
         self.source.instance()
     }
 
-    fn trouble(&self) -> Option<String> {
+    fn degradation(&self) -> Option<String> {
         (!self.unknown.is_empty())
             .then(|| format!("ignoring unknown collectors: {}", self.unknown.join(", ")))
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let mut version = None;
-        let look = tokio::time::timeout_at(scrape.deadline.into(), self.look(&mut version, out)).await;
+        let outcome =
+            tokio::time::timeout_at(scrape.deadline.into(), self.collect_metrics(&mut version, out)).await;
         let is_up = version.is_some();
-        if let (Err(_), Some(version)) = (&look, version) {
-            self.had_no_time(version, out);
+        if let (Err(_), Some(version)) = (&outcome, version) {
+            self.mark_unfinished_as_failed(version, out);
         }
-        if let Err(error) = look.unwrap_or_else(|_| Err("timed out".to_owned())) {
-            let what = if is_up { "returned incomplete results" } else { "cannot be queried" };
-            out.trouble(format!("{} {what}: {error}", self.source.instance()));
+        if let Err(error) = outcome.unwrap_or_else(|_| Err("timed out".to_owned())) {
+            let problem = if is_up { "returned incomplete results" } else { "cannot be queried" };
+            out.report_error(format!("{} {problem}: {error}", self.source.instance()));
         }
         // A server that accepted the connection counts as up, even if a later query times out.
-        out.gauge("mysql_up", "Whether the MySQL server is up.").one(f64::from(u8::from(is_up)));
+        out.gauge("mysql_up", "Whether the MySQL server is up.").add_unlabeled(f64::from(u8::from(is_up)));
         build_info("mysqld_exporter", out);
         Ok(())
     }
@@ -77,7 +79,7 @@ impl Mysql {
     async fn connect(&self) -> Result<Conn, String> {
         let mut connected = Conn::new(self.source.options(&self.arguments)).await;
         if let Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) = &connected
-            && let Some(source) = self.source.in_plain()
+            && let Some(source) = self.source.plaintext_fallback()
         {
             connected = Conn::new(source.options(&self.arguments)).await;
         }
@@ -85,9 +87,9 @@ impl Mysql {
     }
 
     /// Marks the collectors that did not finish before the deadline as failed.
-    fn had_no_time(&self, version: f64, out: &mut Families) {
-        let family = out.more(SUCCESS.0, SUCCESS.1, Kind::Gauge);
-        for collector in self.collectors.iter().filter(|collector| collector.since <= version) {
+    fn mark_unfinished_as_failed(&self, version: f64, out: &mut Families) {
+        let family = out.get_or_create(SUCCESS.0, SUCCESS.1, Kind::Gauge);
+        for collector in self.collectors.iter().filter(|collector| collector.min_version <= version) {
             let label = format!("collect.{}", collector.name);
             if !family.metrics.iter().any(|metric| metric.labels.iter().any(|(_, value)| *value == label)) {
                 family.add(&[("collector", &label)], 0.0);
@@ -95,28 +97,32 @@ impl Mysql {
         }
     }
 
-    async fn look(&self, reached: &mut Option<f64>, out: &mut Families) -> Result<(), String> {
+    async fn collect_metrics(
+        &self,
+        connected_version: &mut Option<f64>,
+        out: &mut Families,
+    ) -> Result<(), String> {
         let start = Instant::now();
         let mut connection = self.connect().await?;
-        let version = ask(&mut connection, "SELECT @@version").await?;
+        let version = query_rows(&mut connection, "SELECT @@version").await?;
         let server = Server::new(version.first().unwrap_or_default());
-        *reached = Some(server.version);
-        let ran = |collector: &str, start: Instant, out: &mut Families| {
+        *connected_version = Some(server.version);
+        let record_duration = |collector: &str, start: Instant, out: &mut Families| {
             let seconds = start.elapsed().as_secs_f64();
-            out.more(SECONDS.0, SECONDS.1, Kind::Gauge).add(&[("collector", collector)], seconds);
+            out.get_or_create(SECONDS.0, SECONDS.1, Kind::Gauge).add(&[("collector", collector)], seconds);
         };
-        ran("connection", start, out);
-        for collector in self.collectors.iter().filter(|collector| collector.since <= server.version) {
+        record_duration("connection", start, out);
+        for collector in self.collectors.iter().filter(|collector| collector.min_version <= server.version) {
             let (start, before) = (Instant::now(), out.0.len());
             let result = self.run(collector, &server, &mut connection, out).await;
             if let Err(error) = &result {
                 out.0.truncate(before);
-                out.trouble(format!("collector {} failed: {error}", collector.name));
+                out.report_error(format!("collector {} failed: {error}", collector.name));
             }
             let label = format!("collect.{}", collector.name);
-            ran(&label, start, out);
+            record_duration(&label, start, out);
             let success = f64::from(u8::from(result.is_ok()));
-            out.more(SUCCESS.0, SUCCESS.1, Kind::Gauge).add(&[("collector", &label)], success);
+            out.get_or_create(SUCCESS.0, SUCCESS.1, Kind::Gauge).add(&[("collector", &label)], success);
         }
         // Disconnect cleanly, so that the server does not count an aborted connection.
         let _ = connection.disconnect().await;
@@ -130,36 +136,36 @@ impl Mysql {
         connection: &mut Conn,
         out: &mut Families,
     ) -> Result<(), String> {
-        if !collector.needs.is_empty() {
+        if !collector.precondition.is_empty() {
             // A feature that is missing or disabled on the server is not a failure.
-            let answer = ask(connection, collector.needs).await.unwrap_or_default();
-            let said = answer.rows.first().and_then(|row| row.last()?.as_deref()).unwrap_or("OFF");
-            if matches!(said, "0" | "OFF") {
+            let result = query_rows(connection, collector.precondition).await.unwrap_or_default();
+            let setting = result.rows.first().and_then(|row| row.last()?.as_deref()).unwrap_or("OFF");
+            if matches!(setting, "0" | "OFF") {
                 return Ok(());
             }
         }
         for part in collector.parts {
-            let mut answer = Err(String::new());
+            let mut result = Err(String::new());
             for query in (part.queries)(&self.arguments, server) {
-                answer = ask(connection, &query).await;
-                if answer.is_ok() {
+                result = query_rows(connection, &query).await;
+                if result.is_ok() {
                     break;
                 }
             }
-            let rows = answer?;
-            match part.show {
-                Show::Table(table) => table.show("mysql", &rows, out),
-                Show::Own(show) => show(&self.arguments, &rows, out),
+            let rows = result?;
+            match part.convert {
+                Converter::Table(table) => table.add_metrics("mysql", &rows, out),
+                Converter::Custom(convert) => convert(&self.arguments, &rows, out),
             }
         }
         Ok(())
     }
 }
 
-async fn ask(connection: &mut Conn, query: &str) -> Result<Rows, String> {
-    let mut answer = connection.query_iter(query).await.map_err(|error| error.to_string())?;
-    let columns = answer.columns_ref().iter().map(|column| column.name_str().into_owned()).collect();
-    let rows: Vec<mysql_async::Row> = answer.collect().await.map_err(|error| error.to_string())?;
+async fn query_rows(connection: &mut Conn, query: &str) -> Result<Rows, String> {
+    let mut result = connection.query_iter(query).await.map_err(|error| error.to_string())?;
+    let columns = result.columns_ref().iter().map(|column| column.name_str().into_owned()).collect();
+    let rows: Vec<mysql_async::Row> = result.collect().await.map_err(|error| error.to_string())?;
     let cell = |value: mysql_async::Value| match value {
         mysql_async::Value::NULL => None,
         mysql_async::Value::Bytes(text) => Some(String::from_utf8_lossy(&text).into_owned()),

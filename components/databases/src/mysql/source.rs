@@ -11,7 +11,7 @@ const SYSTEM_ROOTS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
 /// Parameters that configure only the Go driver. Other parameters are session variables.
-const OF_GO: [&str; 24] = [
+const GO_DRIVER_PARAMETERS: [&str; 24] = [
     "allowAllFiles",
     "allowCleartextPasswords",
     "allowFallbackToPlaintext",
@@ -39,7 +39,7 @@ const OF_GO: [&str; 24] = [
 ];
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Source {
+pub struct DataSource {
     user: String,
     password: String,
     /// `tcp` or `unix`.
@@ -55,29 +55,30 @@ pub struct Source {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Tls {
     None,
-    Checked,
-    Unchecked,
+    Verified,
+    Unverified,
     /// TLS without verification, or plaintext if the server does not support TLS.
     Preferred,
 }
 
-impl Source {
+impl DataSource {
     /// Parses a connection string. Errors do not quote it, because it contains a password.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let wrong = |what: &str| Err(format!("data_source_name {what}; use user:password@tcp(host:3306)/"));
+        let invalid =
+            |problem: &str| Err(format!("data_source_name {problem}; use user:password@tcp(host:3306)/"));
         let (text, parameters) = match text.rsplit_once('/') {
             Some((start, end)) => (start, end),
-            None => return wrong("has no slash before the database"),
+            None => return invalid("has no slash before the database"),
         };
         let (database, parameters) = parameters.split_once('?').unwrap_or((parameters, ""));
-        let (login, place) = text.rsplit_once('@').unwrap_or(("", text));
+        let (login, location) = text.rsplit_once('@').unwrap_or(("", text));
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
-        let (network, address) = match place.split_once('(') {
+        let (network, address) = match location.split_once('(') {
             Some((network, address)) => match address.strip_suffix(')') {
                 Some(address) => (network, address),
-                None => return wrong("has an address without a closing parenthesis"),
+                None => return invalid("has an address without a closing parenthesis"),
             },
-            None => (place, ""),
+            None => (location, ""),
         };
         let network = if network.is_empty() { "tcp" } else { network };
         let address = match (network, address) {
@@ -85,7 +86,7 @@ impl Source {
             ("unix", "") => "/tmp/mysql.sock".to_owned(),
             ("tcp", address) if !has_port(address) => format!("{address}:3306"),
             ("tcp" | "unix", address) => address.to_owned(),
-            _ => return wrong("has a network that is neither tcp nor unix"),
+            _ => return invalid("has a network that is neither tcp nor unix"),
         };
         let mut source = Self {
             user: user.to_owned(),
@@ -107,8 +108,8 @@ impl Source {
         match name {
             "tls" => {
                 self.tls = match value {
-                    "true" | "TRUE" | "1" => Tls::Checked,
-                    "skip-verify" => Tls::Unchecked,
+                    "true" | "TRUE" | "1" => Tls::Verified,
+                    "skip-verify" => Tls::Unverified,
                     "preferred" => Tls::Preferred,
                     "false" | "FALSE" | "0" => Tls::None,
                     _ => {
@@ -119,8 +120,8 @@ impl Source {
                 }
             }
             "allowCleartextPasswords" => self.allows_cleartext = value == "true",
-            name if OF_GO.contains(&name) => {}
-            name if name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_') => {
+            name if GO_DRIVER_PARAMETERS.contains(&name) => {}
+            name if name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_') => {
                 self.setup.push(format!("SET {name}={value}"));
             }
             _ => return Err(format!("data_source_name: {name:?} is not a valid variable name")),
@@ -129,7 +130,7 @@ impl Source {
     }
 
     /// Returns this source without TLS, if it allows falling back to plaintext.
-    pub fn in_plain(&self) -> Option<Self> {
+    pub fn plaintext_fallback(&self) -> Option<Self> {
         (self.tls == Tls::Preferred).then(|| Self { tls: Tls::None, ..self.clone() })
     }
 
@@ -160,12 +161,12 @@ impl Source {
         options =
             options.ip_or_hostname(host.trim_matches(['[', ']'])).tcp_port(port.parse().unwrap_or(3306));
         if self.tls != Tls::None {
-            let is_unchecked = self.tls != Tls::Checked;
+            let skip_verify = self.tls != Tls::Verified;
             let roots = SYSTEM_ROOTS.iter().find(|path| std::path::Path::new(path).exists());
             let tls = SslOpts::default()
                 .with_root_certs(roots.map(|path| std::path::Path::new(*path).into()).into_iter().collect())
-                .with_danger_accept_invalid_certs(is_unchecked)
-                .with_danger_skip_domain_validation(is_unchecked);
+                .with_danger_accept_invalid_certs(skip_verify)
+                .with_danger_skip_domain_validation(skip_verify);
             options = options.ssl_opts(tls);
         }
         options.into()

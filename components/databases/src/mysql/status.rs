@@ -15,7 +15,7 @@ const PICO: f64 = 1e12;
 /// Adds a metric with the prefix `mysql_`.
 fn add(out: &mut Families, name: &str, kind: Kind, labels: &[(&'static str, &str)], value: f64) {
     let help = format!("{} of the server.", name.replace('_', " "));
-    out.more(format!("mysql_{name}"), help, kind).add(labels, value);
+    out.get_or_create(format!("mysql_{name}"), help, kind).add(labels, value);
 }
 
 /// Quotes a string as an SQL literal.
@@ -42,9 +42,10 @@ fn time(text: &str) -> Option<f64> {
 
 /// Converts a variable name to a valid metric name.
 fn sanitized(name: &str) -> String {
-    let letter =
-        |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '_' };
-    name.chars().map(letter).collect()
+    let character = |character: char| {
+        if character.is_ascii_alphanumeric() { character.to_ascii_lowercase() } else { '_' }
+    };
+    name.chars().map(character).collect()
 }
 
 /// Groups of status variables that form one metric each: the prefix, the metric, its label and its type.
@@ -59,8 +60,8 @@ const GROUPS: [(&str, &str, &str, Kind); 6] = [
 
 pub fn global_status(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
-        let name = sanitized(row.at(0));
-        let Some(value) = value(row.at(1)) else { continue };
+        let name = sanitized(row.cell(0));
+        let Some(value) = value(row.cell(1)) else { continue };
         let group = GROUPS.iter().find_map(|group| Some((group, name.strip_prefix(group.0)?)));
         let Some(((start, metric, label, kind), rest)) = group else {
             add(out, &format!("global_status_{name}"), Kind::Untyped, &[], value);
@@ -86,7 +87,7 @@ pub fn global_status(_: &Arguments, rows: &Rows, out: &mut Families) {
 
 /// Adds the status metrics of a Galera node.
 fn galera(rows: &Rows, out: &mut Families) {
-    let text = |name: &str| rows.iter().find(|row| row.at(0) == name).map_or("", |row| row.at(1));
+    let text = |name: &str| rows.iter().find(|row| row.cell(0) == name).map_or("", |row| row.cell(1));
     let names = ["wsrep_local_state_uuid", "wsrep_cluster_state_uuid", "wsrep_provider_version"];
     if !text(names[0]).is_empty() {
         add(out, "galera_status_info", Kind::Gauge, &names.map(|name| (name, text(name))), 1.0);
@@ -102,10 +103,10 @@ fn galera(rows: &Rows, out: &mut Families) {
 }
 
 pub fn variables(_: &Arguments, rows: &Rows, out: &mut Families) {
-    let text = |name: &str| rows.iter().find(|row| row.at(0) == name).map_or("", |row| row.at(1));
+    let text = |name: &str| rows.iter().find(|row| row.cell(0) == name).map_or("", |row| row.cell(1));
     for row in rows.iter() {
-        if let Some(value) = value(row.at(1)) {
-            add(out, &format!("global_variables_{}", sanitized(row.at(0))), Kind::Gauge, &[], value);
+        if let Some(value) = value(row.cell(1)) {
+            add(out, &format!("global_variables_{}", sanitized(row.cell(0))), Kind::Gauge, &[], value);
         }
     }
     let names = ["innodb_version", "version", "version_comment"];
@@ -178,29 +179,29 @@ pub fn replica(_: &Arguments, rows: &Rows, out: &mut Families) {
 pub fn response_times(_: &Arguments, rows: &Rows, out: &mut Families) {
     let (mut count, mut sum, mut parts) = (0.0, 0.0, Vec::new());
     for row in rows.iter() {
-        let [bound, more, total] = [0, 1, 2].map(|at| row.at(at).trim().parse::<f64>());
-        count += more.unwrap_or_default();
+        let [bound, bucket_count, total] = [0, 1, 2].map(|index| row.cell(index).trim().parse::<f64>());
+        count += bucket_count.unwrap_or_default();
         sum += total.unwrap_or_default();
         if let Ok(bound) = bound {
             parts.push((bound, count));
         }
     }
-    let points = Points::Many { parts, sum, count };
+    let points = Points::Distribution { parts, sum, count };
     let help = "Distribution of statement response times in seconds.";
     let family = out.family("mysql_info_schema_query_response_time_seconds", help, Kind::Histogram);
     family.metrics.push(Metric { labels: Vec::new(), timestamp: None, points });
 }
 
 pub fn binary_logs(_: &Arguments, rows: &Rows, out: &mut Families) {
-    let size: f64 = rows.iter().filter_map(|row| row.at(1).parse::<f64>().ok()).sum();
+    let size: f64 = rows.iter().filter_map(|row| row.cell(1).parse::<f64>().ok()).sum();
     add(out, "binlog_size_bytes", Kind::Gauge, &[], size);
     add(out, "binlog_files", Kind::Gauge, &[], rows.rows.len() as f64);
-    let last = rows.iter().last().and_then(|row| row.at(0).rsplit('.').next()?.parse().ok());
+    let last = rows.iter().last().and_then(|row| row.cell(0).rsplit('.').next()?.parse().ok());
     add(out, "binlog_file_number", Kind::Gauge, &[], last.unwrap_or_default());
 }
 
 /// Converts client or user statistics. The first column is the name, and the others are totals.
-pub fn usage(of: &'static str, rows: &Rows, out: &mut Families) {
+pub fn usage(subject: &'static str, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
         for (name, text) in row.cells().skip(1) {
             let name = name.to_lowercase();
@@ -208,13 +209,19 @@ pub fn usage(of: &'static str, rows: &Rows, out: &mut Families) {
                 "total_connections" => (name, Kind::Counter),
                 "concurrent_connections" => (name, Kind::Gauge),
                 // The reference exporter does not know this column for users, and exposes it untyped.
-                "max_statement_time_exceeded" if of == "user" => (name, Kind::Untyped),
+                "max_statement_time_exceeded" if subject == "user" => (name, Kind::Untyped),
                 "busy_time" => ("busy_seconds_total".to_owned(), Kind::Counter),
                 "connected_time" | "cpu_time" => (format!("{name}_seconds_total"), Kind::Counter),
                 _ => (format!("{name}_total"), Kind::Counter),
             };
             if let Ok(value) = text.parse() {
-                add(out, &format!("info_schema_{of}_statistics_{name}"), kind, &[(of, row.at(0))], value);
+                add(
+                    out,
+                    &format!("info_schema_{subject}_statistics_{name}"),
+                    kind,
+                    &[(subject, row.cell(0))],
+                    value,
+                );
             }
         }
     }
@@ -225,14 +232,15 @@ pub fn innodb(_: &Arguments, rows: &Rows, out: &mut Families) {
         LazyLock::new(|| Regex::new(r"(\d+) queries inside InnoDB, (\d+) queries in queue").ok());
     static VIEWS: LazyLock<Option<Regex>> =
         LazyLock::new(|| Regex::new(r"(\d+) read views open inside InnoDB").ok());
-    let text = rows.iter().next().map_or("", |row| row.at(2));
+    let text = rows.iter().next().map_or("", |row| row.cell(2));
     for (pattern, names) in [
         (&QUEUE, &["queries_inside_innodb", "queries_in_queue"][..]),
         (&VIEWS, &["read_views_open_inside_innodb"][..]),
     ] {
-        let Some(found) = pattern.as_ref().and_then(|pattern| pattern.captures(text)) else { continue };
-        for (at, name) in names.iter().enumerate() {
-            let value = found.get(at + 1).and_then(|number| number.as_str().parse().ok()).unwrap_or_default();
+        let Some(captures) = pattern.as_ref().and_then(|pattern| pattern.captures(text)) else { continue };
+        for (index, name) in names.iter().enumerate() {
+            let value =
+                captures.get(index + 1).and_then(|number| number.as_str().parse().ok()).unwrap_or_default();
             add(out, &format!("engine_innodb_{name}"), Kind::Gauge, &[], value);
         }
     }
@@ -240,8 +248,8 @@ pub fn innodb(_: &Arguments, rows: &Rows, out: &mut Families) {
 
 pub fn tokudb(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
-        if let Some(value) = value(row.at(2)) {
-            let name = row.at(1).to_lowercase().replace(['>', ',', ':', '(', ')'], "");
+        if let Some(value) = value(row.cell(2)) {
+            let name = row.cell(1).to_lowercase().replace(['>', ',', ':', '(', ')'], "");
             let name = name.replace([' ', '-'], "_").replace(['+', '/'], "and");
             add(out, &format!("engine_tokudb_{name}"), Kind::Untyped, &[], value);
         }
@@ -251,13 +259,14 @@ pub fn tokudb(_: &Arguments, rows: &Rows, out: &mut Families) {
 /// Converts InnoDB metrics. The columns are name, subsystem, type and count.
 pub fn innodb_metrics(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
-        let (name, subsystem, kind) = (row.at(0), row.at(1), row.at(2));
-        let Ok(value) = row.at(3).parse::<f64>() else { continue };
+        let (name, subsystem, kind) = (row.cell(0), row.cell(1), row.cell(2));
+        let Ok(value) = row.cell(3).parse::<f64>() else { continue };
         if subsystem == "buffer_page_io" {
-            for way in ["read", "written"] {
-                if let Some(page) = name.strip_prefix("buffer_page_").and_then(|rest| rest.strip_prefix(way))
+            for direction in ["read", "written"] {
+                if let Some(page) =
+                    name.strip_prefix("buffer_page_").and_then(|rest| rest.strip_prefix(direction))
                 {
-                    let metric = format!("info_schema_innodb_metrics_buffer_page_{way}_total");
+                    let metric = format!("info_schema_innodb_metrics_buffer_page_{direction}_total");
                     add(out, &metric, Kind::Counter, &[("type", page.trim_start_matches('_'))], value);
                 }
             }
@@ -278,8 +287,8 @@ pub fn innodb_metrics(_: &Arguments, rows: &Rows, out: &mut Families) {
             }
         } else {
             let metric = format!("info_schema_innodb_metrics_{subsystem}_{name}");
-            let counts = matches!(kind, "counter" | "status_counter") && value >= 0.0;
-            match counts {
+            let is_counter = matches!(kind, "counter" | "status_counter") && value >= 0.0;
+            match is_counter {
                 true => add(out, &format!("{metric}_total"), Kind::Counter, &[], value),
                 false => add(out, &metric, Kind::Gauge, &[], value),
             }
@@ -287,43 +296,43 @@ pub fn innodb_metrics(_: &Arguments, rows: &Rows, out: &mut Families) {
     }
 }
 
-pub fn connection_queries(given: &Arguments, _: &Server) -> Vec<String> {
+pub fn connection_queries(arguments: &Arguments, _: &Server) -> Vec<String> {
     vec![format!(
         "SELECT user, SUBSTRING_INDEX(host, ':', 1), IFNULL(command, ''), IFNULL(state, ''), COUNT(*), SUM(time) \
          FROM information_schema.processlist WHERE id != CONNECTION_ID() AND time >= {} GROUP BY 1, 2, 3, 4",
-        given.processlist.min_time
+        arguments.processlist.min_time
     )]
 }
 
-pub fn connections(given: &Arguments, rows: &Rows, out: &mut Families) {
+pub fn connections(arguments: &Arguments, rows: &Rows, out: &mut Families) {
     let state = |text: &str| {
         let text = if text.is_empty() { "unknown".to_owned() } else { text.to_lowercase() };
         text.replace([';', ',', ':', '.', '(', ')'], "").replace([' ', '-'], "_")
     };
     let (mut by_state, mut by_user, mut by_host) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     for row in rows.iter() {
-        let [count, seconds] = [4, 5].map(|at| row.at(at).parse::<f64>().unwrap_or_default());
-        let sums: &mut (f64, f64) = by_state.entry((state(row.at(2)), state(row.at(3)))).or_default();
+        let [count, seconds] = [4, 5].map(|index| row.cell(index).parse::<f64>().unwrap_or_default());
+        let sums: &mut (f64, f64) = by_state.entry((state(row.cell(2)), state(row.cell(3)))).or_default();
         (sums.0, sums.1) = (sums.0 + count, sums.1 + seconds);
-        *by_user.entry(row.at(0)).or_insert(0.0) += count;
-        *by_host.entry(if row.at(1).is_empty() { "unknown" } else { row.at(1) }).or_insert(0.0) += count;
+        *by_user.entry(row.cell(0)).or_insert(0.0) += count;
+        *by_host.entry(if row.cell(1).is_empty() { "unknown" } else { row.cell(1) }).or_insert(0.0) += count;
     }
     for ((command, state), (count, seconds)) in &by_state {
         let labels = [("command", &**command), ("state", &**state)];
         add(out, "info_schema_processlist_threads", Kind::Gauge, &labels, *count);
         add(out, "info_schema_processlist_seconds", Kind::Gauge, &labels, *seconds);
     }
-    for (host, count) in by_host.iter().filter(|_| given.processlist.processes_by_host) {
+    for (host, count) in by_host.iter().filter(|_| arguments.processlist.processes_by_host) {
         add(out, "info_schema_processlist_processes_by_host", Kind::Gauge, &[("client_host", host)], *count);
     }
-    for (user, count) in by_user.iter().filter(|_| given.processlist.processes_by_user) {
+    for (user, count) in by_user.iter().filter(|_| arguments.processlist.processes_by_user) {
         add(out, "info_schema_processlist_processes_by_user", Kind::Gauge, &[("mysql_user", user)], *count);
     }
 }
 
 /// Returns the SQL condition that selects the configured databases.
-pub fn databases(given: &Arguments) -> String {
-    match &*given.tables.databases {
+pub fn databases(arguments: &Arguments) -> String {
+    match &*arguments.tables.databases {
         "*" => "table_schema NOT IN ('mysql', 'performance_schema', 'information_schema', 'sys')".to_owned(),
         names => {
             let names: Vec<String> = names.split(',').map(|name| quoted(name.trim())).collect();
@@ -332,8 +341,8 @@ pub fn databases(given: &Arguments) -> String {
     }
 }
 
-pub fn users(given: &Arguments, rows: &Rows, out: &mut Families) {
-    let has_privileges = given.user.privileges;
+pub fn users(arguments: &Arguments, rows: &Rows, out: &mut Families) {
+    let has_privileges = arguments.user.privileges;
     for row in rows.iter() {
         let labels = [("mysql_user", row.get("user")), ("hostmask", row.get("host"))];
         for (name, text) in row.cells() {
@@ -355,7 +364,7 @@ pub fn users(given: &Arguments, rows: &Rows, out: &mut Families) {
 /// servers, a UUID.
 pub fn replica_hosts(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
-        let (fourth, fifth) = (row.at(3), row.at(4));
+        let (fourth, fifth) = (row.cell(3), row.cell(4));
         let is_uuid = fifth.len() == 36 && fifth.matches('-').count() == 4;
         let (master, uuid) = match (fifth, is_uuid) {
             (_, true) => (fourth, fifth),
@@ -363,9 +372,9 @@ pub fn replica_hosts(_: &Arguments, rows: &Rows, out: &mut Families) {
             _ => (fifth, ""),
         };
         let labels = [
-            ("server_id", row.at(0)),
-            ("slave_host", row.at(1)),
-            ("port", row.at(2)),
+            ("server_id", row.cell(0)),
+            ("slave_host", row.cell(1)),
+            ("port", row.cell(2)),
             ("master_id", master),
             ("slave_uuid", uuid),
         ];
@@ -392,10 +401,10 @@ const STATEMENTS: [(&str, &str, f64); 14] = [
     ("SUM_NO_INDEX_USED", "no_index_used_total", 1.0),
 ];
 
-pub fn statement_queries(given: &Arguments, server: &Server) -> Vec<String> {
-    let given = &given.statements;
+pub fn statement_queries(arguments: &Arguments, server: &Server) -> Vec<String> {
+    let arguments = &arguments.statements;
     let excluded = ["mysql", "performance_schema", "information_schema"].into_iter();
-    let excluded = excluded.chain(given.exclude_schemas.iter().map(String::as_str)).map(quoted);
+    let excluded = excluded.chain(arguments.exclude_schemas.iter().map(String::as_str)).map(quoted);
     let quantiles = if server.has_quantiles() { ", QUANTILE_95, QUANTILE_99, QUANTILE_999" } else { "" };
     let columns = STATEMENTS.iter().map(|(column, ..)| *column);
     // Older servers have no CPU time column, and their lock time is not queried either.
@@ -407,11 +416,11 @@ pub fn statement_queries(given: &Arguments, server: &Server) -> Vec<String> {
          FROM performance_schema.events_statements_summary_by_digest \
          WHERE SCHEMA_NAME NOT IN ({}) AND LAST_SEEN > DATE_SUB(NOW(), INTERVAL {} SECOND) \
          ORDER BY SUM_TIMER_WAIT DESC LIMIT {}",
-        given.text_limit,
+        arguments.text_limit,
         columns.join(", "),
         excluded.collect::<Vec<_>>().join(", "),
-        given.time_limit,
-        given.limit
+        arguments.time_limit,
+        arguments.limit
     )]
 }
 
@@ -428,14 +437,14 @@ pub fn statements(_: &Arguments, rows: &Rows, out: &mut Families) {
         }
         let quantile = |column| row.number(column).unwrap_or_default() / PICO;
         let parts = [(95.0, "QUANTILE_95"), (99.0, "QUANTILE_99"), (999.0, "QUANTILE_999")];
-        let points = Points::Many {
+        let points = Points::Distribution {
             parts: parts.map(|(name, column)| (name, quantile(column))).to_vec(),
             sum: row.number("SUM_TIMER_WAIT").unwrap_or_default() / PICO,
             count: row.number("COUNT_STAR").unwrap_or_default(),
         };
         let labels = labels.iter().map(|(name, text)| ((*name).into(), (*text).to_owned())).collect();
         let help = "Latency quantiles of a statement in seconds.";
-        let family = out.more("mysql_perf_schema_events_statements_latency", help, Kind::Summary);
+        let family = out.get_or_create("mysql_perf_schema_events_statements_latency", help, Kind::Summary);
         family.metrics.push(Metric { labels, timestamp: None, points });
     }
 }
@@ -502,7 +511,7 @@ pub fn lock_queries(_: &Arguments, _: &Server) -> Vec<String> {
 
 pub fn locks(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
-        for (column, of, operation) in LOCKS {
+        for (column, level, operation) in LOCKS {
             let labels = [
                 ("schema", row.get("OBJECT_SCHEMA")),
                 ("name", row.get("OBJECT_NAME")),
@@ -510,7 +519,7 @@ pub fn locks(_: &Arguments, rows: &Rows, out: &mut Families) {
             ];
             // Some servers lack some of these columns.
             let number = |start| row.number(&format!("{start}{column}")).unwrap_or_default();
-            let name = format!("perf_schema_{of}_lock_waits");
+            let name = format!("perf_schema_{level}_lock_waits");
             add(out, &format!("{name}_total"), Kind::Counter, &labels, number("COUNT_"));
             add(out, &format!("{name}_seconds_total"), Kind::Counter, &labels, number("SUM_TIMER_") / PICO);
         }
@@ -522,7 +531,7 @@ pub fn group_members(_: &Arguments, rows: &Rows, out: &mut Families) {
     let family = out.gauge("mysql_perf_schema_replication_group_member_info", help);
     for row in rows.iter() {
         let labels = row.cells().map(|(name, text)| (name.to_lowercase().into(), text.to_owned())).collect();
-        family.metrics.push(Metric { labels, timestamp: None, points: Points::One(1.0) });
+        family.metrics.push(Metric { labels, timestamp: None, points: Points::Single(1.0) });
     }
 }
 
@@ -546,9 +555,9 @@ pub fn worker_queries(_: &Arguments, _: &Server) -> Vec<String> {
 
 pub fn workers(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
-        let labels = [("channel_name", row.at(0)), ("member_id", row.at(1))];
-        for (at, name) in TRANSACTIONS.iter().enumerate() {
-            let seconds = time(row.at(at + 2)).unwrap_or_default();
+        let labels = [("channel_name", row.cell(0)), ("member_id", row.cell(1))];
+        for (index, name) in TRANSACTIONS.iter().enumerate() {
+            let seconds = time(row.cell(index + 2)).unwrap_or_default();
             add(out, &format!("perf_schema_{name}_seconds"), Kind::Gauge, &labels, seconds);
         }
     }

@@ -38,8 +38,8 @@ fn invalid_source_error_does_not_leak_password() {
 
 #[test]
 fn selects_collectors_like_alloy() {
-    let names = |more: &str| {
-        let exporter = exporter(&format!("data_source_name = \"root@/\"\n{more}")).unwrap();
+    let names = |extra: &str| {
+        let exporter = exporter(&format!("data_source_name = \"root@/\"\n{extra}")).unwrap();
         exporter.collectors.iter().map(|collector| collector.name).collect::<Vec<_>>()
     };
     assert_eq!(names("").len(), 6);
@@ -47,7 +47,7 @@ fn selects_collectors_like_alloy() {
         names("set_collectors = [\"mysql.user\"]\nenable_collectors = [\"heartbeat\"]"),
         ["heartbeat", "mysql.user"]
     );
-    let trouble =
-        exporter("data_source_name = \"root@/\"\nenable_collectors = [\"perf\"]").unwrap().trouble();
-    assert_eq!(trouble.as_deref(), Some("ignoring unknown collectors: perf"));
+    let warning =
+        exporter("data_source_name = \"root@/\"\nenable_collectors = [\"perf\"]").unwrap().degradation();
+    assert_eq!(warning.as_deref(), Some("ignoring unknown collectors: perf"));
 }

@@ -3,7 +3,7 @@
 use syntax::{Block, Secret};
 
 use super::collectors::{COLLECTORS, Collector};
-use super::source::Source;
+use super::source::DataSource;
 
 /// Exposes the metrics of one or more PostgreSQL servers, version 10 or later, as a scrape target. The
 /// database user needs the role `pg_monitor`.
@@ -83,23 +83,23 @@ impl Arguments {
                 names.join(", ")
             ));
         }
-        self.data_source_names.iter().try_for_each(|source| Source::parse(source.expose()).map(drop))
+        self.data_source_names.iter().try_for_each(|source| DataSource::parse(source.expose()).map(drop))
     }
 
-    pub(super) fn sources(&self) -> Result<Vec<Source>, String> {
+    pub(super) fn sources(&self) -> Result<Vec<DataSource>, String> {
         const VARIABLE: &str = "POSTGRES_EXPORTER_DATA_SOURCE_NAME";
         if !self.data_source_names.is_empty() {
-            return self.data_source_names.iter().map(|source| Source::parse(source.expose())).collect();
+            return self.data_source_names.iter().map(|source| DataSource::parse(source.expose())).collect();
         }
         match std::env::var(VARIABLE) {
-            Ok(sources) => sources.split(',').map(Source::parse).collect(),
+            Ok(sources) => sources.split(',').map(DataSource::parse).collect(),
             Err(_) => Err(format!("set data_source_names or the {VARIABLE} environment variable")),
         }
     }
 
-    pub(super) fn wants(&self, collector: &Collector) -> bool {
+    pub(super) fn is_enabled(&self, collector: &Collector) -> bool {
         match &self.enabled_collectors[..] {
-            [] => collector.is_usual,
+            [] => collector.is_default,
             names => names.iter().any(|name| name == collector.name),
         }
     }

@@ -5,37 +5,37 @@ use component::exporter::{Families, Kind, Metric};
 use super::Arguments;
 use super::connection::Connection;
 use super::custom::histogram;
-use crate::table::{Rows, Table, Value, counter, gauge};
+use crate::table::{MetricColumn, Rows, Table, counter, gauge};
 
 /// The definition of a collector.
 pub struct Collector {
     pub name: &'static str,
-    pub is_usual: bool,
+    pub is_default: bool,
     /// The first server version that supports the collector, in the form 150020 for 15.20.
-    since: u32,
+    min_version: u32,
     query: fn(&Arguments, u32) -> String,
-    show: Show,
+    convert: Converter,
 }
 
-enum Show {
+enum Converter {
     Table(Table),
-    Own(fn(&Rows, &mut Families)),
+    Custom(fn(&Rows, &mut Families)),
 }
 
 impl Collector {
     pub async fn run(
         &self,
-        given: &Arguments,
+        arguments: &Arguments,
         connection: &mut Connection,
         out: &mut Families,
     ) -> Result<(), String> {
-        if connection.version < self.since {
+        if connection.version < self.min_version {
             return Ok(());
         }
-        let rows = connection.ask(&(self.query)(given, connection.version)).await?;
-        match &self.show {
-            Show::Table(table) => table.show(&format!("pg_{}", self.name), &rows, out),
-            Show::Own(show) => show(&rows, out),
+        let rows = connection.query(&(self.query)(arguments, connection.version)).await?;
+        match &self.convert {
+            Converter::Table(table) => table.add_metrics(&format!("pg_{}", self.name), &rows, out),
+            Converter::Custom(convert) => convert(&rows, out),
         }
         Ok(())
     }
@@ -45,10 +45,10 @@ macro_rules! table {
     ($name:expr, $is_usual:expr, $since:expr, $query:expr, [$($label:expr),*], [$($value:expr),* $(,)?]) => {
         Collector {
             name: $name,
-            is_usual: $is_usual,
-            since: $since,
+            is_default: $is_usual,
+            min_version: $since,
             query: |_, _| $query.to_owned(),
-            show: Show::Table(Table { labels: &[$($label),*], values: const { &[$($value),*] as &[Value] } }),
+            show: Converter::Table(Table { labels: &[$($label),*], values: const { &[$($value),*] as &[MetricColumn] } }),
         }
     };
 }
@@ -56,10 +56,10 @@ macro_rules! table {
 pub const COLLECTORS: &[Collector] = &[
     Collector {
         name: "database",
-        is_usual: true,
-        since: 0,
-        query: |given, _| {
-            let excluded = names(&given.autodiscovery.database_denylist);
+        is_default: true,
+        min_version: 0,
+        query: |arguments, _| {
+            let excluded = names(&arguments.autodiscovery.database_denylist);
             // Reading the size of a database requires the CONNECT privilege.
             format!(
                 "SELECT datname, datconnlimit, \
@@ -67,7 +67,7 @@ pub const COLLECTORS: &[Collector] = &[
                  FROM pg_database WHERE datname NOT IN ({excluded})"
             )
         },
-        show: Show::Table(Table {
+        convert: Converter::Table(Table {
             labels: &["datname"],
             values: &[gauge("connection_limit"), gauge("size_bytes")],
         }),
@@ -95,18 +95,18 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     Collector {
         name: "replication_slot",
-        is_usual: true,
-        since: 0,
+        is_default: true,
+        min_version: 0,
         query: |_, version| {
-            let more = if version >= 130_000 { "safe_wal_size, wal_status" } else { "NULL, NULL" };
+            let extra_columns = if version >= 130_000 { "safe_wal_size, wal_status" } else { "NULL, NULL" };
             format!(
                 "SELECT slot_name, slot_type, (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn() \
                  ELSE pg_current_wal_lsn() END) - '0/0', \
-                 CASE WHEN active THEN COALESCE(confirmed_flush_lsn, '0/0') - '0/0' END, active, {more} \
+                 CASE WHEN active THEN COALESCE(confirmed_flush_lsn, '0/0') - '0/0' END, active, {extra_columns} \
                  FROM pg_replication_slots"
             )
         },
-        show: Show::Own(slots),
+        convert: Converter::Custom(slots),
     },
     table!(
         "roles",
@@ -118,8 +118,8 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     Collector {
         name: "stat_bgwriter",
-        is_usual: true,
-        since: 0,
+        is_default: true,
+        min_version: 0,
         // PostgreSQL 17 removed the first seven columns; the checkpoint data is now in pg_stat_checkpointer.
         query: |_, version| {
             let rest = "buffers_clean, maxwritten_clean, buffers_alloc, COALESCE(FLOOR(EXTRACT(EPOCH FROM stats_reset)), 0)";
@@ -128,7 +128,7 @@ pub const COLLECTORS: &[Collector] = &[
             let moved = if version >= 170_000 { "NULL, NULL, NULL, NULL, NULL, NULL, NULL" } else { moved };
             format!("SELECT {moved}, {rest} FROM pg_stat_bgwriter")
         },
-        show: Show::Table(Table {
+        convert: Converter::Table(Table {
             labels: &[],
             values: &[
                 counter("checkpoints_timed_total"),
@@ -147,8 +147,8 @@ pub const COLLECTORS: &[Collector] = &[
     },
     Collector {
         name: "stat_database",
-        is_usual: true,
-        since: 0,
+        is_default: true,
+        min_version: 0,
         query: |_, version| {
             let active = if version >= 140_000 { "active_time" } else { "NULL" };
             format!(
@@ -158,7 +158,7 @@ pub const COLLECTORS: &[Collector] = &[
                  FROM pg_stat_database WHERE datname IS NOT NULL"
             )
         },
-        show: Show::Table(Table {
+        convert: Converter::Table(Table {
             labels: &["datid", "datname"],
             values: &[
                 gauge("numbackends"),
@@ -178,14 +178,14 @@ pub const COLLECTORS: &[Collector] = &[
                 counter("blk_read_time"),
                 counter("blk_write_time"),
                 counter("stats_reset"),
-                counter("active_time_seconds_total").per(1000.0),
+                counter("active_time_seconds_total").divided_by(1000.0),
             ],
         }),
     },
     Collector {
         name: "stat_progress_vacuum",
-        is_usual: true,
-        since: 0,
+        is_default: true,
+        min_version: 0,
         query: |_, version| {
             let dead = if version >= 170_000 {
                 "max_dead_tuple_bytes, num_dead_item_ids"
@@ -197,7 +197,7 @@ pub const COLLECTORS: &[Collector] = &[
                  index_vacuum_count, {dead} FROM pg_stat_progress_vacuum"
             )
         },
-        show: Show::Own(vacuums),
+        convert: Converter::Custom(vacuums),
     },
     table!(
         "stat_user_tables",
@@ -287,20 +287,20 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     Collector {
         name: "long_running_transactions",
-        is_usual: false,
-        since: 0,
+        is_default: false,
+        min_version: 0,
         query: |_, _| {
             "SELECT COUNT(*), COALESCE(MAX(EXTRACT(EPOCH FROM clock_timestamp() - xact_start)), 0) \
              FROM pg_stat_activity WHERE state IS DISTINCT FROM 'idle' AND query NOT LIKE 'autovacuum:%' \
              AND xact_start IS NOT NULL AND pid != pg_backend_pid()"
                 .to_owned()
         },
-        show: Show::Own(|rows, out| {
+        convert: Converter::Custom(|rows, out| {
             const TABLE: Table = Table {
                 labels: &[],
                 values: &[gauge("transactions"), gauge("transactions_oldest_timestamp_seconds")],
             };
-            TABLE.show("pg_long_running", rows, out);
+            TABLE.add_metrics("pg_long_running", rows, out);
         }),
     },
     table!(
@@ -313,8 +313,8 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     Collector {
         name: "process_idle",
-        is_usual: false,
-        since: 0,
+        is_default: false,
+        min_version: 0,
         query: |_, _| {
             "SELECT state, application_name, ARRAY_AGG(le ORDER BY le) AS seconds, \
              ARRAY_AGG(bucket ORDER BY le) AS seconds_bucket, MAX(sum) AS seconds_sum, MAX(count) AS seconds_count \
@@ -325,7 +325,7 @@ pub const COLLECTORS: &[Collector] = &[
              CROSS JOIN UNNEST(ARRAY[1, 2, 5, 15, 30, 60, 90, 120, 300]) AS le GROUP BY 1, 2, 3) b GROUP BY 1, 2"
                 .to_owned()
         },
-        show: Show::Own(idle),
+        convert: Converter::Custom(idle),
     },
     table!(
         "stat_activity_autovacuum",
@@ -357,10 +357,10 @@ pub const COLLECTORS: &[Collector] = &[
     ),
     Collector {
         name: "stat_statements",
-        is_usual: false,
-        since: 0,
+        is_default: false,
+        min_version: 0,
         query: statements_query,
-        show: Show::Own(statements),
+        convert: Converter::Custom(statements),
     },
     table!(
         "stat_wal_receiver",
@@ -411,11 +411,11 @@ fn slots(rows: &Rows, out: &mut Families) {
             gauge("safe_wal_size_bytes"),
         ],
     };
-    TABLE.show("pg_replication_slot", rows, out);
-    for row in rows.iter().filter(|row| !row.at(6).is_empty()) {
-        let labels = [("slot_name", row.at(0)), ("slot_type", row.at(1)), ("wal_status", row.at(6))];
+    TABLE.add_metrics("pg_replication_slot", rows, out);
+    for row in rows.iter().filter(|row| !row.cell(6).is_empty()) {
+        let labels = [("slot_name", row.cell(0)), ("slot_type", row.cell(1)), ("wal_status", row.cell(6))];
         let help = "Availability of the WAL files that a replication slot requires.";
-        out.more("pg_replication_slot_wal_status", help, Kind::Gauge).add(&labels, 1.0);
+        out.get_or_create("pg_replication_slot_wal_status", help, Kind::Gauge).add(&labels, 1.0);
     }
 }
 
@@ -439,15 +439,19 @@ fn vacuums(rows: &Rows, out: &mut Families) {
     ];
     let mut add = |name: &str, labels: &[(&'static str, &str)], value: f64| {
         let help = format!("{} of a running vacuum.", name.replace('_', " "));
-        out.more(format!("pg_stat_progress_vacuum_{name}"), help, Kind::Gauge).add(labels, value);
+        out.get_or_create(format!("pg_stat_progress_vacuum_{name}"), help, Kind::Gauge).add(labels, value);
     };
     for row in rows.iter() {
-        let labels = [("datname", row.at(0)), ("relname", row.at(1))];
+        let labels = [("datname", row.cell(0)), ("relname", row.cell(1))];
         for phase in PHASES {
-            add("phase", &[labels[0], labels[1], ("phase", phase)], f64::from(u8::from(phase == row.at(2))));
+            add(
+                "phase",
+                &[labels[0], labels[1], ("phase", phase)],
+                f64::from(u8::from(phase == row.cell(2))),
+            );
         }
-        for (at, name) in NAMES.iter().enumerate() {
-            add(name, &labels, row.at(at + 3).parse().unwrap_or_default());
+        for (index, name) in NAMES.iter().enumerate() {
+            add(name, &labels, row.cell(index + 3).parse().unwrap_or_default());
         }
     }
 }
@@ -457,19 +461,22 @@ fn idle(rows: &Rows, out: &mut Families) {
         let Some(points) = histogram("seconds", row) else { continue };
         let labels =
             ["state", "application_name"].map(|name| (name.into(), row.get(name).to_owned())).to_vec();
-        let family =
-            out.more("pg_process_idle_seconds", "Idle time of sessions in seconds.", Kind::Histogram);
+        let family = out.get_or_create(
+            "pg_process_idle_seconds",
+            "Idle time of sessions in seconds.",
+            Kind::Histogram,
+        );
         family.metrics.push(Metric { labels, timestamp: None, points });
     }
 }
 
 /// Builds the `pg_stat_statements` query. Older versions use different column names.
-fn statements_query(given: &Arguments, version: u32) -> String {
-    let given = &given.stat_statements;
+fn statements_query(arguments: &Arguments, version: u32) -> String {
+    let arguments = &arguments.stat_statements;
     let time = if version >= 130_000 { "total_exec_time" } else { "total_time" };
     let blocks = if version >= 170_000 { "shared_blk" } else { "blk" };
-    let text = if given.include_query {
-        format!("LEFT(s.query, {})", given.query_length)
+    let text = if arguments.include_query {
+        format!("LEFT(s.query, {})", arguments.query_length)
     } else {
         "NULL".to_owned()
     };
@@ -479,9 +486,9 @@ fn statements_query(given: &Arguments, version: u32) -> String {
          FROM pg_stat_statements s JOIN pg_database d ON d.oid = s.dbid \
          WHERE s.{time} > (SELECT PERCENTILE_CONT(0.1) WITHIN GROUP (ORDER BY {time}) FROM pg_stat_statements) \
          AND d.datname NOT IN ({}) AND pg_get_userbyid(s.userid) NOT IN ({}) ORDER BY s.{time} DESC LIMIT {}",
-        names(&given.exclude_databases),
-        names(&given.exclude_users),
-        given.limit
+        names(&arguments.exclude_databases),
+        names(&arguments.exclude_users),
+        arguments.limit
     )
 }
 
@@ -496,13 +503,13 @@ fn statements(rows: &Rows, out: &mut Families) {
             counter("block_write_seconds_total"),
         ],
     };
-    TABLE.show("pg_stat_statements", rows, out);
+    TABLE.add_metrics("pg_stat_statements", rows, out);
     let mut seen = std::collections::HashSet::new();
-    for row in rows.iter().filter(|row| !row.at(8).is_empty()) {
-        if seen.insert(row.at(2)) {
-            let labels = [("queryid", row.at(2)), ("query", row.at(8))];
+    for row in rows.iter().filter(|row| !row.cell(8).is_empty()) {
+        if seen.insert(row.cell(2)) {
+            let labels = [("queryid", row.cell(2)), ("query", row.cell(8))];
             let help = "Text of a statement. The value is always 1.";
-            out.more("pg_stat_statements_query_id", help, Kind::Counter).add(&labels, 1.0);
+            out.get_or_create("pg_stat_statements_query_id", help, Kind::Counter).add(&labels, 1.0);
         }
     }
 }

@@ -12,11 +12,11 @@ use tokio::time::Instant;
 use tokio_postgres::config::SslMode as DriversMode;
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
-use super::source::{Source, SslMode};
+use super::source::{DataSource, SslMode};
 use crate::table::Rows;
 
 /// The connection timeout if the data source does not set `connect_timeout`.
-const PATIENCE: Duration = Duration::from_secs(10);
+const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The SSLRequest message (<https://www.postgresql.org/docs/current/protocol-message-formats.html>).
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 
@@ -26,9 +26,9 @@ pub struct Connection {
     pub version: u32,
     driver: JoinHandle<()>,
     /// The source and dialer, for opening the separate connection that cancels a query.
-    way: (Source, Arc<Dialer>),
+    cancel_route: (DataSource, Arc<Dialer>),
     /// The deadline for all queries of this session.
-    until: Instant,
+    query_deadline: Instant,
 }
 
 impl Drop for Connection {
@@ -38,47 +38,59 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    pub async fn open(source: &Source, dialer: &Arc<Dialer>, until: Instant) -> Result<Self, String> {
-        let source = &source.completed();
+    pub async fn open(
+        source: &DataSource,
+        dialer: &Arc<Dialer>,
+        query_deadline: Instant,
+    ) -> Result<Self, String> {
+        let source = &source.with_env_defaults();
         let limit = source.get("connect_timeout").and_then(|seconds| seconds.parse().ok());
-        let limit = limit.filter(|seconds| *seconds > 0).map_or(PATIENCE, Duration::from_secs);
+        let limit = limit.filter(|seconds| *seconds > 0).map_or(DEFAULT_CONNECT_TIMEOUT, Duration::from_secs);
         let deadline = Instant::now() + limit;
         let wire = wire(source, dialer, deadline).await?;
         let (client, connection) = tokio::time::timeout_at(deadline, config(source).connect_raw(wire, NoTls))
             .await
-            .map_err(|_| format!("{}: failed to open a session within {limit:?}", source.place()))?
-            .map_err(|error| told(&error))?;
+            .map_err(|_| format!("{}: failed to open a session within {limit:?}", source.address()))?
+            .map_err(|error| format_error(&error))?;
         let driver = tokio::spawn(async move {
             // A connection error surfaces in the pending query.
             let _ = connection.await;
         });
-        let mut session = Self { client, version: 0, driver, way: (source.clone(), dialer.clone()), until };
-        let version = session.ask("SHOW server_version_num").await?;
+        let mut session = Self {
+            client,
+            version: 0,
+            driver,
+            cancel_route: (source.clone(), dialer.clone()),
+            query_deadline,
+        };
+        let version = session.query("SHOW server_version_num").await?;
         session.version = version.first().and_then(|number| number.parse().ok()).unwrap_or_default();
         Ok(session)
     }
 
     /// Runs a query. It may use three quarters of the remaining time, so that later queries can still run.
-    pub async fn ask(&mut self, query: &str) -> Result<Rows, String> {
-        let limit = self.until.saturating_duration_since(Instant::now()) * 3 / 4;
-        let mut answer = pin!(self.client.simple_query(query));
-        let answer = match tokio::time::timeout(limit, &mut answer).await {
-            Ok(answer) => answer.map_err(|error| told(&error))?,
+    pub async fn query(&mut self, query: &str) -> Result<Rows, String> {
+        let limit = self.query_deadline.saturating_duration_since(Instant::now()) * 3 / 4;
+        let mut response = pin!(self.client.simple_query(query));
+        let response = match tokio::time::timeout(limit, &mut response).await {
+            Ok(response) => response.map_err(|error| format_error(&error))?,
             Err(_) => {
                 self.cancel();
-                let late = |_| "the query timed out; check for locks, or increase scrape_timeout".to_owned();
-                answer.await.map_err(late)?
+                let timed_out =
+                    |_| "the query timed out; check for locks, or increase scrape_timeout".to_owned();
+                response.await.map_err(timed_out)?
             }
         };
         let mut rows = Rows::default();
-        for message in answer {
+        for message in response {
             match message {
                 SimpleQueryMessage::RowDescription(columns) => {
                     rows.columns = columns.iter().map(|column| column.name().to_owned()).collect();
                 }
                 SimpleQueryMessage::Row(row) => {
                     // Shared catalogs may hold text in another database's encoding, on which `get` panics.
-                    let cell = |at: usize| row.try_get(at).unwrap_or(Some("\u{fffd}")).map(str::to_owned);
+                    let cell =
+                        |index: usize| row.try_get(index).unwrap_or(Some("\u{fffd}")).map(str::to_owned);
                     rows.rows.push((0..row.len()).map(cell).collect());
                 }
                 _ => {}
@@ -90,10 +102,10 @@ impl Connection {
     /// Cancels the running query. A backend that waits for a lock does not notice a closed connection, so
     /// each scrape would otherwise leak one until the server reaches its connection limit.
     fn cancel(&self) {
-        let (token, (source, dialer)) = (self.client.cancel_token(), self.way.clone());
+        let (token, (source, dialer)) = (self.client.cancel_token(), self.cancel_route.clone());
         tokio::spawn(async move {
             // Errors are ignored: if the cancellation fails too, the scrape reports a timeout.
-            if let Ok(wire) = wire(&source, &dialer, Instant::now() + PATIENCE).await {
+            if let Ok(wire) = wire(&source, &dialer, Instant::now() + DEFAULT_CONNECT_TIMEOUT).await {
                 let _ = token.cancel_query_raw(wire, NoTls).await;
             }
         });
@@ -101,16 +113,16 @@ impl Connection {
 }
 
 /// Formats an error, using the server's message and code if there is one.
-fn told(error: &tokio_postgres::Error) -> String {
+fn format_error(error: &tokio_postgres::Error) -> String {
     error
         .as_db_error()
         .map_or_else(|| error.to_string(), |error| format!("{} ({})", error.message(), error.code().code()))
 }
 
-fn config(source: &Source) -> Config {
+fn config(source: &DataSource) -> Config {
     let mut config = Config::new();
-    let own = std::env::var("USER").unwrap_or_else(|_| "postgres".to_owned());
-    config.user(source.get("user").unwrap_or(&own)).ssl_mode(DriversMode::Disable);
+    let default_user = std::env::var("USER").unwrap_or_else(|_| "postgres".to_owned());
+    config.user(source.get("user").unwrap_or(&default_user)).ssl_mode(DriversMode::Disable);
     config.application_name(source.get("application_name").unwrap_or("collector"));
     if let Some(password) = source.get("password") {
         config.password(password);
@@ -127,7 +139,7 @@ fn config(source: &Source) -> Config {
     config
 }
 
-async fn wire(source: &Source, dialer: &Dialer, deadline: Instant) -> Result<Wire, String> {
+async fn wire(source: &DataSource, dialer: &Dialer, deadline: Instant) -> Result<Wire, String> {
     let (host, port) = (source.host(), source.port());
     if host.starts_with('/') {
         let socket = PathBuf::from(host).join(format!(".s.PGSQL.{port}"));
@@ -138,17 +150,18 @@ async fn wire(source: &Source, dialer: &Dialer, deadline: Instant) -> Result<Wir
     if mode == SslMode::Never {
         return Ok(wire);
     }
-    let asked = async {
+    let ssl_response = async {
         wire.write_all(&TLS_REQUEST).await?;
         wire.read_u8().await
     };
-    let asked = tokio::time::timeout_at(deadline, asked).await.map_err(|_| "timed out".to_owned())?;
-    match asked.map_err(|error| error.to_string())? {
+    let ssl_response =
+        tokio::time::timeout_at(deadline, ssl_response).await.map_err(|_| "timed out".to_owned())?;
+    match ssl_response.map_err(|error| error.to_string())? {
         b'S' => {
-            let secured = dialer.secure(wire, host, &[], deadline).await;
+            let secured = dialer.start_tls(wire, host, &[], deadline).await;
             secured.map(|(wire, _)| wire).map_err(|error| error.to_string())
         }
-        _ if mode == SslMode::Offered => Ok(wire),
+        _ if mode == SslMode::Preferred => Ok(wire),
         _ => Err(format!(
             "{host}:{port} does not support TLS; add sslmode=disable to the data source to connect \
              without it"

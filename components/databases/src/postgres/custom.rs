@@ -18,7 +18,7 @@ use serde::Deserialize;
 
 use super::connection::Connection;
 use super::server::merge;
-use super::source::Source;
+use super::source::DataSource;
 use crate::table::{Row, Rows, number};
 
 /// A query and the usage of its columns.
@@ -30,7 +30,7 @@ struct Query {
     /// Whether the query runs only in the data source's own database.
     #[serde(default)]
     master: bool,
-    /// How long the result is cached.
+    /// ResolverKind long the result is cached.
     #[serde(default)]
     cache_seconds: u64,
 }
@@ -43,16 +43,16 @@ struct Column {
 }
 
 /// The file of custom queries and their cached results.
-pub struct Queries {
+pub struct CustomQueries {
     path: PathBuf,
     /// Cached results, keyed by query name and by server and database.
-    kept: Mutex<BTreeMap<(String, String), (Instant, Families)>>,
+    cache: Mutex<BTreeMap<(String, String), (Instant, Families)>>,
 }
 
 /// The queries currently in the file, by name.
-pub struct Loaded(BTreeMap<String, Query>);
+pub struct LoadedQueries(BTreeMap<String, Query>);
 
-impl Loaded {
+impl LoadedQueries {
     /// Returns whether a custom query has this name. It then replaces the built-in query, to avoid
     /// duplicates.
     pub fn has(&self, name: &str) -> bool {
@@ -60,13 +60,13 @@ impl Loaded {
     }
 }
 
-impl Queries {
+impl CustomQueries {
     pub fn new(path: &String) -> Self {
-        Self { path: path.into(), kept: Mutex::default() }
+        Self { path: path.into(), cache: Mutex::default() }
     }
 
     /// Reads and parses the file. On failure, reports the error and returns `None`.
-    pub async fn load(&self, out: &mut Families) -> Option<Loaded> {
+    pub async fn load(&self, out: &mut Families) -> Option<LoadedQueries> {
         let read = tokio::fs::read_to_string(&self.path).await.map_err(|error| error.to_string());
         let parsed = read.and_then(|text| {
             let text = text.trim_start_matches('\u{feff}');
@@ -75,62 +75,64 @@ impl Queries {
         let failed = f64::from(u8::from(parsed.is_err()));
         let name = self.path.display().to_string();
         let help = "Whether the custom queries file failed to load.";
-        let family = out.more("pg_exporter_user_queries_load_error", help, Kind::Gauge);
+        let family = out.get_or_create("pg_exporter_user_queries_load_error", help, Kind::Gauge);
         if family.metrics.is_empty() {
             family.add(&[("filename", &name)], failed);
         }
-        let told =
-            |error: &String| out.trouble(format!("failed to load custom queries from {name}: {error}"));
-        parsed.inspect_err(told).ok().map(Loaded)
+        let report =
+            |error: &String| out.report_error(format!("failed to load custom queries from {name}: {error}"));
+        parsed.inspect_err(report).ok().map(LoadedQueries)
     }
 
     /// Runs the queries and returns whether all of them succeeded.
-    pub async fn show(
+    pub async fn run(
         &self,
-        queries: &Loaded,
-        source: &Source,
+        queries: &LoadedQueries,
+        source: &DataSource,
         is_master: bool,
         connection: &mut Connection,
         out: &mut Families,
     ) -> bool {
-        let (server, database) = (source.place(), source.get("dbname").unwrap_or_default());
-        let mut is_whole = true;
+        let (server, database) = (source.address(), source.get("dbname").unwrap_or_default());
+        let mut is_complete = true;
         for (name, query) in queries.0.iter().filter(|(_, query)| is_master || !query.master) {
-            match self.answer(name, query, format!("{server}/{database}"), connection).await {
+            match self.run_cached(name, query, format!("{server}/{database}"), connection).await {
                 Ok(families) => merge(families, &server, out),
                 Err(error) => {
-                    is_whole = false;
-                    out.trouble(format!("{server}: query {name} failed: {error}"));
+                    is_complete = false;
+                    out.report_error(format!("{server}: query {name} failed: {error}"));
                 }
             }
         }
-        is_whole
+        is_complete
     }
 
-    async fn answer(
+    async fn run_cached(
         &self,
         name: &str,
         query: &Query,
-        place: String,
+        database_key: String,
         connection: &mut Connection,
     ) -> Result<Families, String> {
-        let key = (name.to_owned(), place);
-        let lasts = Duration::from_secs(query.cache_seconds);
-        if let Some((at, families)) = self.kept.lock().get(&key).filter(|(at, _)| at.elapsed() < lasts) {
-            let _ = at;
+        let key = (name.to_owned(), database_key);
+        let ttl = Duration::from_secs(query.cache_seconds);
+        if let Some((cached_at, families)) =
+            self.cache.lock().get(&key).filter(|(cached_at, _)| cached_at.elapsed() < ttl)
+        {
+            let _ = cached_at;
             return Ok(families.clone());
         }
         let mut families = Families::default();
-        query.show(name, &connection.ask(&query.query).await?, &mut families);
+        query.convert(name, &connection.query(&query.query).await?, &mut families);
         if query.cache_seconds > 0 {
-            self.kept.lock().insert(key, (Instant::now(), families.clone()));
+            self.cache.lock().insert(key, (Instant::now(), families.clone()));
         }
         Ok(families)
     }
 }
 
 impl Query {
-    fn show(&self, prefix: &str, rows: &Rows, out: &mut Families) {
+    fn convert(&self, prefix: &str, rows: &Rows, out: &mut Families) {
         let columns: BTreeMap<&str, &Column> =
             self.metrics.iter().flatten().map(|(name, column)| (&**name, column)).collect();
         let usage = |name: &str| columns.get(name).map_or("", |column| &*column.usage);
@@ -145,7 +147,7 @@ impl Query {
                     "GAUGE" | "DURATION" | "MAPPEDMETRIC" => Kind::Gauge,
                     "HISTOGRAM" => Kind::Histogram,
                     // The `_bucket`, `_sum` and `_count` columns belong to a histogram.
-                    _ if is_part(name, &usage) => continue,
+                    _ if is_histogram_column(name, &usage) => continue,
                     _ => Kind::Untyped,
                 };
                 let is_duration = usage(name) == "DURATION";
@@ -153,23 +155,23 @@ impl Query {
                     Kind::Histogram => histogram(name, row),
                     _ if is_duration => {
                         let time = || Some(syntax::parse_duration(text).ok()?.as_secs_f64() * 1000.0);
-                        number(text).or_else(time).map(Points::One)
+                        number(text).or_else(time).map(Points::Single)
                     }
                     // NULL is exposed as NaN.
-                    _ if text.is_empty() => Some(Points::One(f64::NAN)),
-                    _ => number(text).map(Points::One),
+                    _ if text.is_empty() => Some(Points::Single(f64::NAN)),
+                    _ => number(text).map(Points::Single),
                 };
                 let Some(points) = points else { continue };
                 let help = columns.get(name).map_or_else(String::new, |column| column.description.clone());
                 let unit = if is_duration { "_milliseconds" } else { "" };
-                let family = out.more(format!("{prefix}_{name}{unit}"), help, kind);
+                let family = out.get_or_create(format!("{prefix}_{name}{unit}"), help, kind);
                 family.metrics.push(Metric { labels: labels.clone(), timestamp: None, points });
             }
         }
     }
 }
 
-fn is_part<'a>(name: &str, usage: &impl Fn(&str) -> &'a str) -> bool {
+fn is_histogram_column<'a>(name: &str, usage: &impl Fn(&str) -> &'a str) -> bool {
     ["_bucket", "_sum", "_count"]
         .iter()
         .any(|end| name.strip_suffix(end).is_some_and(|name| usage(name) == "HISTOGRAM"))
@@ -182,7 +184,7 @@ pub fn histogram(name: &str, row: Row<'_>) -> Option<Points> {
         |text: &str| text.trim_matches(['{', '}']).split(',').filter_map(|part| part.parse().ok()).collect();
     let (bounds, counts): (Vec<f64>, Vec<f64>) =
         (list(row.get(name)), list(row.get(&format!("{name}_bucket"))));
-    Some(Points::Many {
+    Some(Points::Distribution {
         parts: bounds.into_iter().zip(counts).collect(),
         sum: row.number(&format!("{name}_sum"))?,
         count: row.number(&format!("{name}_count"))?,
@@ -191,7 +193,7 @@ pub fn histogram(name: &str, row: Row<'_>) -> Option<Points> {
 
 /// Removes series that several databases returned with identical labels, because duplicates are invalid in a
 /// scrape.
-pub fn only_once(out: &mut Families) {
+pub fn remove_duplicates(out: &mut Families) {
     let mut repeated = Vec::new();
     for family in &mut out.0 {
         let (mut seen, before) = (HashSet::new(), family.metrics.len());
@@ -201,7 +203,7 @@ pub fn only_once(out: &mut Families) {
         }
     }
     if !repeated.is_empty() {
-        out.trouble(format!(
+        out.report_error(format!(
             "{}: several databases returned the same series, and only the first is exposed; add master: \
              true to the query, or add current_database() as a label",
             repeated.join(", ")
@@ -227,7 +229,7 @@ mod tests {
         let columns =
             ["state", "n", "t", "t_bucket", "t_sum", "t_count", "d", "other"].map(str::to_owned).to_vec();
         let mut out = Families::default();
-        query.show("shop", &Rows { columns, rows: vec![cells.to_vec()] }, &mut out);
+        query.convert("shop", &Rows { columns, rows: vec![cells.to_vec()] }, &mut out);
         let text = text(&out.0);
         for line in [
             "# HELP shop_n How many",
@@ -237,7 +239,7 @@ mod tests {
             "shop_d_milliseconds{state=\"open\"} 62000",
             "shop_other{state=\"open\"} 7",
         ] {
-            assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");
+            assert!(text.lines().any(|actual| actual == line), "{line} is not in\n{text}");
         }
     }
 }

@@ -18,33 +18,33 @@ use collectors::{COLLECTORS, Collector};
 use component::exporter::{Exporter, Families, Kind, Scrape, build_info};
 use component::{BuildError, Setup};
 use connection::Connection;
-use custom::Queries;
+use custom::CustomQueries;
 use net::Dialer;
 use parking_lot::Mutex;
-use source::Source;
+use source::DataSource;
 
 /// The `prometheus.exporter.postgres` component.
 pub struct Postgres {
     arguments: Arguments,
     sources: Vec<Connector>,
     collectors: Vec<&'static Collector>,
-    custom: Option<Queries>,
+    custom: Option<CustomQueries>,
     scrapes: Mutex<f64>,
 }
 
 /// A data source and the dialer with its TLS settings.
 struct Connector {
-    source: Source,
+    source: DataSource,
     dialer: Arc<Dialer>,
 }
 
 /// The role and deadline of one data source within a scrape.
 #[derive(Clone, Copy)]
-struct Turn {
+struct SourceContext {
     is_first: bool,
     /// Whether no earlier source has reached this server. Server-wide metrics are collected only once.
-    is_of_new_server: bool,
-    until: tokio::time::Instant,
+    is_new_server: bool,
+    deadline: tokio::time::Instant,
 }
 
 impl Exporter for Postgres {
@@ -52,20 +52,20 @@ impl Exporter for Postgres {
     type Arguments = Arguments;
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        let connector = |source: Source| {
-            let mut dialer = Dialer::new(&source.completed().tls()).map_err(BuildError::new)?;
-            if !source.completed().checks_name() {
-                dialer = dialer.for_any_name();
+        let connector = |source: DataSource| {
+            let mut dialer = Dialer::new(&source.with_env_defaults().tls()).map_err(BuildError::new)?;
+            if !source.with_env_defaults().verifies_hostname() {
+                dialer = dialer.without_name_check();
             }
             Ok::<_, BuildError>(Connector { source, dialer: Arc::new(dialer) })
         };
         let sources = arguments.sources().map_err(BuildError::new)?;
         Ok(Self {
             sources: sources.into_iter().map(connector).collect::<Result<_, _>>()?,
-            collectors: COLLECTORS.iter().filter(|collector| arguments.wants(collector)).collect(),
+            collectors: COLLECTORS.iter().filter(|collector| arguments.is_enabled(collector)).collect(),
             custom: Some(&arguments.custom_queries_config_path)
                 .filter(|path| !path.is_empty())
-                .map(Queries::new),
+                .map(CustomQueries::new),
             arguments: arguments.clone(),
             scrapes: Mutex::default(),
         })
@@ -73,7 +73,7 @@ impl Exporter for Postgres {
 
     fn instance(&self, setup: &Setup) -> String {
         match &self.sources[..] {
-            [one] => one.source.instance(),
+            [only] => only.source.instance(),
             _ => setup.id().to_owned(),
         }
     }
@@ -81,43 +81,52 @@ impl Exporter for Postgres {
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let start = Instant::now();
         let (mut reached, mut has_failed) = (Vec::new(), false);
-        for (at, connector) in self.sources.iter().enumerate() {
+        for (index, connector) in self.sources.iter().enumerate() {
             // Each source gets a share of the remaining time, so that a hanging server does not starve the
             // others. The first gets at least half because it runs the most queries.
-            let (now, left) = (Instant::now(), self.sources.len() - at);
-            let shares = if at == 0 { left.min(2) } else { left };
-            let until = now + scrape.deadline.saturating_duration_since(now) / shares as u32;
-            let place = connector.source.place();
-            let turn =
-                Turn { is_first: at == 0, is_of_new_server: !reached.contains(&place), until: until.into() };
+            let (now, remaining) = (Instant::now(), self.sources.len() - index);
+            let shares = if index == 0 { remaining.min(2) } else { remaining };
+            let deadline = now + scrape.deadline.saturating_duration_since(now) / shares as u32;
+            let address = connector.source.address();
+            let context = SourceContext {
+                is_first: index == 0,
+                is_new_server: !reached.contains(&address),
+                deadline: deadline.into(),
+            };
             let mut is_up = false;
-            let look = tokio::time::timeout_at(turn.until, self.look(connector, turn, &mut is_up, out)).await;
-            match look.unwrap_or_else(|_| Err("timed out".to_owned())) {
-                Ok(is_whole) => has_failed |= !is_whole,
+            let outcome = tokio::time::timeout_at(
+                context.deadline,
+                self.collect_source(connector, context, &mut is_up, out),
+            )
+            .await;
+            match outcome.unwrap_or_else(|_| Err("timed out".to_owned())) {
+                Ok(is_complete) => has_failed |= !is_complete,
                 Err(error) => {
                     has_failed = true;
-                    let what = if is_up { "returned incomplete results" } else { "cannot be queried" };
-                    out.trouble(format!("{place} {what}: {error}"));
+                    let problem = if is_up { "returned incomplete results" } else { "cannot be queried" };
+                    out.report_error(format!("{address} {problem}: {error}"));
                 }
             }
             // A server that accepted the connection counts as up, even if a later query times out.
-            reached.extend(is_up.then_some(place));
+            reached.extend(is_up.then_some(address));
         }
         if self.custom.is_some() {
-            custom::only_once(out);
+            custom::remove_duplicates(out);
         }
         let number = |is_true: bool| f64::from(u8::from(is_true));
-        out.gauge("pg_up", "Whether at least one PostgreSQL server is up.").one(number(!reached.is_empty()));
+        out.gauge("pg_up", "Whether at least one PostgreSQL server is up.")
+            .add_unlabeled(number(!reached.is_empty()));
         let help = "Whether the last scrape had an error.";
-        out.gauge("pg_exporter_last_scrape_error", help).one(number(has_failed));
+        out.gauge("pg_exporter_last_scrape_error", help).add_unlabeled(number(has_failed));
         let help = "Duration of the last scrape in seconds.";
-        out.gauge("pg_exporter_last_scrape_duration_seconds", help).one(start.elapsed().as_secs_f64());
+        out.gauge("pg_exporter_last_scrape_duration_seconds", help)
+            .add_unlabeled(start.elapsed().as_secs_f64());
         let count = {
             let mut scrapes = self.scrapes.lock();
             *scrapes += 1.0;
             *scrapes
         };
-        out.counter("pg_exporter_scrapes_total", "Total number of scrapes.").one(count);
+        out.counter("pg_exporter_scrapes_total", "Total number of scrapes.").add_unlabeled(count);
         build_info("postgres_exporter", out);
         Ok(())
     }
@@ -125,61 +134,62 @@ impl Exporter for Postgres {
 
 impl Postgres {
     /// Collects from one data source. Returns whether all queries succeeded.
-    async fn look(
+    async fn collect_source(
         &self,
         connector: &Connector,
-        turn: Turn,
+        context: SourceContext,
         is_up: &mut bool,
         out: &mut Families,
     ) -> Result<bool, String> {
         let Connector { source, dialer } = connector;
-        let mut connection = Connection::open(source, dialer, turn.until).await?;
+        let mut connection = Connection::open(source, dialer, context.deadline).await?;
         *is_up = true;
         let queries = match &self.custom {
             Some(custom) => custom.load(out).await,
             None => None,
         };
-        let mut is_whole = queries.is_some() || self.custom.is_none();
-        if !self.arguments.disable_default_metrics && turn.is_of_new_server {
+        let mut is_complete = queries.is_some() || self.custom.is_none();
+        if !self.arguments.disable_default_metrics && context.is_new_server {
             let is_custom = |name: &str| queries.as_ref().is_some_and(|queries| queries.has(name));
-            is_whole &= server::show(&self.arguments, &source.place(), is_custom, &mut connection, out).await;
-            if turn.is_first {
+            is_complete &=
+                server::collect(&self.arguments, &source.address(), is_custom, &mut connection, out).await;
+            if context.is_first {
                 self.run_collectors(&mut connection, out).await;
             }
         }
-        let Some((custom, queries)) = self.custom.as_ref().zip(queries) else { return Ok(is_whole) };
-        is_whole &= custom.show(&queries, source, true, &mut connection, out).await;
+        let Some((custom, queries)) = self.custom.as_ref().zip(queries) else { return Ok(is_complete) };
+        is_complete &= custom.run(&queries, source, true, &mut connection, out).await;
         if self.arguments.autodiscovery.enabled {
             for database in self.databases(&mut connection).await? {
                 let source = source.with_database(&database);
                 // Managed services have internal databases that reject connections, so continue after a
                 // failure.
-                is_whole &= match Connection::open(&source, dialer, turn.until).await {
-                    Ok(mut connection) => custom.show(&queries, &source, false, &mut connection, out).await,
+                is_complete &= match Connection::open(&source, dialer, context.deadline).await {
+                    Ok(mut connection) => custom.run(&queries, &source, false, &mut connection, out).await,
                     Err(error) => {
-                        out.trouble(format!("database {database}: {error}"));
+                        out.report_error(format!("database {database}: {error}"));
                         false
                     }
                 };
             }
         }
-        Ok(is_whole)
+        Ok(is_complete)
     }
 
     /// Lists the server's other databases that pass the allowlist and denylist.
     async fn databases(&self, connection: &mut Connection) -> Result<Vec<String>, String> {
         let rows = connection
-            .ask(
+            .query(
                 "SELECT datname FROM pg_database \
                  WHERE datallowconn AND NOT datistemplate AND datname != current_database()",
             )
             .await?;
-        let given = &self.arguments.autodiscovery;
-        let is_wanted = |name: &String| {
-            !given.database_denylist.contains(name)
-                && (given.database_allowlist.is_empty() || given.database_allowlist.contains(name))
+        let arguments = &self.arguments.autodiscovery;
+        let is_selected = |name: &String| {
+            !arguments.database_denylist.contains(name)
+                && (arguments.database_allowlist.is_empty() || arguments.database_allowlist.contains(name))
         };
-        Ok(rows.iter().map(|row| row.at(0).to_owned()).filter(is_wanted).collect())
+        Ok(rows.iter().map(|row| row.cell(0).to_owned()).filter(is_selected).collect())
     }
 
     async fn run_collectors(&self, connection: &mut Connection, out: &mut Families) {
@@ -189,17 +199,18 @@ impl Postgres {
             let result = collector.run(&self.arguments, connection, out).await;
             if let Err(error) = &result {
                 out.0.truncate(before);
-                out.trouble(format!("collector {} failed: {error}", collector.name));
+                out.report_error(format!("collector {} failed: {error}", collector.name));
             }
             runs.push((collector.name, start.elapsed().as_secs_f64(), result.is_ok()));
         }
         for (collector, seconds, success) in runs {
             let labels = [("collector", collector)];
             let help = "Duration of a collector run in seconds.";
-            out.more("pg_scrape_collector_duration_seconds", help, Kind::Gauge).add(&labels, seconds);
+            out.get_or_create("pg_scrape_collector_duration_seconds", help, Kind::Gauge)
+                .add(&labels, seconds);
             let help = "Whether a collector succeeded.";
             let success = f64::from(u8::from(success));
-            out.more("pg_scrape_collector_success", help, Kind::Gauge).add(&labels, success);
+            out.get_or_create("pg_scrape_collector_success", help, Kind::Gauge).add(&labels, success);
         }
     }
 }

@@ -75,49 +75,52 @@ const TABLES: &[(&str, &str, Table)] = &[
 ];
 
 /// Collects the server-wide metrics. Returns whether all queries succeeded.
-pub async fn show(
-    given: &Arguments,
+pub async fn collect(
+    arguments: &Arguments,
     server: &str,
     is_custom: impl Fn(&str) -> bool,
     connection: &mut Connection,
     out: &mut Families,
 ) -> bool {
     let mut all = Families::default();
-    let mut is_whole = true;
+    let mut is_complete = true;
     for (prefix, query, table) in TABLES.iter().filter(|(prefix, ..)| !is_custom(prefix)) {
-        match connection.ask(&query.replace("{position}", POSITION)).await {
-            Ok(rows) => table.show(prefix, &rows, &mut all),
+        match connection.query(&query.replace("{position}", POSITION)).await {
+            Ok(rows) => table.add_metrics(prefix, &rows, &mut all),
             Err(error) => {
-                is_whole = false;
-                out.trouble(format!("{server}: failed to query {prefix}: {error}"));
+                is_complete = false;
+                out.report_error(format!("{server}: failed to query {prefix}: {error}"));
             }
         }
     }
-    if !given.disable_settings_metrics {
+    if !arguments.disable_settings_metrics {
         let query = "SELECT name, setting, unit, vartype FROM pg_settings WHERE vartype IN ('bool', 'integer', 'real')";
-        match connection.ask(query).await {
+        match connection.query(query).await {
             Ok(rows) => settings(&rows, &mut all),
             Err(error) => {
-                is_whole = false;
-                out.trouble(format!("{server}: failed to query settings: {error}"));
+                is_complete = false;
+                out.report_error(format!("{server}: failed to query settings: {error}"));
             }
         }
     }
-    if let Ok(version) = connection.ask("SELECT version()").await {
+    if let Ok(version) = connection.query("SELECT version()").await {
         let number = connection.version;
         let short = format!("{}.{}.0", number / 10_000, number % 10_000);
         let labels = [("version", version.first().unwrap_or_default()), ("short_version", &short)];
         all.untyped("pg_static", "PostgreSQL version information. The value is always 1.").add(&labels, 1.0);
     }
     merge(all, server, out);
-    is_whole
+    is_complete
 }
 
 /// Merges the metrics of one server into `out`, adding the `server` label.
 pub fn merge(all: Families, server: &str, out: &mut Families) {
     for family in all.0 {
-        let into =
-            out.more(family.name, family.help.unwrap_or_default(), family.kind.unwrap_or(Kind::Untyped));
+        let into = out.get_or_create(
+            family.name,
+            family.help.unwrap_or_default(),
+            family.kind.unwrap_or(Kind::Untyped),
+        );
         into.metrics.extend(family.metrics.into_iter().map(|mut metric| {
             metric.labels.push(("server".into(), server.to_owned()));
             metric
@@ -128,24 +131,24 @@ pub fn merge(all: Families, server: &str, out: &mut Families) {
 /// Adds the server's settings, converted to seconds and bytes.
 fn settings(rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
-        let value = if row.at(3) == "bool" {
-            Some(f64::from(u8::from(row.at(1) == "on")))
+        let value = if row.cell(3) == "bool" {
+            Some(f64::from(u8::from(row.cell(1) == "on")))
         } else {
-            row.at(1).parse().ok()
+            row.cell(1).parse().ok()
         };
-        let (Some(value), Some((unit, factor))) = (value, unit(row.at(2))) else { continue };
-        let name = format!("pg_settings_{}{unit}", row.at(0).replace(['.', '-'], "_"));
+        let (Some(value), Some((unit, factor))) = (value, unit(row.cell(2))) else { continue };
+        let name = format!("pg_settings_{}{unit}", row.cell(0).replace(['.', '-'], "_"));
         // -1 means that there is no limit or that another setting applies, so it is not scaled.
         let value = if value == -1.0 { value } else { value * factor };
-        out.gauge(name, format!("Value of the server setting {}.", row.at(0))).one(value);
+        out.gauge(name, format!("Value of the server setting {}.", row.cell(0))).add_unlabeled(value);
     }
 }
 
 /// Returns the metric suffix and conversion factor for a unit, which may have a multiplier, as in `8kB`.
 fn unit(text: &str) -> Option<(&'static str, f64)> {
-    let digits = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());
+    let digits = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
     let count = text[..digits].parse().unwrap_or(1.0);
-    let (end, factor) = match &text[digits..] {
+    let (suffix, factor) = match &text[digits..] {
         "" => return Some(("", 1.0)),
         "us" => ("_seconds", 1e-6),
         "ms" => ("_seconds", 1e-3),
@@ -160,7 +163,7 @@ fn unit(text: &str) -> Option<(&'static str, f64)> {
         "TB" => ("_bytes", 1_099_511_627_776.0),
         _ => return None,
     };
-    Some((end, count * factor))
+    Some((suffix, count * factor))
 }
 
 #[cfg(test)]

@@ -7,30 +7,30 @@ use net::TlsConfig;
 use url::Url;
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Source(BTreeMap<String, String>);
+pub struct DataSource(BTreeMap<String, String>);
 
 /// Whether a connection uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum SslMode {
     Never,
     /// Use TLS if the server supports it.
-    Offered,
+    Preferred,
     Always,
 }
 
-const WRITE: &str = "use postgresql://user:password@host:5432/database, and escape the user and password: %40 for @, %3A \
+const FORMAT_HINT: &str = "use postgresql://user:password@host:5432/database, and escape the user and password: %40 for @, %3A \
      for :, %2F for /, %25 for %";
 
-impl Source {
+impl DataSource {
     /// Parses a connection string. Errors do not quote it, because it contains a password.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         let source = if text.starts_with("postgres://") || text.starts_with("postgresql://") {
-            Self(of_url(text)?)
+            Self(parse_url(text)?)
         } else {
             Self(
-                of_pairs(text)
-                    .ok_or_else(|| format!("data_source_names: invalid connection string; {WRITE}"))?,
+                parse_pairs(text)
+                    .ok_or_else(|| format!("data_source_names: invalid connection string; {FORMAT_HINT}"))?,
             )
         };
         if source.get("port").is_some_and(|port| port.parse::<u16>().is_err()) {
@@ -43,7 +43,7 @@ impl Source {
     /// Fills in missing parameters from the libpq environment variables
     /// (<https://www.postgresql.org/docs/current/libpq-envars.html>). The result is used only for connecting;
     /// labels use the configured values.
-    pub fn completed(&self) -> Self {
+    pub fn with_env_defaults(&self) -> Self {
         let mut all = self.clone();
         for (name, variable) in [
             ("host", "PGHOST"),
@@ -77,7 +77,7 @@ impl Source {
     }
 
     /// Returns `HOST:PORT`, the value of the `server` label.
-    pub fn place(&self) -> String {
+    pub fn address(&self) -> String {
         format!("{}:{}", self.host(), self.port())
     }
 
@@ -98,7 +98,7 @@ impl Source {
     pub fn ssl_mode(&self) -> Result<SslMode, String> {
         match self.get("sslmode").unwrap_or("require") {
             "disable" => Ok(SslMode::Never),
-            "allow" | "prefer" => Ok(SslMode::Offered),
+            "allow" | "prefer" => Ok(SslMode::Preferred),
             "require" | "verify-ca" | "verify-full" => Ok(SslMode::Always),
             _ => Err("data_source_names: sslmode must be disable, prefer, require, verify-ca or verify-full"
                 .to_owned()),
@@ -106,26 +106,26 @@ impl Source {
     }
 
     /// Returns whether the server's certificate must match the hostname.
-    pub fn checks_name(&self) -> bool {
+    pub fn verifies_hostname(&self) -> bool {
         self.get("sslmode") == Some("verify-full")
     }
 
     pub fn tls(&self) -> TlsConfig {
         let file = |name| self.get(name).unwrap_or_default().to_owned();
-        let is_checked = matches!(self.get("sslmode"), Some("verify-ca" | "verify-full"))
+        let verifies = matches!(self.get("sslmode"), Some("verify-ca" | "verify-full"))
             || self.get("sslrootcert").is_some();
         TlsConfig {
             ca_file: file("sslrootcert"),
             cert_file: file("sslcert"),
             key_file: file("sslkey"),
-            insecure_skip_verify: !is_checked,
+            insecure_skip_verify: !verifies,
             ..TlsConfig::default()
         }
     }
 
     /// Iterates over the parameters that are session settings for the server.
     pub fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
-        const OF_CLIENTS: [&str; 17] = [
+        const CLIENT_PARAMETERS: [&str; 17] = [
             "host",
             "port",
             "user",
@@ -144,12 +144,15 @@ impl Source {
             "target_session_attrs",
             "options",
         ];
-        self.0.iter().map(|(name, value)| (&**name, &**value)).filter(|(name, _)| !OF_CLIENTS.contains(name))
+        self.0
+            .iter()
+            .map(|(name, value)| (&**name, &**value))
+            .filter(|(name, _)| !CLIENT_PARAMETERS.contains(name))
     }
 }
 
-fn of_url(text: &str) -> Result<BTreeMap<String, String>, String> {
-    let url = Url::parse(text).map_err(|error| format!("data_source_names: {error}; {WRITE}"))?;
+fn parse_url(text: &str) -> Result<BTreeMap<String, String>, String> {
+    let url = Url::parse(text).map_err(|error| format!("data_source_names: {error}; {FORMAT_HINT}"))?;
     let decoded = |text: &str| percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned();
     let mut parameters: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
     let port = url.port().map(|port| port.to_string());
@@ -168,7 +171,7 @@ fn of_url(text: &str) -> Result<BTreeMap<String, String>, String> {
 }
 
 /// Parses `key=value` pairs such as `host=db password='a b\'c'`.
-fn of_pairs(text: &str) -> Option<BTreeMap<String, String>> {
+fn parse_pairs(text: &str) -> Option<BTreeMap<String, String>> {
     let mut pairs = BTreeMap::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
@@ -176,22 +179,22 @@ fn of_pairs(text: &str) -> Option<BTreeMap<String, String>> {
         let after = after.trim_start();
         let is_quoted = after.starts_with('\'');
         let (mut value, mut is_escaped, mut end) = (String::new(), false, after.len());
-        for (at, letter) in after.char_indices().skip(usize::from(is_quoted)) {
-            match letter {
+        for (index, character) in after.char_indices().skip(usize::from(is_quoted)) {
+            match character {
                 _ if is_escaped => {
-                    value.push(letter);
+                    value.push(character);
                     is_escaped = false;
                 }
                 '\\' => is_escaped = true,
                 '\'' if is_quoted => {
-                    end = at + 1;
+                    end = index + 1;
                     break;
                 }
-                letter if letter.is_whitespace() && !is_quoted => {
-                    end = at;
+                character if character.is_whitespace() && !is_quoted => {
+                    end = index;
                     break;
                 }
-                _ => value.push(letter),
+                _ => value.push(character),
             }
         }
         pairs.insert(name.trim().to_owned(), value);

@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn source(text: &str) -> Source {
-    Source::parse(text).unwrap()
+fn source(text: &str) -> DataSource {
+    DataSource::parse(text).unwrap()
 }
 
 #[test]
@@ -12,7 +12,10 @@ fn parses_url_and_key_value_formats() {
     let pairs =
         source(r"host=db port=5433 user=me password='p@ss' dbname=shop sslmode=disable search_path=a");
     assert_eq!(url, pairs);
-    assert_eq!((url.instance(), url.place()), ("postgresql://db:5433/shop".to_owned(), "db:5433".to_owned()));
+    assert_eq!(
+        (url.instance(), url.address()),
+        ("postgresql://db:5433/shop".to_owned(), "db:5433".to_owned())
+    );
     assert_eq!(url.settings().collect::<Vec<_>>(), [("search_path", "a")]);
     assert_eq!(source(r"password='a b\'c' user=x").get("password"), Some("a b'c"));
     assert_eq!(source("postgresql://").instance(), "postgresql://localhost:5432/");
@@ -28,7 +31,7 @@ fn invalid_source_error_does_not_leak_password() {
         "postgres://a:hunter2@h/?sslmode=x",
         "",
     ] {
-        let error = Source::parse(text).unwrap_err();
+        let error = DataSource::parse(text).unwrap_err();
         assert!(error.contains("data_source_names") && !error.contains("hunter2"), "{text}: {error}");
     }
 }

@@ -6,8 +6,8 @@ use syntax::Block;
 
 use super::ec2::{self, Ec2, Filter};
 use super::lightsail::{self, Lightsail};
-use super::{Account, Service, ecs, elasticache, msk, rds};
-use crate::polled::{Answered, Polled};
+use super::{Account, ServiceClient, ecs, elasticache, msk, rds};
+use crate::polled::{PollResult, Polled};
 
 const ROLES: [&str; 6] = ["ec2", "ecs", "elasticache", "lightsail", "msk", "rds"];
 
@@ -57,21 +57,21 @@ pub enum Aws {
 
 /// Discovery for an AWS service that groups its resources into clusters.
 pub struct Clusters {
-    service: Service,
+    service: ServiceClient,
     /// The EC2 client, which looks up the hosts and addresses of ECS tasks.
-    ec2: Service,
-    wanted: Vec<String>,
+    ec2: ServiceClient,
+    cluster_arns: Vec<String>,
     filter: Vec<Filter>,
 }
 
 impl Clusters {
-    async fn find(&mut self) -> Answered {
-        let Self { service, ec2, wanted, filter } = self;
+    async fn find(&mut self) -> PollResult {
+        let Self { service, ec2, cluster_arns, filter } = self;
         match service.name {
-            "ecs" => ecs::find(service, ec2, wanted).await,
-            "elasticache" => elasticache::find(service, wanted).await,
-            "kafka" => msk::find(service, wanted).await,
-            _ => rds::find(service, wanted, filter).await,
+            "ecs" => ecs::find(service, ec2, cluster_arns).await,
+            "elasticache" => elasticache::find(service, cluster_arns).await,
+            "kafka" => msk::find(service, cluster_arns).await,
+            _ => rds::find(service, cluster_arns, filter).await,
         }
     }
 }
@@ -81,7 +81,7 @@ impl Polled for Aws {
     type Arguments = Arguments;
 
     fn new(arguments: Arguments) -> Result<Self, String> {
-        let Arguments { role, clusters: wanted, filter, account, .. } = arguments;
+        let Arguments { role, clusters: cluster_arns, filter, account, .. } = arguments;
         let name = match &*role {
             "ec2" => {
                 return Ok(Self::Ec2(Box::new(Ec2::new(ec2::Arguments { account, filter })?)));
@@ -94,31 +94,31 @@ impl Polled for Aws {
             "msk" => "kafka",
             _ => "rds",
         };
-        let (service, ec2) = (Service::new(account.clone(), name), Service::new(account, "ec2"));
-        Ok(Self::Clusters(Box::new(Clusters { service, ec2, wanted, filter })))
+        let (service, ec2) = (ServiceClient::new(account.clone(), name), ServiceClient::new(account, "ec2"));
+        Ok(Self::Clusters(Box::new(Clusters { service, ec2, cluster_arns, filter })))
     }
 
     fn interval(&self) -> Duration {
         match self {
-            Self::Ec2(found) => found.interval(),
-            Self::Lightsail(found) => found.interval(),
-            Self::Clusters(found) => found.service.account.refresh_interval,
+            Self::Ec2(discovery) => discovery.interval(),
+            Self::Lightsail(discovery) => discovery.interval(),
+            Self::Clusters(discovery) => discovery.service.account.refresh_interval,
         }
     }
 
     fn source(&self) -> String {
         match self {
-            Self::Ec2(found) => found.source(),
-            Self::Lightsail(found) => found.source(),
-            Self::Clusters(found) => found.service.source(),
+            Self::Ec2(discovery) => discovery.source(),
+            Self::Lightsail(discovery) => discovery.source(),
+            Self::Clusters(discovery) => discovery.service.source(),
         }
     }
 
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         match self {
-            Self::Ec2(found) => found.find().await,
-            Self::Lightsail(found) => found.find().await,
-            Self::Clusters(found) => found.find().await,
+            Self::Ec2(discovery) => discovery.find().await,
+            Self::Lightsail(discovery) => discovery.find().await,
+            Self::Clusters(discovery) => discovery.find().await,
         }
     }
 }

@@ -8,74 +8,81 @@ use http::HeaderName;
 use net::xml::{self, Node};
 use serde_json::{Value, json};
 
-use super::{MAX_PAGES, Service, ec2, fields, items};
-use crate::found::{Found, at, texts};
-use crate::polled::Answered;
+use super::{MAX_PAGES, ServiceClient, ec2, fields, items};
+use crate::polled::PollResult;
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 /// The maximum number of resources per request. For services, the limit is a tenth of this.
-const AT_ONCE: usize = 100;
+const BATCH_SIZE: usize = 100;
 
-pub async fn find(ecs: &mut Service, machines: &mut Service, wanted: &[String]) -> Answered {
-    let names = if wanted.is_empty() { list(ecs, "Cluster", None).await? } else { wanted.to_vec() };
+pub async fn find(
+    ecs: &mut ServiceClient,
+    machines: &mut ServiceClient,
+    cluster_arns: &[String],
+) -> PollResult {
+    let names =
+        if cluster_arns.is_empty() { list(ecs, "Cluster", None).await? } else { cluster_arns.to_vec() };
     let mut targets = Vec::new();
     for cluster in describe(ecs, "Cluster", None, &names).await? {
-        let arn = at(&cluster, "/clusterArn");
+        let arn = string_at(&cluster, "/clusterArn");
         let names = list(ecs, "Task", Some(&arn)).await?;
         let tasks = describe(ecs, "Task", Some(&arn), &names).await?;
-        let mut around = Around::of(&tasks, &arn, ecs, machines).await?;
-        around.cluster.set("region", ecs.region().await?).pairs(
+        let mut resources = TaskResources::fetch(&tasks, &arn, ecs, machines).await?;
+        resources.cluster.set("region", ecs.region().await?).set_pairs(
             "tag_cluster_",
             cluster.get("tags"),
             "/key",
             "/value",
         );
-        around.cluster.take(&cluster, &[("cluster", "/clusterName"), ("cluster_arn", "/clusterArn")]);
-        targets.extend(tasks.iter().filter_map(|task| around.target(task, ecs.account.port)));
+        resources
+            .cluster
+            .set_from_json(&cluster, &[("cluster", "/clusterName"), ("cluster_arn", "/clusterArn")]);
+        targets.extend(tasks.iter().filter_map(|task| resources.target(task, ecs.account.port)));
     }
     Ok(targets)
 }
 
-async fn ask(
-    ecs: &mut Service,
+async fn call(
+    ecs: &mut ServiceClient,
     action: &str,
     cluster: Option<&str>,
-    mut question: Value,
+    mut parameters: Value,
 ) -> Result<Value, String> {
     if let Some(cluster) = cluster {
-        question["cluster"] = cluster.into();
+        parameters["cluster"] = cluster.into();
     }
     let action = format!("AmazonEC2ContainerServiceV20141113.{action}");
     let action = [(HeaderName::from_static("x-amz-target"), &*action)];
-    let answer = ecs.ask("application/x-amz-json-1.1", &action, question.to_string()).await?;
-    serde_json::from_slice(&answer).map_err(|error| format!("the response is not valid JSON: {error}"))
+    let response = ecs.post("application/x-amz-json-1.1", &action, parameters.to_string()).await?;
+    serde_json::from_slice(&response).map_err(|error| format!("the response is not valid JSON: {error}"))
 }
 
 /// Lists the ARNs of all resources of one kind.
-async fn list(ecs: &mut Service, kind: &str, cluster: Option<&str>) -> Result<Vec<String>, String> {
-    let (mut all, mut question) = (Vec::new(), json!({ "maxResults": AT_ONCE }));
+async fn list(ecs: &mut ServiceClient, kind: &str, cluster: Option<&str>) -> Result<Vec<String>, String> {
+    let (mut all, mut parameters) = (Vec::new(), json!({ "maxResults": BATCH_SIZE }));
     for _ in 0..MAX_PAGES {
-        let answer = ask(ecs, &format!("List{kind}s"), cluster, question.clone()).await?;
-        all.extend(texts(&answer, &format!("/{}Arns", kind.to_lowercase())));
-        if at(&answer, "/nextToken").is_empty() {
+        let response = call(ecs, &format!("List{kind}s"), cluster, parameters.clone()).await?;
+        all.extend(strings_at(&response, &format!("/{}Arns", kind.to_lowercase())));
+        if string_at(&response, "/nextToken").is_empty() {
             return Ok(all);
         }
-        question["nextToken"] = answer["nextToken"].clone();
+        parameters["nextToken"] = response["nextToken"].clone();
     }
     Err(format!("List{kind}s has more than {MAX_PAGES} pages"))
 }
 
 /// Describes the named resources. Resources that no longer exist are omitted.
 async fn describe(
-    ecs: &mut Service,
+    ecs: &mut ServiceClient,
     kind: &str,
     cluster: Option<&str>,
     names: &[String],
 ) -> Result<Vec<Value>, String> {
     let (mut all, field) = (Vec::new(), format!("{}{}s", kind[..1].to_lowercase(), &kind[1..]));
-    for names in names.chunks(if kind == "Service" { AT_ONCE / 10 } else { AT_ONCE }) {
-        let question = json!({ &field: names, "include": ["TAGS"] });
+    for names in names.chunks(if kind == "Service" { BATCH_SIZE / 10 } else { BATCH_SIZE }) {
+        let parameters = json!({ &field: names, "include": ["TAGS"] });
         all.extend_from_slice(items(
-            &ask(ecs, &format!("Describe{kind}s"), cluster, question).await?,
+            &call(ecs, &format!("Describe{kind}s"), cluster, parameters).await?,
             &field,
         ));
     }
@@ -84,25 +91,25 @@ async fn describe(
 
 /// Calls `each` for every EC2 resource with one of `ids`. The IDs are passed as a filter, because otherwise a
 /// single deleted ID would fail the whole request.
-async fn of_ec2(
-    machines: &mut Service,
+async fn for_each_ec2_resource(
+    machines: &mut ServiceClient,
     (action, filter, list): (&str, &str, &str),
     ids: &[String],
     each: &mut (dyn FnMut(Node<'_>) + Send),
 ) -> Result<(), String> {
-    for ids in ids.chunks(AT_ONCE) {
-        let values = ids.iter().zip(1..).map(|(id, at)| (format!("Filter.1.Value.{at}"), id.clone()));
-        let question: Vec<_> = values.chain([("Filter.1.Name".to_owned(), filter.to_owned())]).collect();
-        for page in machines.xml_pages((action, ec2::VERSION), &question, "NextToken").await? {
-            fields::items(xml::read(&page)?.root_element(), list).for_each(&mut *each);
+    for ids in ids.chunks(BATCH_SIZE) {
+        let values = ids.iter().zip(1..).map(|(id, index)| (format!("Filter.1.Value.{index}"), id.clone()));
+        let parameters: Vec<_> = values.chain([("Filter.1.Name".to_owned(), filter.to_owned())]).collect();
+        for page in machines.xml_pages((action, ec2::VERSION), &parameters, "NextToken").await? {
+            fields::items(xml::parse(&page)?.root_element(), list).for_each(&mut *each);
         }
     }
     Ok(())
 }
 
 /// The resources that a cluster's tasks refer to.
-struct Around {
-    cluster: Found,
+struct TaskResources {
+    cluster: TargetBuilder,
     /// Services by name.
     services: HashMap<String, Value>,
     /// EC2 instance IDs by container instance ARN.
@@ -114,13 +121,18 @@ struct Around {
 }
 
 struct Machine {
-    labels: Found,
+    labels: TargetBuilder,
     /// Private address, public address and subnet.
     network: [String; 3],
 }
 
-impl Around {
-    async fn of(tasks: &[Value], arn: &str, ecs: &mut Service, ec2: &mut Service) -> Result<Self, String> {
+impl TaskResources {
+    async fn fetch(
+        tasks: &[Value],
+        arn: &str,
+        ecs: &mut ServiceClient,
+        ec2: &mut ServiceClient,
+    ) -> Result<Self, String> {
         let all = |name: fn(&Value) -> String| -> Vec<String> {
             tasks
                 .iter()
@@ -130,36 +142,46 @@ impl Around {
                 .into_iter()
                 .collect()
         };
-        let (services, interfaces) = (all(service_of), all(|task| interface(task, "networkInterfaceId")));
-        let hosts = all(|task| at(task, "/containerInstanceArn"));
+        let (services, interfaces) = (all(service_name), all(|task| interface(task, "networkInterfaceId")));
+        let hosts = all(|task| string_at(task, "/containerInstanceArn"));
         let services = describe(ecs, "Service", Some(arn), &services).await?;
-        let services = services.into_iter().map(|service| (at(&service, "/serviceName"), service)).collect();
+        let services =
+            services.into_iter().map(|service| (string_at(&service, "/serviceName"), service)).collect();
         let hosts = describe(ecs, "ContainerInstance", Some(arn), &hosts).await?;
         let instances: HashMap<String, String> = hosts
             .iter()
-            .map(|host| (at(host, "/containerInstanceArn"), at(host, "/ec2InstanceId")))
+            .map(|host| (string_at(host, "/containerInstanceArn"), string_at(host, "/ec2InstanceId")))
             .collect();
         let (mut machines, mut public) = (HashMap::new(), HashMap::new());
         let ids: Vec<String> = instances.values().filter(|id| !id.is_empty()).cloned().collect();
-        of_ec2(ec2, ("DescribeInstances", "instance-id", "reservationSet"), &ids, &mut |reservation| {
-            let found = fields::items(reservation, "instancesSet");
-            machines.extend(found.map(|one| (xml::at(one, "instanceId").to_owned(), Machine::of(one))));
-        })
+        for_each_ec2_resource(
+            ec2,
+            ("DescribeInstances", "instance-id", "reservationSet"),
+            &ids,
+            &mut |reservation| {
+                let instance_nodes = fields::items(reservation, "instancesSet");
+                machines.extend(
+                    instance_nodes.map(|item| {
+                        (xml::text_at(item, "instanceId").to_owned(), Machine::from_instance(item))
+                    }),
+                );
+            },
+        )
         .await?;
-        let question = ("DescribeNetworkInterfaces", "network-interface-id", "networkInterfaceSet");
-        of_ec2(ec2, question, &interfaces, &mut |one| {
+        let action = ("DescribeNetworkInterfaces", "network-interface-id", "networkInterfaceSet");
+        for_each_ec2_resource(ec2, action, &interfaces, &mut |item| {
             public.insert(
-                xml::at(one, "networkInterfaceId").into(),
-                xml::at(one, "association/publicIp").into(),
+                xml::text_at(item, "networkInterfaceId").into(),
+                xml::text_at(item, "association/publicIp").into(),
             );
         })
         .await?;
-        Ok(Self { cluster: Found::new("__meta_ecs_"), services, instances, machines, public })
+        Ok(Self { cluster: TargetBuilder::new("__meta_ecs_"), services, instances, machines, public })
     }
 
     /// Builds the target for a task. Returns `None` if the task has no address yet.
     fn target(&self, task: &Value, port: u16) -> Option<Target> {
-        let instance = self.instances.get(&at(task, "/containerInstanceArn"));
+        let instance = self.instances.get(&string_at(task, "/containerInstanceArn"));
         let machine = instance.and_then(|id| self.machines.get(id));
         let (mode, [address, public, subnet]) = if items(task, "attachments").iter().any(is_interface) {
             let public = self.public.get(&interface(task, "networkInterfaceId")).cloned().unwrap_or_default();
@@ -167,16 +189,16 @@ impl Around {
         } else {
             ("bridge", machine?.network.clone())
         };
-        let mut found = self.cluster.clone();
-        found
+        let mut builder = self.cluster.clone();
+        builder
             .set("network_mode", mode)
             .set("ip_address", &address)
             .set("public_ip", &public)
             .set("subnet_id", &subnet);
-        found
+        builder
             .set("ec2_instance_id", instance.map_or("", |id| id))
             .add(machine.map(|machine| &machine.labels));
-        found.pairs("tag_task_", task.get("tags"), "/key", "/value").take(
+        builder.set_pairs("tag_task_", task.get("tags"), "/key", "/value").set_from_json(
             task,
             &[
                 ("launch_type", "/launchType"),
@@ -192,33 +214,38 @@ impl Around {
                 ("platform_version", "/platformVersion"),
             ],
         );
-        if let Some(service) = self.services.get(&service_of(task)) {
-            let places =
+        if let Some(service) = self.services.get(&service_name(task)) {
+            let pointers =
                 [("service", "/serviceName"), ("service_arn", "/serviceArn"), ("service_status", "/status")];
-            found.take(service, &places).pairs("tag_service_", service.get("tags"), "/key", "/value");
+            builder.set_from_json(service, &pointers).set_pairs(
+                "tag_service_",
+                service.get("tags"),
+                "/key",
+                "/value",
+            );
         }
-        (!address.is_empty()).then(|| found.at(&address, port))
+        (!address.is_empty()).then(|| builder.build(&address, port))
     }
 }
 
 impl Machine {
-    fn of(instance: Node<'_>) -> Self {
-        let mut labels = Found::new("__meta_ecs_");
+    fn from_instance(instance: Node<'_>) -> Self {
+        let mut labels = TargetBuilder::new("__meta_ecs_");
         let table = "type=instanceType private_ip=privateIpAddress public_ip=ipAddress";
-        fields::take(&mut labels, ("ec2_instance_", ""), table, instance);
+        fields::set_labels(&mut labels, ("ec2_instance_", ""), table, instance);
         for tag in fields::items(instance, "tagSet") {
-            let name = model::labels::sanitized(xml::at(tag, "key"));
-            labels.set(&format!("tag_ec2_{name}"), xml::at(tag, "value"));
+            let name = model::labels::sanitized(xml::text_at(tag, "key"));
+            labels.set(&format!("tag_ec2_{name}"), xml::text_at(tag, "value"));
         }
         let network =
-            ["privateIpAddress", "ipAddress", "subnetId"].map(|name| xml::at(instance, name).to_owned());
+            ["privateIpAddress", "ipAddress", "subnetId"].map(|name| xml::text_at(instance, name).to_owned());
         Self { labels, network }
     }
 }
 
 /// Returns the name of the service that started a task, or an empty string.
-fn service_of(task: &Value) -> String {
-    at(task, "/group").strip_prefix("service:").unwrap_or_default().to_owned()
+fn service_name(task: &Value) -> String {
+    string_at(task, "/group").strip_prefix("service:").unwrap_or_default().to_owned()
 }
 
 fn is_interface(attachment: &Value) -> bool {
@@ -228,7 +255,7 @@ fn is_interface(attachment: &Value) -> bool {
 /// Returns a detail of the task's elastic network interface.
 fn interface(task: &Value, name: &str) -> String {
     let attachment = items(task, "attachments").iter().find(|attachment| is_interface(attachment));
-    let detail =
-        attachment.and_then(|found| items(found, "details").iter().find(|detail| detail["name"] == name));
-    detail.map(|detail| at(detail, "/value")).unwrap_or_default()
+    let detail = attachment
+        .and_then(|attachment| items(attachment, "details").iter().find(|detail| detail["name"] == name));
+    detail.map(|detail| string_at(detail, "/value")).unwrap_or_default()
 }

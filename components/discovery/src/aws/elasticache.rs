@@ -5,10 +5,10 @@
 use component::Target;
 use net::xml::{self, Node};
 
-use super::Service;
-use super::fields::{items, tags, take};
-use crate::found::Found;
-use crate::polled::Answered;
+use super::ServiceClient;
+use super::fields::{items, set_labels, tags};
+use crate::polled::PollResult;
+use crate::target_builder::TargetBuilder;
 
 const VERSION: &str = "2015-02-02";
 const SERVERLESS: &str = "\
@@ -40,86 +40,90 @@ const LOG: &str = "DestinationType LogFormat LogType Status Message \
     log_group=DestinationDetails/CloudWatchLogsDetails/LogGroup \
     delivery_stream=DestinationDetails/KinesisFirehoseDetails/DeliveryStream";
 
-pub async fn find(service: &mut Service, wanted: &[String]) -> Answered {
+pub async fn find(service: &mut ServiceClient, cluster_arns: &[String]) -> PollResult {
     let mut targets = Vec::new();
     for page in service.xml_pages(("DescribeServerlessCaches", VERSION), &[], "NextToken").await? {
-        let page = xml::read(&page)?;
+        let page = xml::parse(&page)?;
         for cache in items(page.root_element(), "DescribeServerlessCachesResult/ServerlessCaches") {
-            if is_wanted(cache, wanted) {
-                let found = tagged(service, cache, "serverless_cache_").await?;
-                targets.extend(serverless(found, cache));
+            if is_selected(cache, cluster_arns) {
+                let builder = fetch_tags(service, cache, "serverless_cache_").await?;
+                targets.extend(serverless(builder, cache));
             }
         }
     }
-    let question = [("ShowCacheNodeInfo".to_owned(), "true".to_owned())];
-    for page in service.xml_pages(("DescribeCacheClusters", VERSION), &question, "Marker").await? {
-        let page = xml::read(&page)?;
+    let parameters = [("ShowCacheNodeInfo".to_owned(), "true".to_owned())];
+    for page in service.xml_pages(("DescribeCacheClusters", VERSION), &parameters, "Marker").await? {
+        let page = xml::parse(&page)?;
         for cluster in items(page.root_element(), "DescribeCacheClustersResult/CacheClusters") {
-            if is_wanted(cluster, wanted) {
-                let found = tagged(service, cluster, "cache_cluster_").await?;
-                targets.extend(nodes(found, cluster));
+            if is_selected(cluster, cluster_arns) {
+                let builder = fetch_tags(service, cluster, "cache_cluster_").await?;
+                targets.extend(nodes(builder, cluster));
             }
         }
     }
     Ok(targets)
 }
 
-/// Whether `wanted` is empty or contains the ARN of the cache or of its replication group
+/// Whether `cluster_arns` is empty or contains the ARN of the cache or of its replication group
 /// (`arn:aws:elasticache:…:replicationgroup:NAME`).
-fn is_wanted(cache: Node<'_>, wanted: &[String]) -> bool {
-    let names = ["ReplicationGroupId", "CacheClusterId"].map(|name| xml::at(cache, name));
-    let is_it = |arn: &String| {
+fn is_selected(cache: Node<'_>, cluster_arns: &[String]) -> bool {
+    let names = ["ReplicationGroupId", "CacheClusterId"].map(|name| xml::text_at(cache, name));
+    let is_match = |arn: &String| {
         let group = arn.split_once(":replicationgroup:").map(|(_, group)| group);
-        arn == xml::at(cache, "ARN") || group.is_some_and(|group| names.contains(&group))
+        arn == xml::text_at(cache, "ARN") || group.is_some_and(|group| names.contains(&group))
     };
-    wanted.is_empty() || wanted.iter().any(is_it)
+    cluster_arns.is_empty() || cluster_arns.iter().any(is_match)
 }
 
-async fn tagged(service: &mut Service, cache: Node<'_>, prefix: &str) -> Result<Found, String> {
-    let question = [("ResourceName".to_owned(), xml::at(cache, "ARN").to_owned())];
-    let answer = service.xml(("ListTagsForResource", VERSION), &question).await?;
-    let answer = xml::read(&answer)?;
-    let mut found = Found::new("__meta_elasticache_");
-    tags(&mut found, prefix, xml::child(answer.root_element(), "ListTagsForResourceResult"));
-    Ok(found)
+async fn fetch_tags(
+    service: &mut ServiceClient,
+    cache: Node<'_>,
+    prefix: &str,
+) -> Result<TargetBuilder, String> {
+    let parameters = [("ResourceName".to_owned(), xml::text_at(cache, "ARN").to_owned())];
+    let response = service.xml(("ListTagsForResource", VERSION), &parameters).await?;
+    let response = xml::parse(&response)?;
+    let mut builder = TargetBuilder::new("__meta_elasticache_");
+    tags(&mut builder, prefix, xml::child(response.root_element(), "ListTagsForResourceResult"));
+    Ok(builder)
 }
 
-fn serverless(mut found: Found, cache: Node<'_>) -> Option<Target> {
-    found.set("deployment_option", "serverless");
-    take(&mut found, ("serverless_cache_", ""), SERVERLESS, cache);
+fn serverless(mut builder: TargetBuilder, cache: Node<'_>) -> Option<Target> {
+    builder.set("deployment_option", "serverless");
+    set_labels(&mut builder, ("serverless_cache_", ""), SERVERLESS, cache);
     for (name, list) in [("security_group_id", "SecurityGroupIds"), ("subnet_id", "SubnetIds")] {
-        for (at, id) in items(cache, list).enumerate() {
-            found.set(&format!("serverless_cache_{name}_{at}"), id.text().unwrap_or_default());
+        for (index, id) in items(cache, list).enumerate() {
+            builder.set(&format!("serverless_cache_{name}_{index}"), id.text().unwrap_or_default());
         }
     }
-    reached(found, cache)
+    endpoint_target(builder, cache)
 }
 
-fn nodes(mut found: Found, cluster: Node<'_>) -> Vec<Target> {
-    found.set("deployment_option", "node");
-    take(&mut found, ("cache_cluster_", ""), CLUSTER, cluster);
+fn nodes(mut builder: TargetBuilder, cluster: Node<'_>) -> Vec<Target> {
+    builder.set("deployment_option", "node");
+    set_labels(&mut builder, ("cache_cluster_", ""), CLUSTER, cluster);
     for (prefix, table, list) in [
         ("cache_cluster_log_delivery_configuration_", LOG, "LogDeliveryConfigurations"),
         ("cache_cluster_security_group_membership_", "id=SecurityGroupId Status", "SecurityGroups"),
     ] {
-        for (at, item) in items(cluster, list).enumerate() {
-            take(&mut found, (prefix, &format!("_{at}")), table, item);
+        for (index, item) in items(cluster, list).enumerate() {
+            set_labels(&mut builder, (prefix, &format!("_{index}")), table, item);
         }
     }
-    let leaving: Vec<&str> =
+    let pending_removal: Vec<&str> =
         items(cluster, "PendingModifiedValues/CacheNodeIdsToRemove").filter_map(|id| id.text()).collect();
-    found.set("cache_cluster_pending_modified_values_cache_node_ids_to_remove", &leaving.join(","));
+    builder.set("cache_cluster_pending_modified_values_cache_node_ids_to_remove", &pending_removal.join(","));
     let target = |node| {
-        let mut found = found.clone();
-        take(&mut found, ("cache_cluster_node_", ""), NODE, node);
-        reached(found, node)
+        let mut builder = builder.clone();
+        set_labels(&mut builder, ("cache_cluster_node_", ""), NODE, node);
+        endpoint_target(builder, node)
     };
     items(cluster, "CacheNodes").filter_map(target).collect()
 }
 
 /// Builds the target from the endpoint's own port, ignoring the `port` argument. Returns `None` while the
 /// cache is being created.
-fn reached(found: Found, node: Node<'_>) -> Option<Target> {
-    let port: u16 = xml::at(node, "Endpoint/Port").parse().ok()?;
-    Some(found.at(xml::child(node, "Endpoint/Address")?.text()?, port))
+fn endpoint_target(builder: TargetBuilder, node: Node<'_>) -> Option<Target> {
+    let port: u16 = xml::text_at(node, "Endpoint/Port").parse().ok()?;
+    Some(builder.build(xml::child(node, "Endpoint/Address")?.text()?, port))
 }

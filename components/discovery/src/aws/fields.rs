@@ -2,28 +2,29 @@
 
 use net::xml::{self, Node};
 
-use crate::found::Found;
+use crate::target_builder::TargetBuilder;
 
 /// Sets a label for each space-separated entry in `table`. The entry `Endpoint/HostedZoneId` produces the
-/// label `endpoint_hosted_zone_id`, and `arn=DBClusterArn` names the label explicitly. `before` and `behind`
+/// label `endpoint_hosted_zone_id`, and `arn=DBClusterArn` names the label explicitly. `prefix` and `suffix`
 /// are the prefix and suffix of each label name.
-pub fn take(found: &mut Found, (before, behind): (&str, &str), table: &str, node: Node<'_>) {
-    for word in table.split(' ') {
-        let (name, path) =
-            word.split_once('=').map_or_else(|| (snake(word), word), |(name, path)| (name.into(), path));
-        let value = xml::at(node, path);
+pub fn set_labels(builder: &mut TargetBuilder, (prefix, suffix): (&str, &str), table: &str, node: Node<'_>) {
+    for entry in table.split(' ') {
+        let (name, path) = entry
+            .split_once('=')
+            .map_or_else(|| (snake_case(entry), entry), |(name, path)| (name.into(), path));
+        let value = xml::text_at(node, path);
         // Prometheus formats timestamps without fractional seconds.
         let time = value.split_once('.').filter(|_| path.ends_with("Time") || path.ends_with("Date"));
         let time = time.map(|(seconds, _)| format!("{seconds}Z"));
-        found.set(&format!("{before}{name}{behind}"), time.as_deref().unwrap_or(value));
+        builder.set(&format!("{prefix}{name}{suffix}"), time.as_deref().unwrap_or(value));
     }
 }
 
 /// Sets a label for each item of a `TagList`.
-pub fn tags(found: &mut Found, prefix: &str, list: Option<Node<'_>>) {
+pub fn tags(builder: &mut TargetBuilder, prefix: &str, list: Option<Node<'_>>) {
     for tag in list.into_iter().flat_map(|list| items(list, "TagList")) {
-        let name = model::labels::sanitized(xml::at(tag, "Key"));
-        found.set(&format!("{prefix}tag_{name}"), xml::at(tag, "Value"));
+        let name = model::labels::sanitized(xml::text_at(tag, "Key"));
+        builder.set(&format!("{prefix}tag_{name}"), xml::text_at(tag, "Value"));
     }
 }
 
@@ -33,12 +34,13 @@ pub fn items<'a>(node: Node<'a>, path: &str) -> std::vec::IntoIter<Node<'a>> {
     children.filter(Node::is_element).collect::<Vec<_>>().into_iter()
 }
 
-fn snake(path: &str) -> String {
+fn snake_case(path: &str) -> String {
     let (letters, mut name) = (path.as_bytes(), String::new());
-    for (at, letter) in letters.iter().enumerate() {
-        let before = at.checked_sub(1).map_or(b'/', |before| letters[before]);
-        let is_word = !before.is_ascii_uppercase() || letters.get(at + 1).is_some_and(u8::is_ascii_lowercase);
-        if *letter == b'/' || letter.is_ascii_uppercase() && before != b'/' && is_word {
+    for (index, letter) in letters.iter().enumerate() {
+        let previous = index.checked_sub(1).map_or(b'/', |previous| letters[previous]);
+        let starts_word =
+            !previous.is_ascii_uppercase() || letters.get(index + 1).is_some_and(u8::is_ascii_lowercase);
+        if *letter == b'/' || letter.is_ascii_uppercase() && previous != b'/' && starts_word {
             name.push('_');
         }
         name.extend((*letter != b'/').then(|| char::from(letter.to_ascii_lowercase())));

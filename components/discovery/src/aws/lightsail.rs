@@ -7,9 +7,9 @@ use http::HeaderName;
 use serde_json::{Value, json};
 use syntax::Block;
 
-use super::{Account, MAX_PAGES, Service};
-use crate::found::{Found, at, texts};
-use crate::polled::{Answered, Polled, list};
+use super::{Account, MAX_PAGES, ServiceClient};
+use crate::polled::{PollResult, Polled, list};
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 /// Discovers Amazon Lightsail instances. The credentials need the `lightsail:GetInstances` permission.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -28,7 +28,7 @@ impl Arguments {
 
 /// The `discovery.lightsail` implementation.
 pub struct Lightsail {
-    service: Service,
+    service: ServiceClient,
 }
 
 impl Polled for Lightsail {
@@ -36,7 +36,7 @@ impl Polled for Lightsail {
     type Arguments = Arguments;
 
     fn new(arguments: Arguments) -> Result<Self, String> {
-        Ok(Self { service: Service::new(arguments.account, "lightsail") })
+        Ok(Self { service: ServiceClient::new(arguments.account, "lightsail") })
     }
 
     fn interval(&self) -> Duration {
@@ -48,20 +48,21 @@ impl Polled for Lightsail {
     }
 
     /// <https://docs.aws.amazon.com/lightsail/2016-11-28/api-reference/API_GetInstances.html>
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let region = self.service.region().await?.to_owned();
         let action = [(HeaderName::from_static("x-amz-target"), "Lightsail_20161128.GetInstances")];
-        let (mut targets, mut question) = (Vec::new(), json!({}));
+        let (mut targets, mut parameters) = (Vec::new(), json!({}));
         for _ in 0..MAX_PAGES {
-            let answer =
-                self.service.ask("application/x-amz-json-1.1", &action, question.to_string()).await?;
-            let answer: Value = serde_json::from_slice(&answer)?;
-            targets.extend(list(&answer, "instances")?.iter().filter_map(|one| self.target(one, &region)));
-            let next = at(&answer, "/nextPageToken");
+            let response =
+                self.service.post("application/x-amz-json-1.1", &action, parameters.to_string()).await?;
+            let response: Value = serde_json::from_slice(&response)?;
+            targets
+                .extend(list(&response, "instances")?.iter().filter_map(|item| self.target(item, &region)));
+            let next = string_at(&response, "/nextPageToken");
             if next.is_empty() {
                 return Ok(targets);
             }
-            question = json!({"pageToken": next});
+            parameters = json!({"pageToken": next});
         }
         Err(format!("more than {MAX_PAGES} pages of instances").into())
     }
@@ -70,10 +71,10 @@ impl Polled for Lightsail {
 impl Lightsail {
     /// Builds the target for an instance. Returns `None` if the instance has no address yet.
     fn target(&self, instance: &Value, region: &str) -> Option<Target> {
-        let address = Some(at(instance, "/privateIpAddress")).filter(|address| !address.is_empty())?;
-        let mut found = Found::new("__meta_lightsail_");
-        found.set("region", region);
-        found.take(
+        let address = Some(string_at(instance, "/privateIpAddress")).filter(|address| !address.is_empty())?;
+        let mut builder = TargetBuilder::new("__meta_lightsail_");
+        builder.set("region", region);
+        builder.set_from_json(
             instance,
             &[
                 ("private_ip", "/privateIpAddress"),
@@ -86,24 +87,24 @@ impl Lightsail {
                 ("instance_support_code", "/supportCode"),
             ],
         );
-        found.join("ipv6_addresses", texts(instance, "/ipv6Addresses"), ",");
-        found.pairs("tag_", instance.get("tags"), "/key", "/value");
-        Some(found.at(&address, self.service.account.port))
+        builder.set_list("ipv6_addresses", strings_at(instance, "/ipv6Addresses"), ",");
+        builder.set_pairs("tag_", instance.get("tags"), "/key", "/value");
+        Some(builder.build(&address, self.service.account.port))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use testkit::server::{Server, answer};
+    use testkit::server::{Server, build_response};
 
     use super::*;
-    use crate::tried::{arguments, shown};
+    use crate::test_support::{arguments, formatted};
 
     #[tokio::test]
     async fn discovers_instances_across_pages() {
         let server = Server::start(|request| match &request.body()[..] {
-            b"{}" => answer(200, json!({"instances": [{"name": "off"}], "nextPageToken": "t"}).to_string()),
-            _ => answer(200, json!({"instances": [{"name": "web", "privateIpAddress": "10.0.0.1", "state": {"name": "running"}, "tags": [{"key": "a-b", "value": "c"}, {"key": "d"}]}]}).to_string()),
+            b"{}" => build_response(200, json!({"instances": [{"name": "off"}], "nextPageToken": "t"}).to_string()),
+            _ => build_response(200, json!({"instances": [{"name": "web", "privateIpAddress": "10.0.0.1", "state": {"name": "running"}, "tags": [{"key": "a-b", "value": "c"}, {"key": "d"}]}]}).to_string()),
         })
         .await;
         let text = format!(
@@ -111,7 +112,7 @@ mod tests {
             server.url("")
         );
         assert_eq!(
-            shown(Lightsail::new(arguments(&text)).unwrap().find().await),
+            formatted(Lightsail::new(arguments(&text)).unwrap().find().await),
             [
                 r#"{__address__="10.0.0.1:9", __meta_lightsail_instance_name="web", __meta_lightsail_instance_state="running", __meta_lightsail_private_ip="10.0.0.1", __meta_lightsail_region="z", __meta_lightsail_tag_a_b="c"}"#
             ]

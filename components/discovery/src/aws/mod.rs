@@ -20,8 +20,8 @@ use net::{Api, ClientOptions, CloudAuthConfig, HttpClientConfig, SigV4Config, xm
 use serde_json::Value;
 use syntax::{Block, Secret};
 
-use crate::found::at;
-use crate::polled::{cloud_api, patience, query};
+use crate::polled::{cloud_api, query, request_timeout};
+use crate::target_builder::string_at;
 
 /// The maximum number of pages per listing, far more than any account needs.
 const MAX_PAGES: usize = 10_000;
@@ -78,15 +78,15 @@ impl Account {
 }
 
 /// A client for one AWS service. The region is resolved on first use.
-struct Service {
+struct ServiceClient {
     account: Account,
     name: &'static str,
-    found: Option<(String, Api)>,
+    resolved: Option<(String, Api)>,
 }
 
-impl Service {
+impl ServiceClient {
     fn new(account: Account, name: &'static str) -> Self {
-        Self { account, name, found: None }
+        Self { account, name, resolved: None }
     }
 
     fn source(&self) -> String {
@@ -95,36 +95,36 @@ impl Service {
 
     /// Returns the region, resolving it and creating the client on the first call.
     async fn region(&mut self) -> Result<&str, String> {
-        if self.found.is_none() {
+        if self.resolved.is_none() {
             let region = net::aws_region(&self.account.signer(self.name, &self.account.region)).await?;
             let url = match &*self.account.endpoint {
                 "" => net::aws_endpoint(self.name, &region),
-                given => given.to_owned(),
+                configured => configured.to_owned(),
             };
             let signer = self.account.signer(self.name, &region);
             let cloud = CloudAuthConfig { sigv4: Some(signer), ..CloudAuthConfig::default() };
             let api = cloud_api(&self.account.client, &cloud, ClientOptions::default(), &url)?;
-            self.found = Some((region, api));
+            self.resolved = Some((region, api));
         }
-        Ok(self.found.as_ref().map_or("", |(region, _)| region))
+        Ok(self.resolved.as_ref().map_or("", |(region, _)| region))
     }
 
-    /// Sends a POST request with the content type `kind` and returns the response body.
-    async fn ask(
+    /// Sends a POST request with the content type `content_type` and returns the response body.
+    async fn post(
         &mut self,
-        kind: &str,
+        content_type: &str,
         headers: &[(HeaderName, &str)],
-        question: String,
+        body: String,
     ) -> Result<Bytes, String> {
         self.region().await?;
-        let (_, api) = self.found.as_ref().ok_or("the region is not resolved")?;
-        let mut request = Request::post(api.url.parsed().as_str()).header(CONTENT_TYPE, kind);
+        let (_, api) = self.resolved.as_ref().ok_or("the region is not resolved")?;
+        let mut request = Request::post(api.url.parsed().as_str()).header(CONTENT_TYPE, content_type);
         for (name, value) in headers {
             request = request.header(name, *value);
         }
-        let request = request.body(question.into()).map_err(|error| error.to_string())?;
-        let answer = api.client.ask(request, patience(self.account.refresh_interval)).await;
-        answer.map(|answer| answer.body).map_err(|error| error.to_string())
+        let request = request.body(body.into()).map_err(|error| error.to_string())?;
+        let response = api.client.fetch(request, request_timeout(self.account.refresh_interval)).await;
+        response.map(|response| response.body).map_err(|error| error.to_string())
     }
 
     /// Calls an action of an XML API and returns the response.
@@ -134,8 +134,8 @@ impl Service {
         parameters: &[(String, String)],
     ) -> Result<String, String> {
         let parameters = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let question = query([("Action", action), ("Version", version)].into_iter().chain(parameters));
-        xml::text(&self.ask("application/x-www-form-urlencoded; charset=utf-8", &[], question).await?)
+        let body = query([("Action", action), ("Version", version)].into_iter().chain(parameters));
+        xml::text(&self.post("application/x-www-form-urlencoded; charset=utf-8", &[], body).await?)
     }
 
     /// Fetches all pages of an XML action. `token` is the name of the pagination parameter.
@@ -149,13 +149,14 @@ impl Service {
         while pages.len() < MAX_PAGES {
             let page = self.xml(action, &[parameters, &[(token.to_owned(), next)]].concat()).await?;
             next = {
-                let page = xml::read(&page)?;
+                let page = xml::parse(&page)?;
                 let root = page.root_element();
                 if root.tag_name().name() != format!("{}Response", action.0) {
                     return Err(format!("unexpected response to {}", action.0));
                 }
                 // EC2 returns the pagination token in a different element than the other services.
-                [xml::at(root, "nextToken"), xml::at(root, &format!("{}Result/{token}", action.0))].concat()
+                [xml::text_at(root, "nextToken"), xml::text_at(root, &format!("{}Result/{token}", action.0))]
+                    .concat()
             };
             pages.push(page);
             if next.is_empty() {
@@ -168,18 +169,19 @@ impl Service {
     /// Fetches all pages of the JSON resource at `path`.
     async fn get_pages(&mut self, path: &[&str]) -> Result<Vec<Value>, String> {
         self.region().await?;
-        let (_, api) = self.found.as_ref().ok_or("the region is not resolved")?;
-        let pages = api.pages(api.below(path, ""), patience(self.account.refresh_interval), |_, _, page| {
-            let next = at(page, "/nextToken");
-            (!next.is_empty()).then(|| api.below(path, &query([("nextToken", next)])))
-        });
+        let (_, api) = self.resolved.as_ref().ok_or("the region is not resolved")?;
+        let pages =
+            api.pages(api.url_for(path, ""), request_timeout(self.account.refresh_interval), |_, _, page| {
+                let next = string_at(page, "/nextToken");
+                (!next.is_empty()).then(|| api.url_for(path, &query([("nextToken", next)])))
+            });
         pages.await.map_err(|error| error.to_string())
     }
 }
 
 /// Returns a list from a response. AWS may omit empty lists.
-fn items<'a>(answer: &'a Value, name: &str) -> &'a [Value] {
-    answer[name].as_array().map_or(&[], Vec::as_slice)
+fn items<'a>(response: &'a Value, name: &str) -> &'a [Value] {
+    response[name].as_array().map_or(&[], Vec::as_slice)
 }
 
 #[cfg(test)]

@@ -4,34 +4,36 @@
 use component::Target;
 use serde_json::Value;
 
-use super::Service;
-use crate::found::{Found, at, texts};
-use crate::polled::Answered;
+use super::ServiceClient;
+use crate::polled::PollResult;
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
-pub async fn find(service: &mut Service, wanted: &[String]) -> Answered {
+pub async fn find(service: &mut ServiceClient, cluster_arns: &[String]) -> PollResult {
     let mut clusters = Vec::new();
-    if wanted.is_empty() {
+    if cluster_arns.is_empty() {
         let pages = service.get_pages(&["api", "v2", "clusters"]).await?;
         clusters.extend(pages.iter().flat_map(|page| super::items(page, "clusterInfoList")).cloned());
     }
-    for arn in wanted {
+    for arn in cluster_arns {
         let pages = service.get_pages(&["api", "v2", "clusters", arn]).await?;
         clusters.extend(pages.iter().map(|page| page["clusterInfo"].clone()));
     }
-    let mut found = Vec::new();
+    let mut discovered = Vec::new();
     for cluster in clusters.iter().filter(|cluster| cluster["clusterType"] == "PROVISIONED") {
-        for page in service.get_pages(&["v1", "clusters", &at(cluster, "/clusterArn"), "nodes"]).await? {
+        for page in
+            service.get_pages(&["v1", "clusters", &string_at(cluster, "/clusterArn"), "nodes"]).await?
+        {
             let nodes = super::items(&page, "nodeInfoList").iter();
-            found.extend(nodes.flat_map(|node| targets(cluster, node, service.account.port)));
+            discovered.extend(nodes.flat_map(|node| targets(cluster, node, service.account.port)));
         }
     }
-    Ok(found)
+    Ok(discovered)
 }
 
 /// Builds one target for each endpoint of the node.
 fn targets(cluster: &Value, node: &Value, port: u16) -> Vec<Target> {
-    let mut found = Found::new("__meta_msk_");
-    found.map("cluster_tag_", cluster.get("tags")).take(
+    let mut builder = TargetBuilder::new("__meta_msk_");
+    builder.set_map("cluster_tag_", cluster.get("tags")).set_from_json(
         cluster,
         &[
             ("cluster_name", "/clusterName"),
@@ -41,7 +43,7 @@ fn targets(cluster: &Value, node: &Value, port: u16) -> Vec<Target> {
             ("cluster_version", "/currentVersion"),
         ],
     );
-    found.take(
+    builder.set_from_json(
         &cluster["provisioned"],
         &[
             ("cluster_kafka_version", "/currentBrokerSoftwareInfo/kafkaVersion"),
@@ -50,7 +52,7 @@ fn targets(cluster: &Value, node: &Value, port: u16) -> Vec<Target> {
             ("cluster_jmx_exporter_enabled", "/openMonitoring/prometheus/jmxExporter/enabledInBroker"),
         ],
     );
-    found.take(
+    builder.set_from_json(
         node,
         &[
             ("node_arn", "/nodeARN"),
@@ -64,14 +66,14 @@ fn targets(cluster: &Value, node: &Value, port: u16) -> Vec<Target> {
     );
     let kind = if node["brokerNodeInfo"].is_object() { "broker" } else { "controller" };
     if kind == "broker" {
-        let place = "/provisioned/openMonitoring/prometheus/nodeExporter/enabledInBroker";
-        found.set("broker_node_exporter_enabled", &at(cluster, place));
+        let pointer = "/provisioned/openMonitoring/prometheus/nodeExporter/enabledInBroker";
+        builder.set("broker_node_exporter_enabled", &string_at(cluster, pointer));
     }
-    found.set("node_type", &kind.to_uppercase());
+    builder.set("node_type", &kind.to_uppercase());
     let target = |(index, host): (usize, &String)| {
-        let mut found = found.clone();
-        found.set(&format!("{kind}_endpoint_index"), &index.to_string());
-        found.at(host, port)
+        let mut builder = builder.clone();
+        builder.set(&format!("{kind}_endpoint_index"), &index.to_string());
+        builder.build(host, port)
     };
-    texts(node, &format!("/{kind}NodeInfo/endpoints")).iter().enumerate().map(target).collect()
+    strings_at(node, &format!("/{kind}NodeInfo/endpoints")).iter().enumerate().map(target).collect()
 }

@@ -3,11 +3,11 @@
 
 use net::xml::{self, Node};
 
-use super::Service;
+use super::ServiceClient;
 use super::ec2::Filter;
-use super::fields::{items, tags, take};
-use crate::found::Found;
-use crate::polled::Answered;
+use super::fields::{items, set_labels, tags};
+use crate::polled::PollResult;
+use crate::target_builder::TargetBuilder;
 
 const VERSION: &str = "2014-10-31";
 const CLUSTER: &str = "\
@@ -46,23 +46,25 @@ const INSTANCE: &str = "\
     StorageVolumeStatus TdeCredentialArn Timezone UpgradeRolloutOrder \
     subnet_group=DBSubnetGroup/DBSubnetGroupName DBSystemId DatabaseInsightsMode";
 
-pub async fn find(service: &mut Service, wanted: &[String], filters: &[Filter]) -> Answered {
+pub async fn find(service: &mut ServiceClient, cluster_arns: &[String], filters: &[Filter]) -> PollResult {
     let mut pages = Vec::new();
-    for cluster in wanted.iter().map(String::as_str).chain(wanted.is_empty().then_some("")) {
-        let question = [("DBClusterIdentifier".to_owned(), cluster.to_owned())];
-        pages.extend(service.xml_pages(("DescribeDBClusters", VERSION), &question, "Marker").await?);
+    for cluster in cluster_arns.iter().map(String::as_str).chain(cluster_arns.is_empty().then_some("")) {
+        let parameters = [("DBClusterIdentifier".to_owned(), cluster.to_owned())];
+        pages.extend(service.xml_pages(("DescribeDBClusters", VERSION), &parameters, "Marker").await?);
     }
     let mut targets = Vec::new();
     for page in &pages {
-        let page = xml::read(page)?;
+        let page = xml::parse(page)?;
         for cluster in items(page.root_element(), "DescribeDBClustersResult/DBClusters") {
-            let question = question(xml::at(cluster, "DBClusterArn"), filters);
-            for page in service.xml_pages(("DescribeDBInstances", VERSION), &question, "Marker").await? {
-                let page = xml::read(&page)?;
+            let parameters = filter_parameters(xml::text_at(cluster, "DBClusterArn"), filters);
+            for page in service.xml_pages(("DescribeDBInstances", VERSION), &parameters, "Marker").await? {
+                let page = xml::parse(&page)?;
                 for instance in items(page.root_element(), "DescribeDBInstancesResult/DBInstances") {
                     // An instance has no endpoint while it is being created.
-                    let host = Some(xml::at(instance, "Endpoint/Address")).filter(|host| !host.is_empty());
-                    targets.extend(host.map(|host| labels(cluster, instance).at(host, service.account.port)));
+                    let host =
+                        Some(xml::text_at(instance, "Endpoint/Address")).filter(|host| !host.is_empty());
+                    targets
+                        .extend(host.map(|host| labels(cluster, instance).build(host, service.account.port)));
                 }
             }
         }
@@ -70,28 +72,31 @@ pub async fn find(service: &mut Service, wanted: &[String], filters: &[Filter]) 
     Ok(targets)
 }
 
-fn question(cluster: &str, filters: &[Filter]) -> Vec<(String, String)> {
-    let own = Filter { name: "db-cluster-id".to_owned(), values: vec![cluster.to_owned()] };
-    let mut question = Vec::new();
-    for (filter, number) in std::iter::once(&own).chain(filters).zip(1..) {
-        question.push((format!("Filters.Filter.{number}.Name"), filter.name.clone()));
-        for (value, at) in filter.values.iter().zip(1..) {
-            question.push((format!("Filters.Filter.{number}.Values.Value.{at}"), value.clone()));
+fn filter_parameters(cluster: &str, filters: &[Filter]) -> Vec<(String, String)> {
+    let cluster_filter = Filter { name: "db-cluster-id".to_owned(), values: vec![cluster.to_owned()] };
+    let mut parameters = Vec::new();
+    for (filter, number) in std::iter::once(&cluster_filter).chain(filters).zip(1..) {
+        parameters.push((format!("Filters.Filter.{number}.Name"), filter.name.clone()));
+        for (value, index) in filter.values.iter().zip(1..) {
+            parameters.push((format!("Filters.Filter.{number}.Values.Value.{index}"), value.clone()));
         }
     }
-    question
+    parameters
 }
 
-fn labels(cluster: Node<'_>, instance: Node<'_>) -> Found {
-    let mut found = Found::new("__meta_rds_");
+fn labels(cluster: Node<'_>, instance: Node<'_>) -> TargetBuilder {
+    let mut builder = TargetBuilder::new("__meta_rds_");
     for (prefix, table, node) in [("cluster_", CLUSTER, cluster), ("instance_", INSTANCE, instance)] {
-        take(&mut found, (prefix, ""), table, node);
-        tags(&mut found, prefix, Some(node));
+        set_labels(&mut builder, (prefix, ""), table, node);
+        tags(&mut builder, prefix, Some(node));
     }
-    let is_it = |member: &Node<'_>| {
-        xml::at(*member, "DBInstanceIdentifier") == xml::at(instance, "DBInstanceIdentifier")
+    let is_match = |member: &Node<'_>| {
+        xml::text_at(*member, "DBInstanceIdentifier") == xml::text_at(instance, "DBInstanceIdentifier")
     };
-    let member = items(cluster, "DBClusterMembers").find(is_it);
-    found.set("instance_is_cluster_writer", member.map_or("", |member| xml::at(member, "IsClusterWriter")));
-    found
+    let member = items(cluster, "DBClusterMembers").find(is_match);
+    builder.set(
+        "instance_is_cluster_writer",
+        member.map_or("", |member| xml::text_at(member, "IsClusterWriter")),
+    );
+    builder
 }

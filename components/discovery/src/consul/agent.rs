@@ -8,9 +8,9 @@ use net::{Api, HttpClientConfig, TlsConfig};
 use serde_json::Value;
 use syntax::Block;
 
-use super::{Common, around, host, is_wanted, status};
-use crate::found::{Found, at, joined, text, texts};
-use crate::polled::{Answered, Polled, patience};
+use super::{Common, host, is_selected, join_tags, status};
+use crate::polled::{PollResult, Polled, request_timeout};
+use crate::target_builder::{TargetBuilder, host_port, string_at, strings_at, text};
 
 /// Discovers the services that are registered with a single Consul agent.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -63,43 +63,44 @@ impl Polled for ConsulAgent {
 
     /// Fetches the agent, its services and its checks
     /// (<https://developer.hashicorp.com/consul/api-docs/agent>).
-    async fn find(&mut self) -> Answered {
-        let get = async |name| self.api.get(&["v1", "agent", name], "", patience(self.interval())).await;
-        let (own, services, checks) = (get("self").await?, get("services").await?, get("checks").await?);
+    async fn find(&mut self) -> PollResult {
+        let get =
+            async |name| self.api.get(&["v1", "agent", name], "", request_timeout(self.interval())).await;
+        let (agent, services, checks) = (get("self").await?, get("services").await?, get("checks").await?);
         let services = services.as_object().ok_or("the response is not a list of services")?;
         let checks: Vec<&Value> = checks.as_object().into_iter().flat_map(|checks| checks.values()).collect();
         let Arguments { services: names, tags, .. } = &self.arguments;
-        let wanted = services
-            .values()
-            .filter(|service| is_wanted(names, tags, &at(service, "/Service"), &texts(service, "/Tags")));
-        Ok(wanted.map(|service| self.target(&own, service, &checks)).collect())
+        let selected = services.values().filter(|service| {
+            is_selected(names, tags, &string_at(service, "/Service"), &strings_at(service, "/Tags"))
+        });
+        Ok(selected.map(|service| self.target(&agent, service, &checks)).collect())
     }
 }
 
 impl ConsulAgent {
-    fn target(&self, own: &Value, service: &Value, checks: &[&Value]) -> Target {
-        let name = at(service, "/Service");
+    fn target(&self, agent: &Value, service: &Value, checks: &[&Value]) -> Target {
+        let name = string_at(service, "/Service");
         // Like the agent, aggregate the node's checks and those of all instances with this service name.
         let checks = checks.iter().copied();
-        let checks = checks.filter(|check| ["", &name].contains(&&*at(check, "/ServiceName")));
-        let mut found = Found::new("__meta_consulagent_");
-        found.set("health", status(checks)).set("service", &name);
-        let datacenter = Some(self.arguments.datacenter.clone()).filter(|given| !given.is_empty());
-        found.set("dc", &datacenter.unwrap_or_else(|| at(own, "/Config/Datacenter")));
-        found.take(own, &[("address", "/Member/Addr"), ("node", "/Config/NodeName")]);
-        found.take(
+        let checks = checks.filter(|check| ["", &name].contains(&&*string_at(check, "/ServiceName")));
+        let mut builder = TargetBuilder::new("__meta_consulagent_");
+        builder.set("health", status(checks)).set("service", &name);
+        let datacenter = Some(self.arguments.datacenter.clone()).filter(|configured| !configured.is_empty());
+        builder.set("dc", &datacenter.unwrap_or_else(|| string_at(agent, "/Config/Datacenter")));
+        builder.set_from_json(agent, &[("address", "/Member/Addr"), ("node", "/Config/NodeName")]);
+        builder.set_from_json(
             service,
             &[("service_address", "/Address"), ("service_port", "/Port"), ("service_id", "/ID")],
         );
-        found.set("tags", &around(&texts(service, "/Tags"), &self.arguments.common.tag_separator));
-        found.map("metadata_", own.get("Meta")).map("service_metadata_", service.get("Meta"));
+        builder.set("tags", &join_tags(&strings_at(service, "/Tags"), &self.arguments.common.tag_separator));
+        builder.set_map("metadata_", agent.get("Meta")).set_map("service_metadata_", service.get("Meta"));
         for (name, address) in service["TaggedAddresses"].as_object().into_iter().flatten() {
             let port = address["Port"].as_u64().unwrap_or_default();
             let name = format!("tagged_address_{}", model::labels::sanitized(name));
-            found.set(&name, &joined(&text(&address["Address"]), port));
+            builder.set(&name, &host_port(&text(&address["Address"]), port));
         }
-        let instance = serde_json::json!({"Service": service, "Node": own["Member"]["Addr"]});
-        found.at(&host(&instance, "/Node"), service["Port"].as_u64().unwrap_or_default())
+        let instance = serde_json::json!({"Service": service, "Node": agent["Member"]["Addr"]});
+        builder.build(&host(&instance, "/Node"), service["Port"].as_u64().unwrap_or_default())
     }
 }
 
@@ -108,11 +109,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_agent_services() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/v1/agent/self" => json!({"Config": {"Datacenter": "d", "NodeName": "n"}, "Member": {"Addr": "10.0.0.1"}, "Meta": {"m": "1"}}),
             "/v1/agent/services" => json!({
                 "web-1": {"ID": "web-1", "Service": "web", "Tags": [], "Address": "", "Port": 80, "TaggedAddresses": {"lan": {"Address": "10.0.0.1", "Port": 80}}},
@@ -124,7 +125,7 @@ mod tests {
         .await;
         let text = format!("server = \"{}\"\nservices = [\"web\"]", server.address());
         assert_eq!(
-            shown(ConsulAgent::new(arguments(&text)).unwrap().find().await),
+            formatted(ConsulAgent::new(arguments(&text)).unwrap().find().await),
             [
                 r#"{__address__="10.0.0.1:80", __meta_consulagent_address="10.0.0.1", __meta_consulagent_dc="d", __meta_consulagent_health="critical", __meta_consulagent_metadata_m="1", __meta_consulagent_node="n", __meta_consulagent_service="web", __meta_consulagent_service_id="web-1", __meta_consulagent_service_port="80", __meta_consulagent_tagged_address_lan="10.0.0.1:80", __meta_consulagent_tags=",,"}"#
             ]

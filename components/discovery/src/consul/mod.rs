@@ -10,15 +10,15 @@ use component::Target;
 use component::discovery::check_interval;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::HeaderName;
-use net::{Api, BasicAuth, HttpClientConfig, Missing};
+use net::{Api, ApiError, BasicAuth, HttpClientConfig};
 use serde_json::Value;
 use syntax::{Block, Secret};
 
-use crate::found::{Found, at, texts};
-use crate::polled::{Answered, Polled, api, patience, query};
+use crate::polled::{PollResult, Polled, api, query, request_timeout};
+use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 /// The maximum number of services that are queried concurrently.
-const AT_ONCE: usize = 16;
+const MAX_CONCURRENCY: usize = 16;
 
 /// Discovers service instances in the Consul catalog.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -105,7 +105,7 @@ impl Common {
         let mut api = api(&client, &url)?;
         let token = Some(&self.token).filter(|token| !token.is_empty()).cloned();
         // The official Consul client uses the same fallback.
-        if let Some(token) = token.or_else(|| net::secret_of("CONSUL_HTTP_TOKEN")) {
+        if let Some(token) = token.or_else(|| net::secret_from_env("CONSUL_HTTP_TOKEN")) {
             api.headers.push((HeaderName::from_static("x-consul-token"), token.expose().to_owned()));
         }
         Ok(api)
@@ -113,14 +113,14 @@ impl Common {
 }
 
 /// Whether a service passes the name filter and has all wanted tags.
-fn is_wanted(services: &[String], wanted: &[String], name: &str, tags: &[String]) -> bool {
-    (services.is_empty() || services.iter().any(|one| one == name))
-        && wanted.iter().all(|tag| tags.contains(tag))
+fn is_selected(services: &[String], required_tags: &[String], name: &str, tags: &[String]) -> bool {
+    (services.is_empty() || services.iter().any(|item| item == name))
+        && required_tags.iter().all(|tag| tags.contains(tag))
 }
 
 /// Returns the worst status of the checks, like `HealthChecks.AggregatedStatus` in Consul's `api/health.go`.
 fn status<'a>(checks: impl IntoIterator<Item = &'a Value>) -> &'static str {
-    let rank = |check: &Value| match (&*at(check, "/CheckID"), &*at(check, "/Status")) {
+    let rank = |check: &Value| match (&*string_at(check, "/CheckID"), &*string_at(check, "/Status")) {
         (id, _) if id == "_node_maintenance" || id.starts_with("_service_maintenance:") => 3,
         (_, "critical") => 2,
         (_, "warning") => 1,
@@ -154,7 +154,7 @@ impl Polled for Consul {
 
     /// Lists the services (<https://developer.hashicorp.com/consul/api-docs/catalog#list-services>), then the
     /// instances and health of each. A service that was just removed has no instances.
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let this = &*self;
         let Arguments { services, tags, .. } = &this.arguments;
         let names: Vec<String> = if !services.is_empty() && tags.is_empty() {
@@ -162,24 +162,24 @@ impl Polled for Consul {
         } else {
             let catalog = self.get(&["v1", "catalog", "services"], &[]).await?;
             let catalog = catalog.as_object().ok_or("the response is not a list of services")?;
-            let all = catalog.iter().map(|(name, tags)| (name, texts(tags, "")));
-            all.filter(|(name, own)| is_wanted(services, tags, name, own))
+            let all = catalog.iter().map(|(name, tags)| (name, strings_at(tags, "")));
+            all.filter(|(name, service_tags)| is_selected(services, tags, name, service_tags))
                 .map(|(name, _)| name.clone())
                 .collect()
         };
         let instances = stream::iter(names).map(|name| async move {
             let instances = this.get(&["v1", "health", "service", &name], tags).await?;
-            Ok::<_, Missing>(
-                instances.as_array().into_iter().flatten().map(|one| this.target(&name, one)).collect(),
+            Ok::<_, ApiError>(
+                instances.as_array().into_iter().flatten().map(|item| this.target(&name, item)).collect(),
             )
         });
-        let found: Vec<Vec<Target>> = instances.buffered(AT_ONCE).try_collect().await?;
-        Ok(found.into_iter().flatten().collect())
+        let targets: Vec<Vec<Target>> = instances.buffered(MAX_CONCURRENCY).try_collect().await?;
+        Ok(targets.into_iter().flatten().collect())
     }
 }
 
 impl Consul {
-    async fn get(&self, path: &[&str], tags: &[String]) -> Result<Value, Missing> {
+    async fn get(&self, path: &[&str], tags: &[String]) -> Result<Value, ApiError> {
         let Arguments { datacenter, namespace, partition, .. } = &self.arguments;
         let stale = if self.arguments.allow_stale { "true" } else { "" };
         let fixed = [("dc", datacenter), ("ns", namespace), ("partition", partition)];
@@ -188,13 +188,13 @@ impl Consul {
             self.arguments.node_meta.iter().map(|(key, value)| ("node-meta", format!("{key}:{value}")));
         let tags = tags.iter().map(|tag| ("tag", tag.clone()));
         let query = query(fixed.into_iter().chain(metadata).chain(tags).chain([("stale", stale.to_owned())]));
-        self.api.get(path, &query, patience(self.interval())).await
+        self.api.get(path, &query, request_timeout(self.interval())).await
     }
 
     fn target(&self, service: &str, instance: &Value) -> Target {
-        let mut found = Found::new("__meta_consul_");
-        found.set("service", service);
-        found.take(
+        let mut builder = TargetBuilder::new("__meta_consul_");
+        builder.set("service", service);
+        builder.set_from_json(
             instance,
             &[
                 ("dc", "/Node/Datacenter"),
@@ -207,22 +207,28 @@ impl Consul {
                 ("service_id", "/Service/ID"),
             ],
         );
-        found.set("health", status(instance["Checks"].as_array().into_iter().flatten()));
-        found.set("tags", &around(&texts(instance, "/Service/Tags"), &self.arguments.common.tag_separator));
-        found.map("metadata_", instance.pointer("/Node/Meta"));
-        found.map("service_metadata_", instance.pointer("/Service/Meta"));
-        found.map("tagged_address_", instance.pointer("/Node/TaggedAddresses"));
-        found.at(&host(instance, "/Node/Address"), instance["Service"]["Port"].as_u64().unwrap_or_default())
+        builder.set("health", status(instance["Checks"].as_array().into_iter().flatten()));
+        builder.set(
+            "tags",
+            &join_tags(&strings_at(instance, "/Service/Tags"), &self.arguments.common.tag_separator),
+        );
+        builder.set_map("metadata_", instance.pointer("/Node/Meta"));
+        builder.set_map("service_metadata_", instance.pointer("/Service/Meta"));
+        builder.set_map("tagged_address_", instance.pointer("/Node/TaggedAddresses"));
+        builder
+            .build(&host(instance, "/Node/Address"), instance["Service"]["Port"].as_u64().unwrap_or_default())
     }
 }
 
 /// Returns the service's address, or the node's address if the service has none.
 fn host(instance: &Value, node: &str) -> String {
-    Some(at(instance, "/Service/Address")).filter(|own| !own.is_empty()).unwrap_or_else(|| at(instance, node))
+    Some(string_at(instance, "/Service/Address"))
+        .filter(|address| !address.is_empty())
+        .unwrap_or_else(|| string_at(instance, node))
 }
 
 /// Joins tags with a separator around each. As in Prometheus, an empty list produces two separators.
-fn around(tags: &[String], separator: &str) -> String {
+fn join_tags(tags: &[String], separator: &str) -> String {
     format!("{separator}{}{separator}", tags.join(separator))
 }
 
@@ -231,11 +237,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tried::{arguments, served, shown};
+    use crate::test_support::{arguments, formatted, mock_service};
 
     #[tokio::test]
     async fn discovers_instances_of_selected_services() {
-        let server = served(|path| match path {
+        let server = mock_service(|path| match path {
             "/v1/catalog/services?dc=d&node-meta=rack%3A1&stale=true" => json!({"web": ["a", "b"], "db": ["a"], "consul": []}),
             "/v1/health/service/web?dc=d&node-meta=rack%3A1&tag=a&tag=b&stale=true" => json!([{
                 "Node": {"Node": "n1", "Address": "10.0.0.1", "Datacenter": "d", "Meta": {"rack": "1"}, "TaggedAddresses": {"lan": "10.0.0.1"}},
@@ -250,13 +256,13 @@ mod tests {
             "server = \"{address}\"\ndatacenter = \"d\"\nnode_meta = {{rack = \"1\"}}\ntags = [\"a\", \"b\"]\ntoken = \"t\"\nusername = \"u\""
         );
         assert_eq!(
-            shown(Consul::new(arguments(&text)).unwrap().find().await),
+            formatted(Consul::new(arguments(&text)).unwrap().find().await),
             [
                 r#"{__address__="10.0.0.1:80", __meta_consul_address="10.0.0.1", __meta_consul_dc="d", __meta_consul_health="warning", __meta_consul_metadata_rack="1", __meta_consul_node="n1", __meta_consul_service="web", __meta_consul_service_id="web-1", __meta_consul_service_metadata_v="2", __meta_consul_service_port="80", __meta_consul_tagged_address_lan="10.0.0.1", __meta_consul_tags=",a,b,"}"#
             ]
         );
-        let asked = server.take();
-        assert_eq!(asked[0].headers()["x-consul-token"], "t");
-        assert_eq!(asked[0].headers()["authorization"], "Basic dTo=");
+        let requests = server.take();
+        assert_eq!(requests[0].headers()["x-consul-token"], "t");
+        assert_eq!(requests[0].headers()["authorization"], "Basic dTo=");
     }
 }

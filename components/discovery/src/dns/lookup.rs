@@ -60,10 +60,10 @@ impl Resolver {
         // Skip candidates that exceed the maximum name length.
         let mut names: Vec<Name> =
             self.search.iter().filter_map(|domain| name.clone().append_domain(domain).ok()).collect();
-        let mut itself = name.clone();
-        itself.set_fqdn(true);
+        let mut absolute = name.clone();
+        absolute.set_fqdn(true);
         let is_first = usize::from(name.num_labels()) > self.servers.options().ndots;
-        names.insert(if is_first { 0 } else { names.len() }, itself);
+        names.insert(if is_first { 0 } else { names.len() }, absolute);
         names
     }
 }
@@ -101,12 +101,12 @@ pub(super) async fn targets(
     // Strict parsing rejects underscores inside a label, as in Docker's `tasks.stack_service`.
     let parsed = Name::from_str_relaxed(name).map_err(|error| failed(&error))?;
     let mut failure = None;
-    for full in resolver.names(&parsed) {
-        match resolver.servers.lookup(full, kind.record_type()).await {
-            Ok(found) if found.answers().is_empty() => {}
-            Ok(found) => {
+    for candidate in resolver.names(&parsed) {
+        match resolver.servers.lookup(candidate, kind.record_type()).await {
+            Ok(lookup) if lookup.answers().is_empty() => {}
+            Ok(lookup) => {
                 let mut targets: Vec<Labels> =
-                    found.answers().iter().filter_map(|record| target(name, &record.data, port)).collect();
+                    lookup.answers().iter().filter_map(|record| target(name, &record.data, port)).collect();
                 // Servers rotate their records. Sort them so that a rotation does not count as a change.
                 targets.sort_unstable();
                 return Ok(targets.into_iter().map(Target).collect());
@@ -127,15 +127,15 @@ fn target(name: &str, data: &RData, port: u16) -> Option<Labels> {
         RData::SRV(record) => {
             labels.set("__meta_dns_srv_record_target", &record.target.to_ascii());
             labels.set("__meta_dns_srv_record_port", &record.port.to_string());
-            host_port(&unrooted(&record.target), record.port)
+            host_port(&without_trailing_dot(&record.target), record.port)
         }
         RData::MX(record) => {
             labels.set("__meta_dns_mx_record_target", &record.exchange.to_ascii());
-            host_port(&unrooted(&record.exchange), port)
+            host_port(&without_trailing_dot(&record.exchange), port)
         }
         RData::NS(record) => {
             labels.set("__meta_dns_ns_record_target", &record.0.to_ascii());
-            host_port(&unrooted(&record.0), port)
+            host_port(&without_trailing_dot(&record.0), port)
         }
         _ => return None,
     };
@@ -143,7 +143,7 @@ fn target(name: &str, data: &RData, port: u16) -> Option<Labels> {
     Some(labels.build())
 }
 
-fn unrooted(name: &Name) -> String {
+fn without_trailing_dot(name: &Name) -> String {
     name.to_ascii().trim_end_matches('.').to_owned()
 }
 

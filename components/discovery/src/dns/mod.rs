@@ -11,7 +11,7 @@ use prometheus::{IntCounter, Registry};
 use syntax::Block;
 
 use component::discovery::counter;
-use component::discovery::{Discovery, Refreshed, check_interval};
+use component::discovery::{Discovery, RefreshResult, check_interval};
 
 /// Discovers targets from DNS records.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -56,7 +56,7 @@ pub struct Dns {
     /// Replaces the system resolver in tests.
     resolver: Option<lookup::Resolver>,
     /// The targets from the last successful lookup of each name.
-    known: BTreeMap<String, Vec<Target>>,
+    last_targets: BTreeMap<String, Vec<Target>>,
 }
 
 /// The metrics that Prometheus exposes for DNS discovery.
@@ -85,7 +85,7 @@ impl Discovery for Dns {
         let kind = arguments
             .kind()
             .ok_or_else(|| format!("invalid DNS-SD records type {}", arguments.record_type))?;
-        Ok(Self { arguments, kind, resolver: None, known: BTreeMap::new() })
+        Ok(Self { arguments, kind, resolver: None, last_targets: BTreeMap::new() })
     }
 
     fn interval(&self) -> Duration {
@@ -98,35 +98,36 @@ impl Discovery for Dns {
 
     /// Resolves all names concurrently. A nonexistent name has no targets. A name whose lookup fails keeps
     /// its previous targets.
-    async fn refresh(&mut self, metrics: &Metrics) -> Refreshed {
+    async fn refresh(&mut self, metrics: &Metrics) -> RefreshResult {
         // Reload the system configuration on every refresh, because it changes with the network.
         let resolver = match &self.resolver {
             Some(resolver) => resolver.clone(),
             None => match lookup::system_resolver() {
                 Ok(resolver) => resolver,
-                Err(error) => return Refreshed::failed(error),
+                Err(error) => return RefreshResult::failed(error),
             },
         };
         let Arguments { names, port, .. } = &self.arguments;
-        let answers =
+        let results =
             join_all(names.iter().map(|name| lookup::targets(&resolver, name, self.kind, *port))).await;
         let mut failures = Vec::new();
-        let empty = names.iter().zip(&answers).find(|(_, answer)| answer.as_ref().is_ok_and(Vec::is_empty));
+        let empty = names.iter().zip(&results).find(|(_, result)| result.as_ref().is_ok_and(Vec::is_empty));
         let remark = empty.map_or_else(String::new, |(name, _)| {
             format!("no {} records found for {name:?}", self.arguments.record_type)
         });
-        for (name, answer) in names.iter().zip(answers) {
+        for (name, result) in names.iter().zip(results) {
             metrics.lookups.inc();
-            match answer {
-                Ok(targets) => drop(self.known.insert(name.clone(), targets)),
+            match result {
+                Ok(targets) => drop(self.last_targets.insert(name.clone(), targets)),
                 Err(error) => {
                     metrics.failures.inc();
                     failures.push(error);
                 }
             }
         }
-        let targets = names.iter().filter_map(|name| self.known.get(name)).flatten().cloned().collect();
-        Refreshed { targets: Some(targets), failures, remark }
+        let targets =
+            names.iter().filter_map(|name| self.last_targets.get(name)).flatten().cloned().collect();
+        RefreshResult { targets: Some(targets), failures, warning: remark }
     }
 }
 

@@ -22,7 +22,7 @@ async fn server() -> (SocketAddr, Zone) {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
     let zone = Zone::default();
-    let answers = zone.clone();
+    let records = zone.clone();
     tokio::spawn(async move {
         let mut buffer = [0; 4096];
         while let Ok((len, from)) = socket.recv_from(&mut buffer).await {
@@ -32,7 +32,7 @@ async fn server() -> (SocketAddr, Zone) {
             reply.metadata.recursion_available = true;
             reply.add_query(query.clone());
             let key = (query.name().to_ascii().to_lowercase(), query.query_type());
-            match answers.lock().get(&key) {
+            match records.lock().get(&key) {
                 Some(Ok(data)) => {
                     reply.add_answers(
                         data.iter().map(|data| Record::from_rdata(query.name().clone(), 60, data.clone())),
@@ -70,7 +70,7 @@ async fn dns(source: &str) -> (Dns, Zone, Metrics, Registry) {
     (Dns { resolver: Some(resolver(address)), ..Dns::new(arguments).unwrap() }, zone, metrics, registry)
 }
 
-fn shown(refreshed: &Refreshed) -> Vec<String> {
+fn formatted(refreshed: &RefreshResult) -> Vec<String> {
     refreshed.targets.as_ref().unwrap().iter().map(|target| target.0.to_string()).collect()
 }
 
@@ -83,7 +83,7 @@ async fn srv_records_provide_ports() {
     ];
     zone.lock().insert(("_http._tcp.example.org.".into(), RecordType::SRV), Ok(records));
     assert_eq!(
-        shown(&dns.refresh(&metrics).await),
+        formatted(&dns.refresh(&metrics).await),
         [
             r#"{__address__="a.example.org:9100", __meta_dns_name="_http._tcp.example.org", __meta_dns_srv_record_port="9100", __meta_dns_srv_record_target="a.example.org."}"#,
             r#"{__address__="b.example.org:9101", __meta_dns_name="_http._tcp.example.org", __meta_dns_srv_record_port="9101", __meta_dns_srv_record_target="b.example.org."}"#,
@@ -104,7 +104,7 @@ async fn a_records_use_configured_port_and_skip_cnames() {
         r#"{__address__="10.0.0.1:80", __meta_dns_name="h.example"}"#,
         r#"{__address__="10.0.0.2:80", __meta_dns_name="h.example"}"#,
     ];
-    assert_eq!(shown(&dns.refresh(&metrics).await), expected, "targets are sorted");
+    assert_eq!(formatted(&dns.refresh(&metrics).await), expected, "targets are sorted");
 }
 
 #[tokio::test]
@@ -129,7 +129,7 @@ async fn supports_aaaa_mx_and_ns_records() {
         let (mut dns, zone, metrics, _) =
             dns(&format!("names = [\"h.\"]\ntype = \"{kind}\"\nport = 80")).await;
         zone.lock().insert(("h.".into(), data.record_type()), Ok(vec![data]));
-        assert_eq!(shown(&dns.refresh(&metrics).await), [expected]);
+        assert_eq!(formatted(&dns.refresh(&metrics).await), [expected]);
     }
 }
 
@@ -148,13 +148,13 @@ async fn failed_lookup_keeps_targets_and_nxdomain_removes_them() {
         r#"{__address__="10.0.0.1:80", __meta_dns_name="a."}"#,
         r#"{__address__="10.0.0.3:80", __meta_dns_name="b."}"#,
     ];
-    assert_eq!(shown(&second), expected);
+    assert_eq!(formatted(&second), expected);
     assert!(second.failures.len() == 1 && second.failures[0].contains("\"a.\""), "{:?}", second.failures);
     zone.lock().remove(&("a.".into(), RecordType::A));
     zone.lock().insert(("b.".into(), RecordType::A), Ok(Vec::new()));
     let third = dns.refresh(&metrics).await;
     assert!(
-        shown(&third).is_empty() && third.failures.is_empty(),
+        formatted(&third).is_empty() && third.failures.is_empty(),
         "a missing name or record is not a failure: {third:?}"
     );
     let text = prometheus::TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
@@ -171,7 +171,7 @@ async fn names_can_contain_underscores() {
     let records = vec![RData::A(A(Ipv4Addr::new(10, 0, 0, 1)))];
     zone.lock().insert(("tasks.shop_web.".into(), RecordType::A), Ok(records));
     let expected = [r#"{__address__="10.0.0.1:80", __meta_dns_name="tasks.shop_web"}"#];
-    assert_eq!(shown(&dns.refresh(&metrics).await), expected);
+    assert_eq!(formatted(&dns.refresh(&metrics).await), expected);
 }
 
 #[tokio::test]
@@ -183,17 +183,20 @@ async fn failure_in_one_search_domain_is_reported() {
     zone.lock().insert(key("h."), address(3));
     let expected = [r#"{__address__="10.0.0.1:80", __meta_dns_name="h"}"#];
     assert_eq!(
-        shown(&dns.refresh(&metrics).await),
+        formatted(&dns.refresh(&metrics).await),
         expected,
         "a short name is tried without a search domain last"
     );
     zone.lock().remove(&key("h."));
     zone.lock().insert(key("h.one."), Err(ResponseCode::ServFail));
     let failed = dns.refresh(&metrics).await;
-    assert_eq!(shown(&failed), expected);
+    assert_eq!(formatted(&failed), expected);
     assert_eq!(failed.failures.len(), 1);
     zone.lock().insert(key("h.two."), address(2));
-    assert_eq!(shown(&dns.refresh(&metrics).await), [r#"{__address__="10.0.0.2:80", __meta_dns_name="h"}"#]);
+    assert_eq!(
+        formatted(&dns.refresh(&metrics).await),
+        [r#"{__address__="10.0.0.2:80", __meta_dns_name="h"}"#]
+    );
 }
 
 #[test]

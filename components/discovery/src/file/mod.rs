@@ -13,10 +13,10 @@ use fs_watch::Watcher;
 use prometheus::{GaugeVec, IntCounter, Opts, Registry};
 use syntax::Block;
 
-use component::discovery::{Discovery, Refreshed, check_interval};
-use component::discovery::{Durations, counter};
+use component::discovery::{Discovery, RefreshResult, check_interval};
+use component::discovery::{DurationSummary, counter};
 use pattern::Pattern;
-use scan::Found;
+use scan::ScanResult;
 
 /// Discovers targets from JSON or YAML files.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -48,17 +48,17 @@ pub struct Files {
     patterns: Vec<Pattern>,
     watcher: Watcher,
     /// The targets from the last successful read of each existing file.
-    known: BTreeMap<PathBuf, Vec<Target>>,
+    last_targets: BTreeMap<PathBuf, Vec<Target>>,
     /// Whether watching a directory failed in the last refresh. Only the first failure in a row is counted
     /// and logged.
-    was_blind: bool,
+    had_watch_error: bool,
 }
 
 /// The metrics that Prometheus exposes for file discovery.
 pub struct Metrics {
     read_errors: IntCounter,
     watcher_errors: IntCounter,
-    scan_duration: Durations,
+    scan_duration: DurationSummary,
     mtime: GaugeVec,
 }
 
@@ -68,7 +68,7 @@ impl Discovery for Files {
     type Metrics = Metrics;
 
     fn metrics(registry: &Registry) -> Result<Metrics, prometheus::Error> {
-        let scan_duration = Durations::new(Opts::new(
+        let scan_duration = DurationSummary::new(Opts::new(
             "prometheus_sd_file_scan_duration_seconds",
             "The duration of the File-SD scan in seconds.",
         ))?;
@@ -103,8 +103,8 @@ impl Discovery for Files {
             interval: arguments.refresh_interval,
             patterns,
             watcher: Watcher::new(),
-            known: BTreeMap::new(),
-            was_blind: false,
+            last_targets: BTreeMap::new(),
+            had_watch_error: false,
         })
     }
 
@@ -116,19 +116,18 @@ impl Discovery for Files {
         self.patterns.iter().map(Pattern::text).collect::<Vec<_>>().join(", ")
     }
 
-    async fn refresh(&mut self, metrics: &Metrics) -> Refreshed {
+    async fn refresh(&mut self, metrics: &Metrics) -> RefreshResult {
         let patterns = self.patterns.clone();
-        let folders =
-            tokio::task::spawn_blocking(move || patterns.iter().flat_map(Pattern::folders).collect());
+        let dirs = tokio::task::spawn_blocking(move || patterns.iter().flat_map(Pattern::dirs).collect());
         // Start watching before reading, so that no change is missed.
-        self.watch(folders.await.unwrap_or_default(), metrics);
+        self.watch(dirs.await.unwrap_or_default(), metrics);
         let started = Instant::now();
         let patterns = self.patterns.clone();
         let scanned = tokio::task::spawn_blocking(move || scan::scan(&patterns)).await;
         metrics.scan_duration.observe(started.elapsed());
         match scanned {
-            Ok(found) => self.take(found, metrics),
-            Err(error) => Refreshed::failed(format!("the file scan was interrupted: {error}")),
+            Ok(scan_result) => self.apply_scan(scan_result, metrics),
+            Err(error) => RefreshResult::failed(format!("the file scan was interrupted: {error}")),
         }
     }
 
@@ -138,46 +137,48 @@ impl Discovery for Files {
 }
 
 impl Files {
-    fn watch(&mut self, folders: BTreeSet<PathBuf>, metrics: &Metrics) {
-        let blind = self.watcher.watch(folders);
-        if !blind.is_empty() && !self.was_blind {
+    fn watch(&mut self, dirs: BTreeSet<PathBuf>, metrics: &Metrics) {
+        let unwatched = self.watcher.watch(dirs);
+        if !unwatched.is_empty() && !self.had_watch_error {
             metrics.watcher_errors.inc();
-            tracing::warn!(folder = %blind[0].folder.display(), error = blind[0].cause, "failed to watch directory; changes are detected only at refresh_interval");
+            tracing::warn!(folder = %unwatched[0].dir.display(), error = unwatched[0].cause, "failed to watch directory; changes are detected only at refresh_interval");
         }
-        self.was_blind = !blind.is_empty();
+        self.had_watch_error = !unwatched.is_empty();
     }
 
     /// Applies the result of a scan. An unreadable file keeps its previous targets, and a deleted file loses
     /// them.
-    fn take(&mut self, found: Found, metrics: &Metrics) -> Refreshed {
-        let mut failures = found.problems;
-        let mut before = std::mem::take(&mut self.known);
-        for (path, content) in found.files {
+    fn apply_scan(&mut self, scan_result: ScanResult, metrics: &Metrics) -> RefreshResult {
+        let mut failures = scan_result.errors;
+        let mut before = std::mem::take(&mut self.last_targets);
+        for (path, content) in scan_result.files {
             match content {
                 Ok(content) => {
                     let modified = content
                         .modified
-                        .and_then(|at| at.duration_since(UNIX_EPOCH).ok())
+                        .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
                         .unwrap_or_default();
                     metrics.mtime.with_label_values(&[path.to_string_lossy()]).set(modified.as_secs() as f64);
                     before.remove(&path);
-                    self.known.insert(path, content.targets);
+                    self.last_targets.insert(path, content.targets);
                 }
                 Err(error) => {
                     metrics.read_errors.inc();
                     failures.push(error);
                     let last_good = before.remove(&path).unwrap_or_default();
-                    self.known.insert(path, last_good);
+                    self.last_targets.insert(path, last_good);
                 }
             }
         }
-        for gone in before.keys() {
+        for removed in before.keys() {
             // The series does not exist if the file was never read successfully.
-            let _ = metrics.mtime.remove_label_values(&[gone.to_string_lossy()]);
+            let _ = metrics.mtime.remove_label_values(&[removed.to_string_lossy()]);
         }
-        let targets = self.known.values().flatten().cloned().collect();
-        let remark =
-            found.missing.first().map_or_else(String::new, |pattern| format!("no file matches {pattern:?}"));
-        Refreshed { targets: Some(targets), failures, remark }
+        let targets = self.last_targets.values().flatten().cloned().collect();
+        let remark = scan_result
+            .missing
+            .first()
+            .map_or_else(String::new, |pattern| format!("no file matches {pattern:?}"));
+        RefreshResult { targets: Some(targets), failures, warning: remark }
     }
 }

@@ -26,9 +26,10 @@ enum Element {
 const EXTENSIONS: [&str; 3] = ["json", "yml", "yaml"];
 
 /// Whether a file name has a supported extension.
-pub(super) fn is_readable(name: &str) -> bool {
-    name.rsplit_once('.')
-        .is_some_and(|(_, extension)| EXTENSIONS.iter().any(|known| known.eq_ignore_ascii_case(extension)))
+pub(super) fn has_supported_extension(name: &str) -> bool {
+    name.rsplit_once('.').is_some_and(|(_, extension)| {
+        EXTENSIONS.iter().any(|supported| supported.eq_ignore_ascii_case(extension))
+    })
 }
 
 impl Pattern {
@@ -42,7 +43,7 @@ impl Pattern {
         let name = name.ok_or_else(|| format!("files: {text:?} has no file name"))?;
         // If the extension contains a wildcard, each matching file is checked when it is read.
         let extension = name.rsplit_once('.').map(|(_, extension)| extension);
-        if !is_readable(name) && !extension.is_some_and(has_wildcards) {
+        if !has_supported_extension(name) && !extension.is_some_and(has_wildcards) {
             return Err(format!(
                 "files: {text:?} must end in .json, .yml or .yaml, because the extension determines the \
                  format"
@@ -70,16 +71,20 @@ impl Pattern {
 
     /// Returns the directories in which a change can affect the set of matching files. Wildcards expand to
     /// the directories that currently exist.
-    pub(super) fn folders(&self) -> BTreeSet<PathBuf> {
+    pub(super) fn dirs(&self) -> BTreeSet<PathBuf> {
         let mut all = BTreeSet::new();
-        let mut folders = vec![self.base.clone()];
+        let mut dirs = vec![self.base.clone()];
         for element in &self.elements {
-            all.extend(folders.iter().map(|folder| {
-                if folder.as_os_str().is_empty() { PathBuf::from(".") } else { folder.clone() }
-            }));
-            folders = folders
+            all.extend(
+                dirs.iter().map(
+                    |dir| {
+                        if dir.as_os_str().is_empty() { PathBuf::from(".") } else { dir.clone() }
+                    },
+                ),
+            );
+            dirs = dirs
                 .iter()
-                .flat_map(|folder| element.below(folder).unwrap_or_default())
+                .flat_map(|dir| element.matching_entries(dir).unwrap_or_default())
                 .filter(|path| path.is_dir())
                 .collect();
         }
@@ -89,28 +94,29 @@ impl Pattern {
     /// Returns the matching files in sorted order, without normalizing their paths. A missing directory is
     /// treated as empty.
     pub(super) fn files(&self) -> Result<Vec<PathBuf>, String> {
-        let mut found = vec![self.base.clone()];
+        let mut matched = vec![self.base.clone()];
         for element in &self.elements {
-            let below: Result<Vec<_>, String> = found.iter().map(|folder| element.below(folder)).collect();
-            found = below?.into_iter().flatten().collect();
+            let entries: Result<Vec<_>, String> =
+                matched.iter().map(|dir| element.matching_entries(dir)).collect();
+            matched = entries?.into_iter().flatten().collect();
         }
-        found.sort_unstable();
-        Ok(found)
+        matched.sort_unstable();
+        Ok(matched)
     }
 }
 
 impl Element {
     /// Returns the matching entries of a directory.
-    fn below(&self, folder: &Path) -> Result<Vec<PathBuf>, String> {
+    fn matching_entries(&self, dir: &Path) -> Result<Vec<PathBuf>, String> {
         let matcher = match self {
             // Include dangling symlinks, so that reading them reports the error.
             Self::Literal(name) => {
-                let path = folder.join(name);
+                let path = dir.join(name);
                 return Ok(if std::fs::symlink_metadata(&path).is_ok() { vec![path] } else { Vec::new() });
             }
             Self::Wildcard(matcher) => matcher,
         };
-        let listed = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
+        let listed = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
         let entries = match std::fs::read_dir(listed) {
             Ok(entries) => entries,
             // A wildcard in an earlier element may have matched a regular file.
@@ -120,7 +126,7 @@ impl Element {
             Err(error) => return Err(format!("cannot list {}: {error}", listed.display())),
         };
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-        Ok(names.filter(|name| matcher.is_match(name)).map(|name| folder.join(name)).collect())
+        Ok(names.filter(|name| matcher.is_match(name)).map(|name| dir.join(name)).collect())
     }
 }
 
@@ -145,7 +151,7 @@ mod tests {
 
     #[test]
     fn accepts_same_paths_as_alloy() {
-        for taken in [
+        for valid in [
             "a.json",
             "/x/y.yml",
             "/x/*.yaml",
@@ -160,9 +166,9 @@ mod tests {
             "a*b*.json",
             "/x/*.y*ml",
         ] {
-            assert!(Pattern::new(taken).is_ok(), "{taken}");
+            assert!(Pattern::new(valid).is_ok(), "{valid}");
         }
-        for (refused, cause) in [
+        for (invalid, cause) in [
             ("", "has no file name"),
             ("/x/", "has no file name"),
             ("a", "must end in .json, .yml or .yaml"),
@@ -170,55 +176,55 @@ mod tests {
             ("/x/*", "must end in .json, .yml or .yaml"),
             ("/x/[a.json", "is not a valid pattern: "),
         ] {
-            let error = Pattern::new(refused).unwrap_err();
-            assert!(error.contains(cause) && error.contains(&format!("{refused:?}")), "{error}");
+            let error = Pattern::new(invalid).unwrap_err();
+            assert!(error.contains(cause) && error.contains(&format!("{invalid:?}")), "{error}");
         }
     }
 
     #[test]
     fn lists_matching_files_in_sorted_order() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         for name in ["b.json", "a.json", ".hidden.json", "c.yml", "{x}.json", "ab.json"] {
-            std::fs::write(folder.path().join(name), "").unwrap();
+            std::fs::write(dir.path().join(name), "").unwrap();
         }
-        let found = |name: &str| {
-            let pattern = Pattern::new(&format!("{}/./{name}", folder.path().display())).unwrap();
+        let matched = |name: &str| {
+            let pattern = Pattern::new(&format!("{}/./{name}", dir.path().display())).unwrap();
             let files = pattern.files().unwrap();
-            assert!(files.iter().all(|file| file.starts_with(folder.path())));
+            assert!(files.iter().all(|file| file.starts_with(dir.path())));
             files
                 .iter()
                 .map(|file| file.file_name().unwrap().to_str().unwrap().to_owned())
                 .collect::<Vec<_>>()
         };
-        assert_eq!(found("*.json"), [".hidden.json", "a.json", "ab.json", "b.json", "{x}.json"]);
-        assert_eq!(found("[ab].json"), ["a.json", "b.json"]);
-        assert_eq!(found("a?.json"), ["ab.json"]);
-        assert_eq!(found("{x}*.json"), ["{x}.json"]);
-        assert_eq!(found("c.yml"), ["c.yml"]);
-        assert_eq!(found("*a*b*.json"), ["ab.json"]);
-        assert!(found("d.yml").is_empty());
+        assert_eq!(matched("*.json"), [".hidden.json", "a.json", "ab.json", "b.json", "{x}.json"]);
+        assert_eq!(matched("[ab].json"), ["a.json", "b.json"]);
+        assert_eq!(matched("a?.json"), ["ab.json"]);
+        assert_eq!(matched("{x}*.json"), ["{x}.json"]);
+        assert_eq!(matched("c.yml"), ["c.yml"]);
+        assert_eq!(matched("*a*b*.json"), ["ab.json"]);
+        assert!(matched("d.yml").is_empty());
         assert!(Pattern::new("/no/such/folder/*.json").unwrap().files().unwrap().is_empty());
     }
 
     #[test]
     fn wildcards_match_directories() {
         let root = tempfile::tempdir().unwrap();
-        for folder in ["b", "a/in", "c"] {
-            std::fs::create_dir_all(root.path().join(folder)).unwrap();
+        for dir in ["b", "a/in", "c"] {
+            std::fs::create_dir_all(root.path().join(dir)).unwrap();
         }
         for file in ["a/x.json", "b/x.json", "a/in/x.json", "x.json"] {
             std::fs::write(root.path().join(file), "").unwrap();
         }
-        let below = |paths: Vec<PathBuf>| {
+        let matching_entries = |paths: Vec<PathBuf>| {
             paths
                 .iter()
                 .map(|path| path.strip_prefix(root.path()).unwrap().display().to_string())
                 .collect::<Vec<_>>()
         };
         let pattern = |text: &str| Pattern::new(&format!("{}/{text}", root.path().display())).unwrap();
-        assert_eq!(below(pattern("*/x.json").files().unwrap()), ["a/x.json", "b/x.json"]);
-        assert_eq!(below(pattern("*/in/*.json").files().unwrap()), ["a/in/x.json"]);
-        assert_eq!(below(pattern("*/x.json").folders().into_iter().collect()), ["", "a", "b", "c"]);
-        assert_eq!(below(pattern("a/x.json").folders().into_iter().collect()), ["a"]);
+        assert_eq!(matching_entries(pattern("*/x.json").files().unwrap()), ["a/x.json", "b/x.json"]);
+        assert_eq!(matching_entries(pattern("*/in/*.json").files().unwrap()), ["a/in/x.json"]);
+        assert_eq!(matching_entries(pattern("*/x.json").dirs().into_iter().collect()), ["", "a", "b", "c"]);
+        assert_eq!(matching_entries(pattern("a/x.json").dirs().into_iter().collect()), ["a"]);
     }
 }

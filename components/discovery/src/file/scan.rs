@@ -8,17 +8,17 @@ use std::time::SystemTime;
 
 use component::Target;
 
-use super::pattern::{Pattern, is_readable};
+use super::pattern::{Pattern, has_supported_extension};
 
 /// The maximum file size, enough for about half a million targets.
 const MAX_FILE: u64 = 64 << 20;
 
 /// The result of a scan.
-pub(super) struct Found {
+pub(super) struct ScanResult {
     /// Each matching file, with its content or the read error.
     pub(super) files: Vec<(PathBuf, Result<Content, String>)>,
     /// Errors from listing directories.
-    pub(super) problems: Vec<String>,
+    pub(super) errors: Vec<String>,
     /// Patterns that match nothing.
     pub(super) missing: Vec<String>,
 }
@@ -28,26 +28,26 @@ pub(super) struct Content {
     pub(super) modified: Option<SystemTime>,
 }
 
-pub(super) fn scan(patterns: &[Pattern]) -> Found {
+pub(super) fn scan(patterns: &[Pattern]) -> ScanResult {
     let mut paths = BTreeSet::new();
-    let mut problems = Vec::new();
+    let mut errors = Vec::new();
     let mut missing = Vec::new();
     for pattern in patterns {
         match pattern.files() {
             Ok(files) if files.is_empty() => missing.push(pattern.text().to_owned()),
             Ok(files) => paths.extend(files),
-            Err(error) => problems.push(error),
+            Err(error) => errors.push(error),
         }
     }
     let files = paths
         .into_iter()
         .map(|path| (path.clone(), read(&path).map_err(|error| format!("{}: {error}", path.display()))));
-    Found { files: files.collect(), problems, missing }
+    ScanResult { files: files.collect(), errors, missing }
 }
 
 fn read(path: &Path) -> Result<Content, String> {
     let name = path.to_string_lossy();
-    if !is_readable(&name) {
+    if !has_supported_extension(&name) {
         return Err("the file name must end in .json, .yml or .yaml".to_owned());
     }
     let file = File::open(path).map_err(|error| error.to_string())?;

@@ -1,11 +1,11 @@
 //! The arguments of `discovery.kubernetes`, validated with the same rules as in Prometheus.
 
-use component::{Permission, Place};
+use component::{Permission, PermissionScope};
 use kubernetes::object::{
     EndpointSlice, Endpoints, Ingress, Namespace, Node, NodeMeta, Object, Pod, Resource, Service,
 };
-use kubernetes::target::{Selector, Wanted};
-use kubernetes::{ClientArguments, Surroundings, selector};
+use kubernetes::target::{Selection, Selector};
+use kubernetes::{ClientArguments, HostEnvironment, selector};
 use syntax::Block;
 
 syntax::text_enum! {
@@ -117,11 +117,11 @@ impl Arguments {
                  kubeconfig_file"
                 .to_owned());
         }
-        self.selectors.iter().try_for_each(|chosen| self.check_selector(chosen))
+        self.selectors.iter().try_for_each(|block| self.check_selector(block))
     }
 
-    fn check_selector(&self, chosen: &Selectors) -> Result<(), String> {
-        let Selectors { role, label, field } = chosen;
+    fn check_selector(&self, block: &Selectors) -> Result<(), String> {
+        let Selectors { role, label, field } = block;
         let selectable = self.role.selectable();
         if !selectable.contains(role) {
             let names: Vec<String> = selectable.iter().map(ToString::to_string).collect();
@@ -137,11 +137,12 @@ impl Arguments {
 
     /// Returns the namespaces to watch. Nodes are not namespaced, so the `node` role ignores them, as in
     /// Prometheus.
-    fn places(&self) -> Vec<Place> {
+    fn scopes(&self) -> Vec<PermissionScope> {
         let Namespaces { own_namespace, names } = &self.namespaces;
-        let mut places: Vec<Place> = names.iter().cloned().map(Place::Namespace).collect();
-        places.extend(own_namespace.then_some(Place::Own));
-        if places.is_empty() || self.role == Role::Node { vec![Place::Everywhere] } else { places }
+        let mut scopes: Vec<PermissionScope> =
+            names.iter().cloned().map(PermissionScope::Namespace).collect();
+        scopes.extend(own_namespace.then_some(PermissionScope::OwnNamespace));
+        if scopes.is_empty() || self.role == Role::Node { vec![PermissionScope::Cluster] } else { scopes }
     }
 
     fn has_pods_and_services(&self) -> bool {
@@ -157,27 +158,31 @@ impl Arguments {
     }
 
     /// Returns the namespaces, selectors and related resources to watch.
-    pub(super) fn wanted(&self) -> Result<Wanted, String> {
+    pub(super) fn selection(&self) -> Result<Selection, String> {
         let mut namespaces = Vec::new();
-        for place in self.places() {
-            match place {
-                Place::Everywhere => {}
-                Place::Own => namespaces.push(Surroundings::of_process().namespace()?),
-                Place::Namespace(name) => namespaces.push(name),
+        for scope in self.scopes() {
+            match scope {
+                PermissionScope::Cluster => {}
+                PermissionScope::OwnNamespace => {
+                    namespaces.push(HostEnvironment::from_process().namespace()?)
+                }
+                PermissionScope::Namespace(name) => namespaces.push(name),
             }
         }
         namespaces.sort();
         namespaces.dedup();
-        let selector = |chosen: &Selectors| Selector {
-            plural: chosen.role.resource().plural,
-            labels: chosen.label.clone(),
-            fields: chosen.field.clone(),
+        let selector = |block: &Selectors| Selector {
+            plural: block.role.resource().plural,
+            labels: block.label.clone(),
+            fields: block.field.clone(),
         };
         // As in Prometheus (`mapSelector`), the last selector for a role wins.
-        let later = |at: usize| self.selectors.iter().skip(at + 1);
-        let counts = |(at, chosen): &(usize, &Selectors)| later(*at).all(|other| other.role != chosen.role);
-        let selectors = self.selectors.iter().enumerate().filter(counts).map(|(_, chosen)| selector(chosen));
-        Ok(Wanted {
+        let later = |index: usize| self.selectors.iter().skip(index + 1);
+        let is_last_for_role =
+            |(index, block): &(usize, &Selectors)| later(*index).all(|other| other.role != block.role);
+        let selectors =
+            self.selectors.iter().enumerate().filter(is_last_for_role).map(|(_, block)| selector(block));
+        Ok(Selection {
             namespaces,
             selectors: selectors.collect(),
             pods_and_services: self.has_pods_and_services(),
@@ -189,20 +194,22 @@ impl Arguments {
 
 /// Returns the RBAC permissions that the watches need.
 pub(super) fn permissions(arguments: Option<&Arguments>) -> Vec<Permission> {
-    let watch = |resource: Resource, place| Permission::watch(resource.group, resource.plural, place);
+    let watch = |resource: Resource, scope| Permission::watch(resource.group, resource.plural, scope);
     let Some(arguments) = arguments else {
         let all = Role::ALL.iter().map(|role| role.resource()).chain([Namespace::RESOURCE]);
-        return all.map(|resource| watch(resource, Place::Everywhere)).collect();
+        return all.map(|resource| watch(resource, PermissionScope::Cluster)).collect();
     };
     let mut kinds = vec![arguments.role.resource()];
     if arguments.has_pods_and_services() {
         kinds.extend([Pod::RESOURCE, Service::RESOURCE]);
     }
     let mut all = Vec::new();
-    for place in arguments.places() {
-        all.extend(kinds.iter().map(|kind| watch(*kind, place.clone())));
+    for scope in arguments.scopes() {
+        all.extend(kinds.iter().map(|kind| watch(*kind, scope.clone())));
     }
-    all.extend(arguments.has_nodes().then(|| watch(NodeMeta::RESOURCE, Place::Everywhere)));
-    all.extend(arguments.has_namespace_labels().then(|| watch(Namespace::RESOURCE, Place::Everywhere)));
+    all.extend(arguments.has_nodes().then(|| watch(NodeMeta::RESOURCE, PermissionScope::Cluster)));
+    all.extend(
+        arguments.has_namespace_labels().then(|| watch(Namespace::RESOURCE, PermissionScope::Cluster)),
+    );
     all
 }

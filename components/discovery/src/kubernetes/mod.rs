@@ -4,11 +4,11 @@ mod arguments;
 
 use std::time::Duration;
 
-use component::discovery::{Discovery, Refreshed};
+use component::discovery::{Discovery, RefreshResult};
 use component::{Permission, Target};
 use kubernetes::object::{EndpointSlice, Endpoints, Ingress, Node, Pod, Service};
-use kubernetes::target::{Find, Finder, any_change};
-use kubernetes::{News, Watched};
+use kubernetes::target::{FindTargets, Finder, wait_for_change};
+use kubernetes::{AnyView, WatchStatus};
 use prometheus::{GaugeVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
 
 pub use arguments::{Arguments, AttachMetadata, Namespaces, Role, Selectors};
@@ -19,7 +19,7 @@ const INTERVAL: Duration = Duration::from_secs(30);
 /// batched.
 const MIN_GAP: Duration = Duration::from_secs(5);
 /// The gap for the role `pod`, because the logs of a pod that lives for seconds are deleted with it.
-const MIN_GAP_OF_PODS: Duration = Duration::from_secs(1);
+const MIN_POD_GAP: Duration = Duration::from_secs(1);
 /// That gap grows up to [`MIN_GAP`] with the number of targets, which determines the cost of an update.
 const GAP_PER_TARGET: Duration = Duration::from_micros(500);
 
@@ -27,7 +27,7 @@ const GAP_PER_TARGET: Duration = Duration::from_micros(500);
 pub struct Kubernetes {
     arguments: Arguments,
     /// `None` until the namespaces have been resolved and the watches started.
-    finder: Option<Box<dyn Find>>,
+    finder: Option<Box<dyn FindTargets>>,
     /// How many targets the last refresh found.
     targets: usize,
 }
@@ -65,7 +65,7 @@ impl Discovery for Kubernetes {
         if self.arguments.role != Role::Pod {
             return MIN_GAP;
         }
-        GAP_PER_TARGET.mul_f64(self.targets as f64).clamp(MIN_GAP_OF_PODS, MIN_GAP)
+        GAP_PER_TARGET.mul_f64(self.targets as f64).clamp(MIN_POD_GAP, MIN_GAP)
     }
 
     fn source(&self) -> String {
@@ -77,51 +77,51 @@ impl Discovery for Kubernetes {
         }
     }
 
-    async fn refresh(&mut self, metrics: &Metrics) -> Refreshed {
+    async fn refresh(&mut self, metrics: &Metrics) -> RefreshResult {
         let finder = match &mut self.finder {
             Some(finder) => finder,
-            none => match begin(&self.arguments) {
+            none => match start_finder(&self.arguments) {
                 Ok(finder) => none.insert(finder),
-                Err(error) => return Refreshed::failed(error),
+                Err(error) => return RefreshResult::failed(error),
             },
         };
         loop {
             // Read the watch status first, so that `changed` detects any later change.
-            let news: Vec<News> = finder.watched().into_iter().map(Watched::news).collect();
-            metrics.observe(&news);
-            let failures: Vec<String> = news.iter().filter_map(News::failure).collect();
-            let missing: Vec<String> = news.iter().filter_map(News::missing).collect();
+            let statuses: Vec<WatchStatus> = finder.watches().into_iter().map(AnyView::take_status).collect();
+            metrics.observe(&statuses);
+            let failures: Vec<String> = statuses.iter().filter_map(WatchStatus::failure).collect();
+            let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
             let targets: Option<Vec<_>> =
                 finder.targets().map(|targets| targets.into_iter().map(Target).collect());
             self.targets = targets.as_ref().map_or(self.targets, Vec::len);
             if targets.is_some() || !failures.is_empty() || !missing.is_empty() {
-                let remarks: Vec<String> = missing.into_iter().chain(finder.remarks()).collect();
-                return Refreshed { targets, failures, remark: remarks.join(", ") };
+                let warnings: Vec<String> = missing.into_iter().chain(finder.warnings()).collect();
+                return RefreshResult { targets, failures, warning: warnings.join(", ") };
             }
             // Check again after a timeout, because a watch that stays silent is eventually reported as a
             // failure.
-            drop(tokio::time::timeout(INTERVAL, any_change(&mut **finder)).await);
+            drop(tokio::time::timeout(INTERVAL, wait_for_change(&mut **finder)).await);
         }
     }
 
     async fn changed(&mut self) {
         match &mut self.finder {
-            Some(finder) => any_change(&mut **finder).await,
+            Some(finder) => wait_for_change(&mut **finder).await,
             None => std::future::pending().await,
         }
     }
 }
 
 /// Starts the watches that the arguments require.
-fn begin(arguments: &Arguments) -> Result<Box<dyn Find>, String> {
-    let (access, wanted) = (arguments.client.access(), arguments.wanted()?);
+fn start_finder(arguments: &Arguments) -> Result<Box<dyn FindTargets>, String> {
+    let (access, selection) = (arguments.client.access(), arguments.selection()?);
     Ok(match arguments.role {
-        Role::Node => Box::new(Finder::<Node>::new(&access, &wanted)),
-        Role::Pod => Box::new(Finder::<Pod>::new(&access, &wanted)),
-        Role::Service => Box::new(Finder::<Service>::new(&access, &wanted)),
-        Role::Endpoints => Box::new(Finder::<Endpoints>::new(&access, &wanted)),
-        Role::EndpointSlice => Box::new(Finder::<EndpointSlice>::new(&access, &wanted)),
-        Role::Ingress => Box::new(Finder::<Ingress>::new(&access, &wanted)),
+        Role::Node => Box::new(Finder::<Node>::new(&access, &selection)),
+        Role::Pod => Box::new(Finder::<Pod>::new(&access, &selection)),
+        Role::Service => Box::new(Finder::<Service>::new(&access, &selection)),
+        Role::Endpoints => Box::new(Finder::<Endpoints>::new(&access, &selection)),
+        Role::EndpointSlice => Box::new(Finder::<EndpointSlice>::new(&access, &selection)),
+        Role::Ingress => Box::new(Finder::<Ingress>::new(&access, &selection)),
     })
 }
 
@@ -159,10 +159,10 @@ impl Metrics {
     }
 
     /// Updates the metrics, aggregating each kind across namespaces.
-    fn observe(&self, news: &[News]) {
+    fn observe(&self, statuses: &[WatchStatus]) {
         self.objects.reset();
         self.stale.reset();
-        for status in news {
+        for status in statuses {
             let plural = status.resource.plural;
             if let Some(role) = Role::ALL.iter().find(|role| role.resource().plural == plural) {
                 for (event, count) in [
@@ -176,7 +176,7 @@ impl Metrics {
             self.failures.inc_by(status.failures);
             self.objects.with_label_values(&[plural]).add(status.objects as i64);
             let stale = self.stale.with_label_values(&[plural]);
-            stale.set(stale.get().max(status.stale().as_secs_f64()));
+            stale.set(stale.get().max(status.failing_for().as_secs_f64()));
         }
     }
 }

@@ -12,12 +12,12 @@ use tokio::time::{Instant, timeout_at};
 /// The default server port.
 const PORT: u16 = 2181;
 /// The session timeout in milliseconds, which is much longer than the polling interval.
-const SESSION: i32 = 30_000;
+const SESSION_TIMEOUT_MS: i32 = 30_000;
 /// The maximum number of nodes whose requests are pipelined.
-const AT_ONCE: usize = 64;
+const BATCH_SIZE: usize = 64;
 /// The maximum response size. Servers reject nodes above 1 MB (`jute.maxbuffer`), but child lists can be
 /// larger.
-const MAX_ANSWER: usize = 64 << 20;
+const MAX_RESPONSE_SIZE: usize = 64 << 20;
 /// The maximum total number of nodes, far more than any real registry has.
 const MAX_NODES: usize = 1_000_000;
 
@@ -35,7 +35,7 @@ pub struct ZooKeeper {
     timeout: Duration,
     dialer: Dialer,
     current: usize,
-    wire: Option<Wire>,
+    stream: Option<Wire>,
 }
 
 /// Parses a server address into host and port.
@@ -54,7 +54,7 @@ impl ZooKeeper {
     pub fn new(servers: &[String], timeout: Duration) -> Result<Self, String> {
         let servers = servers.iter().map(|server| address(server)).collect::<Result<_, _>>()?;
         let dialer = Dialer::new(&TlsConfig::default()).map_err(|error| error.to_string())?;
-        Ok(Self { servers, timeout, dialer, current: 0, wire: None })
+        Ok(Self { servers, timeout, dialer, current: 0, stream: None })
     }
 
     /// Reads all nodes at and below `paths`.
@@ -74,63 +74,66 @@ impl ZooKeeper {
     }
 
     async fn read(&mut self, host: &str, port: u16, paths: &[String]) -> Result<Vec<Node>, String> {
-        let mut wire = match self.wire.take() {
-            Some(wire) => wire,
+        let mut stream = match self.stream.take() {
+            Some(stream) => stream,
             None => {
                 let deadline = Instant::now() + self.timeout;
-                let mut wire =
+                let mut stream =
                     self.dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
-                within(self.timeout, open(&mut wire)).await?;
-                wire
+                with_timeout(self.timeout, open(&mut stream)).await?;
+                stream
             }
         };
-        let mut found = Vec::new();
+        let mut nodes = Vec::new();
         let mut level: Vec<String> = paths
             .iter()
             .map(|path| if path.len() > 1 { path.trim_end_matches('/') } else { path }.to_owned())
             .collect();
         while !level.is_empty() {
-            let mut below = Vec::new();
-            for some in level.chunks(AT_ONCE) {
-                within(self.timeout, ask(&mut wire, some, &mut found, &mut below)).await?;
+            let mut children = Vec::new();
+            for batch in level.chunks(BATCH_SIZE) {
+                with_timeout(self.timeout, read_nodes(&mut stream, batch, &mut nodes, &mut children)).await?;
             }
-            if found.len() + below.len() > MAX_NODES {
+            if nodes.len() + children.len() > MAX_NODES {
                 return Err(format!("more than {MAX_NODES} nodes"));
             }
-            level = below;
+            level = children;
         }
-        self.wire = Some(wire);
-        Ok(found)
+        self.stream = Some(stream);
+        Ok(nodes)
     }
 }
 
-async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let late = || Err(format!("no response within {limit:?}"));
-    timeout_at(Instant::now() + limit, work).await.unwrap_or_else(|_| late())
+async fn with_timeout<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, String>>,
+) -> Result<T, String> {
+    let timed_out = || Err(format!("no response within {limit:?}"));
+    timeout_at(Instant::now() + limit, work).await.unwrap_or_else(|_| timed_out())
 }
 
 /// Opens a session.
-async fn open(wire: &mut Wire) -> Result<(), String> {
+async fn open(stream: &mut Wire) -> Result<(), String> {
     let mut request = Vec::new();
     request.extend(0_i32.to_be_bytes()); // protocol version
     request.extend(0_i64.to_be_bytes()); // last transaction ID seen
-    request.extend(SESSION.to_be_bytes());
+    request.extend(SESSION_TIMEOUT_MS.to_be_bytes());
     request.extend(0_i64.to_be_bytes()); // session ID: 0 creates a new session
     request.extend(16_i32.to_be_bytes());
     request.extend([0; 16]); // session password
     request.push(1); // accept a read-only server
-    send(wire, &request).await?;
-    let answer = receive(wire).await?;
-    let granted = Reader(&answer[4.min(answer.len())..]).int()?;
+    send(stream, &request).await?;
+    let response = receive(stream).await?;
+    let granted = Reader(&response[4.min(response.len())..]).int()?;
     if granted > 0 { Ok(()) } else { Err("the server did not grant a session".to_owned()) }
 }
 
 /// Requests the data and children of each node. Responses arrive in request order.
-async fn ask(
-    wire: &mut Wire,
+async fn read_nodes(
+    stream: &mut Wire,
     paths: &[String],
-    found: &mut Vec<Node>,
-    below: &mut Vec<String>,
+    nodes: &mut Vec<Node>,
+    children: &mut Vec<String>,
 ) -> Result<(), String> {
     for path in paths {
         for kind in [GET_DATA, GET_CHILDREN] {
@@ -140,18 +143,18 @@ async fn ask(
             request.extend((path.len() as i32).to_be_bytes());
             request.extend(path.as_bytes());
             request.push(0); // no watch
-            send(wire, &request).await?;
+            send(stream, &request).await?;
         }
     }
     for path in paths {
-        if let Some(data) = answer(wire).await? {
-            found.push((path.clone(), Reader(&data).buffer()?.to_vec()));
+        if let Some(data) = read_payload(stream).await? {
+            nodes.push((path.clone(), Reader(&data).buffer()?.to_vec()));
         }
-        if let Some(names) = answer(wire).await? {
+        if let Some(names) = read_payload(stream).await? {
             let mut names = Reader(&names);
             let parent = if path == "/" { "" } else { path };
             for _ in 0..names.int()? {
-                below.push(format!("{parent}/{}", String::from_utf8_lossy(names.buffer()?)));
+                children.push(format!("{parent}/{}", String::from_utf8_lossy(names.buffer()?)));
             }
         }
     }
@@ -159,30 +162,30 @@ async fn ask(
 }
 
 /// Reads the payload of the next response. Returns `None` if the node does not exist.
-async fn answer(wire: &mut Wire) -> Result<Option<Vec<u8>>, String> {
-    let answer = receive(wire).await?;
+async fn read_payload(stream: &mut Wire) -> Result<Option<Vec<u8>>, String> {
+    let response = receive(stream).await?;
     // The header contains the request ID, the last transaction ID and the error code.
-    let error = Reader(answer.get(12..).unwrap_or_default()).int()?;
+    let error = Reader(response.get(12..).unwrap_or_default()).int()?;
     match error {
-        0 => Ok(Some(answer[16..].to_vec())),
+        0 => Ok(Some(response[16..].to_vec())),
         NO_NODE => Ok(None),
         -102 => Err("no permission to read a node".to_owned()),
         other => Err(format!("the server returned error code {other}")),
     }
 }
 
-async fn send(wire: &mut Wire, message: &[u8]) -> Result<(), String> {
+async fn send(stream: &mut Wire, message: &[u8]) -> Result<(), String> {
     let mut framed = (message.len() as i32).to_be_bytes().to_vec();
     framed.extend(message);
-    wire.write_all(&framed).await.map_err(|error| error.to_string())
+    stream.write_all(&framed).await.map_err(|error| error.to_string())
 }
 
-async fn receive(wire: &mut Wire) -> Result<Vec<u8>, String> {
-    let length = wire.read_i32().await.map_err(|error| error.to_string())?;
-    let length = usize::try_from(length).ok().filter(|length| *length <= MAX_ANSWER);
+async fn receive(stream: &mut Wire) -> Result<Vec<u8>, String> {
+    let length = stream.read_i32().await.map_err(|error| error.to_string())?;
+    let length = usize::try_from(length).ok().filter(|length| *length <= MAX_RESPONSE_SIZE);
     let length = length.ok_or("the peer is not a ZooKeeper server, or its response is too large")?;
     let mut message = vec![0; length];
-    wire.read_exact(&mut message).await.map_err(|error| error.to_string())?;
+    stream.read_exact(&mut message).await.map_err(|error| error.to_string())?;
     Ok(message)
 }
 

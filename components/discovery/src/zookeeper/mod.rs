@@ -9,8 +9,8 @@ use component::Target;
 use serde_json::Value;
 use syntax::Block;
 
-use crate::found::{Found, at};
-use crate::polled::{Answered, Polled};
+use crate::polled::{PollResult, Polled};
+use crate::target_builder::{TargetBuilder, string_at};
 use client::ZooKeeper;
 
 /// The polling interval. Alloy uses ZooKeeper watches instead of polling.
@@ -78,7 +78,7 @@ impl<F: Format> Polled for Tree<F> {
         self.arguments.servers.join(", ")
     }
 
-    async fn find(&mut self) -> Answered {
+    async fn find(&mut self) -> PollResult {
         let nodes = self.zookeeper.tree(&self.arguments.paths).await?;
         // Skip intermediate nodes, which are empty or contain other data.
         let member = |(path, data): &(String, Vec<u8>)| F::target(&serde_json::from_slice(data).ok()?, path);
@@ -93,13 +93,13 @@ impl Format for Nerve {
     const NAME: &'static str = "discovery.nerve";
 
     fn target(member: &Value, path: &str) -> Option<Target> {
-        let mut found = Found::new("__meta_nerve_");
-        found.set("path", path);
-        found.take(
+        let mut builder = TargetBuilder::new("__meta_nerve_");
+        builder.set("path", path);
+        builder.set_from_json(
             member,
             &[("endpoint_host", "/host"), ("endpoint_port", "/port"), ("endpoint_name", "/name")],
         );
-        Some(found.at(member.get("host")?.as_str()?, member["port"].as_u64().unwrap_or_default()))
+        Some(builder.build(member.get("host")?.as_str()?, member["port"].as_u64().unwrap_or_default()))
     }
 }
 
@@ -111,16 +111,16 @@ impl Format for Serverset {
 
     fn target(member: &Value, path: &str) -> Option<Target> {
         let endpoint = member.get("serviceEndpoint")?;
-        let mut found = Found::new("__meta_serverset_");
-        found.set("path", path).set("shard", &member["shard"].as_i64().unwrap_or_default().to_string());
-        found.take(member, &[("status", "/status")]);
-        found.take(endpoint, &[("endpoint_host", "/host"), ("endpoint_port", "/port")]);
+        let mut builder = TargetBuilder::new("__meta_serverset_");
+        builder.set("path", path).set("shard", &member["shard"].as_i64().unwrap_or_default().to_string());
+        builder.set_from_json(member, &[("status", "/status")]);
+        builder.set_from_json(endpoint, &[("endpoint_host", "/host"), ("endpoint_port", "/port")]);
         for (name, endpoint) in member["additionalEndpoints"].as_object().into_iter().flatten() {
             let name = model::labels::sanitized(name);
-            found.set(&format!("endpoint_host_{name}"), &at(endpoint, "/host"));
-            found.set(&format!("endpoint_port_{name}"), &at(endpoint, "/port"));
+            builder.set(&format!("endpoint_host_{name}"), &string_at(endpoint, "/host"));
+            builder.set(&format!("endpoint_port_{name}"), &string_at(endpoint, "/port"));
         }
-        Some(found.at(endpoint.get("host")?.as_str()?, endpoint["port"].as_u64().unwrap_or_default()))
+        Some(builder.build(endpoint.get("host")?.as_str()?, endpoint["port"].as_u64().unwrap_or_default()))
     }
 }
 

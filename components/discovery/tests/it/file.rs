@@ -3,13 +3,13 @@
 use std::fs;
 use std::path::Path;
 
-use crate::support::{Running, running};
+use crate::support::{RunningComponent, running};
 
 /// An interval so long that only the file watcher can trigger a refresh.
 const NEVER: &str = "1h";
 
-fn start(folder: &Path, pattern: &str, interval: &str) -> Running {
-    let files = format!("files = [\"{}/{pattern}\"]\nrefresh_interval = \"{interval}\"", folder.display());
+fn start(dir: &Path, pattern: &str, interval: &str) -> RunningComponent {
+    let files = format!("files = [\"{}/{pattern}\"]\nrefresh_interval = \"{interval}\"", dir.display());
     running("discovery.file", &files).unwrap()
 }
 
@@ -19,9 +19,9 @@ fn json(address: &str) -> String {
 
 /// Replaces a file atomically by writing a temporary file and renaming it.
 fn replace(path: &Path, content: &str) {
-    let beside = path.with_extension("tmp");
-    fs::write(&beside, content).unwrap();
-    fs::rename(beside, path).unwrap();
+    let staging = path.with_extension("tmp");
+    fs::write(&staging, content).unwrap();
+    fs::rename(staging, path).unwrap();
 }
 
 fn target(address: &str, path: &Path) -> String {
@@ -30,19 +30,19 @@ fn target(address: &str, path: &Path) -> String {
 
 #[tokio::test]
 async fn detects_file_creation_change_and_removal() {
-    let folder = tempfile::tempdir().unwrap();
-    let (a, b) = (folder.path().join("a.json"), folder.path().join("b.yml"));
+    let dir = tempfile::tempdir().unwrap();
+    let (a, b) = (dir.path().join("a.json"), dir.path().join("b.yml"));
     replace(&a, &json("a:1"));
     replace(&b, "- targets: ['b:1']\n");
     let files = format!(
         "files = [\"{0}/*.json\", \"{0}/*.yml\"]\nrefresh_interval = \"{NEVER}\"",
-        folder.path().display()
+        dir.path().display()
     );
     let mut running = running("discovery.file", &files).unwrap();
     assert_eq!(running.next_targets().await, [target("a:1", &a), target("b:1", &b)]);
     replace(&a, &json("a:2"));
     assert_eq!(running.next_targets().await, [target("a:2", &a), target("b:1", &b)]);
-    let c = folder.path().join("c.json");
+    let c = dir.path().join("c.json");
     replace(&c, &json("c:1"));
     assert_eq!(running.next_targets().await, [target("a:2", &a), target("b:1", &b), target("c:1", &c)]);
     fs::remove_file(&a).unwrap();
@@ -55,14 +55,14 @@ async fn detects_file_creation_change_and_removal() {
 
 #[tokio::test]
 async fn invalid_file_keeps_last_valid_targets() {
-    let folder = tempfile::tempdir().unwrap();
-    let (a, b) = (folder.path().join("a.json"), folder.path().join("b.json"));
+    let dir = tempfile::tempdir().unwrap();
+    let (a, b) = (dir.path().join("a.json"), dir.path().join("b.json"));
     replace(&a, &json("a:1"));
     replace(&b, &json("b:1"));
-    let mut running = start(folder.path(), "*.json", NEVER);
+    let mut running = start(dir.path(), "*.json", NEVER);
     running.next_targets().await;
     replace(&a, "[{");
-    let message = running.until("unhealthy", "a.json").await;
+    let message = running.wait_for_health("unhealthy", "a.json").await;
     assert!(message.starts_with("2 targets, some stale or missing: "), "{message}");
     replace(&b, &json("b:2"));
     assert_eq!(running.next_targets().await, [target("a:1", &a), target("b:2", &b)]);
@@ -74,24 +74,24 @@ async fn invalid_file_keeps_last_valid_targets() {
     );
     replace(&a, &json("a:2"));
     assert_eq!(running.next_targets().await, [target("a:2", &a), target("b:2", &b)]);
-    running.until("healthy", "2 targets").await;
+    running.wait_for_health("healthy", "2 targets").await;
     running.stop().await;
 }
 
 #[tokio::test]
 async fn directory_created_later_is_found_and_watched() {
     let parent = tempfile::tempdir().unwrap();
-    let folder = parent.path().join("later");
-    let mut running = start(&folder, "a.json", "20ms");
-    running.until("healthy", "no file matches").await;
+    let dir = parent.path().join("later");
+    let mut running = start(&dir, "a.json", "20ms");
+    running.wait_for_health("healthy", "no file matches").await;
     assert!(running.metrics().contains("prometheus_sd_file_watcher_errors_total{"), "{}", running.metrics());
-    fs::create_dir(&folder).unwrap();
-    replace(&folder.join("a.json"), &json("a:1"));
-    assert_eq!(running.next_targets().await, [target("a:1", &folder.join("a.json"))]);
-    running.update(&format!("files = [\"{}/a.json\"]\nrefresh_interval = \"{NEVER}\"", folder.display()));
-    running.until("healthy", "1 targets").await;
-    replace(&folder.join("a.json"), &json("a:2"));
-    assert_eq!(running.next_targets().await, [target("a:2", &folder.join("a.json"))]);
+    fs::create_dir(&dir).unwrap();
+    replace(&dir.join("a.json"), &json("a:1"));
+    assert_eq!(running.next_targets().await, [target("a:1", &dir.join("a.json"))]);
+    running.update(&format!("files = [\"{}/a.json\"]\nrefresh_interval = \"{NEVER}\"", dir.display()));
+    running.wait_for_health("healthy", "1 targets").await;
+    replace(&dir.join("a.json"), &json("a:2"));
+    assert_eq!(running.next_targets().await, [target("a:2", &dir.join("a.json"))]);
     running.stop().await;
 }
 
@@ -110,27 +110,27 @@ async fn watches_matching_directories_and_reports_unreadable_files() {
     let mut running = start(root.path(), "*/x.j*", NEVER);
     assert_eq!(running.next_targets().await, [target("a:1", &a)]);
     // Prepare the directory elsewhere, so that it already contains the file when it is detected.
-    let beside = tempfile::tempdir_in(root.path().parent().unwrap()).unwrap();
-    replace(&beside.path().join("x.json"), &json("b:1"));
-    fs::rename(beside.path(), root.path().join("b")).unwrap();
+    let staging = tempfile::tempdir_in(root.path().parent().unwrap()).unwrap();
+    replace(&staging.path().join("x.json"), &json("b:1"));
+    fs::rename(staging.path(), root.path().join("b")).unwrap();
     assert_eq!(running.next_targets().await, [target("a:1", &a), target("b:1", &b)]);
     replace(&b, &json("b:2"));
     assert_eq!(running.next_targets().await, [target("a:1", &a), target("b:2", &b)]);
     replace(&root.path().join("a/x.jar"), "");
-    running.until("unhealthy", "x.jar: the file name must end in .json, .yml or .yaml").await;
+    running.wait_for_health("unhealthy", "x.jar: the file name must end in .json, .yml or .yaml").await;
     running.stop().await;
 }
 
 #[tokio::test]
 async fn unreadable_new_files_keep_previous_targets() {
-    let folder = tempfile::tempdir().unwrap();
-    let (a, b) = (folder.path().join("a.json"), folder.path().join("b.json"));
+    let dir = tempfile::tempdir().unwrap();
+    let (a, b) = (dir.path().join("a.json"), dir.path().join("b.json"));
     replace(&a, &json("a:1"));
     replace(&b, "[{");
-    let mut running = start(folder.path(), "a.json", NEVER);
+    let mut running = start(dir.path(), "a.json", NEVER);
     running.next_targets().await;
     running.update(&format!("files = [{b:?}]\nrefresh_interval = \"{NEVER}\""));
-    let message = running.until("unhealthy", "b.json: ").await;
+    let message = running.wait_for_health("unhealthy", "b.json: ").await;
     assert!(
         message.starts_with(&format!("keeping 1 previous targets, discovered from {}: ", a.display())),
         "{message}"

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::support::{Answer, Running, Server, json, running};
+use crate::support::{MockResponse, RunningComponent, Server, json, running};
 use bytes::Bytes;
 use http::Response;
 use http_body_util::Full;
@@ -11,12 +11,12 @@ use parking_lot::Mutex;
 
 const ONE: &str = r#"[{"targets":["a:1"],"labels":{"env":"prod"}}]"#;
 /// Produces the server's faulty response.
-type Fault = fn() -> Answer;
+type Fault = fn() -> MockResponse;
 
 const OTHER: &str = r#"[{"targets":["b:1"]}]"#;
 
-fn start(url: &str, more: &str) -> Running {
-    running("discovery.http", &format!("url = \"{url}\"\n{more}")).unwrap()
+fn start(url: &str, extra: &str) -> RunningComponent {
+    running("discovery.http", &format!("url = \"{url}\"\n{extra}")).unwrap()
 }
 
 #[tokio::test]
@@ -26,8 +26,8 @@ async fn exports_targets_and_sends_prometheus_request_headers() {
     assert!(running.targets("targets").is_empty(), "there are no targets before the first response");
     let expected = format!(r#"{{__address__="a:1", __meta_url="{}", env="prod"}}"#, server.url);
     assert_eq!(running.next_targets().await, [expected]);
-    running.until("healthy", "1 targets").await;
-    let headers = server.asked.lock()[0].clone();
+    running.wait_for_health("healthy", "1 targets").await;
+    let headers = server.requests.lock()[0].clone();
     assert_eq!(headers["accept"], "application/json");
     assert_eq!(headers["x-prometheus-refresh-interval-seconds"], "60");
     assert_eq!(headers["authorization"], "Bearer t");
@@ -56,13 +56,13 @@ async fn server_failure_keeps_targets_and_reports_cause() {
         (|| json("{"), "expected a sequence"),
     ];
     for (fault, cause) in faults {
-        let now: Arc<Mutex<Fault>> = Arc::new(Mutex::new(|| json(ONE)));
-        let answer = now.clone();
-        let server = Server::start(move |_| Some(answer.lock()())).await;
+        let current: Arc<Mutex<Fault>> = Arc::new(Mutex::new(|| json(ONE)));
+        let shared = current.clone();
+        let server = Server::start(move |_| Some(shared.lock()())).await;
         let mut running = start(&server.url, "refresh_interval = \"100ms\"");
         assert!(running.next_targets().await[0].contains("a:1"));
-        *now.lock() = fault;
-        let message = running.until("unhealthy", cause).await;
+        *current.lock() = fault;
+        let message = running.wait_for_health("unhealthy", cause).await;
         assert!(
             message.starts_with("keeping 1 previous targets: ") && message.contains(&server.url),
             "{message}"
@@ -75,9 +75,9 @@ async fn server_failure_keeps_targets_and_reports_cause() {
                 "{name}\n{metrics}"
             );
         }
-        *now.lock() = || json(OTHER);
+        *current.lock() = || json(OTHER);
         assert!(running.next_targets().await[0].contains("b:1"));
-        running.until("healthy", "1 targets").await;
+        running.wait_for_health("healthy", "1 targets").await;
         running.stop().await;
     }
 }
@@ -86,10 +86,10 @@ async fn server_failure_keeps_targets_and_reports_cause() {
 async fn unresponsive_server_times_out_without_blocking() {
     let server = Server::start(|_| None).await;
     let running = start(&server.url, "refresh_interval = \"30ms\"");
-    running.until("unhealthy", "no response within 30ms").await;
+    running.wait_for_health("unhealthy", "no response within 30ms").await;
     let other = Server::start(|_| Some(json(OTHER))).await;
     let mut running_long = start(&server.url, "refresh_interval = \"1h\"");
-    while server.asked.lock().len() < 2 {
+    while server.requests.lock().len() < 2 {
         tokio::task::yield_now().await;
     }
     assert!(!running_long.debug_info().await.is_empty(), "debug info is available during a refresh");
@@ -105,35 +105,35 @@ async fn new_arguments_keep_old_targets_until_first_success() {
     let mut running = start(&server.url, "");
     running.next_targets().await;
     running.update("url = \"http://127.0.0.1:1/\"");
-    let message = running.until("unhealthy", "http://127.0.0.1:1/").await;
+    let message = running.wait_for_health("unhealthy", "http://127.0.0.1:1/").await;
     assert!(
         message.starts_with(&format!("keeping 1 previous targets, discovered from {}: ", server.url)),
         "{message}"
     );
     assert!(running.is_quiet());
     running.update(&format!("url = \"{}\"\ntls_config {{\nca_pem = \"x\"\n}}", server.url));
-    running.until("unhealthy", "keeping the last valid arguments: tls_config").await;
+    running.wait_for_health("unhealthy", "keeping the last valid arguments: tls_config").await;
     let other = Server::start(|_| Some(json(OTHER))).await;
     running.update(&format!("url = \"{}\"", other.url));
     assert!(running.next_targets().await[0].contains("b:1"));
-    running.until("healthy", "1 targets").await;
+    running.wait_for_health("healthy", "1 targets").await;
     running.stop().await;
 }
 
 #[tokio::test]
 async fn url_password_is_sent_but_redacted() {
     let broken = Arc::new(AtomicBool::new(false));
-    let answer = broken.clone();
+    let shared = broken.clone();
     let server =
-        Server::start(move |_| Some(json(if answer.load(Ordering::Relaxed) { "x" } else { ONE }))).await;
+        Server::start(move |_| Some(json(if shared.load(Ordering::Relaxed) { "x" } else { ONE }))).await;
     let url = server.url.replace("http://", "http://me:hunter2@");
     let mut running = start(&url, "refresh_interval = \"100ms\"");
     let targets = running.next_targets().await;
     broken.store(true, Ordering::Relaxed);
     assert!(targets[0].contains("me:xxxxx@") && !targets[0].contains("hunter2"), "{targets:?}");
-    let message = running.until("unhealthy", "expected value").await;
+    let message = running.wait_for_health("unhealthy", "expected value").await;
     assert!(!message.contains("hunter2"), "{message}");
-    assert_eq!(server.asked.lock()[0]["authorization"], "Basic bWU6aHVudGVyMg==");
+    assert_eq!(server.requests.lock()[0]["authorization"], "Basic bWU6aHVudGVyMg==");
     running.stop().await;
 }
 

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use testkit::kubernetes::ApiServer;
 
-use crate::support::{Running, running};
+use crate::support::{RunningComponent, running};
 
 fn pod(namespace: &str, name: &str, ip: &str) -> Value {
     json!({
@@ -14,7 +14,7 @@ fn pod(namespace: &str, name: &str, ip: &str) -> Value {
     })
 }
 
-fn start(server: &ApiServer, body: &str) -> Running {
+fn start(server: &ApiServer, body: &str) -> RunningComponent {
     running("discovery.kubernetes", &format!("api_server = \"{}\"\n{body}", server.url())).unwrap()
 }
 
@@ -28,23 +28,23 @@ async fn pod_targets_survive_api_server_outage() {
     server.apply(pod("a", "p", "10.0.0.1"));
     let mut running = start(&server, "role = \"pod\"");
     assert_eq!(addresses(&running.next_targets().await), ["10.0.0.1:80"]);
-    running.until("healthy", "1 targets").await;
-    server.faults(|faults| faults.is_away = true);
+    running.wait_for_health("healthy", "1 targets").await;
+    server.faults(|faults| faults.is_down = true);
     server.apply(pod("a", "q", "10.0.0.2"));
     // The new arguments require a list that cannot be fetched while the server is down.
     let url = server.url();
     running.update(&format!("api_server = \"{url}\"\nrole = \"pod\"\nselectors {{\nrole = \"pod\"\nfield = \"spec.nodeName=n\"\n}}"));
-    running.until("unhealthy", "keeping 1 previous targets").await;
+    running.wait_for_health("unhealthy", "keeping 1 previous targets").await;
     assert!(running.is_quiet(), "nothing is exported before the list completes");
-    server.faults(|faults| faults.is_away = false);
+    server.faults(|faults| faults.is_down = false);
     assert_eq!(addresses(&running.next_targets().await), ["10.0.0.1:80", "10.0.0.2:80"]);
     let metrics = running.metrics();
     for (start, end) in [
         ("prometheus_sd_kubernetes_events_total{event=\"add\",role=\"pod\",", "} 3"),
         ("collector_kubernetes_objects{kind=\"pods\",", "} 2"),
     ] {
-        let found = metrics.lines().any(|line| line.starts_with(start) && line.ends_with(end));
-        assert!(found, "{start}\n{metrics}");
+        let is_present = metrics.lines().any(|line| line.starts_with(start) && line.ends_with(end));
+        assert!(is_present, "{start}\n{metrics}");
     }
     running.stop().await;
 }
@@ -67,16 +67,16 @@ async fn forbidden_namespace_does_not_affect_others() {
     let body = "role = \"pod\"\nbearer_token = \"t\"\nnamespaces {\nnames = [\"b\", \"a\", \"a\"]\n}";
     let mut running = start(&server, body);
     assert_eq!(addresses(&running.next_targets().await), ["10.0.0.1:80"]);
-    let told = running.until("unhealthy", "cannot watch pods in namespace b").await;
+    let message = running.wait_for_health("unhealthy", "cannot watch pods in namespace b").await;
     assert!(
-        told.contains(
+        message.contains(
             "to a Role in namespace b with the rule apiGroups: [\"\"], resources: [\"pods\"], verbs: \
              [\"list\", \"watch\"]"
         ),
-        "{told}"
+        "{message}"
     );
     assert!(
-        server.asked().iter().all(|asked| asked.uri.starts_with("/api/v1/namespaces/")),
+        server.requests().iter().all(|request| request.uri.starts_with("/api/v1/namespaces/")),
         "only namespaced requests are sent"
     );
     running.stop().await;
@@ -97,10 +97,10 @@ async fn selector_without_matches_clears_targets() {
 #[tokio::test]
 async fn reports_address_that_is_not_an_api_server() {
     let server = ApiServer::start().await;
-    let refusal = testkit::kubernetes::Refusal::new(404, "", "");
-    server.faults(|faults| faults.refuse = Some(("/pods".to_owned(), refusal)));
+    let rejection = testkit::kubernetes::ApiError::new(404, "", "");
+    server.faults(|faults| faults.error_for_path = Some(("/pods".to_owned(), rejection)));
     let running = start(&server, "role = \"pod\"");
-    running.until("unhealthy", "check that the address points to a Kubernetes API server").await;
+    running.wait_for_health("unhealthy", "check that the address points to a Kubernetes API server").await;
     running.stop().await;
 }
 
@@ -146,8 +146,9 @@ async fn kubelet_lists_pods_of_its_node() {
     assert_eq!(addresses(&targets), ["10.0.0.2:80"]);
     assert!(targets[0].contains("__meta_kubernetes_namespace=\"b\""), "{targets:?}");
     server.faults(|faults| {
-        faults.refuse = Some(("/pods".to_owned(), testkit::kubernetes::Refusal::new(403, "Forbidden", "no")));
+        faults.error_for_path =
+            Some(("/pods".to_owned(), testkit::kubernetes::ApiError::new(403, "Forbidden", "no")));
     });
-    running.until("unhealthy", "can get nodes/pods").await;
+    running.wait_for_health("unhealthy", "can get nodes/pods").await;
     running.stop().await;
 }

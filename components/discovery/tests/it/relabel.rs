@@ -30,7 +30,7 @@ async fn relabels_on_start_and_on_every_update() {
         [r#"{__address__="a:1", env="prod", instance="a"}"#],
         "the initial exports are relabeled"
     );
-    running.until("healthy", "1 of 2 targets kept").await;
+    running.wait_for_health("healthy", "1 of 2 targets kept").await;
     running.update(&body(&format!("{targets}, {{ __address__ = \"c:1\", env = \"stage\" }}"), RULES));
     running.next().await;
     assert_eq!(running.targets("output").len(), 2);

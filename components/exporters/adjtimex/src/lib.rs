@@ -8,7 +8,7 @@ const TIME_ERROR: i32 = 5;
 /// The status bit that indicates that times are in nanoseconds.
 const STA_NANO: i32 = 0x2000;
 /// Frequencies are in parts per million, with 16 fractional bits.
-const FREQUENCY: f64 = 1e6 * 65536.0;
+const FREQUENCY_SCALE: f64 = 1e6 * 65536.0;
 
 /// The state of the kernel clock, in seconds and hertz.
 #[derive(Clone, Copy, Debug)]
@@ -22,15 +22,15 @@ pub struct State {
     pub status: f64,
     pub constant: f64,
     pub tick: f64,
-    pub pulse_frequency: f64,
-    pub pulse_jitter: f64,
-    pub pulse_shift: f64,
-    pub pulse_stability: f64,
-    pub pulse_jitters: f64,
-    pub pulse_calibrations: f64,
-    pub pulse_errors: f64,
-    pub pulse_instabilities: f64,
-    pub atomic_offset: f64,
+    pub pps_frequency: f64,
+    pub pps_jitter: f64,
+    pub pps_shift: f64,
+    pub pps_stability: f64,
+    pub pps_jitter_count: f64,
+    pub pps_calibration_count: f64,
+    pub pps_error_count: f64,
+    pub pps_stability_exceeded_count: f64,
+    pub tai_offset: f64,
 }
 
 /// Reads the clock state from the kernel.
@@ -39,25 +39,25 @@ pub struct State {
 /// Returns an error if the system call is not permitted, as in some containers.
 pub fn state() -> io::Result<State> {
     let (status, clock) = adjtimex()?;
-    let fraction = if clock.status & STA_NANO == 0 { 1e6 } else { 1e9 };
+    let units_per_second = if clock.status & STA_NANO == 0 { 1e6 } else { 1e9 };
     Ok(State {
         is_synchronized: status != TIME_ERROR,
-        offset: clock.offset as f64 / fraction,
-        frequency: 1.0 + clock.freq as f64 / FREQUENCY,
+        offset: clock.offset as f64 / units_per_second,
+        frequency: 1.0 + clock.freq as f64 / FREQUENCY_SCALE,
         max_error: clock.maxerror as f64 / 1e6,
         estimated_error: clock.esterror as f64 / 1e6,
         status: f64::from(clock.status),
         constant: clock.constant as f64,
         tick: clock.tick as f64 / 1e6,
-        pulse_frequency: clock.ppsfreq as f64 / FREQUENCY,
-        pulse_jitter: clock.jitter as f64 / fraction,
-        pulse_shift: f64::from(clock.shift),
-        pulse_stability: clock.stabil as f64 / FREQUENCY,
-        pulse_jitters: clock.jitcnt as f64,
-        pulse_calibrations: clock.calcnt as f64,
-        pulse_errors: clock.errcnt as f64,
-        pulse_instabilities: clock.stbcnt as f64,
-        atomic_offset: f64::from(clock.tai),
+        pps_frequency: clock.ppsfreq as f64 / FREQUENCY_SCALE,
+        pps_jitter: clock.jitter as f64 / units_per_second,
+        pps_shift: f64::from(clock.shift),
+        pps_stability: clock.stabil as f64 / FREQUENCY_SCALE,
+        pps_jitter_count: clock.jitcnt as f64,
+        pps_calibration_count: clock.calcnt as f64,
+        pps_error_count: clock.errcnt as f64,
+        pps_stability_exceeded_count: clock.stbcnt as f64,
+        tai_offset: f64::from(clock.tai),
     })
 }
 

@@ -7,7 +7,7 @@ use component::Target;
 use syntax::{Block, Secret};
 
 use super::config::Config;
-use crate::asked;
+use crate::multi_target;
 
 /// Probes endpoints over HTTP, TCP, ICMP, DNS or gRPC. It exports one scrape target per endpoint, and each
 /// scrape runs one probe.
@@ -30,12 +30,12 @@ pub struct Arguments {
     pub targets: Vec<BTreeMap<String, String>>,
     /// An endpoint to probe. Repeat the block for more endpoints.
     #[syntax(block)]
-    pub target: Vec<Asked>,
+    pub target: Vec<ProbeTarget>,
 }
 
 /// An endpoint to probe. Repeat the block for more endpoints.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct Asked {
+pub struct ProbeTarget {
     /// Name of the target, appended to the `job` label.
     #[syntax(required)]
     pub name: String,
@@ -57,7 +57,7 @@ impl Arguments {
             (true, true) => drop(Config::parse(self.text().unwrap_or_default())?),
             (false, false) => {}
         }
-        asked::check(&self.targets, !self.target.is_empty())
+        multi_target::check(&self.targets, !self.target.is_empty())
     }
 
     fn text(&self) -> Option<&str> {
@@ -74,22 +74,22 @@ impl Arguments {
     }
 
     /// Builds one scrape target per endpoint. The exporter's base labels override the endpoint's labels.
-    pub(super) fn targets_of(&self, base: &Target) -> Vec<Target> {
-        let of_list = self.targets.iter().map(|target| {
+    pub(super) fn scrape_targets(&self, base: &Target) -> Vec<Target> {
+        let from_list = self.targets.iter().map(|target| {
             let text = |name: &str| target.get(name).cloned().unwrap_or_default();
             let is_label = |name: &String| !["name", "address", "__address__", "module"].contains(&&**name);
             let labels = target.iter().filter(|(name, _)| is_label(name));
-            Asked {
+            ProbeTarget {
                 name: text("name"),
-                address: asked::address(target).cloned().unwrap_or_default(),
+                address: multi_target::address(target).cloned().unwrap_or_default(),
                 labels: labels.map(|(name, value)| (name.clone(), value.clone())).collect(),
                 module: text("module"),
             }
         });
-        let made = |one: Asked| {
-            let parameters = [("target", &*one.address), ("module", &one.module)];
-            asked::target(base, &one.name, &one.labels, &parameters)
+        let to_scrape_target = |probe_target: ProbeTarget| {
+            let parameters = [("target", &*probe_target.address), ("module", &probe_target.module)];
+            multi_target::target(base, &probe_target.name, &probe_target.labels, &parameters)
         };
-        self.target.iter().cloned().chain(of_list).map(made).collect()
+        self.target.iter().cloned().chain(from_list).map(to_scrape_target).collect()
     }
 }

@@ -47,15 +47,15 @@ pub struct Module {
     pub prober: Prober,
     #[serde(default, deserialize_with = "duration")]
     pub timeout: Duration,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub http: Http,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub tcp: Tcp,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub icmp: Icmp,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub dns: Dns,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub grpc: Grpc,
 }
 
@@ -115,7 +115,7 @@ pub struct Http {
     pub body_size_limit: u64,
     pub basic_auth: Option<BasicAuth>,
     pub authorization: Option<Authorization>,
-    pub bearer_token: Hidden,
+    pub bearer_token: SecretString,
     pub bearer_token_file: String,
     pub tls_config: Tls,
     pub follow_redirects: bool,
@@ -152,7 +152,7 @@ impl Default for Http {
             body_size_limit: 0,
             basic_auth: None,
             authorization: None,
-            bearer_token: Hidden::default(),
+            bearer_token: SecretString::default(),
             bearer_token_file: String::new(),
             tls_config: Tls::default(),
             oauth2: None,
@@ -166,9 +166,9 @@ impl Default for Http {
 
 /// A string that is never printed.
 #[derive(Clone, Debug, Default)]
-pub struct Hidden(pub Secret);
+pub struct SecretString(pub Secret);
 
-impl<'de> Deserialize<'de> for Hidden {
+impl<'de> Deserialize<'de> for SecretString {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer).map(|text| Self(Secret::from(&*text)))
     }
@@ -178,7 +178,7 @@ impl<'de> Deserialize<'de> for Hidden {
 #[serde(deny_unknown_fields, default)]
 pub struct BasicAuth {
     pub username: String,
-    pub password: Hidden,
+    pub password: SecretString,
     pub password_file: String,
 }
 
@@ -187,13 +187,17 @@ pub struct BasicAuth {
 pub struct Authorization {
     #[serde(rename = "type")]
     pub kind: String,
-    pub credentials: Hidden,
+    pub credentials: SecretString,
     pub credentials_file: String,
 }
 
 impl Default for Authorization {
     fn default() -> Self {
-        Self { kind: "Bearer".to_owned(), credentials: Hidden::default(), credentials_file: String::new() }
+        Self {
+            kind: "Bearer".to_owned(),
+            credentials: SecretString::default(),
+            credentials_file: String::new(),
+        }
     }
 }
 
@@ -278,9 +282,9 @@ pub struct Dns {
     pub query_type: String,
     pub recursion_desired: bool,
     pub valid_rcodes: Vec<String>,
-    pub validate_answer_rrs: Records,
-    pub validate_authority_rrs: Records,
-    pub validate_additional_rrs: Records,
+    pub validate_answer_rrs: RecordRules,
+    pub validate_authority_rrs: RecordRules,
+    pub validate_additional_rrs: RecordRules,
 }
 
 impl Default for Dns {
@@ -297,9 +301,9 @@ impl Default for Dns {
             source_ip_address: String::new(),
             query_name: String::new(),
             valid_rcodes: Vec::new(),
-            validate_answer_rrs: Records::default(),
-            validate_authority_rrs: Records::default(),
-            validate_additional_rrs: Records::default(),
+            validate_answer_rrs: RecordRules::default(),
+            validate_authority_rrs: RecordRules::default(),
+            validate_additional_rrs: RecordRules::default(),
         }
     }
 }
@@ -307,7 +311,7 @@ impl Default for Dns {
 /// Validation rules for the records in one section of a DNS response.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Records {
+pub struct RecordRules {
     pub fail_if_matches_regexp: Vec<Pattern>,
     pub fail_if_all_match_regexp: Vec<Pattern>,
     pub fail_if_not_matches_regexp: Vec<Pattern>,
@@ -341,7 +345,7 @@ impl Default for Grpc {
 pub struct Tls {
     pub ca: String,
     pub cert: String,
-    pub key: Hidden,
+    pub key: SecretString,
     pub ca_file: String,
     pub cert_file: String,
     pub key_file: String,
@@ -380,7 +384,9 @@ impl<'de> Deserialize<'de> for Pattern {
 }
 
 /// Deserializes a section that is present but empty as its default.
-fn present<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(deserializer: D) -> Result<T, D::Error> {
+fn null_as_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
     Option::<T>::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 

@@ -10,8 +10,8 @@ use net::Dialer;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UdpSocket;
 
-use super::config::{Dns, Records};
-use super::{Probe, gauge, place};
+use super::config::{Dns, RecordRules};
+use super::{Probe, gauge, resolver};
 
 /// The names of the response codes (<https://www.iana.org/assignments/dns-parameters>, RCODEs).
 const CODES: [&str; 11] = [
@@ -21,36 +21,36 @@ const CODES: [&str; 11] = [
 
 /// The measurements taken so far.
 #[derive(Default)]
-struct Seen {
+struct Measurements {
     /// The durations of the resolve, connect and request phases.
     phases: [f64; 3],
-    answer: Option<Message>,
+    response: Option<Message>,
 }
 
 pub async fn run(probe: &Probe<'_>, module: &Dns, out: &mut Families) -> Result<(), String> {
-    let mut seen = Seen::default();
-    let result = probe.within(ask(probe, module, &mut seen, out)).await;
-    for (phase, seconds) in ["resolve", "connect", "request"].iter().zip(seen.phases) {
+    let mut measurements = Measurements::default();
+    let result = probe.with_deadline(run_probe(probe, module, &mut measurements, out)).await;
+    for (phase, seconds) in ["resolve", "connect", "request"].iter().zip(measurements.phases) {
         gauge(out, "probe_dns_duration_seconds", &[("phase", phase)], seconds);
     }
-    let count = |part: fn(&Message) -> usize| seen.answer.as_ref().map_or(0, part) as f64;
-    gauge(out, "probe_dns_answer_rrs", &[], count(|answer| answer.answers.len()));
-    gauge(out, "probe_dns_authority_rrs", &[], count(|answer| answer.authorities.len()));
-    gauge(out, "probe_dns_additional_rrs", &[], count(|answer| answer.additionals.len()));
-    gauge(out, "probe_dns_query_succeeded", &[], f64::from(u8::from(seen.answer.is_some())));
+    let count = |part: fn(&Message) -> usize| measurements.response.as_ref().map_or(0, part) as f64;
+    gauge(out, "probe_dns_answer_rrs", &[], count(|response| response.answers.len()));
+    gauge(out, "probe_dns_authority_rrs", &[], count(|response| response.authorities.len()));
+    gauge(out, "probe_dns_additional_rrs", &[], count(|response| response.additionals.len()));
+    gauge(out, "probe_dns_query_succeeded", &[], f64::from(u8::from(measurements.response.is_some())));
     result?;
-    let Some(answer) = &seen.answer else { return Err("no response".to_owned()) };
-    if let Some(serial) = answer.answers.iter().find_map(|record| match &record.data {
+    let Some(response) = &measurements.response else { return Err("no response".to_owned()) };
+    if let Some(serial) = response.answers.iter().find_map(|record| match &record.data {
         RData::SOA(zone) => Some(zone.serial),
         _ => None,
     }) {
         gauge(out, "probe_dns_serial", &[], f64::from(serial));
     }
-    judge(answer, module)
+    validate_response(response, module)
 }
 
-fn judge(answer: &Message, module: &Dns) -> Result<(), String> {
-    let code = u16::from(answer.metadata.response_code);
+fn validate_response(response: &Message, module: &Dns) -> Result<(), String> {
+    let code = u16::from(response.metadata.response_code);
     let code = CODES.get(usize::from(code)).copied().unwrap_or("an unknown code");
     let is_valid = match &module.valid_rcodes[..] {
         [] => code == "NOERROR",
@@ -60,17 +60,17 @@ fn judge(answer: &Message, module: &Dns) -> Result<(), String> {
         return Err(format!("unexpected response code: {code}"));
     }
     for (part, records, rules) in [
-        ("answer", &answer.answers, &module.validate_answer_rrs),
-        ("authority", &answer.authorities, &module.validate_authority_rrs),
-        ("additional", &answer.additionals, &module.validate_additional_rrs),
+        ("answer", &response.answers, &module.validate_answer_rrs),
+        ("authority", &response.authorities, &module.validate_authority_rrs),
+        ("additional", &response.additionals, &module.validate_additional_rrs),
     ] {
-        let records: Vec<String> = records.iter().map(shown).collect();
+        let records: Vec<String> = records.iter().map(format_record).collect();
         rules.check(&records).map_err(|error| format!("{part} records: {error}"))?;
     }
     Ok(())
 }
 
-impl Records {
+impl RecordRules {
     fn check(&self, records: &[String]) -> Result<(), String> {
         for pattern in &self.fail_if_matches_regexp {
             if let Some(record) = records.iter().find(|record| pattern.0.is_match(record)) {
@@ -101,7 +101,7 @@ impl Records {
 }
 
 /// Formats a record as a tab-separated zone file line: `example.org. 300 IN A 192.0.2.1`.
-fn shown(record: &Record) -> String {
+fn format_record(record: &Record) -> String {
     let data = match &record.data {
         RData::TXT(text) => {
             let parts = text.txt_data.iter().map(|part| format!("{:?}", String::from_utf8_lossy(part)));
@@ -112,23 +112,28 @@ fn shown(record: &Record) -> String {
     format!("{}\t{}\t{}\t{}\t{data}", record.name, record.ttl, record.dns_class, record.record_type())
 }
 
-async fn ask(probe: &Probe<'_>, module: &Dns, seen: &mut Seen, out: &mut Families) -> Result<(), String> {
-    let usual = if module.dns_over_tls { 853 } else { 53 };
-    let (host, port) = crate::host_and_port(probe.target, usual)?;
+async fn run_probe(
+    probe: &Probe<'_>,
+    module: &Dns,
+    measurements: &mut Measurements,
+    out: &mut Families,
+) -> Result<(), String> {
+    let default_port = if module.dns_over_tls { 853 } else { 53 };
+    let (host, port) = crate::host_and_port(probe.target, default_port)?;
     let (address, seconds) =
-        place::resolve(&host, &module.preferred_ip_protocol, module.ip_protocol_fallback, out).await?;
-    seen.phases[0] = seconds;
-    let question = question(module)?;
-    let answer = if module.transport_protocol == "tcp" {
-        over_tcp(probe, module, (&host, address, port), &question, seen).await?
+        resolver::resolve(&host, &module.preferred_ip_protocol, module.ip_protocol_fallback, out).await?;
+    measurements.phases[0] = seconds;
+    let query = build_query(module)?;
+    let response = if module.transport_protocol == "tcp" {
+        query_tcp(probe, module, (&host, address, port), &query, measurements).await?
     } else {
-        over_udp(SocketAddr::new(address, port), &question, seen).await?
+        query_udp(SocketAddr::new(address, port), &query, measurements).await?
     };
-    seen.answer = Some(Message::from_vec(&answer).map_err(|error| error.to_string())?);
+    measurements.response = Some(Message::from_vec(&response).map_err(|error| error.to_string())?);
     Ok(())
 }
 
-fn question(module: &Dns) -> Result<Vec<u8>, String> {
+fn build_query(module: &Dns) -> Result<Vec<u8>, String> {
     let mut name = Name::from_ascii(&module.query_name).map_err(|error| format!("query_name: {error}"))?;
     name.set_fqdn(true);
     let kind: RecordType =
@@ -149,54 +154,59 @@ fn question(module: &Dns) -> Result<Vec<u8>, String> {
     message.to_vec().map_err(|error| error.to_string())
 }
 
-async fn over_udp(to: SocketAddr, question: &[u8], seen: &mut Seen) -> Result<Vec<u8>, String> {
-    let told = |error: std::io::Error| error.to_string();
+async fn query_udp(
+    server: SocketAddr,
+    query: &[u8],
+    measurements: &mut Measurements,
+) -> Result<Vec<u8>, String> {
+    let to_message = |error: std::io::Error| error.to_string();
     let start = Instant::now();
-    let socket = UdpSocket::bind(if to.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await.map_err(told)?;
-    socket.connect(to).await.map_err(told)?;
-    seen.phases[1] = start.elapsed().as_secs_f64();
+    let socket =
+        UdpSocket::bind(if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await.map_err(to_message)?;
+    socket.connect(server).await.map_err(to_message)?;
+    measurements.phases[1] = start.elapsed().as_secs_f64();
     let start = Instant::now();
-    socket.send(question).await.map_err(told)?;
+    socket.send(query).await.map_err(to_message)?;
     let mut buffer = vec![0; 64 << 10];
     loop {
-        let length = socket.recv(&mut buffer).await.map_err(told)?;
+        let length = socket.recv(&mut buffer).await.map_err(to_message)?;
         // Ignore datagrams whose ID does not match the query.
-        if buffer[..length].starts_with(&question[..2]) {
+        if buffer[..length].starts_with(&query[..2]) {
             buffer.truncate(length);
-            seen.phases[2] = start.elapsed().as_secs_f64();
+            measurements.phases[2] = start.elapsed().as_secs_f64();
             return Ok(buffer);
         }
     }
 }
 
-async fn over_tcp(
+async fn query_tcp(
     probe: &Probe<'_>,
     module: &Dns,
     (host, address, port): (&str, IpAddr, u16),
-    question: &[u8],
-    seen: &mut Seen,
+    query: &[u8],
+    measurements: &mut Measurements,
 ) -> Result<Vec<u8>, String> {
     let dialer = Dialer::new(&module.tls_config.config()).map_err(|error| error.to_string())?;
     let start = Instant::now();
-    let mut wire = dialer
+    let mut stream = dialer
         .connect(&address.to_string(), port, probe.deadline)
         .await
         .map_err(|error| error.to_string())?;
     if module.dns_over_tls {
-        let secured = dialer.secure(wire, host, &[], probe.deadline).await;
-        wire = secured.map_err(|error| error.to_string())?.0;
+        let secured = dialer.start_tls(stream, host, &[], probe.deadline).await;
+        stream = secured.map_err(|error| error.to_string())?.0;
     }
-    seen.phases[1] = start.elapsed().as_secs_f64();
+    measurements.phases[1] = start.elapsed().as_secs_f64();
     let start = Instant::now();
-    let asked = async {
+    let exchange = async {
         // Over TCP, a message is prefixed with its length (RFC 1035, 4.2.2).
-        wire.write_all(&(question.len() as u16).to_be_bytes()).await?;
-        wire.write_all(question).await?;
-        let mut answer = vec![0; usize::from(wire.read_u16().await?)];
-        wire.read_exact(&mut answer).await?;
-        Ok(answer)
+        stream.write_all(&(query.len() as u16).to_be_bytes()).await?;
+        stream.write_all(query).await?;
+        let mut response = vec![0; usize::from(stream.read_u16().await?)];
+        stream.read_exact(&mut response).await?;
+        Ok(response)
     };
-    let answer = asked.await.map_err(|error: std::io::Error| error.to_string());
-    seen.phases[2] = start.elapsed().as_secs_f64();
-    answer
+    let response = exchange.await.map_err(|error: std::io::Error| error.to_string());
+    measurements.phases[2] = start.elapsed().as_secs_f64();
+    response
 }

@@ -8,78 +8,82 @@ use http::{Request, Response, Uri, Version};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use net::{Dialer, Secured, Wire};
+use net::{Dialer, TlsInfo, Wire};
 
 /// A response and the duration of each phase in seconds.
-pub struct Exchanged {
+pub struct TimedResponse {
     pub response: Response<Incoming>,
-    pub secured: Option<Secured>,
+    pub tls_session: Option<TlsInfo>,
     pub connect: f64,
     pub tls: f64,
     pub processing: f64,
 }
 
 /// The connection parameters of a request.
-pub struct Way<'a> {
+pub struct Transport<'a> {
     pub dialer: &'a Dialer,
     pub address: IpAddr,
     /// The name that the server's certificate must match.
     pub name: &'a str,
     /// The ALPN protocols to offer. Without TLS, HTTP/2 is used only if it is the sole entry.
-    pub offered: &'a [&'a [u8]],
+    pub alpn_protocols: &'a [&'a [u8]],
     pub deadline: tokio::time::Instant,
 }
 
-impl Way<'_> {
-    pub async fn ask(&self, request: Request<Full<Bytes>>) -> Result<Exchanged, String> {
+impl Transport<'_> {
+    pub async fn send(&self, request: Request<Full<Bytes>>) -> Result<TimedResponse, String> {
         let is_tls = request.uri().scheme_str() == Some("https");
         let port = request.uri().port_u16().unwrap_or(if is_tls { 443 } else { 80 });
         let start = Instant::now();
-        let mut wire =
-            self.dialer.connect(&self.address.to_string(), port, self.deadline).await.map_err(told)?;
+        let mut stream =
+            self.dialer.connect(&self.address.to_string(), port, self.deadline).await.map_err(to_message)?;
         let connect = start.elapsed().as_secs_f64();
-        let (mut secured, start) = (None, Instant::now());
+        let (mut tls_session, start) = (None, Instant::now());
         if is_tls {
-            let (inner, facts) =
-                self.dialer.secure(wire, self.name, self.offered, self.deadline).await.map_err(told)?;
-            (wire, secured) = (inner, Some(facts));
+            let (inner, tls_info) = self
+                .dialer
+                .start_tls(stream, self.name, self.alpn_protocols, self.deadline)
+                .await
+                .map_err(to_message)?;
+            (stream, tls_session) = (inner, Some(tls_info));
         }
         let tls = start.elapsed().as_secs_f64();
-        let agreed = secured
-            .as_ref()
-            .map_or(*self.offered == [b"h2" as &[u8]], |facts| facts.protocol.as_deref() == Some(b"h2"));
+        let use_http2 = tls_session.as_ref().map_or(*self.alpn_protocols == [b"h2" as &[u8]], |tls_info| {
+            tls_info.protocol.as_deref() == Some(b"h2")
+        });
         let start = Instant::now();
-        let response = if agreed { http2(wire, request).await? } else { http1(wire, request).await? };
+        let response =
+            if use_http2 { send_http2(stream, request).await? } else { send_http1(stream, request).await? };
         let processing = start.elapsed().as_secs_f64();
-        Ok(Exchanged { response, secured, connect, tls, processing })
+        Ok(TimedResponse { response, tls_session, connect, tls, processing })
     }
 }
 
-fn told(error: impl ToString) -> String {
+fn to_message(error: impl ToString) -> String {
     error.to_string()
 }
 
-async fn http1(wire: Wire, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
+async fn send_http1(stream: Wire, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
     let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(wire)).await.map_err(told)?;
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(to_message)?;
     tokio::spawn(connection);
     // The HTTP/1 request line contains only the path and query.
     let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
-    *request.uri_mut() = path.parse::<Uri>().map_err(told)?;
-    sender.send_request(request).await.map_err(told)
+    *request.uri_mut() = path.parse::<Uri>().map_err(to_message)?;
+    sender.send_request(request).await.map_err(to_message)
 }
 
-async fn http2(wire: Wire, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
-    let io = TokioIo::new(wire);
+async fn send_http2(stream: Wire, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
+    let io = TokioIo::new(stream);
     let (mut sender, connection) =
-        hyper::client::conn::http2::handshake(TokioExecutor::new(), io).await.map_err(told)?;
+        hyper::client::conn::http2::handshake(TokioExecutor::new(), io).await.map_err(to_message)?;
     tokio::spawn(connection);
     // In HTTP/2, the host belongs in the URI's authority.
     if let Some(host) = request.headers_mut().remove(http::header::HOST) {
         let mut parts = request.uri().clone().into_parts();
         parts.authority = host.to_str().ok().and_then(|host| host.parse().ok()).or(parts.authority);
-        *request.uri_mut() = Uri::from_parts(parts).map_err(told)?;
+        *request.uri_mut() = Uri::from_parts(parts).map_err(to_message)?;
     }
     *request.version_mut() = Version::HTTP_2;
-    sender.send_request(request).await.map_err(told)
+    sender.send_request(request).await.map_err(to_message)
 }

@@ -10,12 +10,12 @@ use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, Request, Response, StatusCode, Version};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
-use net::{Dialer, Secured, read_body};
+use net::{Dialer, TlsInfo, read_body};
 use url::Url;
 
 use super::config::{HeaderMatch, Http};
-use super::exchange::Way;
-use super::{Probe, certificate, gauge, place};
+use super::exchange::Transport;
+use super::{Probe, certificate, gauge, resolver};
 
 /// The redirect limit, as in Go's HTTP client.
 const MAX_REDIRECTS: usize = 10;
@@ -25,7 +25,7 @@ const PHASES: [&str; 5] = ["resolve", "connect", "tls", "processing", "transfer"
 
 /// The measurements taken so far. They are exposed even if the probe fails.
 #[derive(Default)]
-struct Seen {
+struct Measurements {
     phases: [f64; 5],
     status: u16,
     length: f64,
@@ -34,69 +34,74 @@ struct Seen {
     version: f64,
     failed_by_pattern: bool,
     modified: Option<f64>,
-    secured: Option<Secured>,
+    secured: Option<TlsInfo>,
 }
 
 pub async fn run(probe: &Probe<'_>, module: &Http, out: &mut Families) -> Result<(), String> {
-    let mut seen = Seen::default();
-    let result = probe.within(ask(probe, module, &mut seen, out)).await;
-    for (phase, seconds) in PHASES.iter().zip(seen.phases) {
+    let mut measurements = Measurements::default();
+    let result = probe.with_deadline(run_probe(probe, module, &mut measurements, out)).await;
+    for (phase, seconds) in PHASES.iter().zip(measurements.phases) {
         gauge(out, "probe_http_duration_seconds", &[("phase", phase)], seconds);
     }
-    gauge(out, "probe_http_status_code", &[], f64::from(seen.status));
-    gauge(out, "probe_http_content_length", &[], seen.length);
-    gauge(out, "probe_http_uncompressed_body_length", &[], seen.body);
-    gauge(out, "probe_http_redirects", &[], seen.redirects as f64);
-    gauge(out, "probe_http_version", &[], seen.version);
-    gauge(out, "probe_http_ssl", &[], f64::from(u8::from(seen.secured.is_some())));
-    gauge(out, "probe_failed_due_to_regex", &[], f64::from(u8::from(seen.failed_by_pattern)));
-    if let Some(modified) = seen.modified {
+    gauge(out, "probe_http_status_code", &[], f64::from(measurements.status));
+    gauge(out, "probe_http_content_length", &[], measurements.length);
+    gauge(out, "probe_http_uncompressed_body_length", &[], measurements.body);
+    gauge(out, "probe_http_redirects", &[], measurements.redirects as f64);
+    gauge(out, "probe_http_version", &[], measurements.version);
+    gauge(out, "probe_http_ssl", &[], f64::from(u8::from(measurements.secured.is_some())));
+    gauge(out, "probe_failed_due_to_regex", &[], f64::from(u8::from(measurements.failed_by_pattern)));
+    if let Some(modified) = measurements.modified {
         gauge(out, "probe_http_last_modified_timestamp_seconds", &[], modified);
     }
-    if let Some(secured) = &seen.secured {
-        certificate::show(secured, out);
+    if let Some(secured) = &measurements.secured {
+        certificate::write_metrics(secured, out);
     }
     result?;
-    match seen.secured.is_some() {
+    match measurements.secured.is_some() {
         true if module.fail_if_ssl => Err("the final request used TLS".to_owned()),
         false if module.fail_if_not_ssl => Err("the final request did not use TLS".to_owned()),
         _ => Ok(()),
     }
 }
 
-async fn ask(probe: &Probe<'_>, module: &Http, seen: &mut Seen, out: &mut Families) -> Result<(), String> {
+async fn run_probe(
+    probe: &Probe<'_>,
+    module: &Http,
+    measurements: &mut Measurements,
+    out: &mut Families,
+) -> Result<(), String> {
     let target = match probe.target {
         target if target.starts_with("http://") || target.starts_with("https://") => target.to_owned(),
         target => format!("http://{target}"),
     };
     let mut url = Url::parse(&target).map_err(|error| format!("{target}: {error}"))?;
-    let mut trip = Trip::new(probe, module)?;
-    let first = url.host_str().unwrap_or_default().to_owned();
+    let mut chain = RedirectChain::new(probe, module)?;
+    let first_host = url.host_str().unwrap_or_default().to_owned();
     loop {
-        let response = trip.go(&url, &first, seen, out).await?;
+        let response = chain.send(&url, &first_host, measurements, out).await?;
         let next = next(&response, &url)
-            .filter(|_| module.no_follow_redirects.map_or(module.follow_redirects, |no| !no));
+            .filter(|_| module.no_follow_redirects.map_or(module.follow_redirects, |disabled| !disabled));
         match next {
-            Some(next) if seen.redirects < MAX_REDIRECTS => {
-                seen.redirects += 1;
-                trip.remember(&response, &url);
-                trip.turn(response.status());
+            Some(next) if measurements.redirects < MAX_REDIRECTS => {
+                measurements.redirects += 1;
+                chain.store_cookies(&response, &url);
+                chain.apply_redirect(response.status());
                 url = next;
             }
-            _ => return judge(response, module, seen).await,
+            _ => return validate_response(response, module, measurements).await,
         }
     }
 }
 
 /// Returns the target of a redirect.
 fn next(response: &Response<Incoming>, url: &Url) -> Option<Url> {
-    let leads = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
-    let place = response.headers().get(header::LOCATION).filter(|_| leads)?;
-    url.join(place.to_str().ok()?).ok().filter(|next| matches!(next.scheme(), "http" | "https"))
+    let is_redirect = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
+    let location = response.headers().get(header::LOCATION).filter(|_| is_redirect)?;
+    url.join(location.to_str().ok()?).ok().filter(|next| matches!(next.scheme(), "http" | "https"))
 }
 
 /// The state of a request across its redirects.
-struct Trip<'a> {
+struct RedirectChain<'a> {
     probe: &'a Probe<'a>,
     module: &'a Http,
     dialer: Dialer,
@@ -108,7 +113,7 @@ struct Trip<'a> {
     cookies: Vec<(String, String, String)>,
 }
 
-impl<'a> Trip<'a> {
+impl<'a> RedirectChain<'a> {
     fn new(probe: &'a Probe<'a>, module: &'a Http) -> Result<Self, String> {
         let method = if module.method.is_empty() { "GET" } else { &module.method };
         let mut headers = HeaderMap::new();
@@ -121,8 +126,8 @@ impl<'a> Trip<'a> {
             }
             headers.insert(name, value.parse().map_err(|_| "invalid header value".to_owned())?);
         }
-        if let Some(login) = login(module)? {
-            headers.insert(header::AUTHORIZATION, login);
+        if let Some(authorization_header) = authorization_header(module)? {
+            headers.insert(header::AUTHORIZATION, authorization_header);
         }
         headers.entry(header::USER_AGENT).or_insert(HeaderValue::from_static(net::USER_AGENT));
         if module.compression.is_empty() {
@@ -147,23 +152,24 @@ impl<'a> Trip<'a> {
         })
     }
 
-    async fn go(
+    async fn send(
         &self,
         url: &Url,
-        first: &str,
-        seen: &mut Seen,
+        first_host: &str,
+        measurements: &mut Measurements,
         out: &mut Families,
     ) -> Result<Response<Incoming>, String> {
         let module = self.module;
         let host = url.host_str().unwrap_or_default();
-        let is_first = host == first;
+        let is_first = host == first_host;
         // Only the first lookup, that of the target itself, produces DNS metrics.
-        let mut other = Families::default();
-        let into = if seen.redirects == 0 { out } else { &mut other };
+        let mut discarded = Families::default();
+        let dns_metrics = if measurements.redirects == 0 { out } else { &mut discarded };
         let (address, seconds) =
-            place::resolve(host, &module.preferred_ip_protocol, module.ip_protocol_fallback, into).await?;
-        seen.phases[0] += seconds;
-        let own = self.host.as_deref().filter(|_| is_first);
+            resolver::resolve(host, &module.preferred_ip_protocol, module.ip_protocol_fallback, dns_metrics)
+                .await?;
+        measurements.phases[0] += seconds;
+        let host_override = self.host.as_deref().filter(|_| is_first);
         let mut request = Request::builder().method(self.method.clone()).uri(url.as_str());
         if let Some(headers) = request.headers_mut() {
             *headers = self.headers.clone();
@@ -171,12 +177,12 @@ impl<'a> Trip<'a> {
                 headers.remove(header::AUTHORIZATION); // Never send credentials to another host.
             }
             let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
-            let shown = own.map_or_else(|| format!("{host}{port}"), str::to_owned);
+            let host_header = host_override.map_or_else(|| format!("{host}{port}"), str::to_owned);
             headers.insert(
                 header::HOST,
-                shown.parse().map_err(|_| "the host name is not a valid header value".to_owned())?,
+                host_header.parse().map_err(|_| "the host name is not a valid header value".to_owned())?,
             );
-            let cookies = self.cookies.iter().filter(|(of, ..)| of == host);
+            let cookies = self.cookies.iter().filter(|(cookie_host, ..)| cookie_host == host);
             let cookies: Vec<String> = cookies.map(|(_, name, value)| format!("{name}={value}")).collect();
             if !cookies.is_empty() {
                 headers.insert(
@@ -189,32 +195,37 @@ impl<'a> Trip<'a> {
             }
         }
         let request = request.body(Full::new(self.body.clone())).map_err(|error| error.to_string())?;
-        let name = own.map_or(host.trim_matches(['[', ']']), |own| own.split(':').next().unwrap_or(own));
-        let offered: &[&[u8]] = if module.enable_http2 { &[b"h2", b"http/1.1"] } else { &[b"http/1.1"] };
-        let way = Way { dialer: &self.dialer, address, name, offered, deadline: self.probe.deadline };
-        let exchanged = way.ask(request).await?;
+        let name = host_override.map_or(host.trim_matches(['[', ']']), |host_override| {
+            host_override.split(':').next().unwrap_or(host_override)
+        });
+        let alpn_protocols: &[&[u8]] =
+            if module.enable_http2 { &[b"h2", b"http/1.1"] } else { &[b"http/1.1"] };
+        let transport =
+            Transport { dialer: &self.dialer, address, name, alpn_protocols, deadline: self.probe.deadline };
+        let timed = transport.send(request).await?;
         for (sum, seconds) in
-            seen.phases[1..].iter_mut().zip([exchanged.connect, exchanged.tls, exchanged.processing])
+            measurements.phases[1..].iter_mut().zip([timed.connect, timed.tls, timed.processing])
         {
             *sum += seconds;
         }
-        seen.secured = exchanged.secured;
-        Ok(exchanged.response)
+        measurements.secured = timed.tls_session;
+        Ok(timed.response)
     }
 
-    fn remember(&mut self, response: &Response<Incoming>, url: &Url) {
+    fn store_cookies(&mut self, response: &Response<Incoming>, url: &Url) {
         let host = url.host_str().unwrap_or_default();
         for cookie in response.headers().get_all(header::SET_COOKIE) {
             let pair = cookie.to_str().ok().and_then(|cookie| cookie.split(';').next()?.split_once('='));
             if let Some((name, value)) = pair {
-                self.cookies.retain(|(of, known, _)| of != host || known != name);
+                self.cookies
+                    .retain(|(cookie_host, cookie_name, _)| cookie_host != host || cookie_name != name);
                 self.cookies.push((host.to_owned(), name.to_owned(), value.to_owned()));
             }
         }
     }
 
     /// Adjusts the request for a redirect. As in Go, only 307 and 308 keep the method and body.
-    fn turn(&mut self, status: StatusCode) {
+    fn apply_redirect(&mut self, status: StatusCode) {
         if !matches!(status.as_u16(), 307 | 308) {
             if self.method != Method::HEAD {
                 self.method = Method::GET;
@@ -224,18 +235,22 @@ impl<'a> Trip<'a> {
     }
 }
 
-fn login(module: &Http) -> Result<Option<HeaderValue>, String> {
-    let read = |given: &str, path: &str| {
+fn authorization_header(module: &Http) -> Result<Option<HeaderValue>, String> {
+    let read = |configured: &str, path: &str| {
         if path.is_empty() {
-            return Ok(given.to_owned());
+            return Ok(configured.to_owned());
         }
-        net::secret_in(path).map(|secret| secret.expose().to_owned())
+        net::secret_from_file(path).map(|secret| secret.expose().to_owned())
     };
-    let text = if let Some(given) = &module.basic_auth {
-        let password = read(given.password.0.expose(), &given.password_file)?;
-        format!("Basic {}", STANDARD.encode(format!("{}:{password}", given.username)))
-    } else if let Some(given) = &module.authorization {
-        format!("{} {}", given.kind, read(given.credentials.0.expose(), &given.credentials_file)?)
+    let text = if let Some(configured) = &module.basic_auth {
+        let password = read(configured.password.0.expose(), &configured.password_file)?;
+        format!("Basic {}", STANDARD.encode(format!("{}:{password}", configured.username)))
+    } else if let Some(configured) = &module.authorization {
+        format!(
+            "{} {}",
+            configured.kind,
+            read(configured.credentials.0.expose(), &configured.credentials_file)?
+        )
     } else {
         match read(module.bearer_token.0.expose(), &module.bearer_token_file)? {
             token if token.is_empty() => return Ok(None),
@@ -249,45 +264,49 @@ fn login(module: &Http) -> Result<Option<HeaderValue>, String> {
 }
 
 /// Reads the response and validates it against the module.
-async fn judge(response: Response<Incoming>, module: &Http, seen: &mut Seen) -> Result<(), String> {
+async fn validate_response(
+    response: Response<Incoming>,
+    module: &Http,
+    measurements: &mut Measurements,
+) -> Result<(), String> {
     let start = Instant::now();
     let status = response.status();
-    seen.status = status.as_u16();
+    measurements.status = status.as_u16();
     let (version, name) = match response.version() {
         Version::HTTP_2 => (2.0, "HTTP/2.0"),
         Version::HTTP_10 => (1.0, "HTTP/1.0"),
         _ => (1.1, "HTTP/1.1"),
     };
-    seen.version = version;
+    measurements.version = version;
     let text = |name| response.headers().get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-    seen.modified = text(header::LAST_MODIFIED)
+    measurements.modified = text(header::LAST_MODIFIED)
         .and_then(|text| Some(jiff::fmt::rfc2822::parse(text).ok()?.timestamp().as_second() as f64));
-    let is_packed = text(header::CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity");
+    let is_compressed = text(header::CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity");
     let length = text(header::CONTENT_LENGTH).and_then(|length| length.parse().ok());
-    seen.length = length.filter(|_| !is_packed).unwrap_or(-1.0);
+    measurements.length = length.filter(|_| !is_compressed).unwrap_or(-1.0);
     let is_valid = match &module.valid_status_codes[..] {
         [] => status.is_success(),
         codes => codes.contains(&status.as_u16()),
     };
-    let wrong_header = is_valid.then(|| wrong_header(response.headers(), module)).flatten();
+    let header_mismatch = is_valid.then(|| header_mismatch(response.headers(), module)).flatten();
     let has_patterns =
         !module.fail_if_body_matches_regexp.is_empty() || !module.fail_if_body_not_matches_regexp.is_empty();
     let limit = usize::try_from(module.body_size_limit).ok().filter(|limit| *limit > 0).unwrap_or(MAX_BODY);
-    let wrong_body = if has_patterns || is_packed || module.body_size_limit > 0 {
+    let body_mismatch = if has_patterns || is_compressed || module.body_size_limit > 0 {
         let body = read_body(response, limit).await.map_err(|error| error.to_string())?;
-        seen.body = body.len() as f64;
-        wrong_body(&String::from_utf8_lossy(&body), module)
+        measurements.body = body.len() as f64;
+        body_mismatch(&String::from_utf8_lossy(&body), module)
     } else {
-        seen.body = counted(response).await?;
+        measurements.body = count_body_bytes(response).await?;
         None
     };
-    seen.phases[4] += start.elapsed().as_secs_f64();
+    measurements.phases[4] += start.elapsed().as_secs_f64();
     if !is_valid {
         return Err(format!("status {status}"));
     }
-    if let Some(wrong) = wrong_header.or(wrong_body) {
-        seen.failed_by_pattern = true;
-        return Err(wrong);
+    if let Some(mismatch) = header_mismatch.or(body_mismatch) {
+        measurements.failed_by_pattern = true;
+        return Err(mismatch);
     }
     match &module.valid_http_versions[..] {
         [] => Ok(()),
@@ -297,7 +316,7 @@ async fn judge(response: Response<Incoming>, module: &Http, seen: &mut Seen) -> 
 }
 
 /// Consumes a body without buffering it, and returns its length.
-async fn counted(response: Response<Incoming>) -> Result<f64, String> {
+async fn count_body_bytes(response: Response<Incoming>) -> Result<f64, String> {
     let (mut body, mut length) = (response.into_body(), 0.0);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| format!("failed to read the response body: {error}"))?;
@@ -306,14 +325,14 @@ async fn counted(response: Response<Incoming>) -> Result<f64, String> {
     Ok(length)
 }
 
-fn wrong_header(headers: &HeaderMap, module: &Http) -> Option<String> {
+fn header_mismatch(headers: &HeaderMap, module: &Http) -> Option<String> {
     let values = |rule: &HeaderMatch| {
         let values = headers.get_all(&*rule.header).iter().filter_map(|value| value.to_str().ok());
         values.map(str::to_owned).collect::<Vec<_>>()
     };
     let rules = module.fail_if_header_matches.iter().map(|rule| (rule, true));
     let rules = rules.chain(module.fail_if_header_not_matches.iter().map(|rule| (rule, false)));
-    for (rule, fails) in rules {
+    for (rule, fail_on_match) in rules {
         let values = values(rule);
         if values.is_empty() {
             if rule.allow_missing {
@@ -321,15 +340,15 @@ fn wrong_header(headers: &HeaderMap, module: &Http) -> Option<String> {
             }
             return Some(format!("the header {} is missing", rule.header));
         }
-        if values.iter().any(|value| rule.regexp.0.is_match(value)) == fails {
-            let how = if fails { "matches" } else { "does not match" };
-            return Some(format!("the header {} {how} {}", rule.header, rule.regexp.0));
+        if values.iter().any(|value| rule.regexp.0.is_match(value)) == fail_on_match {
+            let verb = if fail_on_match { "matches" } else { "does not match" };
+            return Some(format!("the header {} {verb} {}", rule.header, rule.regexp.0));
         }
     }
     None
 }
 
-fn wrong_body(body: &str, module: &Http) -> Option<String> {
+fn body_mismatch(body: &str, module: &Http) -> Option<String> {
     let unwanted = module.fail_if_body_matches_regexp.iter().find(|pattern| pattern.0.is_match(body));
     let missing = module.fail_if_body_not_matches_regexp.iter().find(|pattern| !pattern.0.is_match(body));
     let unwanted = unwanted.map(|pattern| format!("the body matches {}", pattern.0));

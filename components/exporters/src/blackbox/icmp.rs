@@ -12,16 +12,16 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto, socket_with};
 use tokio::net::UdpSocket;
 
 use super::config::Icmp;
-use super::{Probe, gauge, place};
+use super::{Probe, gauge, resolver};
 
 /// The echo reply types of ICMP and ICMPv6 (RFC 792 and RFC 4443).
-const REPLIES: [u8; 2] = [0, 129];
+const ECHO_REPLY_TYPES: [u8; 2] = [0, 129];
 /// The header size: type, code, checksum, identifier and sequence number.
-const HEAD: usize = 8;
+const HEADER_LEN: usize = 8;
 
 pub async fn run(probe: &Probe<'_>, module: &Icmp, out: &mut Families) -> Result<(), String> {
     let mut phases = [0.0; 3];
-    let result = probe.within(ask(probe, module, &mut phases, out)).await;
+    let result = probe.with_deadline(run_probe(probe, module, &mut phases, out)).await;
     for (phase, seconds) in ["resolve", "setup", "rtt"].iter().zip(phases) {
         gauge(out, "probe_icmp_duration_seconds", &[("phase", phase)], seconds);
     }
@@ -32,24 +32,25 @@ pub async fn run(probe: &Probe<'_>, module: &Icmp, out: &mut Families) -> Result
 }
 
 /// Sends an echo request and waits for the reply. Returns the reply's hop limit if the socket exposes it.
-async fn ask(
+async fn run_probe(
     probe: &Probe<'_>,
     module: &Icmp,
     phases: &mut [f64; 3],
     out: &mut Families,
 ) -> Result<Option<u8>, String> {
     let (address, seconds) =
-        place::resolve(probe.target, &module.preferred_ip_protocol, module.ip_protocol_fallback, out).await?;
+        resolver::resolve(probe.target, &module.preferred_ip_protocol, module.ip_protocol_fallback, out)
+            .await?;
     phases[0] = seconds;
     let start = Instant::now();
     let (socket, is_raw) = socket(address).map_err(|error| {
         format!("{error}: ICMP probes require CAP_NET_RAW or a group in net.ipv4.ping_group_range")
     })?;
-    let told = |error: io::Error| error.to_string();
+    let to_message = |error: io::Error| error.to_string();
     if address.is_ipv4() && module.ttl > 0 {
-        socket.set_ttl(module.ttl.into()).map_err(told)?;
+        socket.set_ttl(module.ttl.into()).map_err(to_message)?;
     }
-    socket.connect(SocketAddr::new(address, 0)).await.map_err(told)?;
+    socket.connect(SocketAddr::new(address, 0)).await.map_err(to_message)?;
     let payload = if module.payload_size > 0 {
         vec![0; module.payload_size]
     } else {
@@ -59,17 +60,17 @@ async fn ask(
     let request = request(address.is_ipv4(), id, sequence, &payload);
     phases[1] = start.elapsed().as_secs_f64();
     let start = Instant::now();
-    socket.send(&request).await.map_err(told)?;
+    socket.send(&request).await.map_err(to_message)?;
     let mut buffer = vec![0; 64 << 10];
     loop {
-        let length = socket.recv(&mut buffer).await.map_err(told)?;
-        let (packet, limit) = unwrapped(&buffer[..length], is_raw && address.is_ipv4());
+        let length = socket.recv(&mut buffer).await.map_err(to_message)?;
+        let (packet, limit) = strip_ip_header(&buffer[..length], is_raw && address.is_ipv4());
         // On unprivileged sockets, the kernel replaces the identifier, so it is not compared.
-        let is_ours = packet.len() >= HEAD
-            && REPLIES.contains(&packet[0])
-            && packet[6..HEAD] == sequence.to_be_bytes()
+        let is_matching_reply = packet.len() >= HEADER_LEN
+            && ECHO_REPLY_TYPES.contains(&packet[0])
+            && packet[6..HEADER_LEN] == sequence.to_be_bytes()
             && (!is_raw || packet[4..6] == id.to_be_bytes());
-        if is_ours {
+        if is_matching_reply {
             phases[2] = start.elapsed().as_secs_f64();
             return Ok(limit);
         }
@@ -114,7 +115,7 @@ fn checksum(packet: &[u8]) -> u16 {
 }
 
 /// Strips the IPv4 header that raw sockets include, and returns the packet and the header's TTL.
-fn unwrapped(packet: &[u8], has_header: bool) -> (&[u8], Option<u8>) {
+fn strip_ip_header(packet: &[u8], has_header: bool) -> (&[u8], Option<u8>) {
     if !has_header {
         return (packet, None);
     }

@@ -11,7 +11,7 @@ mod exchange;
 mod grpc;
 mod http;
 mod icmp;
-mod place;
+mod resolver;
 mod tcp;
 
 use std::collections::{BTreeSet, HashMap};
@@ -24,7 +24,7 @@ use config::{Config, Prober};
 use parking_lot::Mutex;
 
 /// The maximum number of tracked failing targets. Their names come from request parameters.
-const MAX_TROUBLES: usize = 10_000;
+const MAX_TRACKED_FAILURES: usize = 10_000;
 /// The module for targets that specify none.
 const DEFAULT_MODULE: &str = "http_2xx";
 
@@ -33,7 +33,7 @@ pub struct Blackbox {
     arguments: Arguments,
     config: Config,
     /// The last error by module and target, so that each failure is logged once.
-    troubles: Mutex<HashMap<(String, String), String>>,
+    last_errors: Mutex<HashMap<(String, String), String>>,
 }
 
 impl Exporter for Blackbox {
@@ -42,15 +42,15 @@ impl Exporter for Blackbox {
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let config = arguments.modules().map_err(BuildError::new)?;
-        Ok(Self { arguments: arguments.clone(), config, troubles: Mutex::default() })
+        Ok(Self { arguments: arguments.clone(), config, last_errors: Mutex::default() })
     }
 
     fn targets(&self, base: Target) -> Vec<Target> {
-        self.arguments.targets_of(&base)
+        self.arguments.scrape_targets(&base)
     }
 
-    fn trouble(&self) -> Option<String> {
-        let targets = self.arguments.targets_of(&Target::default());
+    fn degradation(&self) -> Option<String> {
+        let targets = self.arguments.scrape_targets(&Target::default());
         let modules = targets.iter().map(|target| target.0.get("__param_module").unwrap_or_default());
         let modules = modules.map(|name| if name.is_empty() { DEFAULT_MODULE } else { name });
         let unknown: BTreeSet<&str> =
@@ -66,14 +66,14 @@ impl Exporter for Blackbox {
             |name: &str| scrape.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let name = parameter("module").unwrap_or(DEFAULT_MODULE);
         let module = self.config.modules.get(name).ok_or_else(|| format!("unknown module {name:?}"))?;
-        if let Some(what) = module.unsupported() {
-            return Err(format!("module {name}: {what}"));
+        if let Some(reason) = module.unsupported() {
+            return Err(format!("module {name}: {reason}"));
         }
         let target = parameter("target").ok_or("missing parameter `target`")?;
         let start = Instant::now();
         // The scrape deadline already reserves half a second for the response.
-        let way_back = self.arguments.probe_timeout_offset.saturating_sub(Duration::from_millis(500));
-        let mut deadline = scrape.deadline.checked_sub(way_back).unwrap_or(start);
+        let extra_offset = self.arguments.probe_timeout_offset.saturating_sub(Duration::from_millis(500));
+        let mut deadline = scrape.deadline.checked_sub(extra_offset).unwrap_or(start);
         if !module.timeout.is_zero() {
             deadline = deadline.min(start + module.timeout);
         }
@@ -86,27 +86,27 @@ impl Exporter for Blackbox {
             Prober::Grpc => grpc::run(&probe, &module.grpc, out).await,
         };
         let success = f64::from(u8::from(result.is_ok()));
-        out.gauge("probe_success", "Whether the probe succeeded.").one(success);
+        out.gauge("probe_success", "Whether the probe succeeded.").add_unlabeled(success);
         out.gauge("probe_duration_seconds", "Duration of the probe in seconds.")
-            .one(start.elapsed().as_secs_f64());
-        self.tell(name, target, result.err());
+            .add_unlabeled(start.elapsed().as_secs_f64());
+        self.log_result(name, target, result.err());
         Ok(())
     }
 }
 
 impl Blackbox {
-    fn tell(&self, module: &str, target: &str, trouble: Option<String>) {
+    fn log_result(&self, module: &str, target: &str, error: Option<String>) {
         let key = (module.to_owned(), target.to_owned());
-        let mut troubles = self.troubles.lock();
-        if troubles.len() >= MAX_TROUBLES {
-            troubles.clear(); // Ongoing failures are logged once more.
+        let mut last_errors = self.last_errors.lock();
+        if last_errors.len() >= MAX_TRACKED_FAILURES {
+            last_errors.clear(); // Ongoing failures are logged once more.
         }
-        let before = match &trouble {
-            Some(cause) => troubles.insert(key, cause.clone()),
-            None => troubles.remove(&key),
+        let previous = match &error {
+            Some(cause) => last_errors.insert(key, cause.clone()),
+            None => last_errors.remove(&key),
         };
-        match (trouble, before) {
-            (Some(cause), before) if before.as_ref() != Some(&cause) => {
+        match (error, previous) {
+            (Some(cause), previous) if previous.as_ref() != Some(&cause) => {
                 tracing::warn!(module, target, %cause, "probe failed");
             }
             (None, Some(_)) => tracing::info!(module, target, "probe recovered"),
@@ -125,16 +125,16 @@ struct Probe<'a> {
 
 impl Probe<'_> {
     /// Runs `work` until the probe's deadline.
-    async fn within<T>(&self, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-        let done = tokio::time::timeout_at(self.deadline, work).await;
-        done.unwrap_or_else(|_| Err("probe timed out".to_owned()))
+    async fn with_deadline<T>(&self, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+        let result = tokio::time::timeout_at(self.deadline, work).await;
+        result.unwrap_or_else(|_| Err("probe timed out".to_owned()))
     }
 }
 
 /// Adds a gauge sample, creating its family if needed.
 fn gauge(out: &mut Families, name: &'static str, labels: &[(&'static str, &str)], value: f64) {
     let help = name.trim_start_matches("probe_").replace('_', " ");
-    out.more(name, format!("{help} of the probe."), Kind::Gauge).add(labels, value);
+    out.get_or_create(name, format!("{help} of the probe."), Kind::Gauge).add(labels, value);
 }
 
 #[cfg(test)]

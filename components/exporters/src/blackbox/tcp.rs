@@ -6,19 +6,19 @@ use net::{Dialer, Wire};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::config::Tcp;
-use super::{Probe, certificate, gauge, place};
+use super::{Probe, certificate, gauge, resolver};
 
 /// The maximum line length, as in Go's `bufio.Scanner`.
 const MAX_LINE: u64 = 64 << 10;
 
 pub async fn run(probe: &Probe<'_>, module: &Tcp, out: &mut Families) -> Result<(), String> {
     let mut failed_by_pattern = false;
-    let result = probe.within(ask(probe, module, &mut failed_by_pattern, out)).await;
+    let result = probe.with_deadline(run_probe(probe, module, &mut failed_by_pattern, out)).await;
     gauge(out, "probe_failed_due_to_regex", &[], f64::from(u8::from(failed_by_pattern)));
     result
 }
 
-async fn ask(
+async fn run_probe(
     probe: &Probe<'_>,
     module: &Tcp,
     failed_by_pattern: &mut bool,
@@ -28,17 +28,17 @@ async fn ask(
     let port = port.parse().map_err(|_| format!("invalid port {port:?}"))?;
     let host = host.trim_matches(['[', ']']);
     let (address, _) =
-        place::resolve(host, &module.preferred_ip_protocol, module.ip_protocol_fallback, out).await?;
+        resolver::resolve(host, &module.preferred_ip_protocol, module.ip_protocol_fallback, out).await?;
     let dialer = Dialer::new(&module.tls_config.config()).map_err(|error| error.to_string())?;
-    let mut wire = dialer
+    let mut stream = dialer
         .connect(&address.to_string(), port, probe.deadline)
         .await
         .map_err(|error| error.to_string())?;
     let name = probe.hostname.unwrap_or(host);
     if module.tls {
-        wire = secure(&dialer, wire, name, probe, out).await?;
+        stream = start_tls(&dialer, stream, name, probe, out).await?;
     }
-    let mut io = BufReader::new(wire);
+    let mut io = BufReader::new(stream);
     for step in &module.query_response {
         let mut send = step.send.clone();
         if let Some(expected) = &step.expect {
@@ -56,10 +56,10 @@ async fn ask(
             };
             *failed_by_pattern = false;
             // The line to send may reference capture groups of the expected line.
-            if let Some(found) = expected.0.captures(&line) {
+            if let Some(captures) = expected.0.captures(&line) {
                 let mut expanded = String::new();
                 let template = Template::new(&send, &expected.1);
-                template.expand(&mut expanded, |group| found.get(group).map(|part| part.as_str()));
+                template.expand(&mut expanded, |group| captures.get(group).map(|part| part.as_str()));
                 send = expanded;
             }
         }
@@ -68,21 +68,21 @@ async fn ask(
             sent.map_err(|error| error.to_string())?;
         }
         if step.starttls {
-            io = BufReader::new(secure(&dialer, io.into_inner(), name, probe, out).await?);
+            io = BufReader::new(start_tls(&dialer, io.into_inner(), name, probe, out).await?);
         }
     }
     Ok(())
 }
 
-async fn secure(
+async fn start_tls(
     dialer: &Dialer,
-    wire: Wire,
+    stream: Wire,
     name: &str,
     probe: &Probe<'_>,
     out: &mut Families,
 ) -> Result<Wire, String> {
-    let secured = dialer.secure(wire, name, &[], probe.deadline).await;
-    let (wire, secured) = secured.map_err(|error| error.to_string())?;
-    certificate::show(&secured, out);
-    Ok(wire)
+    let secured = dialer.start_tls(stream, name, &[], probe.deadline).await;
+    let (stream, secured) = secured.map_err(|error| error.to_string())?;
+    certificate::write_metrics(&secured, out);
+    Ok(stream)
 }

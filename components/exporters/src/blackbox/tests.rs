@@ -29,9 +29,9 @@ fn exporter(arguments: &str) -> Result<Blackbox, String> {
 }
 
 /// Runs a probe and returns its metrics in the text format.
-async fn probed(module: &str, target: &str) -> String {
+async fn probe_metrics(module: &str, target: &str) -> String {
     let exporter = exporter(&format!("config = {MODULES:?}")).unwrap();
-    let mut scrape = Scrape::within(Duration::from_secs(60));
+    let mut scrape = Scrape::with_timeout(Duration::from_secs(60));
     scrape.parameters =
         [("module", module), ("target", target)].map(|(a, b)| (a.to_owned(), b.to_owned())).into();
     let mut out = Families::default();
@@ -39,16 +39,16 @@ async fn probed(module: &str, target: &str) -> String {
     text(&out.0)
 }
 
-async fn web(answers: &'static [&'static str]) -> String {
+async fn mock_http_server(responses: &'static [&'static str]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
-        for answer in answers {
+        for response in responses {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut buffer = vec![0; 4096];
             let length = stream.read(&mut buffer).await.unwrap();
             assert!(length > 0);
-            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.write_all(response.as_bytes()).await.unwrap();
         }
     });
     address
@@ -60,12 +60,12 @@ fn value(page: &str, name: &str) -> Option<f64> {
 
 #[tokio::test]
 async fn http_probe_follows_redirects() {
-    let address = web(&[
+    let address = mock_http_server(&[
         "HTTP/1.1 302 Found\r\nlocation: /there\r\nset-cookie: a=1; Path=/\r\ncontent-length: 0\r\n\r\n",
         "HTTP/1.1 200 OK\r\ncontent-length: 11\r\nlast-modified: Fri, 01 Mar 2024 12:00:00 GMT\r\n\r\nhello world",
     ])
     .await;
-    let page = probed("page", &address).await;
+    let page = probe_metrics("page", &address).await;
     for (name, expected) in [
         ("probe_success", 1.0),
         ("probe_http_status_code", 200.0),
@@ -83,13 +83,13 @@ async fn http_probe_follows_redirects() {
 
 #[tokio::test]
 async fn bad_or_missing_response_fails_probe_but_not_scrape() {
-    let address = web(&["HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\nbye"]).await;
-    let page = probed("page", &address).await;
+    let address = mock_http_server(&["HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\nbye"]).await;
+    let page = probe_metrics("page", &address).await;
     assert_eq!(
         (value(&page, "probe_success"), value(&page, "probe_failed_due_to_regex")),
         (Some(0.0), Some(1.0))
     );
-    let page = probed("http_2xx", "127.0.0.1:1").await;
+    let page = probe_metrics("http_2xx", "127.0.0.1:1").await;
     assert_eq!(
         (value(&page, "probe_success"), value(&page, "probe_http_status_code")),
         (Some(0.0), Some(0.0))
@@ -103,12 +103,12 @@ async fn tcp_probe_expands_capture_groups() {
     let server = tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
         stream.write_all(b"hello\r\n220 mail.example ready\r\n").await.unwrap();
-        let mut said = vec![0; 64];
-        let length = stream.read(&mut said).await.unwrap();
+        let mut received = vec![0; 64];
+        let length = stream.read(&mut received).await.unwrap();
         stream.write_all(b"ok\r\n").await.unwrap();
-        String::from_utf8_lossy(&said[..length]).into_owned()
+        String::from_utf8_lossy(&received[..length]).into_owned()
     });
-    let page = probed("banner", &address).await;
+    let page = probe_metrics("banner", &address).await;
     assert_eq!(value(&page, "probe_success"), Some(1.0), "{page}");
     assert_eq!(server.await.unwrap(), "EHLO mail.example\n");
 }
@@ -130,7 +130,7 @@ fn each_target_gets_its_own_scrape_target() {
 
 #[test]
 fn invalid_modules_are_rejected_by_name() {
-    for (config, told) in [
+    for (config, expected) in [
         ("modules: {a: {prober: htp}}", "htp"),
         ("modules: {a: {prober: http, http: {methd: GET}}}", "methd"),
         ("modules: {a: {prober: dns}}", "module a: query name must be set"),
@@ -138,7 +138,7 @@ fn invalid_modules_are_rejected_by_name() {
         ("modules: {a: {prober: http, http: {fail_if_body_matches_regexp: ['(']}}}", "missing closing )"),
     ] {
         let error = exporter(&format!("config = {config:?}")).map(drop).unwrap_err();
-        assert!(error.contains(told), "{config}: {error}");
+        assert!(error.contains(expected), "{config}: {error}");
     }
     assert!(exporter("").map(drop).unwrap_err().contains("config or config_file must be set"));
 }
@@ -159,6 +159,6 @@ fn inline_config_is_secret() {
     use syntax::Block as _;
     let source = "config = `modules: {a: {prober: http, http: {bearer_token: hunter2}}}`";
     let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
-    let shown = format!("{arguments:?} {}", syntax::json::statements(&arguments.to_body()));
-    assert!(!shown.contains("hunter2"), "{shown}");
+    let rendered = format!("{arguments:?} {}", syntax::json::statements(&arguments.to_body()));
+    assert!(!rendered.contains("hunter2"), "{rendered}");
 }

@@ -11,11 +11,11 @@ use net::{Client, ClientOptions, Http2Use, HttpClientConfig, grpc};
 use prost::Message;
 use serde::Deserialize;
 
-use super::runtimes::Known;
+use super::runtimes::ContainerInfo;
 
 /// The response size limit, as in cAdvisor's client.
-const MAX_ANSWER: usize = 16 << 20;
-const PATIENCE: Duration = Duration::from_secs(2);
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// The gRPC status code `NOT_FOUND`.
 const NOT_FOUND: u16 = 5;
 
@@ -43,70 +43,75 @@ impl Containerd {
         self.socket.exists()
     }
 
-    /// Looks up a container. Returns `None` if it is not in this namespace. `shown` filters its environment
+    /// Looks up a container. Returns `None` if it is not in this namespace. `filter_env` filters its environment
     /// variables.
     pub async fn container(
         &self,
         id: &str,
-        shown: impl Fn(Vec<String>) -> BTreeMap<String, String>,
-    ) -> Result<Option<Known>, String> {
-        let asked = ById { id: id.to_owned() };
-        let found: Option<Found> = self.call("containers.v1.Containers/Get", &asked).await?;
+        filter_env: impl Fn(Vec<String>) -> BTreeMap<String, String>,
+    ) -> Result<Option<ContainerInfo>, String> {
+        let id_request = IdRequest { id: id.to_owned() };
+        let found: Option<GetContainerResponse> =
+            self.call("containers.v1.Containers/Get", &id_request).await?;
         let Some(container) = found.and_then(|found| found.container) else { return Ok(None) };
-        let task: Option<Tasked> = self.call("tasks.v1.Tasks/Get", &asked).await?;
+        let task: Option<GetTaskResponse> = self.call("tasks.v1.Tasks/Get", &id_request).await?;
         let spec = container.spec.map(|spec| serde_json::from_slice::<Spec>(&spec.value).unwrap_or_default());
         // The other containers of a pod share the network namespace of its sandbox.
         let kind = container.labels.get("io.cri-containerd.kind").map(String::as_str);
-        Ok(Some(Known {
+        Ok(Some(ContainerInfo {
             name: container.id,
             image: container.image,
             has_network: kind == Some("sandbox"),
             labels: container.labels,
-            variables: shown(spec.unwrap_or_default().process.env),
+            variables: filter_env(spec.unwrap_or_default().process.env),
             pid: task.and_then(|task| task.process).unwrap_or_default().pid,
-            ..Known::default()
+            ..ContainerInfo::default()
         }))
     }
 
     /// Calls a method. Returns `None` if the object does not exist.
-    async fn call<M: Message + Default>(&self, method: &str, asked: &ById) -> Result<Option<M>, String> {
-        let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", self.socket.display());
+    async fn call<M: Message + Default>(
+        &self,
+        method: &str,
+        id_request: &IdRequest,
+    ) -> Result<Option<M>, String> {
+        let to_error = |error: &dyn std::fmt::Display| format!("{}: {error}", self.socket.display());
         let request = Request::post(format!("http://containerd/containerd.services.{method}"))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .header("containerd-namespace", &self.namespace)
-            .body(Full::new(grpc::frame(&asked.encode_to_vec())))
-            .map_err(|error| failed(&error))?;
-        let answer = async {
-            let response = self.client.send(request).await.map_err(|error| failed(&error))?;
-            let code = grpc::status_code(response.headers());
-            let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
-            let body = body.map_err(|error| failed(&error))?;
-            let code = code.or_else(|| body.trailers().and_then(grpc::status_code));
-            match code {
-                Some(0) => {
-                    Ok(grpc::uncompressed_message(&body.to_bytes())
-                        .and_then(|message| M::decode(message).ok()))
+            .body(Full::new(grpc::frame(&id_request.encode_to_vec())))
+            .map_err(|error| to_error(&error))?;
+        let reply =
+            async {
+                let response = self.client.send(request).await.map_err(|error| to_error(&error))?;
+                let code = grpc::status_code(response.headers());
+                let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
+                let body = body.map_err(|error| to_error(&error))?;
+                let code = code.or_else(|| body.trailers().and_then(grpc::status_code));
+                match code {
+                    Some(0) => Ok(grpc::uncompressed_message(&body.to_bytes())
+                        .and_then(|message| M::decode(message).ok())),
+                    Some(NOT_FOUND) => Ok(None),
+                    code => Err(to_error(&format_args!(
+                        "{method} failed with gRPC status code {}",
+                        code.unwrap_or(2)
+                    ))),
                 }
-                Some(NOT_FOUND) => Ok(None),
-                code => {
-                    Err(failed(&format_args!("{method} failed with gRPC status code {}", code.unwrap_or(2))))
-                }
-            }
-        };
-        let late = || Err(failed(&format_args!("no response within {PATIENCE:?}")));
-        tokio::time::timeout(PATIENCE, answer).await.unwrap_or_else(|_| late())
+            };
+        let timed_out = || Err(to_error(&format_args!("no response within {TIMEOUT:?}")));
+        tokio::time::timeout(TIMEOUT, reply).await.unwrap_or_else(|_| timed_out())
     }
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct ById {
+struct IdRequest {
     #[prost(string, tag = "1")]
     id: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct Found {
+struct GetContainerResponse {
     #[prost(message, optional, tag = "1")]
     container: Option<Container>,
 }
@@ -130,7 +135,7 @@ struct Any {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct Tasked {
+struct GetTaskResponse {
     #[prost(message, optional, tag = "1")]
     process: Option<Process>,
 }
@@ -146,11 +151,11 @@ struct Process {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Spec {
-    process: Made,
+    process: ProcessSpec,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Made {
+struct ProcessSpec {
     env: Vec<String>,
 }

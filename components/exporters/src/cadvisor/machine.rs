@@ -8,21 +8,21 @@ use std::time::Duration;
 use component::exporter::{Families, Kind};
 use rustix::fs::StatFs;
 
-use super::Places;
-use crate::mounts::{Asked, Mount};
+use super::HostPaths;
+use crate::mounts::{Mount, StatfsRunner};
 
 /// The timeout for file system statistics, which can block on network file systems.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STATFS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The file system types that are reported, in addition to those that start with `ext` or `nfs`.
-const KINDS: [&str; 5] = ["btrfs", "overlay", "tmpfs", "xfs", "zfs"];
-const NO_NVM: &str = "Always 0, as in Alloy: persistent memory is not inspected.";
+const FILESYSTEM_TYPES: [&str; 5] = ["btrfs", "overlay", "tmpfs", "xfs", "zfs"];
+const NVM_HELP: &str = "Always 0, as in Alloy: persistent memory is not inspected.";
 
 pub struct Machine {
-    pub places: Places,
+    pub paths: HostPaths,
     /// The boot time as a Unix timestamp, rounded down to a minute.
     pub boot: f64,
     ids: [(&'static str, String); 3],
-    asked: Asked,
+    statfs: StatfsRunner,
 }
 
 /// A file system of the machine.
@@ -34,49 +34,49 @@ pub struct Filesystem {
 }
 
 impl Machine {
-    pub fn new(places: Places) -> Self {
+    pub fn new(paths: HostPaths) -> Self {
         let text = |path: &Path| fs::read_to_string(path).map(|text| text.trim().to_owned());
-        let root = |path: &str| places.root.join(path);
+        let root = |path: &str| paths.root.join(path);
         let machine = text(&root("etc/machine-id")).or_else(|_| text(&root("var/lib/dbus/machine-id")));
         let machine = machine.unwrap_or_default();
-        let system = text(&places.sys.join("class/dmi/id/product_uuid"));
+        let system = text(&paths.sys.join("class/dmi/id/product_uuid"));
         let ids = [
-            ("boot_id", text(&places.proc.join("sys/kernel/random/boot_id")).unwrap_or_default()),
+            ("boot_id", text(&paths.proc.join("sys/kernel/random/boot_id")).unwrap_or_default()),
             ("machine_id", machine.clone()),
             ("system_uuid", system.unwrap_or(machine)),
         ];
-        let stat = text(&places.proc.join("stat")).unwrap_or_default();
+        let stat = text(&paths.proc.join("stat")).unwrap_or_default();
         let boot = stat.lines().find_map(|line| line.strip_prefix("btime ")?.parse::<f64>().ok());
         let boot = (boot.unwrap_or_default() / 60.0).floor() * 60.0;
-        Self { places, boot, ids, asked: Asked::within(PATIENCE) }
+        Self { paths, boot, ids, statfs: StatfsRunner::with_timeout(STATFS_TIMEOUT) }
     }
 
     /// Returns a field of `/proc/meminfo` in bytes.
     pub fn memory(&self, name: &str) -> f64 {
-        let text = fs::read_to_string(self.places.proc.join("meminfo")).unwrap_or_default();
+        let text = fs::read_to_string(self.paths.proc.join("meminfo")).unwrap_or_default();
         let number =
             |line: &str| line.strip_prefix(name)?.strip_prefix(':')?.split_whitespace().next()?.parse().ok();
         text.lines().find_map(number).map_or(0.0, |kibibytes: f64| kibibytes * 1024.0)
     }
 
-    pub fn show(&self, docker: &str, out: &mut Families) {
+    pub fn write_metrics(&self, docker: &str, out: &mut Families) {
         let (cores, physical, sockets) = self.processors();
         let labels: Vec<(&'static str, &str)> =
             self.ids.iter().filter(|(_, id)| !id.is_empty()).map(|(name, id)| (*name, &**id)).collect();
-        let facts = [
+        let gauges = [
             ("machine_cpu_cores", "Number of logical CPUs.", cores),
             ("machine_cpu_physical_cores", "Number of physical CPU cores.", physical),
             ("machine_cpu_sockets", "Processors.", sockets),
             ("machine_memory_bytes", "Total memory of the machine in bytes.", self.memory("MemTotal")),
             ("machine_swap_bytes", "Total swap space of the machine in bytes.", self.memory("SwapTotal")),
-            ("machine_nvm_avg_power_budget_watts", NO_NVM, 0.0),
+            ("machine_nvm_avg_power_budget_watts", NVM_HELP, 0.0),
         ];
-        facts.into_iter().for_each(|(name, help, value)| out.gauge(name, help).add(&labels, value));
-        let family = out.gauge("machine_nvm_capacity", NO_NVM);
+        gauges.into_iter().for_each(|(name, help, value)| out.gauge(name, help).add(&labels, value));
+        let family = out.gauge("machine_nvm_capacity", NVM_HELP);
         for mode in ["app_direct_mode", "memory_mode"] {
             family.add(&[&labels[..], &[("mode", mode)]].concat(), 0.0);
         }
-        let release = fs::read_to_string(self.places.root.join("etc/os-release")).unwrap_or_default();
+        let release = fs::read_to_string(self.paths.root.join("etc/os-release")).unwrap_or_default();
         let system = release.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="));
         let kernel = rustix::system::uname();
         let versions = [
@@ -91,20 +91,23 @@ impl Machine {
         )
         .add(&versions, 1.0);
         for name in ["container_scrape_error", "machine_scrape_error"] {
-            out.gauge(name, "Always 0: a collection error fails the whole scrape.").one(0.0);
+            out.gauge(name, "Always 0: a collection error fails the whole scrape.").add_unlabeled(0.0);
         }
     }
 
     /// Returns the numbers of logical CPUs, physical cores and sockets.
     fn processors(&self) -> (f64, f64, f64) {
-        let names = crate::unix::names(&self.places.sys.join("devices/system/cpu")).unwrap_or_default();
+        let names = crate::unix::names(&self.paths.sys.join("devices/system/cpu")).unwrap_or_default();
         let (mut count, mut cores, mut sockets) = (0_u32, BTreeSet::new(), BTreeSet::new());
         for name in names {
-            let is_one = name.strip_prefix("cpu").is_some_and(|number| number.parse::<u32>().is_ok());
-            let folder = self.places.sys.join("devices/system/cpu").join(&name).join("topology");
-            let of = |file| fs::read_to_string(folder.join(file)).ok();
+            let is_cpu = name.strip_prefix("cpu").is_some_and(|number| number.parse::<u32>().is_ok());
+            let dir = self.paths.sys.join("devices/system/cpu").join(&name).join("topology");
+            let read_topology = |file| fs::read_to_string(dir.join(file)).ok();
             // An offline CPU has no topology files.
-            if is_one && let (Some(socket), Some(core)) = (of("physical_package_id"), of("core_id")) {
+            if is_cpu
+                && let (Some(socket), Some(core)) =
+                    (read_topology("physical_package_id"), read_topology("core_id"))
+            {
                 count += 1;
                 cores.insert((socket.clone(), core));
                 sockets.insert(socket);
@@ -115,39 +118,42 @@ impl Machine {
 
     /// Returns the name of a disk or file system by its device number, such as `8:0`.
     pub fn device(&self, number: &str) -> Option<String> {
-        let link = fs::read_link(self.places.sys.join("dev/block").join(number));
+        let link = fs::read_link(self.paths.sys.join("dev/block").join(number));
         let disk = link.ok().and_then(|link| Some(format!("/dev/{}", link.file_name()?.to_str()?)));
         let mounted = || self.mounts().into_iter().find(|mount| mount.number == number);
-        disk.or_else(|| Some(device_of(&mounted()?)))
+        disk.or_else(|| Some(device_label(&mounted()?)))
     }
 
     /// Lists the reported file systems, once per device.
     fn mounts(&self) -> Vec<Mount> {
         // Use this process's mounts, because those of other mount namespaces may be inaccessible.
         let text = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-        let mounts = text.lines().filter_map(|line| Mount::read(line, Path::new("/")));
-        let is_shown = |mount: &Mount| {
+        let mounts = text.lines().filter_map(|line| Mount::parse(line, Path::new("/")));
+        let is_reported = |mount: &Mount| {
             let kind = &*mount.kind;
-            KINDS.contains(&kind) || kind.starts_with("ext") || kind.starts_with("nfs") || mount.point == "/"
+            FILESYSTEM_TYPES.contains(&kind)
+                || kind.starts_with("ext")
+                || kind.starts_with("nfs")
+                || mount.point == "/"
         };
         let mut seen = HashSet::new();
-        mounts.filter(|mount| is_shown(mount) && seen.insert(device_of(mount))).collect()
+        mounts.filter(|mount| is_reported(mount) && seen.insert(device_label(mount))).collect()
     }
 
     pub fn filesystems(&self) -> Vec<Filesystem> {
         let mounts = self.mounts();
-        let states = self.asked.states(&mounts, Path::new("/"));
+        let states = self.statfs.states(&mounts, Path::new("/"));
         let disks = self.disks();
         let all = mounts.iter().zip(states).filter_map(|(mount, state)| {
             let disk = disks.get(&mount.number).cloned();
-            Some(Filesystem { device: device_of(mount), state: state.ok()?, disk })
+            Some(Filesystem { device: device_label(mount), state: state.ok()?, disk })
         });
         all.collect()
     }
 
     /// Returns the columns of `/proc/diskstats` by device number.
     fn disks(&self) -> HashMap<String, Vec<f64>> {
-        let text = fs::read_to_string(self.places.proc.join("diskstats")).unwrap_or_default();
+        let text = fs::read_to_string(self.paths.proc.join("diskstats")).unwrap_or_default();
         let disk = |line: &str| {
             let words: Vec<&str> = line.split_whitespace().collect();
             let numbers = words.get(3..)?.iter().filter_map(|word| word.parse().ok()).collect();
@@ -158,7 +164,7 @@ impl Machine {
 }
 
 /// Returns the `device` label of a file system. tmpfs is named by its mount point and overlay by its number.
-fn device_of(mount: &Mount) -> String {
+fn device_label(mount: &Mount) -> String {
     match &*mount.kind {
         "tmpfs" => mount.point.clone(),
         "overlay" => format!("{}_{}", mount.device, mount.number.replace(':', "-")),

@@ -8,27 +8,27 @@
 //! - Disk times are in seconds, as the metric names state.
 //! - A container's disk metrics cover only that container's I/O, not that of the whole disk.
 
+mod cgroup;
 mod containerd;
-mod group;
+mod disk_usage;
 mod machine;
-mod page;
 mod runtimes;
 mod usage;
-mod written;
+mod writer;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cgroup::CgroupTree;
 use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
-use group::Tree;
+use disk_usage::DiskUsageCache;
 use machine::Machine;
-use page::Page;
-use runtimes::{Known, Runtimes};
+use runtimes::{ContainerInfo, Runtimes};
 use syntax::Block;
-use written::Written;
+use writer::CgroupWriter;
 
 /// Exposes the resource usage of the machine's containers and other cgroups as a scrape target, with
 /// cAdvisor's metric names.
@@ -86,7 +86,7 @@ pub struct Arguments {
 }
 
 /// The metric groups, and whether each is enabled by default.
-const KINDS: [(&str, bool); 22] = [
+const METRIC_GROUPS: [(&str, bool); 22] = [
     ("cpu", true),
     ("percpu", true),
     ("memory", true),
@@ -111,7 +111,7 @@ const KINDS: [(&str, bool); 22] = [
     ("resctrl", false),
     ("cpuset", false),
 ];
-/// The number of leading entries in `KINDS` that are implemented.
+/// The number of leading entries in `METRIC_GROUPS` that are implemented.
 const SUPPORTED: usize = 11;
 
 impl Arguments {
@@ -119,10 +119,10 @@ impl Arguments {
         let lists =
             [("disabled_metrics", &self.disabled_metrics), ("enabled_metrics", &self.enabled_metrics)];
         for (argument, names) in lists {
-            let unknown = names.iter().find(|name| !KINDS.iter().any(|(kind, _)| kind == name));
+            let unknown = names.iter().find(|name| !METRIC_GROUPS.iter().any(|(kind, _)| kind == name));
             if let Some(name) = unknown {
-                let known = KINDS.map(|(kind, _)| kind).join(", ");
-                return Err(format!("{argument}: unknown metric group {name:?}; expected one of {known}"));
+                let valid = METRIC_GROUPS.map(|(kind, _)| kind).join(", ");
+                return Err(format!("{argument}: unknown metric group {name:?}; expected one of {valid}"));
             }
         }
         Ok(())
@@ -130,17 +130,17 @@ impl Arguments {
 
     /// Returns the enabled groups. As in Alloy, `enabled_metrics` takes precedence, and `disabled_metrics`
     /// replaces the default list of disabled groups.
-    fn kinds(&self) -> Kinds {
+    fn kinds(&self) -> MetricGroups {
         let has = |names: &[String], kind: &str| names.iter().any(|name| name == kind);
-        let shows = |kind: &str, is_usual| match (&*self.enabled_metrics, &*self.disabled_metrics) {
-            ([], []) => is_usual,
+        let is_enabled = |kind: &str, is_default| match (&*self.enabled_metrics, &*self.disabled_metrics) {
+            ([], []) => is_default,
             ([], disabled) => !has(disabled, kind),
             (enabled, _) => has(enabled, kind),
         };
-        Kinds(
-            KINDS
+        MetricGroups(
+            METRIC_GROUPS
                 .into_iter()
-                .filter(|(kind, is_usual)| shows(kind, *is_usual))
+                .filter(|(kind, is_default)| is_enabled(kind, *is_default))
                 .map(|(kind, _)| kind)
                 .collect(),
         )
@@ -149,9 +149,9 @@ impl Arguments {
 
 /// The enabled metric groups.
 #[derive(Clone, Debug)]
-struct Kinds(Vec<&'static str>);
+struct MetricGroups(Vec<&'static str>);
 
-impl Kinds {
+impl MetricGroups {
     fn has(&self, kind: &str) -> bool {
         self.0.contains(&kind)
     }
@@ -160,17 +160,17 @@ impl Kinds {
 /// The paths of the kernel's file systems. In a container, the host's root is expected at `/rootfs`, as with
 /// cAdvisor.
 #[derive(Clone, Debug)]
-struct Places {
+struct HostPaths {
     groups: PathBuf,
     root: PathBuf,
     proc: PathBuf,
     sys: PathBuf,
 }
 
-impl Places {
-    fn usual() -> Self {
-        let outside = PathBuf::from("/rootfs");
-        let root = if outside.join("proc/1").exists() { outside } else { PathBuf::from("/") };
+impl HostPaths {
+    fn detect() -> Self {
+        let host_root = PathBuf::from("/rootfs");
+        let root = if host_root.join("proc/1").exists() { host_root } else { PathBuf::from("/") };
         let [groups, sys] = ["/sys/fs/cgroup", "/sys"].map(PathBuf::from);
         Self { groups, proc: root.join("proc"), root, sys }
     }
@@ -179,9 +179,9 @@ impl Places {
 /// The `prometheus.exporter.cadvisor` component.
 pub struct Cadvisor {
     arguments: Arc<Arguments>,
-    kinds: Kinds,
+    kinds: MetricGroups,
     machine: Arc<Machine>,
-    written: Arc<Written>,
+    disk_usage: Arc<DiskUsageCache>,
     runtimes: Runtimes,
 }
 
@@ -193,8 +193,8 @@ impl Exporter for Cadvisor {
         Ok(Self {
             arguments: Arc::new(arguments.clone()),
             kinds: arguments.kinds(),
-            machine: Arc::new(Machine::new(Places::usual())),
-            written: Arc::default(),
+            machine: Arc::new(Machine::new(HostPaths::detect())),
+            disk_usage: Arc::default(),
             runtimes: Runtimes::new(arguments, setup.id()).map_err(BuildError::new)?,
         })
     }
@@ -203,27 +203,28 @@ impl Exporter for Cadvisor {
         crate::hostname()
     }
 
-    fn trouble(&self) -> Option<String> {
-        let missing: Vec<&str> = KINDS[SUPPORTED..].iter().map(|(kind, _)| *kind).collect();
-        let asked = self.arguments.enabled_metrics.iter().filter(|name| missing.contains(&&***name));
-        let asked: Vec<&str> = asked.map(|name| &**name).collect();
-        (!asked.is_empty()).then(|| {
-            format!("unsupported metric groups: {}; the other groups are collected", asked.join(", "))
+    fn degradation(&self) -> Option<String> {
+        let unsupported: Vec<&str> = METRIC_GROUPS[SUPPORTED..].iter().map(|(kind, _)| *kind).collect();
+        let requested = self.arguments.enabled_metrics.iter().filter(|name| unsupported.contains(&&***name));
+        let requested: Vec<&str> = requested.map(|name| &**name).collect();
+        (!requested.is_empty()).then(|| {
+            format!("unsupported metric groups: {}; the other groups are collected", requested.join(", "))
         })
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
-        let tree = Tree::at(&self.machine.places.groups)?;
+        let tree = CgroupTree::open(&self.machine.paths.groups)?;
         let names = tree.names().map_err(|error| format!("failed to list cgroups: {error}"))?;
-        let known = self.runtimes.look(&names, scrape).await;
+        let containers = self.runtimes.lookup(&names, scrape).await;
         let docker = self.runtimes.docker_version();
-        let shown = Shown {
+        let collection = Collection {
             arguments: self.arguments.clone(),
             kinds: self.kinds.clone(),
             machine: self.machine.clone(),
-            written: self.written.clone(),
+            disk_usage: self.disk_usage.clone(),
         };
-        let work = tokio::task::spawn_blocking(move || shown.page(&tree, &names, &known, &docker));
+        let work =
+            tokio::task::spawn_blocking(move || collection.collect(&tree, &names, &containers, &docker));
         let families = tokio::time::timeout_at(scrape.deadline.into(), work).await;
         *out = families
             .map_err(|_| "timed out reading cgroup statistics")?
@@ -234,38 +235,45 @@ impl Exporter for Cadvisor {
 }
 
 /// The state that collection needs on a blocking thread.
-struct Shown {
+struct Collection {
     arguments: Arc<Arguments>,
-    kinds: Kinds,
+    kinds: MetricGroups,
     machine: Arc<Machine>,
-    written: Arc<Written>,
+    disk_usage: Arc<DiskUsageCache>,
 }
 
-impl Shown {
-    fn page(&self, tree: &Tree, names: &[String], known: &BTreeMap<String, Known>, docker: &str) -> Families {
+impl Collection {
+    fn collect(
+        &self,
+        tree: &CgroupTree,
+        names: &[String],
+        containers: &BTreeMap<String, ContainerInfo>,
+        docker: &str,
+    ) -> Families {
         let mut out = Families::default();
-        self.machine.show(docker, &mut out);
-        let nobody = Known::default();
+        self.machine.write_metrics(docker, &mut out);
+        let no_container = ContainerInfo::default();
         for name in names {
-            let container = known.get(name);
-            if !self.shows(name, container.is_some()) {
+            let container = containers.get(name);
+            if !self.is_reported(name, container.is_some()) {
                 continue;
             }
-            let mut page = Page::new(&mut out, self.labels(name, container.unwrap_or(&nobody)));
+            let mut collect =
+                CgroupWriter::new(&mut out, self.labels(name, container.unwrap_or(&no_container)));
             let reader = usage::Reader {
                 group: tree.group(name),
                 kinds: &self.kinds,
                 machine: &self.machine,
                 container,
-                written: &self.written,
+                disk_usage: &self.disk_usage,
             };
-            reader.show(&mut page);
+            reader.write_metrics(&mut collect);
         }
-        self.written.refresh();
+        self.disk_usage.refresh();
         out
     }
 
-    fn shows(&self, name: &str, is_container: bool) -> bool {
+    fn is_reported(&self, name: &str, is_container: bool) -> bool {
         let prefixes = self.arguments.raw_cgroup_prefix_allowlist.iter();
         let prefixes: Vec<&String> = prefixes.filter(|prefix| !prefix.is_empty()).collect();
         match name {
@@ -276,18 +284,22 @@ impl Shown {
         }
     }
 
-    fn labels(&self, name: &str, container: &Known) -> BTreeMap<String, String> {
+    fn labels(&self, name: &str, container: &ContainerInfo) -> BTreeMap<String, String> {
         let mut labels = BTreeMap::from([("id".to_owned(), name.to_owned())]);
-        let own = [("name", &container.name), ("image", &container.image)];
-        labels.extend(own.map(|(name, value)| (name.to_owned(), value.clone())));
+        let identity = [("name", &container.name), ("image", &container.image)];
+        labels.extend(identity.map(|(name, value)| (name.to_owned(), value.clone())));
         for (name, value) in &container.labels {
             let allowed = &self.arguments.allowlisted_container_labels;
             if self.arguments.store_container_labels || allowed.contains(name) {
-                labels.entry(format!("container_label_{}", word(name))).or_insert_with(|| value.clone());
+                labels
+                    .entry(format!("container_label_{}", sanitize_label_name(name)))
+                    .or_insert_with(|| value.clone());
             }
         }
         for (name, value) in &container.variables {
-            labels.entry(format!("container_env_{}", word(name))).or_insert_with(|| value.clone());
+            labels
+                .entry(format!("container_env_{}", sanitize_label_name(name)))
+                .or_insert_with(|| value.clone());
         }
         labels.retain(|_, value| !value.is_empty());
         labels
@@ -295,7 +307,7 @@ impl Shown {
 }
 
 /// Converts a name to a valid label name.
-fn word(name: &str) -> String {
+fn sanitize_label_name(name: &str) -> String {
     name.replace(|character: char| !character.is_ascii_alphanumeric(), "_")
 }
 

@@ -8,24 +8,33 @@ use component::exporter::text;
 use super::*;
 
 /// Creates a mock machine from files and returns its metrics.
-fn shown(files: &[(&str, &str)], known: &BTreeMap<String, Known>, arguments: &str) -> String {
-    let folder = tempfile::tempdir().unwrap();
+fn collect_metrics(
+    files: &[(&str, &str)],
+    containers: &BTreeMap<String, ContainerInfo>,
+    arguments: &str,
+) -> String {
+    let dir = tempfile::tempdir().unwrap();
     for (path, content) in files {
-        let path = folder.path().join(path);
+        let path = dir.path().join(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, content).unwrap();
     }
-    let at = |path: &str| folder.path().join(path);
-    let places = Places { groups: at("groups"), root: at(""), proc: at("proc"), sys: at("sys") };
+    let resolve = |path: &str| dir.path().join(path);
+    let paths = HostPaths {
+        groups: resolve("groups"),
+        root: resolve(""),
+        proc: resolve("proc"),
+        sys: resolve("sys"),
+    };
     let arguments: Arguments = syntax::decode_str(arguments, &syntax::Scope::new()).unwrap();
-    let tree = Tree::at(&places.groups).unwrap();
-    let shown = Shown {
+    let tree = CgroupTree::open(&paths.groups).unwrap();
+    let collection = Collection {
         kinds: arguments.kinds(),
         arguments: Arc::new(arguments),
-        machine: Arc::new(Machine::new(places)),
-        written: Arc::default(),
+        machine: Arc::new(Machine::new(paths)),
+        disk_usage: Arc::default(),
     };
-    text(&shown.page(&tree, &tree.names().unwrap(), known, "").0)
+    text(&collection.collect(&tree, &tree.names().unwrap(), containers, "").0)
 }
 
 fn assert_has(page: &str, lines: &[&str]) {
@@ -58,15 +67,15 @@ fn cgroup_v2_metrics_are_exposed() {
     files.push(("groups/cgroup.controllers", "cpu memory io\n"));
     files.push(("groups/dev-sda.mount/cpu.stat", "usage_usec 1\n"));
     files.push(("proc/7/net/dev", "Inter-|\n face |\n    lo: 1 1 0 0 0 0 0 0 1 1 0 0 0 0 0 0\n  eth0: 10 2 0 0 0 0 0 0 30 4 0 0 0 0 0 0\n"));
-    let known = Known {
+    let containers = ContainerInfo {
         name: "web".to_owned(),
         labels: BTreeMap::from([("com.x/y".to_owned(), "z".to_owned())]),
         pid: 7,
         has_network: true,
-        ..Known::default()
+        ..ContainerInfo::default()
     };
     let id = format!("/system.slice/docker-{ID}.scope");
-    let page = shown(&files, &BTreeMap::from([(id.clone(), known)]), "");
+    let page = collect_metrics(&files, &BTreeMap::from([(id.clone(), containers)]), "");
     let page = page.replace(&format!("container_label_com_x_y=\"z\",id=\"{id}\",name=\"web\""), "web");
     let expected = [
         "container_cpu_usage_seconds_total{web,cpu=\"total\"} 3",
@@ -93,14 +102,14 @@ fn only_selected_cgroups_and_metrics_are_exposed() {
         ("groups/cpuacct/a/cpuacct.stat", "user 300\nsystem 50\n"),
         ("groups/memory/b/memory.stat", "total_rss 5\n"),
     ];
-    let page = shown(&files, &BTreeMap::new(), "");
+    let page = collect_metrics(&files, &BTreeMap::new(), "");
     assert_has(
         &page,
         &["container_cpu_user_seconds_total{id=\"/a\"} 3", "container_memory_rss{id=\"/b\"} 5"],
     );
-    let page = shown(&files, &BTreeMap::new(), "docker_only = true");
+    let page = collect_metrics(&files, &BTreeMap::new(), "docker_only = true");
     assert!(page.contains("id=\"/\"") && !page.contains("id=\"/a\""), "{page}");
-    let page = shown(
+    let page = collect_metrics(
         &files,
         &BTreeMap::new(),
         "raw_cgroup_prefix_allowlist = [\"/b\"]\nenabled_metrics = [\"cpu\"]",
@@ -117,9 +126,9 @@ fn disabled_metrics_replaces_the_default_list() {
         syntax::decode_str::<Arguments>(text, &syntax::Scope::new()).map(|arguments| arguments.kinds())
     };
     assert!(!kinds("").unwrap().has("tcp"));
-    let own = kinds("disabled_metrics = [\"cpu\"]").unwrap();
-    assert!(own.has("tcp") && !own.has("cpu"));
+    let custom = kinds("disabled_metrics = [\"cpu\"]").unwrap();
+    assert!(custom.has("tcp") && !custom.has("cpu"));
     let error = kinds("enabled_metrics = [\"cpus\"]").unwrap_err().to_string();
     assert!(error.contains("unknown metric group \"cpus\""), "{error}");
-    assert!(Tree::at(Path::new("/nowhere")).is_err());
+    assert!(CgroupTree::open(Path::new("/nowhere")).is_err());
 }

@@ -7,15 +7,15 @@ use std::time::UNIX_EPOCH;
 
 use component::exporter::Kind;
 
-use super::Kinds;
-use super::group::{Fields, Group};
+use super::MetricGroups;
+use super::cgroup::{Cgroup, Fields};
+use super::disk_usage::DiskUsageCache;
 use super::machine::{COLUMNS, Machine};
-use super::page::Page;
-use super::runtimes::Known;
-use super::written::Written;
+use super::runtimes::ContainerInfo;
+use super::writer::CgroupWriter;
 
 /// Clock ticks per second in the kernel's files (`USER_HZ`).
-const TICKS: f64 = 100.0;
+const TICKS_PER_SECOND: f64 = 100.0;
 /// Limits above this value mean "unlimited", which cgroup v1 encodes as the maximum page count.
 const MAX_LIMIT: f64 = (1_u64 << 62) as f64;
 /// The TCP states in the order of their numbers, starting at 1. The kernel writes the numbers in hexadecimal.
@@ -34,78 +34,78 @@ const STATES: [&str; 11] = [
 ];
 
 pub struct Reader<'a> {
-    pub group: Group<'a>,
-    pub kinds: &'a Kinds,
+    pub group: Cgroup<'a>,
+    pub kinds: &'a MetricGroups,
     pub machine: &'a Machine,
-    pub container: Option<&'a Known>,
-    pub written: &'a Arc<Written>,
+    pub container: Option<&'a ContainerInfo>,
+    pub disk_usage: &'a Arc<DiskUsageCache>,
 }
 
 /// A function that writes one group of metrics.
-type Show<'a> = fn(&Reader<'a>, &mut Page<'_>);
+type WriteFn<'a> = fn(&Reader<'a>, &mut CgroupWriter<'_>);
 
 impl Reader<'_> {
-    pub fn show(&self, page: &mut Page<'_>) {
-        self.times(page);
-        let parts: [(&str, Show<'_>); 9] = [
+    pub fn write_metrics(&self, writer: &mut CgroupWriter<'_>) {
+        self.times(writer);
+        let parts: [(&str, WriteFn<'_>); 9] = [
             ("cpu", Self::cpu),
             ("memory", Self::memory),
-            ("oom_event", Self::killed),
+            ("oom_event", Self::oom_kills),
             ("pressure", Self::pressure),
             ("disk", Self::disk),
-            ("diskIO", Self::transfers),
+            ("diskIO", Self::disk_io),
             ("network", Self::network),
             ("process", Self::processes),
             ("tcp", Self::tcp),
         ];
         for (kind, part) in parts {
             if self.kinds.has(kind) {
-                part(self, page);
+                part(self, writer);
             }
         }
         if self.kinds.has("udp") {
-            self.udp(page);
+            self.udp(writer);
         }
-        self.limits(page);
+        self.limits(writer);
     }
 
     fn is_unified(&self) -> bool {
         self.group.tree.is_unified
     }
 
-    fn times(&self, page: &mut Page<'_>) {
+    fn times(&self, writer: &mut CgroupWriter<'_>) {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as f64;
-        page.gauge("container_last_seen", "Unix time at which the container was last seen.", now);
-        let made = self.container.and_then(|container| container.created);
-        let start = made.unwrap_or_else(|| self.oldest().min(now).max(self.machine.boot)).floor();
-        page.gauge("container_start_time_seconds", "Unix time at which the container was created.", start);
+        writer.gauge("container_last_seen", "Unix time at which the container was last seen.", now);
+        let created = self.container.and_then(|container| container.created);
+        let start = created.unwrap_or_else(|| self.oldest_mtime().min(now).max(self.machine.boot)).floor();
+        writer.gauge("container_start_time_seconds", "Unix time at which the container was created.", start);
         let is_healthy = self.container.is_some_and(|container| container.is_healthy);
         let help = "Whether the container has a passing health check.";
-        page.gauge("container_health_state", help, f64::from(u8::from(is_healthy)));
+        writer.gauge("container_health_state", help, f64::from(u8::from(is_healthy)));
     }
 
     /// Estimates the creation time from the oldest modification time. Child cgroups update the directory's
     /// time, so a file in it is checked too.
-    fn oldest(&self) -> f64 {
+    fn oldest_mtime(&self) -> f64 {
         let file = if self.is_unified() { "cgroup.events" } else { "cgroup.clone_children" };
-        let paths = self.group.folders().into_iter().flat_map(|folder| [folder.join(file), folder]);
+        let paths = self.group.dirs().into_iter().flat_map(|dir| [dir.join(file), dir]);
         let changed =
             |path: PathBuf| fs::metadata(path).ok()?.modified().ok()?.duration_since(UNIX_EPOCH).ok();
         paths.filter_map(changed).map(|time| time.as_secs_f64()).fold(f64::INFINITY, f64::min)
     }
 
-    fn limits(&self, page: &mut Page<'_>) {
+    fn limits(&self, writer: &mut CgroupWriter<'_>) {
         if self.group.is_in("cpu") {
-            self.shares(page);
+            self.shares(writer);
         }
         let has_limit = !self.is_unified() || self.group.text("", "memory.max").is_some();
         if self.kinds.has("memory") && self.group.is_in("memory") && (has_limit || self.group.is_root()) {
-            self.bounds(page);
+            self.memory_limits(writer);
         }
     }
 
     /// Writes the CPU shares, quota and period.
-    fn shares(&self, page: &mut Page<'_>) {
+    fn shares(&self, writer: &mut CgroupWriter<'_>) {
         let number = |controller, file| self.group.number(controller, file).unwrap_or_default();
         let (shares, (quota, period)) = if self.is_unified() {
             let weight = number("", "cpu.weight");
@@ -116,10 +116,10 @@ impl Reader<'_> {
         } else {
             (number("cpu", "cpu.shares"), self.quota())
         };
-        page.gauge("container_spec_cpu_period", "CPU period of the container in microseconds.", period);
-        page.gauge("container_spec_cpu_shares", "CPU shares of the container.", shares);
+        writer.gauge("container_spec_cpu_period", "CPU period of the container in microseconds.", period);
+        writer.gauge("container_spec_cpu_shares", "CPU shares of the container.", shares);
         if quota > 0.0 {
-            page.gauge(
+            writer.gauge(
                 "container_spec_cpu_quota",
                 "CPU quota of the container in microseconds per period.",
                 quota,
@@ -128,7 +128,7 @@ impl Reader<'_> {
     }
 
     /// Writes the memory limits.
-    fn bounds(&self, page: &mut Page<'_>) {
+    fn memory_limits(&self, writer: &mut CgroupWriter<'_>) {
         let number = |controller, file| self.group.number(controller, file).unwrap_or_default();
         let [limit, swap, reserved] = match (self.group.is_root(), self.is_unified()) {
             (true, _) => [self.machine.memory("MemTotal"), self.machine.memory("SwapTotal"), 0.0],
@@ -144,7 +144,7 @@ impl Reader<'_> {
             ("container_spec_memory_reservation_limit_bytes", "Memory reservation in bytes.", reserved),
         ];
         for (name, help, value) in limits {
-            page.gauge(name, help, if value > MAX_LIMIT { 0.0 } else { value });
+            writer.gauge(name, help, if value > MAX_LIMIT { 0.0 } else { value });
         }
     }
 
@@ -160,21 +160,31 @@ impl Reader<'_> {
         (number("cpu.cfs_quota_us"), number("cpu.cfs_period_us"))
     }
 
-    fn cpu(&self, page: &mut Page<'_>) {
+    fn cpu(&self, writer: &mut CgroupWriter<'_>) {
         let stat = self.group.fields("cpu", "cpu.stat").unwrap_or_default();
         let (user, system, total, throttled) = if self.is_unified() {
-            let of = |name| stat.of(name) / 1e6;
-            (of("user_usec"), of("system_usec"), of("usage_usec"), of("throttled_usec"))
+            let read_value = |name| stat.value(name) / 1e6;
+            (
+                read_value("user_usec"),
+                read_value("system_usec"),
+                read_value("usage_usec"),
+                read_value("throttled_usec"),
+            )
         } else {
             let modes = self.group.fields("cpuacct", "cpuacct.stat").unwrap_or_default();
             let total = self.group.number("cpuacct", "cpuacct.usage").unwrap_or_default() / 1e9;
-            (modes.of("user") / TICKS, modes.of("system") / TICKS, total, stat.of("throttled_time") / 1e9)
+            (
+                modes.value("user") / TICKS_PER_SECOND,
+                modes.value("system") / TICKS_PER_SECOND,
+                total,
+                stat.value("throttled_time") / 1e9,
+            )
         };
-        page.counter("container_cpu_user_seconds_total", "Total user CPU time in seconds.", user);
-        page.counter("container_cpu_system_seconds_total", "Total system CPU time in seconds.", system);
-        let each =
+        writer.counter("container_cpu_user_seconds_total", "Total user CPU time in seconds.", user);
+        writer.counter("container_cpu_system_seconds_total", "Total system CPU time in seconds.", system);
+        let per_cpu =
             if self.kinds.has("percpu") { self.group.text("cpuacct", "cpuacct.usage_percpu") } else { None };
-        let each: Vec<f64> = each
+        let per_cpu: Vec<f64> = per_cpu
             .iter()
             .flat_map(|text| text.split_whitespace())
             .filter_map(|word| word.parse().ok())
@@ -182,26 +192,26 @@ impl Reader<'_> {
         let mut usage = |processor: &str, seconds: f64| {
             let (name, help) = ("container_cpu_usage_seconds_total", "Total CPU time in seconds.");
             if seconds > 0.0 {
-                page.add(name, help, Kind::Counter, &[("cpu", processor)], seconds);
+                writer.add(name, help, Kind::Counter, &[("cpu", processor)], seconds);
             }
         };
-        if each.is_empty() {
+        if per_cpu.is_empty() {
             usage("total", total);
         }
-        each.iter().enumerate().for_each(|(at, nanos)| usage(&format!("cpu{at:02}"), nanos / 1e9));
+        per_cpu.iter().enumerate().for_each(|(index, nanos)| usage(&format!("cpu{index:02}"), nanos / 1e9));
         if self.quota().0 > 0.0 {
-            let (periods, late) = (stat.of("nr_periods"), stat.of("nr_throttled"));
-            page.counter(
+            let (periods, throttled_periods) = (stat.value("nr_periods"), stat.value("nr_throttled"));
+            writer.counter(
                 "container_cpu_cfs_periods_total",
                 "Total number of elapsed enforcement periods.",
                 periods,
             );
-            page.counter(
+            writer.counter(
                 "container_cpu_cfs_throttled_periods_total",
                 "Total number of throttled periods.",
-                late,
+                throttled_periods,
             );
-            page.counter(
+            writer.counter(
                 "container_cpu_cfs_throttled_seconds_total",
                 "Total time throttled, in seconds.",
                 throttled,
@@ -209,10 +219,10 @@ impl Reader<'_> {
         }
     }
 
-    fn memory(&self, page: &mut Page<'_>) {
+    fn memory(&self, writer: &mut CgroupWriter<'_>) {
         let Some(stat) = self.group.fields("memory", "memory.stat") else { return };
         let number = |file| self.group.number("memory", file);
-        let used = Memory::read(self, &stat);
+        let used = MemoryUsage::read(self, &stat);
         let working = (used.usage - used.inactive).max(0.0);
         let gauges = [
             (
@@ -233,14 +243,14 @@ impl Reader<'_> {
                 used.inactive,
             ),
         ];
-        gauges.into_iter().for_each(|(name, help, value)| page.gauge(name, help, value));
-        let most = number(if self.is_unified() { "memory.peak" } else { "memory.max_usage_in_bytes" });
-        if let Some(most) = most {
-            page.gauge("container_memory_max_usage_bytes", "Peak memory usage in bytes.", most);
+        gauges.into_iter().for_each(|(name, help, value)| writer.gauge(name, help, value));
+        let peak = number(if self.is_unified() { "memory.peak" } else { "memory.max_usage_in_bytes" });
+        if let Some(peak) = peak {
+            writer.gauge("container_memory_max_usage_bytes", "Peak memory usage in bytes.", peak);
         }
-        let events = || self.group.fields("memory", "memory.events").map(|events| events.of("max"));
+        let events = || self.group.fields("memory", "memory.events").map(|events| events.value("max"));
         if let Some(failed) = number("memory.failcnt").or_else(events) {
-            page.counter(
+            writer.counter(
                 "container_memory_failcnt",
                 "Number of times memory usage reached the limit.",
                 failed,
@@ -250,23 +260,23 @@ impl Reader<'_> {
             for scope in ["container", "hierarchy"] {
                 let (name, help) = ("container_memory_failures_total", "Total number of page faults.");
                 let labels = [("failure_type", kind), ("scope", scope)];
-                page.add(name, help, Kind::Counter, &labels, stat.of(kind));
+                writer.add(name, help, Kind::Counter, &labels, stat.value(kind));
             }
         }
     }
 
     /// Writes the OOM kill count, which cgroup v1 reports in `memory.oom_control`.
-    fn killed(&self, page: &mut Page<'_>) {
+    fn oom_kills(&self, writer: &mut CgroupWriter<'_>) {
         let file = if self.is_unified() { "memory.events" } else { "memory.oom_control" };
         if let Some(events) = self.group.fields("memory", file) {
             let help = "Total number of processes killed by the OOM killer.";
-            page.counter("container_oom_events_total", help, events.of("oom_kill"));
+            writer.counter("container_oom_events_total", help, events.value("oom_kill"));
         }
     }
 
     /// Writes pressure stall information. Lines look like `some avg10=0.00 avg60=0.00 avg300=0.00 total=0`,
     /// with the total in microseconds (<https://docs.kernel.org/accounting/psi.html>).
-    fn pressure(&self, page: &mut Page<'_>) {
+    fn pressure(&self, writer: &mut CgroupWriter<'_>) {
         const NAMES: [(&str, [&str; 2]); 3] = [
             (
                 "cpu",
@@ -292,7 +302,7 @@ impl Reader<'_> {
         ];
         for (resource, [waiting, stalled]) in NAMES {
             let text = if self.group.is_root() {
-                fs::read_to_string(self.machine.places.proc.join("pressure").join(resource)).ok()
+                fs::read_to_string(self.machine.paths.proc.join("pressure").join(resource)).ok()
             } else {
                 self.group.text("", &format!("{resource}.pressure"))
             };
@@ -300,13 +310,13 @@ impl Reader<'_> {
                 let total = line.split_once("total=").and_then(|(_, total)| total.parse::<f64>().ok());
                 let seconds = total.unwrap_or_default() / 1e6;
                 if line.starts_with("some") {
-                    page.counter(
+                    writer.counter(
                         waiting,
                         "Total time in seconds that some tasks were stalled on the resource.",
                         seconds,
                     );
                 } else {
-                    page.counter(
+                    writer.counter(
                         stalled,
                         "Total time in seconds that all tasks were stalled on the resource.",
                         seconds,
@@ -317,9 +327,9 @@ impl Reader<'_> {
     }
 
     /// Writes disk usage: all file systems for the root cgroup, or the written data for a container.
-    fn disk(&self, page: &mut Page<'_>) {
+    fn disk(&self, writer: &mut CgroupWriter<'_>) {
         let mut add = |name, help, device: &str, value: f64| {
-            page.add(name, help, Kind::Gauge, &[("device", device)], value);
+            writer.add(name, help, Kind::Gauge, &[("device", device)], value);
         };
         let (usage, usage_help) = ("container_fs_usage_bytes", "Bytes used on the file system.");
         let (limit, limit_help) = ("container_fs_limit_bytes", "Capacity of the file system in bytes.");
@@ -328,8 +338,8 @@ impl Reader<'_> {
             "Inode capacity of the file system, or inodes used by a container.",
         );
         if self.group.is_root() {
-            for found in self.machine.filesystems() {
-                let (state, device) = (found.state, &found.device);
+            for filesystem in self.machine.filesystems() {
+                let (state, device) = (filesystem.state, &filesystem.device);
                 let size = |blocks| blocks as f64 * state.f_bsize as f64;
                 add(usage, usage_help, device, size(state.f_blocks.saturating_sub(state.f_bfree)));
                 add(limit, limit_help, device, size(state.f_blocks));
@@ -338,13 +348,12 @@ impl Reader<'_> {
             }
             return;
         }
-        let folders = self.container.map(|container| &*container.written).unwrap_or_default();
-        let inside =
-            |folder: &PathBuf| self.machine.places.root.join(folder.strip_prefix("/").unwrap_or(folder));
-        let Some(own) = folders.first().map(inside) else { return };
-        let sizes: Vec<_> = folders.iter().map(|folder| self.written.size(&inside(folder))).collect();
+        let dirs = self.container.map(|container| &*container.data_dirs).unwrap_or_default();
+        let host_path = |dir: &PathBuf| self.machine.paths.root.join(dir.strip_prefix("/").unwrap_or(dir));
+        let Some(writable_layer) = dirs.first().map(host_path) else { return };
+        let sizes: Vec<_> = dirs.iter().map(|dir| self.disk_usage.size(&host_path(dir))).collect();
         let (Ok(number), Ok(state), Some(Some(size))) =
-            (device_number(&own), rustix::fs::statfs(&own), sizes.first())
+            (device_number(&writable_layer), rustix::fs::statfs(&writable_layer), sizes.first())
         else {
             return;
         };
@@ -355,55 +364,55 @@ impl Reader<'_> {
         add(files, files_help, &device, size.files as f64);
     }
 
-    fn transfers(&self, page: &mut Page<'_>) {
+    fn disk_io(&self, writer: &mut CgroupWriter<'_>) {
         if self.group.is_root() {
-            for found in self.machine.filesystems() {
-                let columns = found.disk.iter().flatten().zip(COLUMNS);
+            for filesystem in self.machine.filesystems() {
+                let columns = filesystem.disk.iter().flatten().zip(COLUMNS);
                 for (value, (name, help, kind, unit)) in columns {
-                    page.add(name, help, kind, &[("device", &found.device)], value * unit);
+                    writer.add(name, help, kind, &[("device", &filesystem.device)], value * unit);
                 }
             }
         }
-        for transfer in self.transferred() {
-            let device = self.machine.device(&transfer.disk).unwrap_or_default();
-            let (major, minor) = transfer.disk.split_once(':').unwrap_or_default();
+        for counter in self.read_io_counters() {
+            let device = self.machine.device(&counter.disk).unwrap_or_default();
+            let (major, minor) = counter.disk.split_once(':').unwrap_or_default();
             let labels = [("device", &*device)];
-            match (transfer.is_bytes, &*transfer.operation) {
+            match (counter.is_bytes, &*counter.operation) {
                 (true, "Read") => {
                     let (name, help) = ("container_fs_reads_bytes_total", "Total bytes read.");
-                    page.add(name, help, Kind::Counter, &labels, transfer.value);
+                    writer.add(name, help, Kind::Counter, &labels, counter.value);
                 }
                 (true, "Write") => {
                     let (name, help) = ("container_fs_writes_bytes_total", "Total bytes written.");
-                    page.add(name, help, Kind::Counter, &labels, transfer.value);
+                    writer.add(name, help, Kind::Counter, &labels, counter.value);
                 }
                 // For the root cgroup, these series were already written from the disk statistics.
                 (false, "Read") if !self.group.is_root() => {
-                    page.add(COLUMNS[0].0, COLUMNS[0].1, Kind::Counter, &labels, transfer.value);
+                    writer.add(COLUMNS[0].0, COLUMNS[0].1, Kind::Counter, &labels, counter.value);
                 }
                 (false, "Write") if !self.group.is_root() => {
-                    page.add(COLUMNS[4].0, COLUMNS[4].1, Kind::Counter, &labels, transfer.value);
+                    writer.add(COLUMNS[4].0, COLUMNS[4].1, Kind::Counter, &labels, counter.value);
                 }
                 _ => {}
             }
-            if transfer.is_bytes {
+            if counter.is_bytes {
                 let labels = [
                     ("device", &*device),
                     ("major", major),
                     ("minor", minor),
-                    ("operation", &transfer.operation),
+                    ("operation", &counter.operation),
                 ];
                 let (name, help) = (
                     "container_blkio_device_usage_total",
                     "Total bytes transferred to and from the block device.",
                 );
-                page.add(name, help, Kind::Counter, &labels, transfer.value);
+                writer.add(name, help, Kind::Counter, &labels, counter.value);
             }
         }
     }
 
     /// Reads the cgroup's block I/O counters.
-    fn transferred(&self) -> Vec<Transfer> {
+    fn read_io_counters(&self) -> Vec<IoCounter> {
         if self.is_unified() {
             // Lines look like `8:0 rbytes=90430464 wbytes=299008000 rios=8950 wios=1252 dbytes=50331648
             // dios=3021`.
@@ -417,46 +426,47 @@ impl Reader<'_> {
             ];
             let text = self.group.text("", "io.stat").unwrap_or_default();
             let disks = text.lines().filter_map(|line| line.split_once(' '));
-            let of_disk = |(disk, numbers): (&str, &str)| {
+            let parse_disk = |(disk, numbers): (&str, &str)| {
                 let numbers = numbers.split(' ').filter_map(|pair| pair.split_once('='));
-                let found = numbers.filter_map(|(name, value)| {
-                    let (_, is_bytes, operation) = NAMES.iter().find(|(known, ..)| *known == name)?;
-                    Some(Transfer::new(disk, *is_bytes, operation, value))
+                let counters = numbers.filter_map(|(name, value)| {
+                    let (_, is_bytes, operation) = NAMES.iter().find(|(key, ..)| *key == name)?;
+                    Some(IoCounter::new(disk, *is_bytes, operation, value))
                 });
-                found.collect::<Vec<_>>()
+                counters.collect::<Vec<_>>()
             };
-            return disks.flat_map(of_disk).collect();
+            return disks.flat_map(parse_disk).collect();
         }
         // Lines look like `8:0 Read 4096`. Each I/O scheduler has its own files.
-        let of = |is_bytes: bool| {
-            let what = if is_bytes { "io_service_bytes" } else { "io_serviced" };
-            let files = ["bfq.", "throttle."].map(|scheduler| format!("blkio.{scheduler}{what}_recursive"));
+        let read_value = |is_bytes: bool| {
+            let stat_name = if is_bytes { "io_service_bytes" } else { "io_serviced" };
+            let files =
+                ["bfq.", "throttle."].map(|scheduler| format!("blkio.{scheduler}{stat_name}_recursive"));
             let lines = |file: &String| {
                 let text = self.group.text("blkio", file).unwrap_or_default();
                 let line = |line: &str| {
                     let [disk, operation, value] = line.split(' ').collect::<Vec<_>>()[..] else {
                         return None;
                     };
-                    Some(Transfer::new(disk, is_bytes, operation, value))
+                    Some(IoCounter::new(disk, is_bytes, operation, value))
                 };
                 text.lines().filter_map(line).collect::<Vec<_>>()
             };
             files.iter().map(lines).find(|lines| !lines.is_empty()).unwrap_or_default()
         };
-        [of(true), of(false)].concat()
+        [read_value(true), read_value(false)].concat()
     }
 
     /// Reads a file below `/proc/PID/net`, for the root cgroup or a container with its own network namespace.
-    fn of_network(&self, file: &str) -> Option<String> {
+    fn read_net_file(&self, file: &str) -> Option<String> {
         let pid = match self.container {
             _ if self.group.is_root() => 1,
             Some(container) if container.has_network && container.pid != 0 => container.pid,
             _ => return None,
         };
-        fs::read_to_string(self.machine.places.proc.join(pid.to_string()).join("net").join(file)).ok()
+        fs::read_to_string(self.machine.paths.proc.join(pid.to_string()).join("net").join(file)).ok()
     }
 
-    fn network(&self, page: &mut Page<'_>) {
+    fn network(&self, writer: &mut CgroupWriter<'_>) {
         /// The column index, metric name and help text.
         const COLUMNS: [(usize, &str, &str); 8] = [
             (0, "container_network_receive_bytes_total", "Total bytes received."),
@@ -473,26 +483,26 @@ impl Reader<'_> {
             ),
         ];
         /// Prefixes of loopback and virtual interfaces, which are skipped.
-        const PASSING: [&str; 4] = ["lo", "veth", "docker", "nerdctl"];
-        let text = self.of_network("dev").unwrap_or_default();
+        const IGNORED_PREFIXES: [&str; 4] = ["lo", "veth", "docker", "nerdctl"];
+        let text = self.read_net_file("dev").unwrap_or_default();
         for (device, numbers) in text.lines().skip(2).filter_map(|line| line.split_once(':')) {
             let device = device.trim();
-            if PASSING.iter().any(|prefix| device.to_lowercase().starts_with(prefix)) {
+            if IGNORED_PREFIXES.iter().any(|prefix| device.to_lowercase().starts_with(prefix)) {
                 continue;
             }
             let numbers: Vec<f64> = numbers.split_whitespace().filter_map(|word| word.parse().ok()).collect();
-            for (at, name, help) in COLUMNS {
-                let value = numbers.get(at).copied().unwrap_or_default();
-                page.add(name, help, Kind::Counter, &[("interface", device)], value);
+            for (index, name, help) in COLUMNS {
+                let value = numbers.get(index).copied().unwrap_or_default();
+                writer.add(name, help, Kind::Counter, &[("interface", device)], value);
             }
         }
     }
 
-    fn tcp(&self, page: &mut Page<'_>) {
+    fn tcp(&self, writer: &mut CgroupWriter<'_>) {
         let files =
             [("tcp", "container_network_tcp_usage_total"), ("tcp6", "container_network_tcp6_usage_total")];
         for (file, name) in files {
-            let Some(text) = self.of_network(file) else { continue };
+            let Some(text) = self.read_net_file(file) else { continue };
             let mut counts = [0.0; STATES.len()];
             for line in text.lines().skip(1) {
                 let state =
@@ -502,16 +512,16 @@ impl Reader<'_> {
                 }
             }
             for (state, count) in STATES.iter().zip(counts) {
-                page.add(name, "Connections by state.", Kind::Gauge, &[("tcp_state", state)], count);
+                writer.add(name, "Connections by state.", Kind::Gauge, &[("tcp_state", state)], count);
             }
         }
     }
 
-    fn udp(&self, page: &mut Page<'_>) {
+    fn udp(&self, writer: &mut CgroupWriter<'_>) {
         let files =
             [("udp", "container_network_udp_usage_total"), ("udp6", "container_network_udp6_usage_total")];
         for (file, name) in files {
-            let Some(text) = self.of_network(file) else { continue };
+            let Some(text) = self.read_net_file(file) else { continue };
             let [mut open, mut dropped, mut received, mut sent] = [0.0; 4];
             for words in text.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>()) {
                 open += 1.0;
@@ -523,7 +533,7 @@ impl Reader<'_> {
             }
             let states = [("listen", open), ("dropped", dropped), ("rxqueued", received), ("txqueued", sent)];
             for (state, value) in states {
-                page.add(
+                writer.add(
                     name,
                     "UDP socket, queue and drop statistics.",
                     Kind::Gauge,
@@ -534,24 +544,24 @@ impl Reader<'_> {
         }
     }
 
-    fn processes(&self, page: &mut Page<'_>) {
+    fn processes(&self, writer: &mut CgroupWriter<'_>) {
         let (mut files, mut sockets) = (0.0, 0.0);
         let processes = self.group.processes();
         for process in &processes {
-            let open = fs::read_dir(self.machine.places.proc.join(process).join("fd"));
+            let open = fs::read_dir(self.machine.paths.proc.join(process).join("fd"));
             for entry in open.into_iter().flatten().flatten() {
                 files += 1.0;
                 let target = fs::read_link(entry.path()).unwrap_or_default();
                 sockets += f64::from(u8::from(target.to_string_lossy().starts_with("socket")));
             }
         }
-        page.gauge("container_processes", "Processes.", processes.len() as f64);
-        page.gauge("container_file_descriptors", "Number of open file descriptors.", files);
-        page.gauge("container_sockets", "Number of open sockets.", sockets);
+        writer.gauge("container_processes", "Processes.", processes.len() as f64);
+        writer.gauge("container_file_descriptors", "Number of open file descriptors.", files);
+        writer.gauge("container_sockets", "Number of open sockets.", sockets);
         let number =
             |file| self.group.number("pids", file).filter(|number| number.is_finite()).unwrap_or_default();
-        page.gauge("container_threads", "Threads.", number("pids.current"));
-        page.gauge(
+        writer.gauge("container_threads", "Threads.", number("pids.current"));
+        writer.gauge(
             "container_threads_max",
             "Maximum number of threads, or 0 if unlimited.",
             number("pids.max"),
@@ -559,20 +569,20 @@ impl Reader<'_> {
         let pid = self.container.map(|container| container.pid).filter(|pid| *pid != 0);
         let pid = pid.or(self.group.is_root().then_some(1));
         let limits = pid
-            .and_then(|pid| fs::read_to_string(self.machine.places.proc.join(format!("{pid}/limits"))).ok());
+            .and_then(|pid| fs::read_to_string(self.machine.paths.proc.join(format!("{pid}/limits"))).ok());
         let limit =
             limits.iter().flat_map(|text| text.lines()).find_map(|line| line.strip_prefix("Max open files"));
         if let Some(soft) = limit.and_then(|line| line.split_whitespace().next()) {
             let labels = [("ulimit", "max_open_files")];
             let help = "Soft ulimits of the container's root process, or -1 if unlimited.";
-            page.add("container_ulimits_soft", help, Kind::Gauge, &labels, soft.parse().unwrap_or(-1.0));
+            writer.add("container_ulimits_soft", help, Kind::Gauge, &labels, soft.parse().unwrap_or(-1.0));
         }
     }
 }
 
 /// One block I/O counter of a disk.
 #[derive(Clone, Debug)]
-struct Transfer {
+struct IoCounter {
     /// The device number, such as `8:0`.
     disk: String,
     /// Whether the value counts bytes rather than operations.
@@ -581,7 +591,7 @@ struct Transfer {
     value: f64,
 }
 
-impl Transfer {
+impl IoCounter {
     fn new(disk: &str, is_bytes: bool, operation: &str, value: &str) -> Self {
         let value = value.parse().unwrap_or_default();
         Self { disk: disk.to_owned(), is_bytes, operation: operation.to_owned(), value }
@@ -589,14 +599,14 @@ impl Transfer {
 }
 
 /// Returns the number of the device that holds a directory, such as `8:1`.
-fn device_number(folder: &std::path::Path) -> std::io::Result<String> {
+fn device_number(dir: &std::path::Path) -> std::io::Result<String> {
     use std::os::unix::fs::MetadataExt as _;
-    let device = fs::metadata(folder)?.dev();
+    let device = fs::metadata(dir)?.dev();
     Ok(format!("{}:{}", rustix::fs::major(device), rustix::fs::minor(device)))
 }
 
 /// Memory usage, normalised across cgroup v1 and v2.
-struct Memory {
+struct MemoryUsage {
     usage: f64,
     rss: f64,
     cache: f64,
@@ -607,33 +617,33 @@ struct Memory {
     inactive: f64,
 }
 
-impl Memory {
+impl MemoryUsage {
     fn read(reader: &Reader<'_>, stat: &Fields) -> Self {
         let number = |file| reader.group.number("memory", file);
         if !reader.is_unified() {
-            let of = |name| stat.of(name);
+            let read_value = |name| stat.value(name);
             return Self {
                 usage: number("memory.usage_in_bytes").unwrap_or_default(),
-                rss: of("total_rss"),
-                cache: of("total_cache"),
-                mapped: of("total_mapped_file"),
-                swap: of("total_swap"),
+                rss: read_value("total_rss"),
+                cache: read_value("total_cache"),
+                mapped: read_value("total_mapped_file"),
+                swap: read_value("total_swap"),
                 kernel: number("memory.kmem.usage_in_bytes").unwrap_or_default(),
-                active: of("total_active_file"),
-                inactive: of("total_inactive_file"),
+                active: read_value("total_active_file"),
+                inactive: read_value("total_inactive_file"),
             };
         }
         // The root cgroup has no such files, so fall back to `/proc/meminfo`.
-        let of_machine = |all, free| reader.machine.memory(all) - reader.machine.memory(free);
+        let machine_used = |all, free| reader.machine.memory(all) - reader.machine.memory(free);
         Self {
-            usage: number("memory.current").unwrap_or_else(|| of_machine("MemTotal", "MemFree")),
-            rss: stat.of("anon"),
-            cache: stat.of("file"),
-            mapped: stat.of("file_mapped"),
-            swap: number("memory.swap.current").unwrap_or_else(|| of_machine("SwapTotal", "SwapFree")),
-            kernel: stat.of("kernel"),
-            active: stat.of("active_file"),
-            inactive: stat.of("inactive_file"),
+            usage: number("memory.current").unwrap_or_else(|| machine_used("MemTotal", "MemFree")),
+            rss: stat.value("anon"),
+            cache: stat.value("file"),
+            mapped: stat.value("file_mapped"),
+            swap: number("memory.swap.current").unwrap_or_else(|| machine_used("SwapTotal", "SwapFree")),
+            kernel: stat.value("kernel"),
+            active: stat.value("active_file"),
+            inactive: stat.value("inactive_file"),
         }
     }
 }

@@ -10,10 +10,10 @@ use super::jobs::{Job, Metric as Wanted, Source};
 use super::services::Service;
 
 /// The default period of a metric.
-const PERIOD: Duration = Duration::from_secs(300);
+const DEFAULT_PERIOD: Duration = Duration::from_secs(300);
 /// The minimum default length. CloudWatch publishes most values after several minutes, and a missing value is
 /// exported as 0 (<https://github.com/grafana/alloy/issues/1850>).
-const LATE: Duration = Duration::from_secs(300);
+const MIN_DEFAULT_LENGTH: Duration = Duration::from_secs(300);
 
 /// Exports metrics from Amazon CloudWatch. Uses the standard AWS credential sources.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -39,10 +39,10 @@ pub struct Arguments {
     pub discovery: Vec<Discovery>,
     /// Exports metrics with fixed dimensions.
     #[syntax(block, name = "static")]
-    pub fixed: Vec<Fixed>,
+    pub fixed: Vec<StaticJob>,
     /// Discovers and exports metrics in a custom namespace.
     #[syntax(block)]
-    pub custom_namespace: Vec<Custom>,
+    pub custom_namespace: Vec<CustomNamespaceJob>,
     /// Queries AWS on a fixed interval instead of on each scrape, which limits API costs.
     #[syntax(block)]
     pub decoupled_scraping: Decoupled,
@@ -61,7 +61,7 @@ pub struct Decoupled {
 
 /// The regions, roles and metrics to query.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct Where {
+pub struct JobOptions {
     /// AWS regions to query. At least one is required.
     #[syntax(required)]
     pub regions: Vec<String>,
@@ -102,7 +102,7 @@ pub struct Discovery {
     pub kind: String,
     /// The regions, roles and metrics to query.
     #[syntax(squash)]
-    pub place: Where,
+    pub place: JobOptions,
     /// Map of tag names to regular expressions. Only resources that match all entries are discovered.
     pub search_tags: BTreeMap<String, String>,
     /// If set, only metrics with exactly these dimensions are discovered.
@@ -115,7 +115,7 @@ pub struct Discovery {
 
 /// Exports metrics with fixed dimensions.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct Fixed {
+pub struct StaticJob {
     /// Value of the `name` label.
     #[syntax(label)]
     pub name: String,
@@ -127,12 +127,12 @@ pub struct Fixed {
     pub dimensions: BTreeMap<String, String>,
     /// The regions, roles and metrics to query.
     #[syntax(squash)]
-    pub place: Where,
+    pub place: JobOptions,
 }
 
 /// Discovers and exports metrics in a custom namespace.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct Custom {
+pub struct CustomNamespaceJob {
     /// Value of the `name` label.
     #[syntax(label)]
     pub name: String,
@@ -141,7 +141,7 @@ pub struct Custom {
     pub namespace: String,
     /// The regions, roles and metrics to query.
     #[syntax(squash)]
-    pub place: Where,
+    pub place: JobOptions,
     /// If set, only metrics with exactly these dimensions are discovered.
     pub dimension_name_requirements: Vec<String>,
     /// Whether to discover only metrics that had data in the last three hours.
@@ -181,10 +181,10 @@ impl Arguments {
     /// Converts the job blocks to jobs.
     pub(super) fn jobs(&self) -> Result<Vec<Job>, String> {
         let tags = |namespace: &str| -> Vec<String> {
-            let given = self.discovery_exported_tags.iter();
-            let mut own = given
+            let configured = self.discovery_exported_tags.iter();
+            let mut matching = configured
                 .filter(|(name, _)| Service::find(name).is_some_and(|known| known.namespace == namespace));
-            own.next().map(|(_, tags)| tags.clone()).unwrap_or_default()
+            matching.next().map(|(_, tags)| tags.clone()).unwrap_or_default()
         };
         let discoveries = self.discovery.iter().map(|block| {
             let service = Service::find(&block.kind)
@@ -209,10 +209,10 @@ impl Arguments {
             let namespace =
                 Service::find(&block.namespace).map_or(block.namespace.clone(), |known| known.namespace);
             let dimensions = block.dimensions.clone().into_iter().collect();
-            block.place.job(namespace, Source::Fixed { name: block.name.clone(), dimensions }, false)
+            block.place.job(namespace, Source::Static { name: block.name.clone(), dimensions }, false)
         });
         let custom = self.custom_namespace.iter().map(|block| {
-            let source = Source::Named(block.name.clone());
+            let source = Source::Namespace(block.name.clone());
             let job = block.place.job(block.namespace.clone(), source, block.add_cloudwatch_timestamp)?;
             Ok(Job {
                 dimensions: block.dimension_name_requirements.clone(),
@@ -224,15 +224,16 @@ impl Arguments {
     }
 }
 
-impl Where {
-    fn job(&self, namespace: String, source: Source, keeps_time: bool) -> Result<Job, String> {
+impl JobOptions {
+    fn job(&self, namespace: String, source: Source, add_timestamp: bool) -> Result<Job, String> {
         if self.regions.is_empty() || self.metric.is_empty() {
             return Err(format!("{namespace}: at least one region and one metric are required"));
         }
-        let or = |given: Duration, other: Duration| if given.is_zero() { other } else { given };
+        let non_zero_or =
+            |configured: Duration, other: Duration| if configured.is_zero() { other } else { configured };
         let metric = |metric: &Metric| {
-            let period = or(or(metric.period, self.period), PERIOD);
-            let length = or(or(metric.length, self.length), period.max(LATE));
+            let period = non_zero_or(non_zero_or(metric.period, self.period), DEFAULT_PERIOD);
+            let length = non_zero_or(non_zero_or(metric.length, self.length), period.max(MIN_DEFAULT_LENGTH));
             if length < period {
                 return Err(format!("{namespace} {}: length must not be less than period", metric.name));
             }
@@ -242,8 +243,8 @@ impl Where {
                 period,
                 length,
                 delay: self.delay,
-                or_zero: metric.nil_to_zero.or(self.nil_to_zero).unwrap_or(true),
-                keeps_time: metric.add_cloudwatch_timestamp.unwrap_or(keeps_time),
+                nil_to_zero: metric.nil_to_zero.or(self.nil_to_zero).unwrap_or(true),
+                add_timestamp: metric.add_cloudwatch_timestamp.unwrap_or(add_timestamp),
             })
         };
         let metrics = self.metric.iter().map(metric).collect::<Result<_, _>>()?;

@@ -9,7 +9,7 @@ use component::exporter::{Families, Kind};
 use http::Request;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http_body_util::Full;
-use net::{Client, ClientOptions, CloudAuthConfig, HttpClientConfig, NoAnswer, SigV4Config, xml};
+use net::{Client, ClientOptions, CloudAuthConfig, FetchError, HttpClientConfig, SigV4Config, xml};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use url::form_urlencoded::Serializer;
@@ -17,15 +17,15 @@ use url::form_urlencoded::Serializer;
 use super::arguments::{Arguments, Role};
 
 /// The request timeout.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for the optional account alias. IAM is unreachable from private networks.
-const PATIENCE_FOR_ALIAS: Duration = Duration::from_secs(2);
+const ALIAS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The page limit of a listing, far above what real accounts need.
 pub const MAX_PAGES: usize = 10_000;
 
 /// The number of attempts per request. AWS's `adaptive` and `standard` modes make three, and the reference
 /// exporter five.
-const ATTEMPTS: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
 
 /// An AWS account.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ pub struct Account {
 
 /// The region and role of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Place {
+pub struct RegionRole {
     pub region: String,
     pub role: Role,
 }
@@ -70,14 +70,14 @@ type Counts = BTreeMap<(Api, &'static str), (f64, f64)>;
 pub struct Aws {
     fips: bool,
     sts_region: String,
-    clients: Mutex<HashMap<(Api, Place), Client>>,
+    clients: Mutex<HashMap<(Api, RegionRole), Client>>,
     accounts: Mutex<HashMap<Role, Account>>,
     /// The total and failed requests, by API and action.
     counts: Mutex<Counts>,
     /// The number of series requested from `GetMetricData`, which AWS bills for.
-    pub billed: AtomicU64,
+    pub billed_metrics: AtomicU64,
     /// The errors of the collection in progress.
-    pub troubles: Mutex<Vec<String>>,
+    pub errors: Mutex<Vec<String>>,
 }
 
 impl Aws {
@@ -88,30 +88,30 @@ impl Aws {
             clients: Mutex::default(),
             accounts: Mutex::default(),
             counts: Mutex::default(),
-            billed: AtomicU64::default(),
-            troubles: Mutex::default(),
+            billed_metrics: AtomicU64::default(),
+            errors: Mutex::default(),
         }
     }
 
     /// Writes the request counters.
-    pub fn show(&self, out: &mut Families) {
+    pub fn write_metrics(&self, out: &mut Families) {
         let mut others = BTreeMap::<&str, f64>::new();
-        for ((api, action), (asked, failed)) in &*self.counts.lock() {
+        for ((api, action), (total, failed)) in &*self.counts.lock() {
             if *api != Api::CloudWatch {
-                if let Some(name) = api.facts().2 {
-                    *others.entry(name).or_default() += asked;
+                if let Some(name) = api.descriptor().2 {
+                    *others.entry(name).or_default() += total;
                 }
                 continue;
             }
             let labels = [("api_name", *action)];
-            out.more(
+            out.get_or_create(
                 "yace_cloudwatch_requests_total",
                 "Total number of CloudWatch API requests.",
                 Kind::Counter,
             )
-            .add(&labels, *asked);
+            .add(&labels, *total);
             if *failed > 0.0 {
-                out.more(
+                out.get_or_create(
                     "yace_cloudwatch_request_errors",
                     "Total number of failed CloudWatch API requests.",
                     Kind::Counter,
@@ -119,72 +119,73 @@ impl Aws {
                 .add(&labels, *failed);
             }
         }
-        for (name, asked) in others {
+        for (name, total) in others {
             out.counter(
                 format!("yace_cloudwatch_{name}_requests_total"),
                 "Total number of requests to this API.",
             )
-            .one(asked);
+            .add_unlabeled(total);
         }
-        let billed = self.billed.load(Ordering::Relaxed) as f64;
+        let billed_metrics = self.billed_metrics.load(Ordering::Relaxed) as f64;
         out.counter(
             "yace_cloudwatch_getmetricdata_metrics_requested_total",
             "Total number of metrics requested from GetMetricData, which AWS bills for.",
         )
-        .one(billed);
+        .add_unlabeled(billed_metrics);
     }
 
-    fn client(&self, api: Api, place: &Place) -> Result<Client, String> {
+    fn client(&self, api: Api, scope: &RegionRole) -> Result<Client, String> {
         let mut clients = self.clients.lock();
-        if let Some(client) = clients.get(&(api, place.clone())) {
+        if let Some(client) = clients.get(&(api, scope.clone())) {
             return Ok(client.clone());
         }
         let sigv4 = SigV4Config {
-            region: place.region.clone(),
+            region: scope.region.clone(),
             access_key: String::new(),
             secret_key: "".into(),
             profile: String::new(),
-            role_arn: place.role.role_arn.clone(),
-            external_id: place.role.external_id.clone(),
+            role_arn: scope.role.role_arn.clone(),
+            external_id: scope.role.external_id.clone(),
             use_fips_sts_endpoint: self.fips,
-            service_name: api.facts().0.to_owned(),
+            service_name: api.descriptor().0.to_owned(),
         };
         let cloud = CloudAuthConfig { sigv4: Some(sigv4), ..CloudAuthConfig::default() };
         let client = Client::with_cloud_auth(&HttpClientConfig::default(), &cloud, ClientOptions::default());
         let client = client.map_err(|error| error.to_string())?;
-        clients.insert((api, place.clone()), client.clone());
+        clients.insert((api, scope.clone()), client.clone());
         Ok(client)
     }
 
     /// Sends a request, and retries transient errors with exponential backoff and jitter.
-    async fn ask(
+    async fn send(
         &self,
         api: Api,
-        place: &Place,
+        scope: &RegionRole,
         action: &'static str,
-        question: &Question,
+        api_request: &ApiRequest,
     ) -> Result<Bytes, String> {
-        let client = self.client(api, place)?;
-        let host = if self.fips { format!("{}-fips", api.facts().0) } else { api.facts().0.to_owned() };
-        let url = net::aws_endpoint(&host, &place.region);
+        let client = self.client(api, scope)?;
+        let host =
+            if self.fips { format!("{}-fips", api.descriptor().0) } else { api.descriptor().0.to_owned() };
+        let url = net::aws_endpoint(&host, &scope.region);
         for attempt in 1.. {
-            let request = question.request(&url, api, action)?;
-            let answer = client.ask(request, PATIENCE).await;
+            let request = api_request.request(&url, api, action)?;
+            let response = client.fetch(request, REQUEST_TIMEOUT).await;
             {
                 let mut counts = self.counts.lock();
                 let count = counts.entry((api, action)).or_default();
                 count.0 += 1.0;
-                count.1 += f64::from(u8::from(answer.is_err()));
+                count.1 += f64::from(u8::from(response.is_err()));
             }
-            match answer {
-                Err(error) if attempt < ATTEMPTS && may_pass(&error) => {
-                    let longest = (1_u32 << attempt) as f32;
-                    tokio::time::sleep(Duration::from_secs_f32(longest * rand::random::<f32>())).await;
+            match response {
+                Err(error) if attempt < MAX_ATTEMPTS && is_retryable(&error) => {
+                    let max_backoff = (1_u32 << attempt) as f32;
+                    tokio::time::sleep(Duration::from_secs_f32(max_backoff * rand::random::<f32>())).await;
                 }
-                answer => {
-                    return answer
-                        .map(|answer| answer.body)
-                        .map_err(|error| format!("{action}: {}", cause(&error)));
+                response => {
+                    return response
+                        .map(|response| response.body)
+                        .map_err(|error| format!("{action}: {}", describe_error(&error)));
                 }
             }
         }
@@ -192,81 +193,82 @@ impl Aws {
     }
 
     /// Calls an action of an API with form-encoded requests and XML responses.
-    pub async fn form(
+    pub async fn call_form(
         &self,
         api: Api,
-        place: &Place,
+        scope: &RegionRole,
         action: &'static str,
         token: &str,
     ) -> Result<Bytes, String> {
-        let form = [("Action", action), ("Version", api.facts().1), ("NextToken", token)];
-        let given = form.into_iter().filter(|(_, value)| !value.is_empty());
-        let form = Serializer::new(String::new()).extend_pairs(given).finish();
-        self.ask(api, place, action, &Question::Form(form)).await
+        let call_form = [("Action", action), ("Version", api.descriptor().1), ("NextToken", token)];
+        let present = call_form.into_iter().filter(|(_, value)| !value.is_empty());
+        let call_form = Serializer::new(String::new()).extend_pairs(present).finish();
+        self.send(api, scope, action, &ApiRequest::Form(call_form)).await
     }
 
     /// Fetches all pages of a REST listing. `token` names the pagination field.
-    pub async fn listed(
+    pub async fn rest_pages(
         &self,
         api: Api,
-        place: &Place,
+        scope: &RegionRole,
         path: &'static str,
         query: &str,
         token: &str,
     ) -> Result<Vec<Value>, String> {
-        let (mut pages, mut next) = (Vec::new(), String::new());
-        while pages.len() < MAX_PAGES {
-            let question = Question::Path(format!("{path}?{query}{next}"));
-            let page: Value = read(path, &self.ask(api, place, path, &question).await?)?;
+        let (mut json_pages, mut next) = (Vec::new(), String::new());
+        while json_pages.len() < MAX_PAGES {
+            let api_request = ApiRequest::Path(format!("{path}?{query}{next}"));
+            let page: Value = parse_json(path, &self.send(api, scope, path, &api_request).await?)?;
             next = page[token].as_str().filter(|next| !next.is_empty()).map_or_else(String::new, |value| {
                 format!("&{}", Serializer::new(String::new()).append_pair(token, value).finish())
             });
-            pages.push(page);
+            json_pages.push(page);
             if next.is_empty() {
-                return Ok(pages);
+                return Ok(json_pages);
             }
         }
         Err(format!("{path}: more than {MAX_PAGES} pages"))
     }
 
     /// Fetches all pages of a JSON action. `token` names the pagination field.
-    pub async fn pages(
+    pub async fn json_pages(
         &self,
         api: Api,
-        place: &Place,
+        scope: &RegionRole,
         action: &'static str,
-        mut question: Value,
+        mut api_request: Value,
         token: &str,
     ) -> Result<Vec<Value>, String> {
-        let mut pages = Vec::new();
-        while pages.len() < MAX_PAGES {
-            let answer = self.ask(api, place, action, &Question::Json(question.to_string())).await?;
-            let page = read(action, &answer)?;
+        let mut results = Vec::new();
+        while results.len() < MAX_PAGES {
+            let response = self.send(api, scope, action, &ApiRequest::Json(api_request.to_string())).await?;
+            let page = parse_json(action, &response)?;
             let next = page[token].clone();
-            pages.push(page);
-            if next.as_str().is_none_or(|next| next.is_empty() || question[token] == next) {
-                return Ok(pages);
+            results.push(page);
+            if next.as_str().is_none_or(|next| next.is_empty() || api_request[token] == next) {
+                return Ok(results);
             }
-            question[token] = next;
+            api_request[token] = next;
         }
         Err(format!("{action}: more than {MAX_PAGES} pages"))
     }
 
     /// Looks up and caches the account of a role.
     pub async fn account(&self, role: &Role) -> Result<Account, String> {
-        if let Some(known) = self.accounts.lock().get(role) {
-            return Ok(known.clone());
+        if let Some(cached) = self.accounts.lock().get(role) {
+            return Ok(cached.clone());
         }
-        let mut place = Place { region: self.sts_region.clone(), role: role.clone() };
-        let answer = self.form(Api::Sts, &place, "GetCallerIdentity", "").await?;
-        let id = element(&answer, "Account").ok_or("GetCallerIdentity: the response contains no account")?;
-        if !place.region.starts_with("cn-") {
-            place.region = "us-east-1".to_owned(); // IAM's signing region
+        let mut scope = RegionRole { region: self.sts_region.clone(), role: role.clone() };
+        let response = self.call_form(Api::Sts, &scope, "GetCallerIdentity", "").await?;
+        let id =
+            element(&response, "Account").ok_or("GetCallerIdentity: the response contains no account")?;
+        if !scope.region.starts_with("cn-") {
+            scope.region = "us-east-1".to_owned(); // IAM's signing region
         }
         // The role may lack permission for this.
-        let alias = self.form(Api::Iam, &place, "ListAccountAliases", "");
-        let alias = tokio::time::timeout(PATIENCE_FOR_ALIAS, alias).await;
-        let alias = alias.ok().and_then(|answer| element(&answer.ok()?, "member")).unwrap_or_default();
+        let alias = self.call_form(Api::Iam, &scope, "ListAccountAliases", "");
+        let alias = tokio::time::timeout(ALIAS_TIMEOUT, alias).await;
+        let alias = alias.ok().and_then(|response| element(&response.ok()?, "member")).unwrap_or_default();
         let account = Account { id, alias };
         self.accounts.lock().insert(role.clone(), account.clone());
         Ok(account)
@@ -275,14 +277,15 @@ impl Aws {
     /// Lists the resources of the given kinds that have all of these tags.
     pub async fn resources(
         &self,
-        place: &Place,
+        scope: &RegionRole,
         kinds: &[String],
         tags: &[String],
     ) -> Result<Vec<Resource>, String> {
         let tags: Value = tags.iter().map(|tag| json!({"Key": tag})).collect();
-        let question = json!({"ResourceTypeFilters": kinds, "ResourcesPerPage": 100, "TagFilters": tags});
-        let pages = self.pages(Api::Tagging, place, "GetResources", question, "PaginationToken").await?;
-        let found = pages.iter().filter_map(|page| page["ResourceTagMappingList"].as_array()).flatten();
+        let api_request = json!({"ResourceTypeFilters": kinds, "ResourcesPerPage": 100, "TagFilters": tags});
+        let json_pages =
+            self.json_pages(Api::Tagging, scope, "GetResources", api_request, "PaginationToken").await?;
+        let found = json_pages.iter().filter_map(|page| page["ResourceTagMappingList"].as_array()).flatten();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let resource = |resource: &Value| {
             let tags = resource["Tags"].as_array().into_iter().flatten();
@@ -296,7 +299,7 @@ impl Aws {
 impl Api {
     /// Returns the API's host prefix, which is also its signing name; its action prefix or version; and the
     /// name of its request counter.
-    fn facts(self) -> (&'static str, &'static str, Option<&'static str>) {
+    fn descriptor(self) -> (&'static str, &'static str, Option<&'static str>) {
         match self {
             Self::CloudWatch => ("monitoring", "GraniteServiceVersion20100801", None),
             Self::Tagging => {
@@ -316,20 +319,20 @@ impl Api {
 }
 
 /// A request in one of the AWS protocols.
-enum Question {
+enum ApiRequest {
     Json(String),
     Form(String),
     Path(String),
 }
 
-impl Question {
+impl ApiRequest {
     fn request(&self, url: &str, api: Api, action: &str) -> Result<Request<Full<Bytes>>, String> {
         let request = match self {
             Self::Json(text) => {
                 let version = if api == Api::CloudWatch { "1.0" } else { "1.1" };
                 Request::post(url)
                     .header(CONTENT_TYPE, format!("application/x-amz-json-{version}"))
-                    .header("x-amz-target", format!("{}.{action}", api.facts().1))
+                    .header("x-amz-target", format!("{}.{action}", api.descriptor().1))
                     .body(text.clone().into())
             }
             Self::Form(text) => {
@@ -347,21 +350,25 @@ impl Question {
 
 /// Whether the AWS SDKs would retry the error
 /// (<https://docs.aws.amazon.com/sdkref/latest/guide/feature-retry-behavior.html>).
-fn may_pass(error: &NoAnswer) -> bool {
+fn is_retryable(error: &FetchError) -> bool {
     match error {
-        NoAnswer::Refused { status, said, .. } => {
+        FetchError::Rejected { status, body_excerpt: error_body, .. } => {
             matches!(status.as_u16(), 429 | 500 | 502 | 503 | 504)
-                || ["Throttl", "LimitExceeded", "TooManyRequests"].iter().any(|word| said.contains(word))
+                || ["Throttl", "LimitExceeded", "TooManyRequests"]
+                    .iter()
+                    .any(|word| error_body.contains(word))
         }
-        NoAnswer::Failed(_) => true,
+        FetchError::Failed(_) => true,
     }
 }
 
 /// Formats an error without the request ID of XML errors, which would defeat log deduplication.
-fn cause(error: &NoAnswer) -> String {
-    let NoAnswer::Refused { status, said, .. } = error else { return error.to_string() };
+fn describe_error(error: &FetchError) -> String {
+    let FetchError::Rejected { status, body_excerpt: error_body, .. } = error else {
+        return error.to_string();
+    };
     let part = |name: &str| {
-        let (_, rest) = said.split_once(&format!("<{name}>"))?;
+        let (_, rest) = error_body.split_once(&format!("<{name}>"))?;
         Some(rest.split('<').next().unwrap_or_default())
     };
     match part("Code") {
@@ -370,14 +377,14 @@ fn cause(error: &NoAnswer) -> String {
     }
 }
 
-fn read(action: &str, answer: &[u8]) -> Result<Value, String> {
-    serde_json::from_slice(answer).map_err(|error| format!("{action}: {error}"))
+fn parse_json(action: &str, response: &[u8]) -> Result<Value, String> {
+    serde_json::from_slice(response).map_err(|error| format!("{action}: {error}"))
 }
 
 /// Returns the text of the first XML element with this name.
-fn element(answer: &[u8], name: &str) -> Option<String> {
-    let text = xml::text(answer).ok()?;
-    let document = xml::read(&text).ok()?;
+fn element(response: &[u8], name: &str) -> Option<String> {
+    let text = xml::text(response).ok()?;
+    let document = xml::parse(&text).ok()?;
     let found = document.descendants().find(|node| node.tag_name().name() == name)?;
     found.text().map(str::to_owned)
 }

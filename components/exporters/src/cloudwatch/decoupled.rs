@@ -32,16 +32,18 @@ struct SharedCopy(Mutex<Option<(Instant, Arc<str>)>>);
 
 impl SharedCopy {
     fn encode(&self) -> Bytes {
-        let Some((at, text)) = self.0.lock().clone() else { return Bytes::new() };
-        [&(at.elapsed().as_millis() as u64).to_be_bytes(), text.as_bytes()].concat().into()
+        let Some((completed_at, text)) = self.0.lock().clone() else { return Bytes::new() };
+        [&(completed_at.elapsed().as_millis() as u64).to_be_bytes(), text.as_bytes()].concat().into()
     }
 
     /// Stores an encoded copy if it is valid and newer.
     fn accept(&self, mut encoded: &[u8]) -> Option<()> {
-        let at = Instant::now().checked_sub(Duration::from_millis(encoded.try_get_u64().ok()?))?;
+        let completed_at = Instant::now().checked_sub(Duration::from_millis(encoded.try_get_u64().ok()?))?;
         let text = str::from_utf8(encoded).ok()?;
         let mut copy = self.0.lock();
-        copy.as_ref().is_none_or(|(known, _)| *known < at).then(|| *copy = Some((at, text.into())))
+        copy.as_ref()
+            .is_none_or(|(stored_at, _)| *stored_at < completed_at)
+            .then(|| *copy = Some((completed_at, text.into())))
     }
 }
 
@@ -97,7 +99,8 @@ impl<T: Default> Decoupled<T> {
     pub(super) async fn latest(&self, deadline: Instant) -> Latest<T> {
         let mut own = self.own.subscribe();
         self.scraped.notify_one();
-        let has_recent = own.borrow_and_update().as_ref().is_some_and(|(at, _)| self.is_recent(*at));
+        let has_recent =
+            own.borrow_and_update().as_ref().is_some_and(|(completed_at, _)| self.is_recent(*completed_at));
         if self.cluster.is_some() && !has_recent {
             let copy = async {
                 match self.fetch_copy().await {
@@ -115,8 +118,8 @@ impl<T: Default> Decoupled<T> {
     }
 
     /// A result is replaced after one interval plus the next query, which may take another interval.
-    fn is_recent(&self, at: Instant) -> bool {
-        at.elapsed() <= self.interval.saturating_mul(2)
+    fn is_recent(&self, completed_at: Instant) -> bool {
+        completed_at.elapsed() <= self.interval.saturating_mul(2)
     }
 
     /// A peer that misses the copy can still fetch it.
@@ -130,8 +133,14 @@ impl<T: Default> Decoupled<T> {
     /// A recent copy: the stored one, or else that of the first peer that has one.
     async fn fetch_copy(&self) -> Option<Arc<str>> {
         let (cluster, kind) = self.cluster.as_ref()?;
-        let recent =
-            || self.copy.0.lock().clone().filter(|(at, _)| self.is_recent(*at)).map(|(_, text)| text);
+        let recent = || {
+            self.copy
+                .0
+                .lock()
+                .clone()
+                .filter(|(completed_at, _)| self.is_recent(*completed_at))
+                .map(|(_, text)| text)
+        };
         let peers = cluster.peers();
         for peer in peers.iter() {
             if recent().is_some() {

@@ -9,15 +9,15 @@ use regex::Regex;
 use serde_json::{Value, json};
 
 use super::arguments::Role;
-use super::aws::{Api, Aws, Place, Resource};
+use super::aws::{Api, Aws, RegionRole, Resource};
 use super::lookups;
-use super::services::{Dimensions, Owner, Owners, Service};
+use super::services::{Dimensions, Owner, ResourceIndex, Service};
 
 /// The number of concurrent requests per job.
-const AT_ONCE: usize = 5;
+const MAX_CONCURRENCY: usize = 5;
 
 /// The maximum number of metrics in a `GetMetricData` request.
-const A_QUESTION: usize = 500;
+const MAX_QUERIES_PER_REQUEST: usize = 500;
 
 /// A configured metric.
 #[derive(Clone, Debug)]
@@ -28,9 +28,9 @@ pub struct Metric {
     pub length: Duration,
     pub delay: Duration,
     /// Whether a missing value is 0.
-    pub or_zero: bool,
+    pub nil_to_zero: bool,
     /// Whether samples keep their CloudWatch timestamps.
-    pub keeps_time: bool,
+    pub add_timestamp: bool,
 }
 
 /// How a job selects its series.
@@ -39,9 +39,9 @@ pub enum Source {
     /// By the tags of resources.
     Tagged { service: Service, search: Vec<(String, Regex)>, tags: Vec<String> },
     /// By fixed dimensions.
-    Fixed { name: String, dimensions: Dimensions },
+    Static { name: String, dimensions: Dimensions },
     /// From a whole namespace.
-    Named(String),
+    Namespace(String),
 }
 
 /// A configured job.
@@ -74,7 +74,7 @@ pub struct Series {
 }
 
 /// A series whose value has yet to be fetched.
-struct Asked<'a> {
+struct SeriesQuery<'a> {
     metric: &'a Metric,
     statistic: &'a str,
     dimensions: Dimensions,
@@ -82,80 +82,85 @@ struct Asked<'a> {
 }
 
 impl Job {
-    pub async fn run(&self, aws: &Aws, place: &Place) -> Result<Vec<Series>, String> {
-        let account = aws.account(&place.role).await?;
+    pub async fn run(&self, aws: &Aws, scope: &RegionRole) -> Result<Vec<Series>, String> {
+        let account = aws.account(&scope.role).await?;
         let mut common: Vec<Label> =
-            vec![("", "region".to_owned(), place.region.clone()), ("", "account_id".to_owned(), account.id)];
+            vec![("", "region".to_owned(), scope.region.clone()), ("", "account_id".to_owned(), account.id)];
         common.push(("", "account_alias".to_owned(), account.alias));
         common
             .extend(self.custom_tags.iter().map(|(name, value)| ("custom_tag", name.clone(), value.clone())));
-        let mut found = Vec::new();
-        let asked = match &self.source {
+        let mut all_series = Vec::new();
+        let series_queries = match &self.source {
             Source::Tagged { service, search, tags } => {
-                let resources = self.resources(aws, place, service, search).await?;
+                let resources = self.resources(aws, scope, service, search).await?;
                 if resources.is_empty() && service.has_resources() {
-                    return Ok(found); // no resource matches; avoid billed queries for others
+                    return Ok(all_series); // no resource matches; avoid billed queries for others
                 }
-                found.extend(resources.iter().map(|resource| self.info(resource)));
-                let owners = Owners::new(service, &resources);
-                self.listed(aws, place, |dimensions| match owners.of(dimensions) {
-                    Owner::One(resource) => Some(named(&resource.arn, tags_of(resource, tags))),
-                    Owner::Nobody => Some(named("global", Vec::new())),
-                    Owner::Other => None,
+                all_series.extend(resources.iter().map(|resource| self.info(resource)));
+                let owners = ResourceIndex::new(service, &resources);
+                self.list_queries(aws, scope, |dimensions| match owners.lookup(dimensions) {
+                    Owner::One(resource) => Some(with_name_label(&resource.arn, tag_labels(resource, tags))),
+                    Owner::WholeService => Some(with_name_label("global", Vec::new())),
+                    Owner::Undiscovered => None,
                 })
                 .await
             }
-            Source::Named(name) => self.listed(aws, place, |_| Some(named(name, Vec::new()))).await,
-            Source::Fixed { name, dimensions } => {
-                let asked = |metric| asked(metric, dimensions, &named(name, Vec::new()));
-                self.metrics.iter().flat_map(asked).collect()
+            Source::Namespace(name) => {
+                self.list_queries(aws, scope, |_| Some(with_name_label(name, Vec::new()))).await
+            }
+            Source::Static { name, dimensions } => {
+                let series_queries =
+                    |metric| series_queries(metric, dimensions, &with_name_label(name, Vec::new()));
+                self.metrics.iter().flat_map(series_queries).collect()
             }
         };
-        let windows = windows(asked);
-        let questions = windows
+        let windows = windows(series_queries);
+        let requests = windows
             .iter()
-            .flat_map(|(window, asked)| asked.chunks(A_QUESTION).map(move |some| (window, some)))
-            .map(|(window, some)| self.values(aws, place, window, some, &common));
-        found.extend(self.answers(aws, questions.collect()).await);
-        Ok(found)
+            .flat_map(|(window, series_queries)| {
+                series_queries.chunks(MAX_QUERIES_PER_REQUEST).map(move |chunk| (window, chunk))
+            })
+            .map(|(window, chunk)| self.fetch_values(aws, scope, window, chunk, &common));
+        all_series.extend(self.run_requests(aws, requests.collect()).await);
+        Ok(all_series)
     }
 
     /// Runs requests concurrently and merges their results. Failures are recorded and do not affect the
     /// others.
-    async fn answers<T>(
+    async fn run_requests<T>(
         &self,
         aws: &Aws,
-        questions: Vec<impl Future<Output = Result<Vec<T>, String>>>,
+        requests: Vec<impl Future<Output = Result<Vec<T>, String>>>,
     ) -> Vec<T> {
-        let (mut answers, mut found) = (stream::iter(questions).buffered(AT_ONCE), Vec::new());
-        while let Some(answer) = answers.next().await {
-            match answer {
-                Ok(more) => found.extend(more),
-                Err(error) => aws.troubles.lock().push(format!("{}: {error}", self.namespace)),
+        let (mut run_requests, mut results) = (stream::iter(requests).buffered(MAX_CONCURRENCY), Vec::new());
+        while let Some(response) = run_requests.next().await {
+            match response {
+                Ok(items) => results.extend(items),
+                Err(error) => aws.errors.lock().push(format!("{}: {error}", self.namespace)),
             }
         }
-        found
+        results
     }
 
     /// Lists the resources whose tags match.
     async fn resources(
         &self,
         aws: &Aws,
-        place: &Place,
+        scope: &RegionRole,
         service: &Service,
         search: &[(String, Regex)],
     ) -> Result<Vec<Resource>, String> {
         let names: Vec<String> = search.iter().map(|(name, _)| name.clone()).collect();
-        let mut resources = lookups::more(aws, place, &service.namespace).await?;
+        let mut resources = lookups::extra_resources(aws, scope, &service.namespace).await?;
         if !service.kinds.is_empty() {
-            resources.extend(aws.resources(place, &service.kinds, &names).await?);
+            resources.extend(aws.resources(scope, &service.kinds, &names).await?);
         }
         resources.retain(|resource| {
             search.iter().all(|(name, pattern)| {
                 resource.tags.iter().any(|(tag, value)| tag == name && pattern.is_match(value))
             })
         });
-        lookups::renamed(aws, place, &service.namespace, resources).await
+        lookups::rename_resources(aws, scope, &service.namespace, resources).await
     }
 
     /// Builds the info series that exposes a resource's tags.
@@ -165,7 +170,7 @@ impl Job {
             namespace: self.namespace.clone(),
             metric: "info".to_owned(),
             statistic: String::new(),
-            labels: named(&resource.arn, tags),
+            labels: with_name_label(&resource.arn, tags),
             value: 0.0,
             time: None,
         }
@@ -173,79 +178,82 @@ impl Job {
 
     /// Lists the series of the configured metrics. `labels` returns a series' resource labels, or `None` to
     /// skip it.
-    async fn listed(
+    async fn list_queries(
         &self,
         aws: &Aws,
-        place: &Place,
+        scope: &RegionRole,
         labels: impl Fn(&Dimensions) -> Option<Vec<Label>>,
-    ) -> Vec<Asked<'_>> {
-        let questions = self.metrics.iter().map(|metric| self.known(aws, place, metric));
-        let known = self.answers(aws, questions.collect()).await;
-        let asked = |(metric, dimensions): (_, Dimensions)| {
-            labels(&dimensions).map(|labels| asked(metric, &dimensions, &labels))
+    ) -> Vec<SeriesQuery<'_>> {
+        let requests = self.metrics.iter().map(|metric| self.list_metric_series(aws, scope, metric));
+        let list_metric_series = self.run_requests(aws, requests.collect()).await;
+        let series_queries = |(metric, dimensions): (_, Dimensions)| {
+            labels(&dimensions).map(|labels| series_queries(metric, &dimensions, &labels))
         };
-        known.into_iter().filter_map(asked).flatten().collect()
+        list_metric_series.into_iter().filter_map(series_queries).flatten().collect()
     }
 
     /// Lists the series of a metric.
-    async fn known<'a>(
+    async fn list_metric_series<'a>(
         &self,
         aws: &Aws,
-        place: &Place,
+        scope: &RegionRole,
         metric: &'a Metric,
     ) -> Result<Vec<(&'a Metric, Dimensions)>, String> {
-        let mut question = json!({"Namespace": self.namespace, "MetricName": metric.name});
+        let mut request = json!({"Namespace": self.namespace, "MetricName": metric.name});
         if self.only_active {
-            question["RecentlyActive"] = json!("PT3H");
+            request["RecentlyActive"] = json!("PT3H");
         }
-        let pages = aws.pages(Api::CloudWatch, place, "ListMetrics", question, "NextToken").await?;
-        let found = pages.iter().filter_map(|page| page["Metrics"].as_array()).flatten().map(dimensions);
-        let fits = |dimensions: &Dimensions| {
+        let pages = aws.json_pages(Api::CloudWatch, scope, "ListMetrics", request, "NextToken").await?;
+        let results = pages.iter().filter_map(|page| page["Metrics"].as_array()).flatten().map(dimensions);
+        let has_required_dimensions = |dimensions: &Dimensions| {
             self.dimensions.is_empty()
                 || self.dimensions.len() == dimensions.len()
                     && dimensions.iter().all(|(name, _)| self.dimensions.contains(name))
         };
-        Ok(found.filter(fits).map(|dimensions| (metric, dimensions)).collect())
+        Ok(results.filter(has_required_dimensions).map(|dimensions| (metric, dimensions)).collect())
     }
 
     /// Fetches the newest value of each series.
-    async fn values(
+    async fn fetch_values(
         &self,
         aws: &Aws,
-        place: &Place,
+        scope: &RegionRole,
         window: &Window,
-        asked: &[Asked<'_>],
+        series_queries: &[SeriesQuery<'_>],
         common: &[Label],
     ) -> Result<Vec<Series>, String> {
-        let query = |(at, asked): (usize, &Asked<'_>)| {
-            let dimensions: Value =
-                asked.dimensions.iter().map(|(name, value)| json!({"Name": name, "Value": value})).collect();
-            let metric = json!({"Namespace": self.namespace, "MetricName": asked.metric.name, "Dimensions": dimensions});
-            let stat = json!({"Metric": metric, "Period": window.period.as_secs(), "Stat": asked.statistic});
-            json!({"Id": format!("id_{at}"), "MetricStat": stat, "ReturnData": true})
+        let query = |(index, series_queries): (usize, &SeriesQuery<'_>)| {
+            let dimensions: Value = series_queries
+                .dimensions
+                .iter()
+                .map(|(name, value)| json!({"Name": name, "Value": value}))
+                .collect();
+            let metric = json!({"Namespace": self.namespace, "MetricName": series_queries.metric.name, "Dimensions": dimensions});
+            let stat = json!({"Metric": metric, "Period": window.period.as_secs(), "Stat": series_queries.statistic});
+            json!({"Id": format!("id_{index}"), "MetricStat": stat, "ReturnData": true})
         };
-        aws.billed.fetch_add(asked.len() as u64, Ordering::Relaxed);
-        let queries: Value = asked.iter().enumerate().map(query).collect();
-        let (start, end) = window.around(SystemTime::now());
-        let question = json!({"MetricDataQueries": queries, "StartTime": start, "EndTime": end, "ScanBy": "TimestampDescending"});
-        let pages = aws.pages(Api::CloudWatch, place, "GetMetricData", question, "NextToken").await?;
+        aws.billed_metrics.fetch_add(series_queries.len() as u64, Ordering::Relaxed);
+        let queries: Value = series_queries.iter().enumerate().map(query).collect();
+        let (start, end) = window.range_at(SystemTime::now());
+        let request = json!({"MetricDataQueries": queries, "StartTime": start, "EndTime": end, "ScanBy": "TimestampDescending"});
+        let pages = aws.json_pages(Api::CloudWatch, scope, "GetMetricData", request, "NextToken").await?;
         // A series may continue on the next page. Its newest value is on the first.
         let mut newest: BTreeMap<usize, Option<(f64, f64)>> = BTreeMap::new();
         for result in pages.iter().filter_map(|page| page["MetricDataResults"].as_array()).flatten() {
             let id = result["Id"].as_str().and_then(|id| id.strip_prefix("id_")?.parse().ok());
             let value = result["Values"][0].as_f64().zip(result["Timestamps"][0].as_f64());
             if let Some(id) = id {
-                let known = newest.entry(id).or_default();
-                *known = known.or(value);
+                let entry = newest.entry(id).or_default();
+                *entry = entry.or(value);
             }
         }
-        let series = |(at, value): (usize, Option<(f64, f64)>)| {
-            let Asked { metric, statistic, dimensions, labels } = asked.get(at)?;
+        let series = |(index, value): (usize, Option<(f64, f64)>)| {
+            let SeriesQuery { metric, statistic, dimensions, labels } = series_queries.get(index)?;
             // Static jobs export only series that have a value, as in the reference exporter.
-            if value.is_none() && (metric.keeps_time || matches!(self.source, Source::Fixed { .. })) {
+            if value.is_none() && (metric.add_timestamp || matches!(self.source, Source::Static { .. })) {
                 return None;
             }
-            let missing = if metric.or_zero { 0.0 } else { f64::NAN };
+            let missing = if metric.nil_to_zero { 0.0 } else { f64::NAN };
             let dimensions =
                 dimensions.iter().map(|(name, value)| ("dimension", name.clone(), value.clone()));
             Some(Series {
@@ -254,31 +262,31 @@ impl Job {
                 statistic: (*statistic).to_owned(),
                 labels: labels.iter().cloned().chain(dimensions).chain(common.iter().cloned()).collect(),
                 value: value.map_or(missing, |(value, _)| value),
-                time: value.filter(|_| metric.keeps_time).map(|(_, time)| (time * 1000.0) as i64),
+                time: value.filter(|_| metric.add_timestamp).map(|(_, time)| (time * 1000.0) as i64),
             })
         };
         Ok(newest.into_iter().filter_map(series).collect())
     }
 }
 
-fn named(name: &str, mut labels: Vec<Label>) -> Vec<Label> {
+fn with_name_label(name: &str, mut labels: Vec<Label>) -> Vec<Label> {
     labels.insert(0, ("", "name".to_owned(), name.to_owned()));
     labels
 }
 
-fn tags_of(resource: &Resource, wanted: &[String]) -> Vec<Label> {
+fn tag_labels(resource: &Resource, wanted: &[String]) -> Vec<Label> {
     let tags = resource.tags.iter().filter(|(name, _)| wanted.contains(name));
     tags.map(|(name, value)| ("tag", name.clone(), value.clone())).collect()
 }
 
-fn asked<'a>(metric: &'a Metric, dimensions: &Dimensions, labels: &[Label]) -> Vec<Asked<'a>> {
-    let one = |statistic: &'a String| Asked {
+fn series_queries<'a>(metric: &'a Metric, dimensions: &Dimensions, labels: &[Label]) -> Vec<SeriesQuery<'a>> {
+    let to_query = |statistic: &'a String| SeriesQuery {
         metric,
         statistic,
         dimensions: dimensions.clone(),
         labels: labels.to_vec(),
     };
-    metric.statistics.iter().map(one).collect()
+    metric.statistics.iter().map(to_query).collect()
 }
 
 fn dimensions(metric: &Value) -> Dimensions {
@@ -298,7 +306,7 @@ struct Window {
 impl Window {
     /// Returns the start and end in Unix seconds. Aligning to the period makes the query cheaper and yields
     /// complete data points.
-    fn around(&self, now: SystemTime) -> (u64, u64) {
+    fn range_at(&self, now: SystemTime) -> (u64, u64) {
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let period = self.period.as_secs().max(1);
         let end = (now / period * period).saturating_sub(self.delay.as_secs());
@@ -307,16 +315,16 @@ impl Window {
 }
 
 /// Groups series by window, because a request has only one.
-fn windows(asked: Vec<Asked<'_>>) -> Vec<(Window, Vec<Asked<'_>>)> {
-    let mut windows: Vec<(Window, Vec<Asked<'_>>)> = Vec::new();
-    for asked in asked {
-        let Metric { period, delay, length, .. } = *asked.metric;
+fn windows(series_queries: Vec<SeriesQuery<'_>>) -> Vec<(Window, Vec<SeriesQuery<'_>>)> {
+    let mut windows: Vec<(Window, Vec<SeriesQuery<'_>>)> = Vec::new();
+    for series_queries in series_queries {
+        let Metric { period, delay, length, .. } = *series_queries.metric;
         match windows.iter_mut().find(|(window, _)| window.period == period && window.delay == delay) {
             Some((window, others)) => {
                 window.length = window.length.max(length);
-                others.push(asked);
+                others.push(series_queries);
             }
-            None => windows.push((Window { period, delay, length }, vec![asked])),
+            None => windows.push((Window { period, delay, length }, vec![series_queries])),
         }
     }
     windows
@@ -330,6 +338,6 @@ mod tests {
     fn window_is_aligned_to_the_period() {
         let seconds = Duration::from_secs;
         let window = Window { period: seconds(300), delay: seconds(60), length: seconds(600) };
-        assert_eq!(window.around(UNIX_EPOCH + seconds(3_599)), (2_640, 3_240));
+        assert_eq!(window.range_at(UNIX_EPOCH + seconds(3_599)), (2_640, 3_240));
     }
 }

@@ -21,15 +21,15 @@ use sha2::{Digest as _, Sha256};
 
 pub use arguments::Arguments;
 use arguments::Role;
-use aws::{Aws, Place};
+use aws::{Aws, RegionRole};
 use decoupled::{Decoupled, Latest};
 use jobs::{Job, Series};
 
 /// Jobs that run at the same time.
-const AT_ONCE: usize = 5;
+const MAX_CONCURRENCY: usize = 5;
 
 /// The series and errors of one collection.
-type Look = (Vec<Series>, Vec<String>);
+type CollectionResult = (Vec<Series>, Vec<String>);
 
 /// The component's state.
 pub struct CloudWatch {
@@ -37,7 +37,7 @@ pub struct CloudWatch {
     aws: Aws,
     arguments: Arguments,
     /// `None` if each scrape queries AWS.
-    decoupled: Option<Decoupled<Look>>,
+    decoupled: Option<Decoupled<CollectionResult>>,
 }
 
 impl Exporter for CloudWatch {
@@ -61,10 +61,10 @@ impl Exporter for CloudWatch {
 
     async fn run(&self) -> Result<(), String> {
         let Some(decoupled) = &self.decoupled else { return std::future::pending().await };
-        let query = || self.look(Instant::now() + self.arguments.decoupled_scraping.scrape_interval);
-        let render = |found: &Look| {
+        let query = || self.run_jobs(Instant::now() + self.arguments.decoupled_scraping.scrape_interval);
+        let render = |result: &CollectionResult| {
             let mut families = Families::default();
-            names::show(&found.0, self.arguments.labels_snake_case, &mut families);
+            names::write_metrics(&result.0, self.arguments.labels_snake_case, &mut families);
             families.into_text()
         };
         decoupled.run(query, render).await;
@@ -74,16 +74,16 @@ impl Exporter for CloudWatch {
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let latest = match &self.decoupled {
             Some(decoupled) => decoupled.latest(scrape.deadline.into()).await,
-            None => Latest::Own(Arc::new(self.look(scrape.deadline).await)),
+            None => Latest::Own(Arc::new(self.run_jobs(scrape.deadline).await)),
         };
         match latest {
-            Latest::Own(found) => {
-                names::show(&found.0, self.arguments.labels_snake_case, out);
-                found.1.iter().for_each(|trouble| out.trouble(trouble));
+            Latest::Own(result) => {
+                names::write_metrics(&result.0, self.arguments.labels_snake_case, out);
+                result.1.iter().for_each(|message| out.report_error(message));
             }
-            Latest::Copy(text) => out.written(text.to_string()),
+            Latest::Copy(text) => out.set_text(text.to_string()),
         }
-        self.aws.show(out);
+        self.aws.write_metrics(out);
         Ok(())
     }
 }
@@ -95,23 +95,23 @@ fn hash(arguments: &Arguments) -> String {
 
 impl CloudWatch {
     /// Runs all jobs. Failures are recorded and do not affect other jobs.
-    async fn look(&self, deadline: Instant) -> Look {
+    async fn run_jobs(&self, deadline: Instant) -> CollectionResult {
         let mut runs = Vec::new();
         for job in &self.jobs {
             for region in &job.regions {
-                let place = |role: &Role| Place { region: region.clone(), role: role.clone() };
-                runs.extend(job.roles.iter().map(|role| (job, place(role))));
+                let scope = |role: &Role| RegionRole { region: region.clone(), role: role.clone() };
+                runs.extend(job.roles.iter().map(|role| (job, scope(role))));
             }
         }
-        let run = async |(job, place): (&Job, Place)| {
-            let found = tokio::time::timeout_at(deadline.into(), job.run(&self.aws, &place)).await;
-            found.unwrap_or_else(|_| Err("job timed out".to_owned())).unwrap_or_else(|error| {
-                let trouble = format!("{} in {}: {error}", job.namespace, place.region);
-                self.aws.troubles.lock().push(trouble);
+        let run = async |(job, scope): (&Job, RegionRole)| {
+            let result = tokio::time::timeout_at(deadline.into(), job.run(&self.aws, &scope)).await;
+            result.unwrap_or_else(|_| Err("job timed out".to_owned())).unwrap_or_else(|error| {
+                let message = format!("{} in {}: {error}", job.namespace, scope.region);
+                self.aws.errors.lock().push(message);
                 Vec::new()
             })
         };
-        let found = stream::iter(runs).map(run).buffered(AT_ONCE).concat().await;
-        (found, std::mem::take(&mut self.aws.troubles.lock()))
+        let result = stream::iter(runs).map(run).buffered(MAX_CONCURRENCY).concat().await;
+        (result, std::mem::take(&mut self.aws.errors.lock()))
     }
 }

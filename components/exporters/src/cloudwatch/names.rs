@@ -7,10 +7,10 @@ use component::exporter::{Families, Kind, Metric, Points};
 use super::jobs::Series;
 
 /// Writes the series, skipping duplicates.
-pub(super) fn show(found: &[Series], snake_case: bool, out: &mut Families) {
-    let mut places = HashMap::new();
+pub(super) fn write_metrics(all_series: &[Series], snake_case: bool, out: &mut Families) {
+    let mut family_indexes = HashMap::new();
     let mut seen = HashSet::new();
-    for series in found {
+    for series in all_series {
         let name = metric(&series.namespace, &series.metric, &series.statistic);
         let mut labels = BTreeMap::new();
         for (prefix, name, value) in &series.labels {
@@ -23,16 +23,16 @@ pub(super) fn show(found: &[Series], snake_case: bool, out: &mut Families) {
                 labels.insert(name, value.clone());
             }
         }
-        let place = *places.entry(name.clone()).or_insert_with(|| {
+        let family_index = *family_indexes.entry(name.clone()).or_insert_with(|| {
             out.family(name, "Metric imported from CloudWatch.", Kind::Gauge);
             out.0.len() - 1
         });
-        if seen.insert((place, labels.clone(), series.time)) {
+        if seen.insert((family_index, labels.clone(), series.time)) {
             let labels = labels.into_iter().map(|(name, value)| (name.into(), value)).collect();
-            out.0[place].metrics.push(Metric {
+            out.0[family_index].metrics.push(Metric {
                 labels,
                 timestamp: series.time,
-                points: Points::One(series.value),
+                points: Points::Single(series.value),
             });
         }
     }
@@ -40,8 +40,8 @@ pub(super) fn show(found: &[Series], snake_case: bool, out: &mut Families) {
 
 /// `AWS/EC2`, `CPUUtilization`, `Average`: `aws_ec2_cpuutilization_average`.
 fn metric(namespace: &str, name: &str, statistic: &str) -> String {
-    let namespace = snake(&namespace.trim_start_matches('/').to_lowercase());
-    let name = snake(name);
+    let namespace = to_snake_case(&namespace.trim_start_matches('/').to_lowercase());
+    let name = to_snake_case(name);
     // Strip a prefix that repeats the namespace, exactly as the reference exporter does.
     let mut skipped = 0;
     for part in namespace.split('_') {
@@ -52,14 +52,15 @@ fn metric(namespace: &str, name: &str, statistic: &str) -> String {
     let rest = name.get(skipped..).unwrap_or_default();
     let rest = rest.strip_prefix('_').unwrap_or(rest);
     let prefix = if namespace.starts_with("aws") { "" } else { "aws_" };
-    let statistic = if statistic.is_empty() { String::new() } else { format!("_{}", snake(statistic)) };
+    let statistic =
+        if statistic.is_empty() { String::new() } else { format!("_{}", to_snake_case(statistic)) };
     format!("{prefix}{namespace}_{rest}{statistic}")
 }
 
 const SEPARATORS: &str = " ,\t/\\.-:=@<>()“";
 
 /// Converts a name to snake case.
-fn snake(text: &str) -> String {
+fn to_snake_case(text: &str) -> String {
     let (mut out, mut last) = (String::new(), ' ');
     for letter in text.chars() {
         match letter {
@@ -79,7 +80,7 @@ fn snake(text: &str) -> String {
 
 fn label(name: &str, snake_case: bool) -> String {
     if snake_case {
-        return model::labels::sanitized(&snake(name));
+        return model::labels::sanitized(&to_snake_case(name));
     }
     let valid = |letter: char| if SEPARATORS.contains(letter) { '_' } else { letter };
     model::labels::sanitized(&name.replace('%', "_percent").chars().map(valid).collect::<String>())

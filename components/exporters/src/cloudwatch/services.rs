@@ -49,7 +49,7 @@ impl Service {
 impl Service {
     /// Whether its resources can be found by their tags.
     pub fn has_resources(&self) -> bool {
-        !self.kinds.is_empty() || super::lookups::knows(&self.namespace)
+        !self.kinds.is_empty() || super::lookups::has_custom_lookup(&self.namespace)
     }
 }
 
@@ -64,10 +64,10 @@ impl Pattern {
                 '{' => {
                     let (part, after) = rest.split_once('}')?;
                     rest = after;
-                    let (name, what) = match part.split_once('=') {
-                        Some((name, like)) => (name, regex::escape(like).replace("\\*", ".*")),
+                    let (name, capture) = match part.split_once('=') {
+                        Some((name, glob)) => (name, regex::escape(glob).replace("\\*", ".*")),
                         None => match part.strip_suffix(":/").map(|name| (name, "[^:/]+")) {
-                            Some((name, what)) => (name, what.to_owned()),
+                            Some((name, capture)) => (name, capture.to_owned()),
                             None => match part.chars().next_back()? {
                                 ':' => (&part[..part.len() - 1], "[^:]+".to_owned()),
                                 '*' => (&part[..part.len() - 1], ".+".to_owned()),
@@ -76,7 +76,7 @@ impl Pattern {
                         },
                     };
                     names.push(name.to_owned());
-                    regex.push_str(&format!("({what})"));
+                    regex.push_str(&format!("({capture})"));
                 }
                 '?' => regex.push_str("[^/]+"),
                 '^' | '$' => regex.push(letter),
@@ -88,7 +88,7 @@ impl Pattern {
 }
 
 /// Maps metrics to their resources.
-pub struct Owners<'a> {
+pub struct ResourceIndex<'a> {
     /// By pattern, those with the most dimensions first.
     by_values: Vec<(&'a [String], ByValues<'a>)>,
 }
@@ -100,47 +100,47 @@ type ByValues<'a> = BTreeMap<Vec<String>, &'a Resource>;
 pub enum Owner<'a> {
     One(&'a Resource),
     /// The metric describes the whole service.
-    Nobody,
+    WholeService,
     /// The metric belongs to a resource that was not discovered.
-    Other,
+    Undiscovered,
 }
 
-impl<'a> Owners<'a> {
+impl<'a> ResourceIndex<'a> {
     /// Indexes each resource under the first pattern that matches its ARN.
     pub fn new(service: &'a Service, resources: &'a [Resource]) -> Self {
-        let mut left: Vec<&Resource> = resources.iter().collect();
+        let mut unmatched: Vec<&Resource> = resources.iter().collect();
         let mut by_values = Vec::new();
         for pattern in &service.patterns {
-            let mut found = BTreeMap::new();
-            left.retain(|resource| match pattern.regex.captures(&resource.arn) {
+            let mut matched = BTreeMap::new();
+            unmatched.retain(|resource| match pattern.regex.captures(&resource.arn) {
                 Some(parts) => {
                     let values = parts.iter().skip(1).flatten().map(|part| part.as_str().to_owned());
-                    found.insert(values.collect(), *resource);
+                    matched.insert(values.collect(), *resource);
                     false
                 }
                 None => true,
             });
-            if !found.is_empty() {
-                by_values.push((&pattern.names[..], found));
+            if !matched.is_empty() {
+                by_values.push((&pattern.names[..], matched));
             }
         }
         by_values.sort_by_key(|(names, _)| std::cmp::Reverse(names.len())); // stable
         Self { by_values }
     }
 
-    pub fn of(&self, dimensions: &Dimensions) -> Owner<'a> {
-        let mut owner = Owner::Nobody;
+    pub fn lookup(&self, dimensions: &Dimensions) -> Owner<'a> {
+        let mut owner = Owner::WholeService;
         for (names, resources) in &self.by_values {
             let value = |name: &String| {
-                dimensions.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone())
+                dimensions.iter().find(|(dimension, _)| dimension == name).map(|(_, value)| value.clone())
             };
             let Some(values) = names.iter().map(value).collect::<Option<Vec<_>>>() else { continue };
-            let mended: Vec<String> =
-                names.iter().zip(&values).map(|(name, value)| mended(name, value)).collect();
-            if let Some(resource) = resources.get(&mended).or_else(|| resources.get(&values)) {
+            let normalized: Vec<String> =
+                names.iter().zip(&values).map(|(name, value)| normalize_dimension(name, value)).collect();
+            if let Some(resource) = resources.get(&normalized).or_else(|| resources.get(&values)) {
                 return Owner::One(resource);
             }
-            owner = Owner::Other;
+            owner = Owner::Undiscovered;
         }
         owner
     }
@@ -148,7 +148,7 @@ impl<'a> Owners<'a> {
 
 /// Normalizes a dimension value to match ARNs. Amazon MQ appends a node number to the broker, and SageMaker
 /// ARNs have lowercase component names.
-fn mended(name: &str, value: &str) -> String {
+fn normalize_dimension(name: &str, value: &str) -> String {
     match name {
         "Broker" => match value.rsplit_once('-') {
             Some((name, number)) if number.bytes().all(|byte| byte.is_ascii_digit()) => name.to_owned(),
@@ -167,10 +167,10 @@ mod tests {
         arns.iter().map(|arn| Resource { arn: (*arn).to_owned(), tags: Vec::new() }).collect()
     }
 
-    fn owner<'a>(owners: &Owners<'a>, dimensions: &[(&str, &str)]) -> String {
+    fn owner<'a>(owners: &ResourceIndex<'a>, dimensions: &[(&str, &str)]) -> String {
         let dimensions =
             dimensions.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        match owners.of(&dimensions) {
+        match owners.lookup(&dimensions) {
             Owner::One(resource) => resource.arn.clone(),
             other => format!("{other:?}"),
         }
@@ -192,7 +192,7 @@ mod tests {
         let balancer = "arn:aws:elasticloadbalancing:eu:1:loadbalancer/app/web/5";
         let group = "arn:aws:elasticloadbalancing:eu:1:targetgroup/g/7";
         let resources = resources(&[balancer, group]);
-        let owners = Owners::new(&service, &resources);
+        let owners = ResourceIndex::new(&service, &resources);
         assert_eq!(owner(&owners, &[("LoadBalancer", "app/web/5")]), balancer);
         assert_eq!(owner(&owners, &[("TargetGroup", "targetgroup/g/7"), ("LoadBalancer", "x")]), group);
         assert_eq!(owner(&owners, &[("LoadBalancer", "app/other/5")]), "Undiscovered");
@@ -203,6 +203,9 @@ mod tests {
     fn dimension_values_are_normalized_to_match_arns() {
         let service = Service::find("AWS/AmazonMQ").unwrap();
         let resources = resources(&["arn:aws:mq:eu:1:broker:orders:b-1"]);
-        assert_eq!(owner(&Owners::new(&service, &resources), &[("Broker", "orders-2")]), resources[0].arn);
+        assert_eq!(
+            owner(&ResourceIndex::new(&service, &resources), &[("Broker", "orders-2")]),
+            resources[0].arn
+        );
     }
 }

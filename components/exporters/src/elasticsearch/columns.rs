@@ -103,7 +103,7 @@ pub const NODES: &[Column] = &[
 ];
 
 /// Node metrics that have an additional label, with its name and value.
-pub const PARTS: &[(Column, &str, &str)] = &[
+pub const LABELED_NODE_COLUMNS: &[(Column, &str, &str)] = &[
     (("indices_query_cache_count", Counter, "indices.query_cache.hit_count"), "cache", "hit"),
     (("indices_query_miss_count", Counter, "indices.query_cache.miss_count"), "cache", "miss"),
     (("indices_request_cache_count", Counter, "indices.request_cache.hit_count"), "cache", "hit"),

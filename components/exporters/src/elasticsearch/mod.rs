@@ -5,14 +5,14 @@
 //! <https://www.elastic.co/guide/en/elasticsearch/reference/current/rest-apis.html>.
 
 mod columns;
-mod show;
+mod metrics;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
-use net::{Api, BasicAuth, Client, ClientOptions, HttpClientConfig, HttpUrl, Missing, TlsConfig};
+use net::{Api, ApiError, BasicAuth, Client, ClientOptions, HttpClientConfig, HttpUrl, TlsConfig};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use syntax::Block;
@@ -79,19 +79,19 @@ impl Arguments {
 pub struct Elasticsearch {
     arguments: Arguments,
     api: Api,
-    memory: Mutex<Memory>,
+    state: Mutex<ScrapeState>,
 }
 
 /// State that persists between scrapes.
 #[derive(Default)]
-struct Memory {
+struct ScrapeState {
     /// The numbers of requests and of JSON parse failures, by collector.
-    asked: BTreeMap<&'static str, (f64, f64)>,
+    request_counts: BTreeMap<&'static str, (f64, f64)>,
     /// The cached cluster information and the time when it was fetched.
     info: Option<(Instant, Value)>,
 }
 
-type Show = fn(&Value, &str, &mut Families);
+type WriteFn = fn(&Value, &str, &mut Families);
 
 impl Exporter for Elasticsearch {
     const NAME: &'static str = "prometheus.exporter.elasticsearch";
@@ -111,7 +111,7 @@ impl Exporter for Elasticsearch {
         let client = Client::new(&config, ClientOptions::default()).map_err(BuildError::new)?;
         let url = arguments.url().map_err(BuildError::new)?;
         let api = Api { client, url, headers: Vec::new() };
-        Ok(Self { arguments: arguments.clone(), api, memory: Mutex::default() })
+        Ok(Self { arguments: arguments.clone(), api, state: Mutex::default() })
     }
 
     fn instance(&self, _: &Setup) -> String {
@@ -122,29 +122,32 @@ impl Exporter for Elasticsearch {
         let cluster = self.info(scrape, out).await;
         let cluster =
             cluster.as_ref().and_then(|info| info["cluster_name"].as_str()).unwrap_or("unknown_cluster");
-        let parts = self.parts();
-        let answers = parts.iter().map(|(part, _)| self.part(part, scrape));
-        let answers = futures_util::future::join_all(answers).await;
-        for ((part, show), answer) in parts.into_iter().zip(answers) {
-            let (asked, unread) = {
-                let mut memory = self.memory.lock();
-                let counts = memory.asked.entry(part).or_default();
+        let collectors = self.collectors();
+        let responses = collectors.iter().map(|(fetch, _)| self.fetch(fetch, scrape));
+        let responses = futures_util::future::join_all(responses).await;
+        for ((fetch, write_metrics), response) in collectors.into_iter().zip(responses) {
+            let (total, parse_failures) = {
+                let mut state = self.state.lock();
+                let counts = state.request_counts.entry(fetch).or_default();
                 counts.0 += 1.0;
-                counts.1 += f64::from(u8::from(matches!(answer, Err(Missing::NoJson(_)))));
+                counts.1 += f64::from(u8::from(matches!(response, Err(ApiError::Invalid(_)))));
                 *counts
             };
-            let up = f64::from(u8::from(answer.is_ok()));
-            out.gauge(format!("elasticsearch_{part}_up"), "Whether the last request succeeded.").one(up);
-            out.counter(format!("elasticsearch_{part}_total_scrapes"), "Total number of requests.")
-                .one(asked);
+            let up = f64::from(u8::from(response.is_ok()));
+            out.gauge(format!("elasticsearch_{fetch}_up"), "Whether the last request succeeded.")
+                .add_unlabeled(up);
+            out.counter(format!("elasticsearch_{fetch}_total_scrapes"), "Total number of requests.")
+                .add_unlabeled(total);
             out.counter(
-                format!("elasticsearch_{part}_json_parse_failures"),
+                format!("elasticsearch_{fetch}_json_parse_failures"),
                 "Number of responses that were not valid JSON.",
             )
-            .one(unread);
-            match answer {
-                Ok(answer) => show(&answer, cluster, out),
-                Err(error) => out.trouble(format!("failed to fetch {part} from Elasticsearch: {error}")),
+            .add_unlabeled(parse_failures);
+            match response {
+                Ok(response) => write_metrics(&response, cluster, out),
+                Err(error) => {
+                    out.report_error(format!("failed to fetch {fetch} from Elasticsearch: {error}"))
+                }
             }
         }
         component::exporter::build_info("elasticsearch_exporter", out);
@@ -154,24 +157,27 @@ impl Exporter for Elasticsearch {
 
 impl Elasticsearch {
     /// Returns the enabled collectors, each with the name that its metrics use.
-    fn parts(&self) -> Vec<(&'static str, Show)> {
-        let of = &self.arguments;
-        let all: [(bool, &'static str, Show); 8] = [
-            (true, "cluster_health", show::health),
-            (true, "node_stats", show::nodes),
-            (of.indices || of.shards, "index_stats", show::indices),
-            (of.snapshots, "snapshot_stats", show::snapshots),
-            (of.cluster_settings, "clustersettings_stats", show::cluster_settings),
-            (of.data_stream, "data_stream_stats", show::data_streams),
-            (of.indices_settings, "indices_settings_stats", show::indices_settings),
-            (of.slm, "slm_stats", show::life_cycle),
+    fn collectors(&self) -> Vec<(&'static str, WriteFn)> {
+        let arguments = &self.arguments;
+        let all: [(bool, &'static str, WriteFn); 8] = [
+            (true, "cluster_health", metrics::health),
+            (true, "node_stats", metrics::nodes),
+            (arguments.indices || arguments.shards, "index_stats", metrics::indices),
+            (arguments.snapshots, "snapshot_stats", metrics::snapshots),
+            (arguments.cluster_settings, "clustersettings_stats", metrics::cluster_settings),
+            (arguments.data_stream, "data_stream_stats", metrics::data_streams),
+            (arguments.indices_settings, "indices_settings_stats", metrics::indices_settings),
+            (arguments.slm, "slm_stats", metrics::snapshot_lifecycle),
         ];
-        all.into_iter().filter(|(is_on, ..)| *is_on).map(|(_, name, show)| (name, show)).collect()
+        all.into_iter()
+            .filter(|(is_enabled, ..)| *is_enabled)
+            .map(|(_, name, write_metrics)| (name, write_metrics))
+            .collect()
     }
 
-    async fn part(&self, part: &str, scrape: &Scrape) -> Result<Value, Missing> {
+    async fn fetch(&self, fetch: &str, scrape: &Scrape) -> Result<Value, ApiError> {
         let get = async |path: &[&str], query: &str| self.get(path, query, scrape).await;
-        match part {
+        match fetch {
             "cluster_health" => get(&["_cluster", "health"], "").await,
             "node_stats" if self.arguments.all => get(&["_nodes", "stats"], "").await,
             "node_stats" => get(&["_nodes", &self.arguments.node, "stats"], "").await,
@@ -202,22 +208,24 @@ impl Elasticsearch {
         }
     }
 
-    async fn get(&self, path: &[&str], query: &str, scrape: &Scrape) -> Result<Value, Missing> {
-        self.api.get(path, query, self.arguments.timeout.min(crate::left(scrape))).await
+    async fn get(&self, path: &[&str], query: &str, scrape: &Scrape) -> Result<Value, ApiError> {
+        self.api.get(path, query, self.arguments.timeout.min(crate::time_remaining(scrape))).await
     }
 
     /// Returns the cluster information, which is cached because it rarely changes, and writes its metrics.
     async fn info(&self, scrape: &Scrape, out: &mut Families) -> Option<Value> {
-        let known = self.memory.lock().info.clone();
-        let info = match known {
-            Some((since, info)) if since.elapsed() < self.arguments.clusterinfo_interval => Some(info),
+        let cached = self.state.lock().info.clone();
+        let info = match cached {
+            Some((fetched_at, info)) if fetched_at.elapsed() < self.arguments.clusterinfo_interval => {
+                Some(info)
+            }
             _ => {
                 let info = self.get(&[], "", scrape).await.ok();
-                self.memory.lock().info = info.clone().map(|info| (Instant::now(), info));
+                self.state.lock().info = info.clone().map(|info| (Instant::now(), info));
                 info
             }
         };
-        show::info(info.as_ref(), &crate::without_login(&self.arguments.address), out);
+        metrics::info(info.as_ref(), &crate::strip_userinfo(&self.arguments.address), out);
         info
     }
 }

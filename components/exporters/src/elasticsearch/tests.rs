@@ -5,9 +5,9 @@ use serde_json::json;
 
 use super::*;
 
-fn page(show: Show, answer: &Value) -> String {
+fn page(write_metrics: WriteFn, response: &Value) -> String {
     let mut out = Families::default();
-    show(answer, "demo", &mut out);
+    write_metrics(response, "demo", &mut out);
     text(&out.0)
 }
 
@@ -19,7 +19,7 @@ fn node_roles_become_labels() {
         "jvm": {"gc": {"collectors": {"young": {"collection_count": 3, "collection_time_in_millis": 1500}}}},
         "fs": {"data": [{"path": "/d", "mount": "/ (x)", "available_in_bytes": 9}]},
     });
-    let page = page(show::nodes, &json!({"cluster_name": "demo", "nodes": {"id": node}}));
+    let page = page(metrics::nodes, &json!({"cluster_name": "demo", "nodes": {"id": node}}));
     let labels = "cluster=\"demo\",host=\"h\",name=\"n1\",es_master_node=\"false\",es_data_node=\"true\",es_ingest_node=\"true\",es_client_node=\"true\"";
     for line in [
         format!("elasticsearch_os_cpu_percent{{{labels}}} 7"),
@@ -38,7 +38,7 @@ fn cluster_settings_follow_precedence() {
         "persistent": {"cluster": {"routing": {"allocation": {"enable": "primaries"}}}},
         "defaults": {"cluster": {"max_shards_per_node": "1000"}},
     });
-    let page = page(show::cluster_settings, &settings);
+    let page = page(metrics::cluster_settings, &settings);
     assert!(
         page.contains("shard_allocation_enabled 3\n") && page.contains("max_shards_per_node 1000\n"),
         "{page}"

@@ -19,7 +19,7 @@ pub use net::scram::Hash;
 
 /// The maximum size of a response, which matches the brokers' default request limit
 /// (`socket.request.max.bytes`).
-const MAX_ANSWER: usize = 100 << 20;
+const MAX_RESPONSE_BYTES: usize = 100 << 20;
 
 /// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub enum Mechanism {
 
 /// SASL credentials.
 #[derive(Clone, Debug)]
-pub struct Login {
+pub struct Credentials {
     /// The authentication mechanism.
     pub mechanism: Mechanism,
     /// The user name.
@@ -51,7 +51,7 @@ pub struct Client {
     /// Whether connections use TLS.
     pub has_tls: bool,
     /// The credentials, if the brokers require authentication.
-    pub login: Option<Login>,
+    pub credentials: Option<Credentials>,
 }
 
 impl Client {
@@ -60,15 +60,16 @@ impl Client {
     /// # Errors
     /// Returns an error that names the broker and the failed step.
     pub async fn connect(&self, host: &str, port: u16, deadline: Instant) -> Result<Broker, String> {
-        let mut wire = self.dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
+        let mut stream =
+            self.dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
         if self.has_tls {
-            let secured = self.dialer.secure(wire, host, &[], deadline).await;
-            wire = secured.map_err(|error| error.to_string())?.0;
+            let secured = self.dialer.start_tls(stream, host, &[], deadline).await;
+            stream = secured.map_err(|error| error.to_string())?.0;
         }
         let name = format!("{host}:{port}");
-        let mut broker = Broker { wire, id: self.id, name, deadline, asked: 0 };
-        if let Some(login) = &self.login {
-            broker.log_in(login).await?;
+        let mut broker = Broker { stream, id: self.id, name, deadline, correlation_id: 0 };
+        if let Some(credentials) = &self.credentials {
+            broker.sasl_login(credentials).await?;
         }
         Ok(broker)
     }
@@ -76,11 +77,11 @@ impl Client {
 
 /// A connection to a broker.
 pub struct Broker {
-    wire: Wire,
+    stream: Wire,
     id: &'static str,
     name: String,
     deadline: Instant,
-    asked: i32,
+    correlation_id: i32,
 }
 
 impl Broker {
@@ -88,83 +89,85 @@ impl Broker {
     ///
     /// # Errors
     /// Returns an error that names the broker. The connection is unusable afterwards.
-    pub async fn ask<R: Request>(&mut self, version: i16, question: &R) -> Result<R::Response, String> {
-        self.asked += 1;
-        let asked = self.encoded(version, question).map_err(|error| self.failed(error))?;
-        let exchanged = async {
-            self.wire.write_all(&asked).await?;
-            self.wire.flush().await?;
-            let length = self.wire.read_i32().await?;
-            let length = usize::try_from(length).ok().filter(|length| *length <= MAX_ANSWER);
+    pub async fn send<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response, String> {
+        self.correlation_id += 1;
+        let encoded_request =
+            self.encode_request(version, request).map_err(|error| self.broker_error(error))?;
+        let exchange = async {
+            self.stream.write_all(&encoded_request).await?;
+            self.stream.flush().await?;
+            let length = self.stream.read_i32().await?;
+            let length = usize::try_from(length).ok().filter(|length| *length <= MAX_RESPONSE_BYTES);
             let length = length.ok_or_else(|| std::io::Error::other("invalid Kafka response length"))?;
-            let mut answer = vec![0; length];
-            self.wire.read_exact(&mut answer).await?;
-            Ok::<_, std::io::Error>(Bytes::from(answer))
+            let mut response = vec![0; length];
+            self.stream.read_exact(&mut response).await?;
+            Ok::<_, std::io::Error>(Bytes::from(response))
         };
-        let answer = timeout_at(self.deadline, exchanged).await;
-        let mut answer =
-            answer.map_err(|_| self.failed("request timed out"))?.map_err(|error| self.failed(error))?;
-        let read = ResponseHeader::decode(&mut answer, R::Response::header_version(version))
-            .and_then(|_| R::Response::decode(&mut answer, version));
-        read.map_err(|error| self.failed(format_args!("failed to decode the response: {error}")))
+        let response = timeout_at(self.deadline, exchange).await;
+        let mut response = response
+            .map_err(|_| self.broker_error("request timed out"))?
+            .map_err(|error| self.broker_error(error))?;
+        let read = ResponseHeader::decode(&mut response, R::Response::header_version(version))
+            .and_then(|_| R::Response::decode(&mut response, version));
+        read.map_err(|error| self.broker_error(format_args!("failed to decode the response: {error}")))
     }
 
-    fn encoded<R: Request>(&self, version: i16, question: &R) -> Result<Bytes, String> {
+    fn encode_request<R: Request>(&self, version: i16, request: &R) -> Result<Bytes, String> {
         let header = RequestHeader::default()
             .with_request_api_key(R::KEY)
             .with_request_api_version(version)
-            .with_correlation_id(self.asked)
+            .with_correlation_id(self.correlation_id)
             .with_client_id(Some(StrBytes::from_static_str(self.id)));
         let mut out = BytesMut::new();
         out.put_i32(0);
         encode_request_header_into_buffer(&mut out, &header).map_err(|error| error.to_string())?;
-        question.encode(&mut out, version).map_err(|error| error.to_string())?;
+        request.encode(&mut out, version).map_err(|error| error.to_string())?;
         let length = out.len() as i32 - 4;
         (&mut out[..4]).put_i32(length);
         Ok(out.freeze())
     }
 
-    async fn log_in(&mut self, login: &Login) -> Result<(), String> {
-        let name = match login.mechanism {
+    async fn sasl_login(&mut self, credentials: &Credentials) -> Result<(), String> {
+        let name = match credentials.mechanism {
             Mechanism::Plain => "PLAIN",
             Mechanism::Scram(hash) => hash.mechanism(),
         };
-        let question = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(name));
-        let answer = self.ask(1, &question).await?;
-        if answer.error_code != 0 {
-            let known: Vec<&str> = answer.mechanisms.iter().map(StrBytes::as_str).collect();
-            return Err(self.failed(format_args!(
+        let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(name));
+        let response = self.send(1, &request).await?;
+        if response.error_code != 0 {
+            let supported: Vec<&str> = response.mechanisms.iter().map(StrBytes::as_str).collect();
+            return Err(self.broker_error(format_args!(
                 "the broker does not support SASL mechanism {name}; it supports {}",
-                known.join(", ")
+                supported.join(", ")
             )));
         }
-        let Login { user, password, .. } = login;
-        if login.mechanism == Mechanism::Plain {
+        let Credentials { user, password, .. } = credentials;
+        if credentials.mechanism == Mechanism::Plain {
             return self.authenticate(format!("\0{user}\0{}", password.expose())).await.map(drop);
         }
-        let Mechanism::Scram(hash) = login.mechanism else { return Ok(()) };
-        let begun = net::scram::Begun::new(hash, user);
-        let first = self.authenticate(begun.message()).await?;
-        let proven = begun.prove(password.expose(), &first).map_err(|error| self.failed(error))?;
-        let last = self.authenticate(proven.message).await?;
-        if last.contains(&proven.expected) {
+        let Mechanism::Scram(hash) = credentials.mechanism else { return Ok(()) };
+        let scram = net::scram::ClientFirst::new(hash, user);
+        let first = self.authenticate(scram.message()).await?;
+        let proof = scram.prove(password.expose(), &first).map_err(|error| self.broker_error(error))?;
+        let last = self.authenticate(proof.message).await?;
+        if last.contains(&proof.expected) {
             Ok(())
         } else {
-            Err(self.failed("the broker's SCRAM signature is invalid"))
+            Err(self.broker_error("the broker's SCRAM signature is invalid"))
         }
     }
 
-    async fn authenticate(&mut self, said: String) -> Result<String, String> {
-        let question = SaslAuthenticateRequest::default().with_auth_bytes(said.into());
-        let answer = self.ask(0, &question).await?;
-        if answer.error_code != 0 {
-            let why = answer.error_message.as_ref().map_or("authentication failed", StrBytes::as_str);
-            return Err(self.failed(why));
+    async fn authenticate(&mut self, auth_bytes: String) -> Result<String, String> {
+        let request = SaslAuthenticateRequest::default().with_auth_bytes(auth_bytes.into());
+        let response = self.send(0, &request).await?;
+        if response.error_code != 0 {
+            let reason = response.error_message.as_ref().map_or("authentication failed", StrBytes::as_str);
+            return Err(self.broker_error(reason));
         }
-        Ok(String::from_utf8_lossy(answer.auth_bytes.chunk()).into_owned())
+        Ok(String::from_utf8_lossy(response.auth_bytes.chunk()).into_owned())
     }
 
-    fn failed(&self, error: impl Display) -> String {
+    fn broker_error(&self, error: impl Display) -> String {
         format!("{}: {error}", self.name)
     }
 }

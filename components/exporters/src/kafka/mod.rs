@@ -5,13 +5,13 @@
 
 mod client;
 mod lag;
-mod questions;
-mod show;
+mod metrics;
+mod requests;
 
-use client::{Client, Hash, Login, Mechanism};
+use client::{Client, Credentials, Hash, Mechanism};
 use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
-use lag::Lags;
+use lag::LagEstimator;
 use model::re2;
 use net::{Dialer, TlsConfig};
 use parking_lot::Mutex;
@@ -119,7 +119,7 @@ impl Arguments {
         self.login().map(drop)
     }
 
-    fn login(&self) -> Result<Option<Login>, String> {
+    fn login(&self) -> Result<Option<Credentials>, String> {
         let mechanism = match &*self.sasl_mechanism.to_lowercase() {
             _ if !self.use_sasl => return Ok(None),
             "" | "plain" => Mechanism::Plain,
@@ -132,7 +132,11 @@ impl Arguments {
                 ));
             }
         };
-        Ok(Some(Login { mechanism, user: self.sasl_username.clone(), password: self.sasl_password.clone() }))
+        Ok(Some(Credentials {
+            mechanism,
+            user: self.sasl_username.clone(),
+            password: self.sasl_password.clone(),
+        }))
     }
 
     fn filters(&self) -> Result<Filters, String> {
@@ -142,9 +146,9 @@ impl Arguments {
         };
         Ok(Filters {
             topics: pattern("topics_filter_regex", &self.topics_filter_regex)?,
-            no_topics: pattern("topics_exclude_regex", &self.topics_exclude_regex)?,
+            excluded_topics: pattern("topics_exclude_regex", &self.topics_exclude_regex)?,
             groups: pattern("groups_filter_regex", &self.groups_filter_regex)?,
-            no_groups: pattern("groups_exclude_regex", &self.groups_exclude_regex)?,
+            excluded_groups: pattern("groups_exclude_regex", &self.groups_exclude_regex)?,
         })
     }
 }
@@ -152,18 +156,18 @@ impl Arguments {
 /// The compiled topic and group filters.
 struct Filters {
     topics: Regex,
-    no_topics: Regex,
+    excluded_topics: Regex,
     groups: Regex,
-    no_groups: Regex,
+    excluded_groups: Regex,
 }
 
 impl Filters {
     fn has_topic(&self, name: &str) -> bool {
-        self.topics.is_match(name) && !self.no_topics.is_match(name)
+        self.topics.is_match(name) && !self.excluded_topics.is_match(name)
     }
 
     fn has_group(&self, name: &str) -> bool {
-        self.groups.is_match(name) && !self.no_groups.is_match(name)
+        self.groups.is_match(name) && !self.excluded_groups.is_match(name)
     }
 }
 
@@ -172,7 +176,7 @@ pub struct Kafka {
     arguments: Arguments,
     filters: Filters,
     client: Client,
-    lags: Mutex<Lags>,
+    lags: Mutex<LagEstimator>,
 }
 
 impl Exporter for Kafka {
@@ -192,10 +196,10 @@ impl Exporter for Kafka {
             id: "kafka_exporter",
             dialer: Dialer::new(&tls).map_err(BuildError::new)?,
             has_tls: arguments.use_tls,
-            login: arguments.login().map_err(BuildError::new)?,
+            credentials: arguments.login().map_err(BuildError::new)?,
         };
         let filters = arguments.filters().map_err(BuildError::new)?;
-        let lags = Mutex::new(Lags::new(arguments.max_offsets));
+        let lags = Mutex::new(LagEstimator::new(arguments.max_offsets));
         Ok(Self { arguments: arguments.clone(), filters, client, lags })
     }
 
@@ -204,18 +208,18 @@ impl Exporter for Kafka {
         if let [uri] = &**kafka_uris { uri.clone() } else { instance.clone() }
     }
 
-    fn trouble(&self) -> Option<String> {
-        let what =
+    fn degradation(&self) -> Option<String> {
+        let message =
             "use_zookeeper_lag is not supported; only groups that commit offsets to Kafka are reported";
-        self.arguments.use_zookeeper_lag.then(|| what.to_owned())
+        self.arguments.use_zookeeper_lag.then(|| message.to_owned())
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
-        let cluster = self.ask(scrape.deadline.into()).await?;
-        for error in &cluster.troubles {
-            out.trouble(format!("failed to collect some Kafka metrics: {error}"));
+        let cluster = self.fetch_cluster(scrape.deadline.into()).await?;
+        for error in &cluster.errors {
+            out.report_error(format!("failed to collect some Kafka metrics: {error}"));
         }
-        show::show(&cluster, &mut self.lags.lock(), out);
+        metrics::write_metrics(&cluster, &mut self.lags.lock(), out);
         let labels = self.arguments.kafka_cluster_name.split(',').filter_map(|label| label.split_once('='));
         let labels: Vec<_> = labels.map(|(name, value)| (name.to_owned().into(), value.to_owned())).collect();
         for metric in out.0.iter_mut().flat_map(|family| &mut family.metrics) {

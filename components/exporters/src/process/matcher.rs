@@ -8,7 +8,7 @@ use model::re2;
 use regex::Regex;
 
 use super::MatcherArguments;
-use super::read::Origin;
+use super::procfs::ProcessInfo;
 
 /// A compiled `matcher` block.
 pub struct Matcher {
@@ -20,24 +20,24 @@ pub struct Matcher {
 }
 
 impl Matcher {
-    pub fn new(given: &MatcherArguments) -> Result<Self, String> {
-        if given.comm.is_empty() && given.exe.is_empty() && given.cmdline.is_empty() {
+    pub fn new(arguments: &MatcherArguments) -> Result<Self, String> {
+        if arguments.comm.is_empty() && arguments.exe.is_empty() && arguments.cmdline.is_empty() {
             return Err("matcher: at least one of comm, exe and cmdline is required".to_owned());
         }
         let compiled = |text: &String| {
-            let wrong = |error: re2::SyntaxError| format!("matcher: cmdline {text:?}: {error}");
-            let translated = re2::translate(text).map_err(wrong)?;
-            Ok::<_, String>((translated.compile().map_err(wrong)?, translated.group_names))
+            let invalid = |error: re2::SyntaxError| format!("matcher: cmdline {text:?}: {error}");
+            let translated = re2::translate(text).map_err(invalid)?;
+            Ok::<_, String>((translated.compile().map_err(invalid)?, translated.group_names))
         };
-        let name = if given.name.is_empty() { "{{.ExeBase}}" } else { &given.name };
+        let name = if arguments.name.is_empty() { "{{.ExeBase}}" } else { &arguments.name };
         let name =
             Template::new("name").parse(name).map_err(|error| format!("matcher: name {name:?}: {error}"))?;
-        let cmdline = given.cmdline.iter().map(compiled).collect::<Result<_, _>>()?;
-        Ok(Self { comm: given.comm.clone(), exe: given.exe.clone(), cmdline, name })
+        let cmdline = arguments.cmdline.iter().map(compiled).collect::<Result<_, _>>()?;
+        Ok(Self { comm: arguments.comm.clone(), exe: arguments.exe.clone(), cmdline, name })
     }
 
     /// Returns the group name if the process matches.
-    pub fn group(&self, process: &Origin) -> Option<String> {
+    pub fn group(&self, process: &ProcessInfo) -> Option<String> {
         let program = process.cmdline.first().map(String::as_str);
         if !self.comm.is_empty() && !self.comm.contains(&process.comm) {
             return None;
@@ -49,9 +49,9 @@ impl Matcher {
         let line = process.cmdline.join(" ");
         let mut matches = BTreeMap::new();
         for (pattern, names) in &self.cmdline {
-            let found = pattern.captures(&line)?;
+            let captures = pattern.captures(&line)?;
             for (group, name) in names.iter().enumerate() {
-                let text = found.get(group).map_or("", |text| text.as_str());
+                let text = captures.get(group).map_or("", |text| text.as_str());
                 if let Some(name) = name {
                     matches.insert(Arc::from(&**name), Value::String(text.into()));
                 }

@@ -4,7 +4,7 @@
 
 mod groups;
 mod matcher;
-mod read;
+mod procfs;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -82,7 +82,7 @@ impl Exporter for Processes {
         let matchers = arguments.matchers().map_err(BuildError::new)?;
         let mut tracker = Tracker::new(arguments.clone(), matchers, PathBuf::from(&arguments.procfs_path));
         // This first scan sets the baseline of the counters.
-        tracker.look().map_err(|error| BuildError::new(format!("{}: {error}", arguments.procfs_path)))?;
+        tracker.scan().map_err(|error| BuildError::new(format!("{}: {error}", arguments.procfs_path)))?;
         Ok(Self(Arc::new(Mutex::new(tracker))))
     }
 
@@ -95,9 +95,9 @@ impl Exporter for Processes {
         let work = tokio::task::spawn_blocking(move || {
             let mut tracker =
                 tracker.try_lock_until(deadline).ok_or("timed out waiting for a concurrent scrape")?;
-            tracker.look().map_err(|error| error.to_string())?;
+            tracker.scan().map_err(|error| error.to_string())?;
             let mut out = Families::default();
-            tracker.show(&mut out);
+            tracker.write_metrics(&mut out);
             Ok::<_, String>(out)
         });
         *out = work.await.map_err(|error| error.to_string())??;

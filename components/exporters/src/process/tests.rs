@@ -17,7 +17,7 @@ fn exporter(arguments: &str) -> Result<Processes, String> {
 
 async fn page(exporter: &Processes) -> String {
     let mut out = Families::default();
-    exporter.collect(&Scrape::within(Duration::from_secs(60)), &mut out).await.unwrap();
+    exporter.collect(&Scrape::with_timeout(Duration::from_secs(60)), &mut out).await.unwrap();
     text(&out.0)
 }
 
@@ -54,12 +54,12 @@ async fn group_keeps_counters_after_its_processes_exit() {
 
 #[test]
 fn invalid_matchers_are_rejected() {
-    for (arguments, told) in [
+    for (arguments, expected) in [
         ("matcher {\n}", "at least one of comm, exe and cmdline is required"),
         ("matcher {\ncmdline = [\"(\"]\n}", "cmdline \"(\""),
         ("matcher {\ncomm = [\"a\"]\nname = \"{{\"\n}", "name \"{{\""),
     ] {
         let error = exporter(arguments).map(drop).unwrap_err();
-        assert!(error.contains(told), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }

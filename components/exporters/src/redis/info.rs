@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use component::exporter::{Kind, Metric, Points};
 
-use super::page::Page;
+use super::writer::MetricWriter;
 
 /// The metric type and name for each field.
 static NAMES: LazyLock<HashMap<&str, (Kind, &str)>> = LazyLock::new(|| {
@@ -25,7 +25,7 @@ static NAMES: LazyLock<HashMap<&str, (Kind, &str)>> = LazyLock::new(|| {
 type Percentiles = BTreeMap<String, Vec<(f64, f64)>>;
 
 /// Converts all sections.
-pub fn all(text: &str, shows_system: bool, page: &mut Page<'_>) {
+pub fn write_info(text: &str, include_system_metrics: bool, writer: &mut MetricWriter<'_>) {
     let mut section = "";
     let mut fields: HashMap<&str, &str> = HashMap::new();
     let mut master = [String::new(), String::new()];
@@ -43,11 +43,11 @@ pub fn all(text: &str, shows_system: bool, page: &mut Page<'_>) {
                 value.clone_into(&mut master[part]);
             }
         }
-        let is_done = match section {
-            "Replication" => replication(field, value, &master, page),
-            "Server" => server(field, value, page),
+        let is_handled = match section {
+            "Replication" => replication(field, value, &master, writer),
+            "Server" => server(field, value, writer),
             "Commandstats" => {
-                calls.extend(command(field, value, page));
+                calls.extend(command(field, value, writer));
                 true
             }
             "Latencystats" => {
@@ -62,29 +62,30 @@ pub fn all(text: &str, shows_system: bool, page: &mut Page<'_>) {
             "Errorstats" => {
                 if let (Some(kind), Some(count)) = (field.strip_prefix("errorstat_"), number(value, "count"))
                 {
-                    page.count("errors_total", &[("err", kind)], count);
+                    writer.count("errors_total", &[("err", kind)], count);
                 }
                 true
             }
-            "Keyspace" => database(field, value, page),
-            "Sentinel" => sentinel(field, value, page),
+            "Keyspace" => database(field, value, writer),
+            "Sentinel" => sentinel(field, value, writer),
             _ => false,
         };
-        if !is_done {
-            one(field, value, shows_system, page);
+        if !is_handled {
+            write_field(field, value, include_system_metrics, writer);
         }
     }
     for (command, parts) in percentiles {
         if let Some((count, sum)) = calls.get(&*command).copied() {
             let labels = vec![("cmd".into(), command)];
-            let metric = Metric { labels, timestamp: None, points: Points::Many { parts, sum, count } };
-            page.family("latency_percentiles_usec", Kind::Summary).metrics.push(metric);
+            let metric =
+                Metric { labels, timestamp: None, points: Points::Distribution { parts, sum, count } };
+            writer.family("latency_percentiles_usec", Kind::Summary).metrics.push(metric);
         }
     }
-    instance(&fields, page);
+    instance(&fields, writer);
 }
 
-fn instance(fields: &HashMap<&str, &str>, page: &mut Page<'_>) {
+fn instance(fields: &HashMap<&str, &str>, writer: &mut MetricWriter<'_>) {
     let field = |name| fields.get(name).copied().unwrap_or_default();
     let mut labels = vec![
         ("role", field("role")),
@@ -103,29 +104,31 @@ fn instance(fields: &HashMap<&str, &str>, page: &mut Page<'_>) {
             .iter()
             .filter_map(|name| Some((*name, *fields.get(name)?))),
     );
-    page.add("instance_info", &labels, true);
+    writer.add("instance_info", &labels, true);
     if field("role") == "slave" {
         let labels = [
             ("master_host", field("master_host")),
             ("master_port", field("master_port")),
             ("read_only", field("slave_read_only")),
         ];
-        page.add("slave_info", &labels, true);
+        writer.add("slave_info", &labels, true);
     }
 }
 
 /// Converts the output of `CLUSTER INFO`.
-pub fn cluster(text: &str, page: &mut Page<'_>) {
+pub fn cluster(text: &str, writer: &mut MetricWriter<'_>) {
     for (field, value) in text.lines().filter_map(|line| line.trim().split_once(':')) {
-        one(field, value, false, page);
+        write_field(field, value, false, writer);
     }
 }
 
 /// Converts a field that maps directly to one metric.
-pub fn one(field: &str, value: &str, shows_system: bool, page: &mut Page<'_>) {
+pub fn write_field(field: &str, value: &str, include_system_metrics: bool, writer: &mut MetricWriter<'_>) {
     let (kind, name) = match NAMES.get(field) {
-        Some(found) => *found,
-        None if shows_system && field == "total_system_memory" => (Kind::Gauge, "total_system_memory_bytes"),
+        Some(entry) => *entry,
+        None if include_system_metrics && field == "total_system_memory" => {
+            (Kind::Gauge, "total_system_memory_bytes")
+        }
         None if field.starts_with("db") || field.starts_with("cluster_") => (Kind::Gauge, field),
         None => return,
     };
@@ -138,19 +141,19 @@ pub fn one(field: &str, value: &str, shows_system: bool, page: &mut Page<'_>) {
         },
     };
     match name {
-        "latest_fork_usec" => page.add("latest_fork_seconds", &[], value / 1e6),
-        _ => page.family(name, kind).one(value),
+        "latest_fork_usec" => writer.add("latest_fork_seconds", &[], value / 1e6),
+        _ => writer.family(name, kind).add_unlabeled(value),
     }
 }
 
-fn server(field: &str, value: &str, page: &mut Page<'_>) -> bool {
+fn server(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
     let Ok(value) = value.parse::<f64>() else { return false };
     match field {
         "uptime_in_seconds" => {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-            page.add("start_time_seconds", &[], now as f64 - value);
+            writer.add("start_time_seconds", &[], now as f64 - value);
         }
-        "configured_hz" | "hz" => page.add(field, &[], value),
+        "configured_hz" | "hz" => writer.add(field, &[], value),
         _ => {}
     }
     false
@@ -158,11 +161,11 @@ fn server(field: &str, value: &str, page: &mut Page<'_>) -> bool {
 
 /// Converts a field about the server's master or replicas, and returns whether it was handled. `KeyDB`
 /// supports several masters and numbers their fields.
-fn replication(field: &str, value: &str, master: &[String; 2], page: &mut Page<'_>) -> bool {
-    let of_master = [("master_host", &*master[0]), ("master_port", &*master[1])];
+fn replication(field: &str, value: &str, master: &[String; 2], writer: &mut MetricWriter<'_>) -> bool {
+    let master_labels = [("master_host", &*master[0]), ("master_port", &*master[1])];
     let name = match field {
         _ if field.starts_with("master") && field.ends_with("_link_status") => {
-            page.add("master_link_up", &of_master, value == "up");
+            writer.add("master_link_up", &master_labels, value == "up");
             return true;
         }
         _ if field.starts_with("master") && field.ends_with("_last_io_seconds_ago") => {
@@ -170,22 +173,22 @@ fn replication(field: &str, value: &str, master: &[String; 2], page: &mut Page<'
         }
         _ if field.starts_with("master") && field.ends_with("_sync_in_progress") => "master_sync_in_progress",
         "slave_repl_offset" => "slave_repl_offset",
-        _ => return follower(field, value, page),
+        _ => return replica(field, value, writer),
     };
-    page.add(name, &of_master, value.parse().unwrap_or(0.0));
+    writer.add(name, &master_labels, value.parse().unwrap_or(0.0));
     true
 }
 
 /// Converts a replica line such as `slave0:ip=10.254.11.1,port=6379,state=online,offset=1751844676,lag=0`.
-fn follower(field: &str, value: &str, page: &mut Page<'_>) -> bool {
+fn replica(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
     let is_numbered =
         field.strip_prefix("slave").is_some_and(|number| number.starts_with(|c: char| c.is_ascii_digit()));
     let Some(offset) = number(value, "offset").filter(|_| is_numbered) else { return false };
     let part = |name| text(value, name).unwrap_or_default();
     let labels = [("slave_ip", part("ip")), ("slave_port", part("port")), ("slave_state", part("state"))];
-    page.add("connected_slave_offset_bytes", &labels, offset);
+    writer.add("connected_slave_offset_bytes", &labels, offset);
     if let Some(lag) = number(value, "lag") {
-        page.add("connected_slave_lag_seconds", &labels, lag);
+        writer.add("connected_slave_lag_seconds", &labels, lag);
     }
     true
 }
@@ -193,42 +196,42 @@ fn follower(field: &str, value: &str, page: &mut Page<'_>) -> bool {
 /// Converts a line such as
 /// `cmdstat_get:calls=21,usec=175,usec_per_call=8.33,rejected_calls=0,failed_calls=0`. Returns the command,
 /// its number of calls and their total microseconds.
-fn command<'a>(field: &'a str, value: &str, page: &mut Page<'_>) -> Option<(&'a str, (f64, f64))> {
+fn command<'a>(field: &'a str, value: &str, writer: &mut MetricWriter<'_>) -> Option<(&'a str, (f64, f64))> {
     let command = field.strip_prefix("cmdstat_")?;
     let (calls, microseconds) = (number(value, "calls")?, number(value, "usec")?);
     let labels = [("cmd", command)];
-    page.count("commands_total", &labels, calls);
-    page.count("commands_duration_seconds_total", &labels, microseconds / 1e6);
+    writer.count("commands_total", &labels, calls);
+    writer.count("commands_duration_seconds_total", &labels, microseconds / 1e6);
     for (part, name) in
         [("rejected_calls", "commands_rejected_calls_total"), ("failed_calls", "commands_failed_calls_total")]
     {
         if let Some(count) = number(value, part) {
-            page.count(name, &labels, count);
+            writer.count(name, &labels, count);
         }
     }
     Some((command, (calls, microseconds)))
 }
 
 /// Converts a keyspace line such as `db0:keys=1,expires=0,avg_ttl=0,cached_keys=0`.
-fn database(field: &str, value: &str, page: &mut Page<'_>) -> bool {
+fn database(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
     let (Some(keys), Some(expiring)) = (number(value, "keys"), number(value, "expires")) else {
         return false;
     };
     let labels = [("db", field)];
-    page.add("db_keys", &labels, keys);
-    page.add("db_keys_expiring", &labels, expiring);
+    writer.add("db_keys", &labels, keys);
+    writer.add("db_keys_expiring", &labels, expiring);
     if let Some(cached) = number(value, "cached_keys") {
-        page.add("db_keys_cached", &labels, cached);
+        writer.add("db_keys_cached", &labels, cached);
     }
     if let Some(milliseconds) = number(value, "avg_ttl") {
-        page.add("db_avg_ttl_seconds", &labels, milliseconds / 1000.0);
+        writer.add("db_avg_ttl_seconds", &labels, milliseconds / 1000.0);
     }
     true
 }
 
 /// Converts a Sentinel line such as
 /// `master0:name=user03,status=sdown,address=192.169.2.52:6381,slaves=1,sentinels=5`.
-fn sentinel(field: &str, value: &str, page: &mut Page<'_>) -> bool {
+fn sentinel(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
     const PLAIN: [&str; 5] = [
         "sentinel_masters",
         "sentinel_tilt",
@@ -237,7 +240,7 @@ fn sentinel(field: &str, value: &str, page: &mut Page<'_>) -> bool {
         "sentinel_simulate_failure_flags",
     ];
     if PLAIN.contains(&field) {
-        page.add(field, &[], value.parse().unwrap_or(0.0));
+        writer.add(field, &[], value.parse().unwrap_or(0.0));
         return true;
     }
     let (Some(replicas), Some(sentinels)) = (number(value, "slaves"), number(value, "sentinels")) else {
@@ -246,9 +249,9 @@ fn sentinel(field: &str, value: &str, page: &mut Page<'_>) -> bool {
     let part = |name| text(value, name).unwrap_or_default();
     let labels = [("master_name", part("name")), ("master_address", part("address"))];
     let status = part("status");
-    page.add("sentinel_master_status", &[labels[0], labels[1], ("master_status", status)], status == "ok");
-    page.add("sentinel_master_slaves", &labels, replicas);
-    page.add("sentinel_master_sentinels", &labels, sentinels);
+    writer.add("sentinel_master_status", &[labels[0], labels[1], ("master_status", status)], status == "ok");
+    writer.add("sentinel_master_slaves", &labels, replicas);
+    writer.add("sentinel_master_sentinels", &labels, sentinels);
     true
 }
 
@@ -257,7 +260,7 @@ fn pairs(value: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 fn text<'a>(value: &'a str, name: &str) -> Option<&'a str> {
-    pairs(value).find(|(found, _)| *found == name).map(|(_, value)| value)
+    pairs(value).find(|(entry, _)| *entry == name).map(|(_, value)| value)
 }
 
 fn number(value: &str, name: &str) -> Option<f64> {

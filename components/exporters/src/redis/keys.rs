@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
 
-use super::page::Page;
 use super::protocol::{Connection, Failure, Reply};
-use super::{Place, Redis};
+use super::writer::MetricWriter;
+use super::{Endpoint, Redis};
 
 /// A key or a pattern, and its database.
 #[derive(Clone, Debug, PartialEq)]
@@ -16,8 +16,8 @@ pub struct Key {
 
 /// Parses entries of the form `key` or `db3=key`. Special characters are percent-encoded.
 pub fn parse(list: &[String]) -> Result<Vec<Key>, String> {
-    let given = list.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|text| !text.is_empty());
-    given
+    let entries = list.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|text| !text.is_empty());
+    entries
         .map(|text| {
             let (database, name) = text.split_once('=').unwrap_or(("0", text));
             let database = database.trim().trim_start_matches("db");
@@ -38,7 +38,7 @@ fn is_pattern(name: &str) -> bool {
 }
 
 /// Queries keys. In a cluster, it follows redirects to the node that owns each key.
-pub struct Finder<'a> {
+pub struct KeyInspector<'a> {
     redis: &'a Redis,
     connection: &'a mut Connection,
     /// Connections to other cluster nodes, by address.
@@ -47,45 +47,45 @@ pub struct Finder<'a> {
     database: String,
 }
 
-impl<'a> Finder<'a> {
+impl<'a> KeyInspector<'a> {
     pub fn new(redis: &'a Redis, connection: &'a mut Connection) -> Self {
         let database = Some(&redis.address.database).filter(|name| !name.is_empty());
         let database = database.cloned().unwrap_or_else(|| "0".to_owned());
         Self { redis, connection, nodes: HashMap::new(), database }
     }
 
-    pub async fn all(&mut self, databases: usize, page: &mut Page<'_>) -> Result<(), String> {
+    pub async fn write_all(&mut self, databases: usize, writer: &mut MetricWriter<'_>) -> Result<(), String> {
         let arguments = &self.redis.arguments;
-        let keys = self.expanded(&arguments.check_single_keys, &arguments.check_keys).await?;
-        self.show_keys(&keys, page).await?;
+        let keys = self.expand_patterns(&arguments.check_single_keys, &arguments.check_keys).await?;
+        self.write_keys(&keys, writer).await?;
         for Key { database, name } in parse(&arguments.count_keys)? {
             let mut count = 0;
             self.scan(&database, &name, |names| count += names.len()).await?;
             let labels = [("db", &*format!("db{database}")), ("key", &*name)];
-            page.add("keys_count", &labels, count as f64);
+            writer.add("keys_count", &labels, count as f64);
         }
-        let streams = self.expanded(&arguments.check_single_streams, &arguments.check_streams).await?;
+        let streams = self.expand_patterns(&arguments.check_single_streams, &arguments.check_streams).await?;
         for stream in &streams {
-            self.show_stream(stream, page).await?;
+            self.write_stream(stream, writer).await?;
         }
         let start = Instant::now();
         if !arguments.check_key_groups.is_empty() {
             for database in 0..databases {
-                self.show_groups(database, page).await?;
+                self.write_groups(database, writer).await?;
             }
         }
-        let took = start.elapsed().as_millis() as f64;
-        page.add("last_key_groups_scrape_duration_milliseconds", &[], took);
+        let elapsed_ms = start.elapsed().as_millis() as f64;
+        writer.add("last_key_groups_scrape_duration_milliseconds", &[], elapsed_ms);
         self.select("0").await
     }
 
     /// Returns the `plain` keys and the keys that match `patterns`.
-    async fn expanded(&mut self, plain: &[String], patterns: &[String]) -> Result<Vec<Key>, String> {
+    async fn expand_patterns(&mut self, plain: &[String], patterns: &[String]) -> Result<Vec<Key>, String> {
         let mut keys = parse(plain)?;
         for key in parse(patterns)? {
             if is_pattern(&key.name) {
-                let own = |name: &Reply| Key { database: key.database.clone(), name: name.text() };
-                self.scan(&key.database, &key.name, |names| keys.extend(names.iter().map(own))).await?;
+                let to_key = |name: &Reply| Key { database: key.database.clone(), name: name.text() };
+                self.scan(&key.database, &key.name, |names| keys.extend(names.iter().map(to_key))).await?;
             } else {
                 keys.push(key);
             }
@@ -93,21 +93,21 @@ impl<'a> Finder<'a> {
         Ok(keys)
     }
 
-    /// Scans for the keys that match a pattern, and passes them to `take` in batches.
+    /// Scans for the keys that match a pattern, and passes them to `on_batch` in batches.
     async fn scan(
         &mut self,
         database: &str,
         pattern: &str,
-        mut take: impl FnMut(&[Reply]),
+        mut on_batch: impl FnMut(&[Reply]),
     ) -> Result<(), String> {
         self.select(database).await?;
         let batch = self.redis.arguments.check_key_groups_batch_size.to_string();
         let mut cursor = "0".to_owned();
         loop {
             let words = ["SCAN", &cursor, "MATCH", pattern, "COUNT", &batch];
-            let reply = self.connection.ask(&words).await.map_err(Failure::text)?;
-            let [next, found] = reply.list() else { return Err("SCAN: unexpected reply".to_owned()) };
-            take(found.list());
+            let reply = self.connection.command(&words).await.map_err(Failure::text)?;
+            let [next, matches] = reply.list() else { return Err("SCAN: unexpected reply".to_owned()) };
+            on_batch(matches.list());
             cursor = next.text();
             if cursor == "0" {
                 return Ok(());
@@ -121,43 +121,43 @@ impl<'a> Finder<'a> {
         if self.redis.arguments.is_cluster || self.database == database {
             return Ok(());
         }
-        self.connection.ask(&["SELECT", database]).await.map_err(Failure::text)?;
+        self.connection.command(&["SELECT", database]).await.map_err(Failure::text)?;
         database.clone_into(&mut self.database);
         Ok(())
     }
 
-    async fn show_keys(&mut self, keys: &[Key], page: &mut Page<'_>) -> Result<(), String> {
+    async fn write_keys(&mut self, keys: &[Key], writer: &mut MetricWriter<'_>) -> Result<(), String> {
         let mut by_database: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for key in keys {
             by_database.entry(&key.database).or_default().push(&key.name);
         }
         for (database, names) in by_database {
             self.select(database).await?;
-            let questions = names.iter().flat_map(|name| [vec!["TYPE", name], vec!["MEMORY", "USAGE", name]]);
-            let answers = self.ask_all(questions.collect()).await?;
-            let of_type =
-                |answer: &Result<Reply, String>| answer.as_ref().map(Reply::text).unwrap_or_default();
-            let types: Vec<String> = answers.iter().step_by(2).map(of_type).collect();
+            let commands = names.iter().flat_map(|name| [vec!["TYPE", name], vec!["MEMORY", "USAGE", name]]);
+            let replies = self.run_pipeline(commands.collect()).await?;
+            let type_name =
+                |reply: &Result<Reply, String>| reply.as_ref().map(Reply::text).unwrap_or_default();
+            let types: Vec<String> = replies.iter().step_by(2).map(type_name).collect();
             let database = format!("db{database}");
-            for (name, memory) in names.iter().zip(answers.iter().skip(1).step_by(2)) {
+            for (name, memory) in names.iter().zip(replies.iter().skip(1).step_by(2)) {
                 if let Some(bytes) = memory.as_ref().ok().and_then(Reply::number) {
-                    page.add("key_memory_usage_bytes", &[("db", &database), ("key", name)], bytes);
+                    writer.add("key_memory_usage_bytes", &[("db", &database), ("key", name)], bytes);
                 }
             }
-            self.show_sizes(&database, &names, &types, page).await?;
+            self.write_sizes(&database, &names, &types, writer).await?;
         }
         Ok(())
     }
 
-    async fn show_sizes(
+    async fn write_sizes(
         &mut self,
         database: &str,
         names: &[&str],
         types: &[String],
-        page: &mut Page<'_>,
+        writer: &mut MetricWriter<'_>,
     ) -> Result<(), String> {
         // HyperLogLogs have the type `string`. PFCOUNT succeeds only for them.
-        let questions = names.iter().zip(types).filter_map(|(name, kind)| {
+        let commands = names.iter().zip(types).filter_map(|(name, kind)| {
             let command = match &**kind {
                 "string" => {
                     return Some(vec![vec!["PFCOUNT", name], vec!["STRLEN", name], vec!["GET", name]]);
@@ -172,25 +172,26 @@ impl<'a> Finder<'a> {
             };
             Some(vec![vec![command, name]])
         });
-        let questions: Vec<Vec<Vec<&str>>> = questions.collect();
-        let mut answers = self.ask_all(questions.iter().flatten().cloned().collect()).await?.into_iter();
-        for asked in &questions {
-            let labels = [("db", database), ("key", asked[0][1])];
-            let answers: Vec<Option<Reply>> = answers.by_ref().take(asked.len()).map(Result::ok).collect();
-            let size = answers.iter().flatten().find_map(Reply::number);
+        let commands: Vec<Vec<Vec<&str>>> = commands.collect();
+        let mut replies = self.run_pipeline(commands.iter().flatten().cloned().collect()).await?.into_iter();
+        for key_commands in &commands {
+            let labels = [("db", database), ("key", key_commands[0][1])];
+            let replies: Vec<Option<Reply>> =
+                replies.by_ref().take(key_commands.len()).map(Result::ok).collect();
+            let size = replies.iter().flatten().find_map(Reply::number);
             let Some(size) = size else { continue };
-            page.add("key_size", &labels, size);
-            let is_text = asked.len() == 3 && answers[0].is_none();
+            writer.add("key_size", &labels, size);
+            let is_text = key_commands.len() == 3 && replies[0].is_none();
             let Some(Some(value)) =
-                answers.get(2).filter(|_| is_text && self.redis.arguments.export_key_values)
+                replies.get(2).filter(|_| is_text && self.redis.arguments.export_key_values)
             else {
                 continue;
             };
             match (value.number(), value.text()) {
-                (Some(value), _) => page.add("key_value", &labels, value),
+                (Some(value), _) => writer.add("key_value", &labels, value),
                 (None, text) if text.is_empty() => {}
                 (None, text) => {
-                    page.add("key_value_as_string", &[labels[0], labels[1], ("val", &text)], true)
+                    writer.add("key_value_as_string", &[labels[0], labels[1], ("val", &text)], true)
                 }
             }
         }
@@ -198,42 +199,42 @@ impl<'a> Finder<'a> {
     }
 
     /// Runs pipelined key commands, following `MOVED` redirects in a cluster.
-    async fn ask_all(&mut self, questions: Vec<Vec<&str>>) -> Result<Vec<Result<Reply, String>>, String> {
-        let mut answers = self.connection.ask_all(&questions).await.map_err(Failure::text)?;
-        for (question, answer) in questions.iter().zip(&mut answers) {
-            let Err(why) = answer else { continue };
+    async fn run_pipeline(&mut self, commands: Vec<Vec<&str>>) -> Result<Vec<Result<Reply, String>>, String> {
+        let mut replies = self.connection.run_pipeline(&commands).await.map_err(Failure::text)?;
+        for (command, reply) in commands.iter().zip(&mut replies) {
+            let Err(reason) = reply else { continue };
             // A redirect looks like `MOVED 3999 127.0.0.1:6381`
             // (https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/).
-            let node = why.strip_prefix("MOVED ").and_then(|moved| moved.split(' ').nth(1));
+            let node = reason.strip_prefix("MOVED ").and_then(|moved| moved.split(' ').nth(1));
             if let Some(node) = node.filter(|_| self.redis.arguments.is_cluster).map(str::to_owned) {
-                *answer = self.at(&node).await?.ask(question).await.map_err(Failure::text);
+                *reply = self.node_connection(&node).await?.command(command).await.map_err(Failure::text);
             }
         }
-        Ok(answers)
+        Ok(replies)
     }
 
-    async fn at(&mut self, node: &str) -> Result<&mut Connection, String> {
+    async fn node_connection(&mut self, node: &str) -> Result<&mut Connection, String> {
         if !self.nodes.contains_key(node) {
             let (host, port) =
                 node.rsplit_once(':').ok_or_else(|| format!("invalid node address {node:?}"))?;
             let port = port.parse().map_err(|_| format!("invalid node address {node:?}"))?;
             // The host is empty if the node does not know its own address.
-            let host = match &self.redis.address.place {
-                Place::Tcp(own, _) if host.is_empty() => own,
+            let host = match &self.redis.address.endpoint {
+                Endpoint::Tcp(own_host, _) if host.is_empty() => own_host,
                 _ => host,
             };
-            let connection = self.redis.connect(&Place::Tcp(host.to_owned(), port)).await?;
+            let connection = self.redis.connect(&Endpoint::Tcp(host.to_owned(), port)).await?;
             self.nodes.insert(node.to_owned(), connection);
         }
         self.nodes.get_mut(node).ok_or_else(|| "no connection".to_owned())
     }
 
-    async fn show_stream(&mut self, key: &Key, page: &mut Page<'_>) -> Result<(), String> {
+    async fn write_stream(&mut self, key: &Key, writer: &mut MetricWriter<'_>) -> Result<(), String> {
         self.select(&key.database).await?;
         let (database, name) = (format!("db{}", key.database), &*key.name);
-        let answers =
-            self.ask_all(vec![vec!["XINFO", "STREAM", name], vec!["XINFO", "GROUPS", name]]).await?;
-        let [Ok(stream), Ok(groups)] = &answers[..] else { return Ok(()) };
+        let replies =
+            self.run_pipeline(vec![vec!["XINFO", "STREAM", name], vec!["XINFO", "GROUPS", name]]).await?;
+        let [Ok(stream), Ok(groups)] = &replies[..] else { return Ok(()) };
         let labels = [("db", &*database), ("stream", name)];
         let number = |reply: &Reply, name| reply.get(name).and_then(Reply::number).unwrap_or_default();
         for (field, metric) in [
@@ -242,35 +243,52 @@ impl<'a> Finder<'a> {
             ("radix-tree-nodes", "stream_radix_tree_nodes"),
             ("groups", "stream_groups"),
         ] {
-            page.add(metric, &labels, number(stream, field));
+            writer.add(metric, &labels, number(stream, field));
         }
-        page.add("stream_last_generated_id", &labels, time(stream.get("last-generated-id")));
-        page.add("stream_max_deleted_entry_id", &labels, time(stream.get("max-deleted-entry-id")));
+        writer.add("stream_last_generated_id", &labels, entry_id_millis(stream.get("last-generated-id")));
+        writer.add(
+            "stream_max_deleted_entry_id",
+            &labels,
+            entry_id_millis(stream.get("max-deleted-entry-id")),
+        );
         for (field, metric) in
             [("first-entry", "stream_first_entry_id"), ("last-entry", "stream_last_entry_id")]
         {
-            page.add(metric, &labels, time(stream.get(field).and_then(|entry| entry.list().first())));
+            writer.add(
+                metric,
+                &labels,
+                entry_id_millis(stream.get(field).and_then(|entry| entry.list().first())),
+            );
         }
         for group in groups.list() {
             let group_name = group.get("name").map(Reply::text).unwrap_or_default();
-            let of_group = [labels[0], labels[1], ("group", &*group_name)];
+            let group_labels = [labels[0], labels[1], ("group", &*group_name)];
             for (field, metric) in [
                 ("consumers", "stream_group_consumers"),
                 ("pending", "stream_group_messages_pending"),
                 ("entries-read", "stream_group_entries_read"),
                 ("lag", "stream_group_lag"),
             ] {
-                page.add(metric, &of_group, number(group, field));
+                writer.add(metric, &group_labels, number(group, field));
             }
-            page.add("stream_group_last_delivered_id", &of_group, time(group.get("last-delivered-id")));
-            let consumers = self.connection.ask(&["XINFO", "CONSUMERS", name, &group_name]).await;
+            writer.add(
+                "stream_group_last_delivered_id",
+                &group_labels,
+                entry_id_millis(group.get("last-delivered-id")),
+            );
+            let consumers = self.connection.command(&["XINFO", "CONSUMERS", name, &group_name]).await;
             for consumer in consumers.iter().flat_map(|reply| reply.list()) {
                 let consumer_name = consumer.get("name").map(Reply::text).unwrap_or_default();
-                let of_consumer = [of_group[0], of_group[1], of_group[2], ("consumer", &*consumer_name)];
-                page.add("stream_group_consumer_messages_pending", &of_consumer, number(consumer, "pending"));
-                page.add(
+                let consumer_labels =
+                    [group_labels[0], group_labels[1], group_labels[2], ("consumer", &*consumer_name)];
+                writer.add(
+                    "stream_group_consumer_messages_pending",
+                    &consumer_labels,
+                    number(consumer, "pending"),
+                );
+                writer.add(
                     "stream_group_consumer_idle_seconds",
-                    &of_consumer,
+                    &consumer_labels,
                     number(consumer, "idle") / 1000.0,
                 );
             }
@@ -280,21 +298,21 @@ impl<'a> Finder<'a> {
 
     /// Groups all keys of a database by the captures of the patterns. These are Lua patterns, so a script on
     /// the server evaluates them, one batch at a time.
-    async fn show_groups(&mut self, database: usize, page: &mut Page<'_>) -> Result<(), String> {
+    async fn write_groups(&mut self, database: usize, writer: &mut MetricWriter<'_>) -> Result<(), String> {
         let arguments = &self.redis.arguments;
         self.select(&database.to_string()).await?;
         let batch = arguments.check_key_groups_batch_size.to_string();
         let mut groups: BTreeMap<String, [f64; 2]> = BTreeMap::new();
         let mut cursor = "0".to_owned();
         loop {
-            let mut words = vec!["EVAL", GROUPS, "0", &cursor, &batch];
+            let mut words = vec!["EVAL", GROUPING_SCRIPT, "0", &cursor, &batch];
             words.extend(arguments.check_key_groups.iter().map(|pattern| pattern.trim()));
-            let reply = self.connection.ask(&words).await;
+            let reply = self.connection.command(&words).await;
             let reply = reply.map_err(|error| format!("check_key_groups: {}", error.text()))?;
-            let [next, found] = reply.list() else {
+            let [next, matches] = reply.list() else {
                 return Err("check_key_groups: unexpected reply".to_owned());
             };
-            for group in found.list() {
+            for group in matches.list() {
                 if let [name, count, bytes] = group.list() {
                     let sums = groups.entry(name.text()).or_default();
                     sums[0] += count.number().unwrap_or_default();
@@ -311,29 +329,29 @@ impl<'a> Finder<'a> {
         if distinct > arguments.max_distinct_key_groups {
             groups.sort_by(|(_, one), (_, other)| other[1].total_cmp(&one[1]));
             let rest = groups.split_off(arguments.max_distinct_key_groups);
-            let sum = |at: usize| rest.iter().map(|(_, sums)| sums[at]).sum();
+            let sum = |index: usize| rest.iter().map(|(_, sums)| sums[index]).sum();
             groups.push(("overflow".to_owned(), [sum(0), sum(1)]));
         }
         let database = format!("db{database}");
         for (group, [count, bytes]) in &groups {
             let labels = [("db", &*database), ("key_group", &**group)];
-            page.add("key_group_count", &labels, *count);
-            page.add("key_group_memory_usage_bytes", &labels, *bytes);
+            writer.add("key_group_count", &labels, *count);
+            writer.add("key_group_memory_usage_bytes", &labels, *bytes);
         }
-        page.add("number_of_distinct_key_groups", &[("db", &database)], distinct as f64);
+        writer.add("number_of_distinct_key_groups", &[("db", &database)], distinct as f64);
         Ok(())
     }
 }
 
 /// Returns the milliseconds part of a stream entry ID such as `1526919030474-55`.
-fn time(id: Option<&Reply>) -> f64 {
+fn entry_id_millis(id: Option<&Reply>) -> f64 {
     let id = id.map(Reply::text).unwrap_or_default();
     id.split('-').next().and_then(|milliseconds| milliseconds.parse().ok()).unwrap_or(0.0)
 }
 
 /// The grouping script. Its arguments are a cursor, the batch size and the patterns. A key belongs to the
 /// group named by the captures of the first matching pattern.
-const GROUPS: &str = r#"
+const GROUPING_SCRIPT: &str = r#"
 local page = redis.call("SCAN", ARGV[1], "COUNT", ARGV[2])
 local counts, bytes = {}, {}
 for _, key in ipairs(page[2]) do

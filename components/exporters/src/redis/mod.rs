@@ -5,9 +5,9 @@
 
 mod info;
 mod keys;
-mod page;
 mod protocol;
 mod server;
+mod writer;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,11 +16,11 @@ use std::time::{Duration, Instant};
 use component::exporter::{Exporter, Families, Kind, Metric, Points, Scrape};
 use component::{BuildError, Setup};
 use net::{Dialer, TlsConfig, Wire};
-use page::Page;
 use parking_lot::Mutex;
 use protocol::{Connection, Failure};
 use syntax::{Block, Secret};
 use url::Url;
+use writer::MetricWriter;
 
 /// Exposes the metrics of a Redis, Valkey, `KeyDB` or Tile38 server as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -145,7 +145,7 @@ impl Arguments {
 /// A parsed `redis_addr`, including any credentials in it.
 #[derive(Clone, Debug, PartialEq)]
 struct Address {
-    place: Place,
+    endpoint: Endpoint,
     is_tls: bool,
     user: String,
     password: String,
@@ -153,7 +153,7 @@ struct Address {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Place {
+enum Endpoint {
     Tcp(String, u16),
     Socket(PathBuf),
 }
@@ -161,36 +161,37 @@ enum Place {
 impl Address {
     fn parse(text: &str) -> Result<Self, String> {
         const PORT: u16 = 6379;
-        let wrong = || "invalid redis_addr; expected host:6379, redis://host:6379 or unix:///path".to_owned();
+        let invalid =
+            || "invalid redis_addr; expected host:6379, redis://host:6379 or unix:///path".to_owned();
         let with_scheme = if text.contains("://") { text.to_owned() } else { format!("redis://{text}") };
-        let url = Url::parse(&with_scheme).map_err(|_| wrong())?;
-        let (place, is_tls) = match url.scheme() {
-            "unix" => (Place::Socket(url.path().into()), false),
+        let url = Url::parse(&with_scheme).map_err(|_| invalid())?;
+        let (endpoint, is_tls) = match url.scheme() {
+            "unix" => (Endpoint::Socket(url.path().into()), false),
             scheme @ ("redis" | "rediss" | "valkey" | "valkeys" | "tcp") => {
                 let host = url.host_str().unwrap_or("localhost").trim_matches(['[', ']']);
                 (
-                    Place::Tcp(host.to_owned(), url.port().unwrap_or(PORT)),
+                    Endpoint::Tcp(host.to_owned(), url.port().unwrap_or(PORT)),
                     matches!(scheme, "rediss" | "valkeys"),
                 )
             }
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         };
         let decoded = |text: &str| {
             percent_encoding::percent_decode_str(text)
                 .decode_utf8()
                 .map(|text| text.into_owned())
-                .map_err(|_| wrong())
+                .map_err(|_| invalid())
         };
         // User info without a colon is a password, as before Redis 6.
         let (user, password) = match url.password() {
             Some(password) => (decoded(url.username())?, decoded(password)?),
             None => (String::new(), decoded(url.username())?),
         };
-        let database = if matches!(place, Place::Tcp(..)) { url.path().trim_matches('/') } else { "" };
+        let database = if matches!(endpoint, Endpoint::Tcp(..)) { url.path().trim_matches('/') } else { "" };
         if !database.chars().all(|digit| digit.is_ascii_digit()) {
             return Err(format!("redis_addr: database {database:?} is not a number"));
         }
-        Ok(Self { place, is_tls, user, password, database: database.to_owned() })
+        Ok(Self { endpoint, is_tls, user, password, database: database.to_owned() })
     }
 }
 
@@ -199,12 +200,12 @@ pub struct Redis {
     arguments: Arguments,
     address: Address,
     dialer: Dialer,
-    runs: Mutex<Runs>,
+    stats: Mutex<ScrapeStats>,
 }
 
 /// The number and total duration of scrapes.
 #[derive(Default)]
-struct Runs {
+struct ScrapeStats {
     count: u64,
     seconds: f64,
 }
@@ -218,157 +219,160 @@ impl Exporter for Redis {
             address: Address::parse(&arguments.redis_addr).map_err(BuildError::new)?,
             dialer: Dialer::new(&arguments.tls()).map_err(BuildError::new)?,
             arguments: arguments.clone(),
-            runs: Mutex::default(),
+            stats: Mutex::default(),
         })
     }
 
     fn instance(&self, _: &Setup) -> String {
-        crate::without_login(&self.arguments.redis_addr)
+        crate::strip_userinfo(&self.arguments.redis_addr)
     }
 
     async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), String> {
         let start = Instant::now();
-        let mut page = Page { families, namespace: &self.arguments.namespace };
+        let mut writer = MetricWriter { families, namespace: &self.arguments.namespace };
         let mut is_up = false;
-        let asked = tokio::time::timeout_at(scrape.deadline.into(), self.look(&mut is_up, &mut page)).await;
-        let error = asked.unwrap_or_else(|_| Err("request timed out".to_owned())).err();
+        let result =
+            tokio::time::timeout_at(scrape.deadline.into(), self.scrape_server(&mut is_up, &mut writer))
+                .await;
+        let error = result.unwrap_or_else(|_| Err("request timed out".to_owned())).err();
         if let Some(error) = &error {
-            let server = crate::without_login(&self.arguments.redis_addr);
-            let what = if is_up { "collect some metrics from" } else { "query" };
-            page.families.trouble(format!("failed to {what} {server}: {error}"));
+            let server = crate::strip_userinfo(&self.arguments.redis_addr);
+            let summary = if is_up { "collect some metrics from" } else { "query" };
+            writer.families.report_error(format!("failed to {summary} {server}: {error}"));
         }
-        page.add(
+        writer.add(
             "exporter_last_scrape_error",
             &[("err", error.as_deref().unwrap_or_default())],
             error.is_some(),
         );
-        page.add("up", &[], is_up);
+        writer.add("up", &[], is_up);
         let seconds = start.elapsed().as_secs_f64();
-        page.add("exporter_last_scrape_duration_seconds", &[], seconds);
+        writer.add("exporter_last_scrape_duration_seconds", &[], seconds);
         let (count, sum) = {
-            let mut runs = self.runs.lock();
-            runs.count += 1;
-            runs.seconds += seconds;
-            (runs.count as f64, runs.seconds)
+            let mut stats = self.stats.lock();
+            stats.count += 1;
+            stats.seconds += seconds;
+            (stats.count as f64, stats.seconds)
         };
-        page.count("exporter_scrapes_total", &[], count);
-        let points = Points::Many { parts: Vec::new(), sum, count };
+        writer.count("exporter_scrapes_total", &[], count);
+        let points = Points::Distribution { parts: Vec::new(), sum, count };
         let metric = Metric { labels: Vec::new(), timestamp: None, points };
-        page.family("exporter_scrape_duration_seconds", Kind::Summary).metrics.push(metric);
-        page.count("target_scrape_request_errors_total", &[], 0.0);
-        component::exporter::build_info("redis_exporter", page.families);
+        writer.family("exporter_scrape_duration_seconds", Kind::Summary).metrics.push(metric);
+        writer.count("target_scrape_request_errors_total", &[], 0.0);
+        component::exporter::build_info("redis_exporter", writer.families);
         Ok(())
     }
 }
 
 impl Redis {
-    async fn look(&self, is_up: &mut bool, page: &mut Page<'_>) -> Result<(), String> {
+    async fn scrape_server(&self, is_up: &mut bool, writer: &mut MetricWriter<'_>) -> Result<(), String> {
         let arguments = &self.arguments;
         let start = Instant::now();
-        let connection = self.connect(&self.address.place).await;
-        page.add("exporter_last_scrape_connect_time_seconds", &[], start.elapsed().as_secs_f64());
+        let connection = self.connect(&self.address.endpoint).await;
+        writer.add("exporter_last_scrape_connect_time_seconds", &[], start.elapsed().as_secs_f64());
         let mut connection = connection?;
         if arguments.ping_on_connect {
             let start = Instant::now();
-            if let Err(Failure::Broken(why)) = connection.ask(&["PING"]).await {
-                return Err(why);
+            if let Err(Failure::Broken(reason)) = connection.command(&["PING"]).await {
+                return Err(reason);
             }
-            page.add("exporter_last_scrape_ping_time_seconds", &[], start.elapsed().as_secs_f64());
+            writer.add("exporter_last_scrape_ping_time_seconds", &[], start.elapsed().as_secs_f64());
         }
-        let all = match connection.ask(&["INFO", "ALL"]).await {
+        let info_text = match connection.command(&["INFO", "ALL"]).await {
             Ok(reply) if !reply.text().is_empty() => reply.text(),
-            Err(Failure::Broken(why)) => return Err(why),
-            _ => connection.ask(&["INFO"]).await.map_err(Failure::text)?.text(),
+            Err(Failure::Broken(reason)) => return Err(reason),
+            _ => connection.command(&["INFO"]).await.map_err(Failure::text)?.text(),
         };
         *is_up = true;
-        let databases = server::configuration(&arguments.config_command, &mut connection, page).await?;
-        let databases = if all.contains("cluster_enabled:1") {
-            if let Ok(reply) = connection.ask(&["CLUSTER", "INFO"]).await {
-                info::cluster(&reply.text(), page);
+        let databases = server::configuration(&arguments.config_command, &mut connection, writer).await?;
+        let databases = if info_text.contains("cluster_enabled:1") {
+            if let Ok(reply) = connection.command(&["CLUSTER", "INFO"]).await {
+                info::cluster(&reply.text(), writer);
             }
             1 // A cluster has only one database.
         } else {
             databases
         };
-        info::all(&all, arguments.incl_system_metrics, page);
-        server::latencies(&all, &mut connection, page).await?;
+        info::write_info(&info_text, arguments.incl_system_metrics, writer);
+        server::latencies(&info_text, &mut connection, writer).await?;
         // A failed key check, for example because of ACLs or a script error, does not affect other metrics.
-        let keys = keys::Finder::new(self, &mut connection).all(databases, page).await;
-        page.lacks("keys", keys);
-        server::slow_log(&mut connection, page).await?;
-        if all.contains("# Sentinel") {
-            server::sentinel(&mut connection, page).await?;
+        let keys = keys::KeyInspector::new(self, &mut connection).write_all(databases, writer).await;
+        writer.report_failure("keys", keys);
+        server::slow_log(&mut connection, writer).await?;
+        if info_text.contains("# Sentinel") {
+            server::sentinel(&mut connection, writer).await?;
         }
         if arguments.export_client_list {
-            server::clients(arguments.export_client_port, &mut connection, page).await?;
+            server::clients(arguments.export_client_port, &mut connection, writer).await?;
         }
         if arguments.is_tile38 {
-            server::tile38(&mut connection, page).await?;
+            server::tile38(&mut connection, writer).await?;
         }
         for path in
             arguments.script_paths.iter().chain(Some(&arguments.script_path)).filter(|path| !path.is_empty())
         {
-            let script = server::script(path, &mut connection, page).await;
-            page.lacks("script", script);
+            let script = server::script(path, &mut connection, writer).await;
+            writer.report_failure("script", script);
         }
         Ok(())
     }
 
     /// Opens and authenticates a connection.
-    async fn connect(&self, place: &Place) -> Result<Connection, String> {
-        let limit = self.arguments.connection_timeout;
-        let deadline = tokio::time::Instant::now() + limit;
-        let wire: Wire = match place {
-            Place::Socket(path) => Dialer::connect_unix(path).await.map_err(|error| error.to_string())?,
-            Place::Tcp(host, port) => {
-                let wire =
+    async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, String> {
+        let timeout = self.arguments.connection_timeout;
+        let deadline = tokio::time::Instant::now() + timeout;
+        let stream: Wire = match endpoint {
+            Endpoint::Socket(path) => Dialer::connect_unix(path).await.map_err(|error| error.to_string())?,
+            Endpoint::Tcp(host, port) => {
+                let stream =
                     self.dialer.connect(host, *port, deadline).await.map_err(|error| error.to_string())?;
                 if self.address.is_tls {
-                    let secured = self.dialer.secure(wire, host, &[], deadline).await;
+                    let secured = self.dialer.start_tls(stream, host, &[], deadline).await;
                     secured.map_err(|error| error.to_string())?.0
                 } else {
-                    wire
+                    stream
                 }
             }
         };
-        let mut connection = Connection::new(wire, limit);
-        let (user, password) = self.login()?;
+        let mut connection = Connection::new(stream, timeout);
+        let (user, password) = self.credentials()?;
         if !password.is_empty() {
             let words =
                 if user.is_empty() { vec!["AUTH", &password] } else { vec!["AUTH", &user, &password] };
             connection
-                .ask(&words)
+                .command(&words)
                 .await
                 .map_err(|error| format!("authentication failed: {}", error.text()))?;
         }
         if self.arguments.set_client_name {
             // Old servers reject this command, which is harmless.
-            if let Err(Failure::Broken(why)) = connection.ask(&["CLIENT", "SETNAME", "redis_exporter"]).await
+            if let Err(Failure::Broken(reason)) =
+                connection.command(&["CLIENT", "SETNAME", "redis_exporter"]).await
             {
-                return Err(why);
+                return Err(reason);
             }
         }
         if !matches!(&*self.address.database, "" | "0") {
-            connection.ask(&["SELECT", &self.address.database]).await.map_err(Failure::text)?;
+            connection.command(&["SELECT", &self.address.database]).await.map_err(Failure::text)?;
         }
         Ok(connection)
     }
 
     /// Returns the username and password. Credentials in the address take precedence over the arguments.
-    fn login(&self) -> Result<(String, String), String> {
+    fn credentials(&self) -> Result<(String, String), String> {
         let arguments = &self.arguments;
         if !self.address.password.is_empty() {
             return Ok((self.address.user.clone(), self.address.password.clone()));
         }
         let read = |path: &str| std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"));
         let password = if !arguments.redis_password_file.is_empty() {
-            net::secret_in(&arguments.redis_password_file)?.expose().to_owned()
+            net::secret_from_file(&arguments.redis_password_file)?.expose().to_owned()
         } else if !arguments.redis_password_map_file.is_empty() {
             let path = &arguments.redis_password_map_file;
             let map: BTreeMap<String, String> =
                 serde_json::from_str(read(path)?.trim_start_matches('\u{feff}'))
                     .map_err(|error| format!("{path}: {error}"))?;
-            self.names().find_map(|name| map.get(&name).cloned()).unwrap_or_default()
+            self.password_map_keys().find_map(|name| map.get(&name).cloned()).unwrap_or_default()
         } else {
             arguments.redis_password.expose().to_owned()
         };
@@ -376,7 +380,7 @@ impl Redis {
     }
 
     /// Returns the keys under which the password map file may list this server.
-    fn names(&self) -> impl Iterator<Item = String> {
+    fn password_map_keys(&self) -> impl Iterator<Item = String> {
         let address = &self.arguments.redis_addr;
         let (scheme, host) = address.split_once("://").unwrap_or(("redis", address));
         let user = &self.arguments.redis_user;

@@ -18,7 +18,7 @@ const MAX_DEPTH: usize = 16;
 /// A reply from the server.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
-    Nothing,
+    Nil,
     Number(i64),
     Text(String),
     List(Vec<Reply>),
@@ -28,7 +28,7 @@ pub enum Reply {
 #[derive(Clone, Debug)]
 pub enum Failure {
     /// The server returned an error. The connection remains usable.
-    Refused(String),
+    Rejected(String),
     /// The connection is no longer usable.
     Broken(String),
 }
@@ -36,7 +36,7 @@ pub enum Failure {
 impl Failure {
     pub fn text(self) -> String {
         match self {
-            Self::Refused(text) | Self::Broken(text) => text,
+            Self::Rejected(text) | Self::Broken(text) => text,
         }
     }
 }
@@ -46,7 +46,7 @@ impl Reply {
         match self {
             Self::Text(text) => text.clone(),
             Self::Number(number) => number.to_string(),
-            Self::Nothing | Self::List(_) => String::new(),
+            Self::Nil | Self::List(_) => String::new(),
         }
     }
 
@@ -55,7 +55,7 @@ impl Reply {
         match self {
             Self::Number(number) => Some(*number as f64),
             Self::Text(text) => text.parse().ok(),
-            Self::Nothing | Self::List(_) => None,
+            Self::Nil | Self::List(_) => None,
         }
     }
 
@@ -70,7 +70,7 @@ impl Reply {
 
     /// Looks up a value in a list of alternating names and values.
     pub fn get(&self, name: &str) -> Option<&Reply> {
-        self.pairs().find(|(found, _)| found == name).map(|(_, value)| value)
+        self.pairs().find(|(key, _)| key == name).map(|(_, value)| value)
     }
 }
 
@@ -78,12 +78,12 @@ impl Reply {
 pub struct Connection {
     io: BufReader<Wire>,
     /// The timeout of each write and each reply.
-    limit: Duration,
+    timeout: Duration,
 }
 
 impl Connection {
-    pub fn new(wire: Wire, limit: Duration) -> Self {
-        Self { io: BufReader::with_capacity(16 << 10, wire), limit }
+    pub fn new(stream: Wire, timeout: Duration) -> Self {
+        Self { io: BufReader::with_capacity(16 << 10, stream), timeout }
     }
 
     /// Runs one command.
@@ -91,9 +91,9 @@ impl Connection {
     /// # Errors
     ///
     /// See [`Failure`].
-    pub async fn ask(&mut self, words: &[&str]) -> Result<Reply, Failure> {
+    pub async fn command(&mut self, words: &[&str]) -> Result<Reply, Failure> {
         self.send(std::iter::once(words)).await?;
-        self.answer().await
+        self.read_reply().await
     }
 
     /// Runs commands in a pipeline.
@@ -101,42 +101,45 @@ impl Connection {
     /// # Errors
     ///
     /// Fails if the connection breaks. Errors from the server are returned per command.
-    pub async fn ask_all(&mut self, questions: &[Vec<&str>]) -> Result<Vec<Result<Reply, String>>, Failure> {
+    pub async fn run_pipeline(
+        &mut self,
+        commands: &[Vec<&str>],
+    ) -> Result<Vec<Result<Reply, String>>, Failure> {
         /// The pipeline depth, which limits the memory that the server needs for pending replies.
-        const AT_ONCE: usize = 500;
-        let mut answers = Vec::with_capacity(questions.len());
-        for part in questions.chunks(AT_ONCE) {
+        const PIPELINE_DEPTH: usize = 500;
+        let mut replies = Vec::with_capacity(commands.len());
+        for part in commands.chunks(PIPELINE_DEPTH) {
             self.send(part.iter().map(Vec::as_slice)).await?;
             for _ in part {
-                match self.answer().await {
-                    Ok(reply) => answers.push(Ok(reply)),
-                    Err(Failure::Refused(why)) => answers.push(Err(why)),
+                match self.read_reply().await {
+                    Ok(reply) => replies.push(Ok(reply)),
+                    Err(Failure::Rejected(reason)) => replies.push(Err(reason)),
                     Err(broken) => return Err(broken),
                 }
             }
         }
-        Ok(answers)
+        Ok(replies)
     }
 
-    async fn send<'a>(&mut self, questions: impl Iterator<Item = &'a [&'a str]>) -> Result<(), Failure> {
+    async fn send<'a>(&mut self, commands: impl Iterator<Item = &'a [&'a str]>) -> Result<(), Failure> {
         let mut text = String::new();
-        for words in questions {
+        for words in commands {
             let _ = write!(text, "*{}\r\n", words.len());
             for word in words {
                 let _ = write!(text, "${}\r\n{word}\r\n", word.len());
             }
         }
-        let sent = tokio::time::timeout(self.limit, self.io.get_mut().write_all(text.as_bytes())).await;
+        let sent = tokio::time::timeout(self.timeout, self.io.get_mut().write_all(text.as_bytes())).await;
         sent.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()))
             .map_err(|error| Failure::Broken(error.to_string()))
     }
 
-    async fn answer(&mut self) -> Result<Reply, Failure> {
-        let limit = self.limit;
-        let read = tokio::time::timeout(limit, read(&mut self.io, 0)).await;
-        match read.unwrap_or_else(|_| Err(format!("no reply within {limit:?}"))) {
+    async fn read_reply(&mut self) -> Result<Reply, Failure> {
+        let timeout = self.timeout;
+        let read = tokio::time::timeout(timeout, read(&mut self.io, 0)).await;
+        match read.unwrap_or_else(|_| Err(format!("no reply within {timeout:?}"))) {
             Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(refusal)) => Err(Failure::Refused(refusal)),
+            Ok(Err(rejection)) => Err(Failure::Rejected(rejection)),
             Err(error) => Err(Failure::Broken(error)),
         }
     }
@@ -156,18 +159,18 @@ fn read(io: &mut BufReader<Wire>, depth: usize) -> BoxFuture<'_, Result<Result<R
             }
             .into());
         };
-        let strange =
+        let protocol_error =
             || format!("invalid Redis protocol data: {:?}", line.chars().take(40).collect::<String>());
-        let kind = line.chars().next().ok_or_else(strange)?;
-        let rest = line.get(1..).ok_or_else(strange)?;
-        let number = || rest.parse::<i64>().map_err(|_| strange());
+        let kind = line.chars().next().ok_or_else(protocol_error)?;
+        let rest = line.get(1..).ok_or_else(protocol_error)?;
+        let number = || rest.parse::<i64>().map_err(|_| protocol_error());
         Ok(Ok(match kind {
             '+' => Reply::Text(rest.to_owned()),
             '-' => return Ok(Err(rest.to_owned())),
             ':' => Reply::Number(number()?),
-            '$' | '*' if number()? < 0 => Reply::Nothing,
+            '$' | '*' if number()? < 0 => Reply::Nil,
             '$' => {
-                let length = bounded(number()?, MAX_TEXT)?;
+                let length = check_length(number()?, MAX_TEXT)?;
                 let mut text = vec![0; length + 2];
                 io.read_exact(&mut text).await.map_err(|error| error.to_string())?;
                 text.truncate(length);
@@ -177,19 +180,19 @@ fn read(io: &mut BufReader<Wire>, depth: usize) -> BoxFuture<'_, Result<Result<R
                 )
             }
             '*' if depth < MAX_DEPTH => {
-                let length = bounded(number()?, MAX_LIST)?;
+                let length = check_length(number()?, MAX_LIST)?;
                 let mut list = Vec::with_capacity(length.min(1024));
                 for _ in 0..length {
                     list.push(read(io, depth + 1).await?.unwrap_or_else(Reply::Text));
                 }
                 Reply::List(list)
             }
-            _ => return Err(strange()),
+            _ => return Err(protocol_error()),
         }))
     })
 }
 
-fn bounded(length: i64, limit: usize) -> Result<usize, String> {
+fn check_length(length: i64, limit: usize) -> Result<usize, String> {
     let length = usize::try_from(length).unwrap_or(usize::MAX);
     if length > limit {
         Err(format!("a reply has {length} elements or bytes, more than the limit of {limit}"))
@@ -202,19 +205,19 @@ fn bounded(length: i64, limit: usize) -> Result<usize, String> {
 mod tests {
     use super::*;
 
-    async fn answers(text: &'static str) -> Vec<Result<Reply, String>> {
-        let (ours, mut theirs) = tokio::io::duplex(1 << 16);
-        theirs.write_all(text.as_bytes()).await.unwrap();
-        theirs.shutdown().await.unwrap();
-        let mut connection = Connection::new(Box::new(ours), Duration::from_secs(60));
-        let mut answers = Vec::new();
+    async fn replies(text: &'static str) -> Vec<Result<Reply, String>> {
+        let (client, mut server) = tokio::io::duplex(1 << 16);
+        server.write_all(text.as_bytes()).await.unwrap();
+        server.shutdown().await.unwrap();
+        let mut connection = Connection::new(Box::new(client), Duration::from_secs(60));
+        let mut replies = Vec::new();
         loop {
-            match connection.answer().await {
-                Ok(reply) => answers.push(Ok(reply)),
-                Err(Failure::Refused(why)) => answers.push(Err(why)),
-                Err(Failure::Broken(why)) => {
-                    answers.push(Err(why));
-                    return answers;
+            match connection.read_reply().await {
+                Ok(reply) => replies.push(Ok(reply)),
+                Err(Failure::Rejected(reason)) => replies.push(Err(reason)),
+                Err(Failure::Broken(reason)) => {
+                    replies.push(Err(reason));
+                    return replies;
                 }
             }
         }
@@ -223,7 +226,7 @@ mod tests {
     #[tokio::test]
     async fn all_reply_types_are_parsed() {
         let text = |text: &str| Reply::Text(text.to_owned());
-        let read = answers("+OK\r\n-ERR no\r\n:-3\r\n$2\r\na\n\r\n$-1\r\n*2\r\n*1\r\n:1\r\n-x\r\n").await;
+        let read = replies("+OK\r\n-ERR no\r\n:-3\r\n$2\r\na\n\r\n$-1\r\n*2\r\n*1\r\n:1\r\n-x\r\n").await;
         assert_eq!(
             read,
             [
@@ -231,7 +234,7 @@ mod tests {
                 Err("ERR no".to_owned()),
                 Ok(Reply::Number(-3)),
                 Ok(text("a\n")),
-                Ok(Reply::Nothing),
+                Ok(Reply::Nil),
                 Ok(Reply::List(vec![Reply::List(vec![Reply::Number(1)]), text("x")])),
                 Err("the server closed the connection".to_owned()),
             ]
@@ -240,8 +243,8 @@ mod tests {
 
     #[tokio::test]
     async fn invalid_protocol_data_fails_immediately() {
-        assert!(answers("HTTP/1.1 400 Bad Request\r\n").await[0].as_ref().unwrap_err().contains("HTTP/1.1"));
-        assert!(answers("$99999999999\r\n").await[0].as_ref().unwrap_err().contains("more than"));
-        assert!(answers("\u{e4}\r\n").await[0].is_err());
+        assert!(replies("HTTP/1.1 400 Bad Request\r\n").await[0].as_ref().unwrap_err().contains("HTTP/1.1"));
+        assert!(replies("$99999999999\r\n").await[0].as_ref().unwrap_err().contains("more than"));
+        assert!(replies("\u{e4}\r\n").await[0].is_err());
     }
 }

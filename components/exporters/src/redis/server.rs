@@ -4,19 +4,19 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use component::exporter::{Kind, Metric, Points};
 
-use super::info::one;
-use super::page::Page;
+use super::info::write_field;
 use super::protocol::{Connection, Failure, Reply};
+use super::writer::MetricWriter;
 
 /// Runs a command, and treats an error reply as an empty one.
-async fn asked(connection: &mut Connection, words: &[&str]) -> Result<Reply, String> {
-    match connection.ask(words).await {
+async fn optional_command(connection: &mut Connection, words: &[&str]) -> Result<Reply, String> {
+    match connection.command(words).await {
         Ok(reply) => Ok(reply),
-        Err(Failure::Refused(why)) => {
-            tracing::debug!(command = words[0], reason = %why, "Redis rejected a command");
-            Ok(Reply::Nothing)
+        Err(Failure::Rejected(reason)) => {
+            tracing::debug!(command = words[0], reason = %reason, "Redis rejected a command");
+            Ok(Reply::Nil)
         }
-        Err(Failure::Broken(why)) => Err(why),
+        Err(Failure::Broken(reason)) => Err(reason),
     }
 }
 
@@ -25,22 +25,22 @@ async fn asked(connection: &mut Connection, words: &[&str]) -> Result<Reply, Str
 pub async fn configuration(
     command: &str,
     connection: &mut Connection,
-    page: &mut Page<'_>,
+    writer: &mut MetricWriter<'_>,
 ) -> Result<usize, String> {
     let mut databases = 16;
     if command == "-" {
         return Ok(databases);
     }
-    for (name, value) in asked(connection, &[command, "GET", "*"]).await?.pairs() {
+    for (name, value) in optional_command(connection, &[command, "GET", "*"]).await?.pairs() {
         let value = value.text();
         match &*name {
             "databases" => databases = value.parse().unwrap_or(databases),
             "io-threads" | "maxclients" | "maxmemory" | "repl-backlog-size" => {
                 if let Ok(value) = value.parse::<f64>() {
-                    page.add(&format!("config_{}", name.replace('-', "_")), &[], value);
+                    writer.add(&format!("config_{}", name.replace('-', "_")), &[], value);
                 }
             }
-            "client-output-buffer-limit" => buffer_limits(&value, page),
+            "client-output-buffer-limit" => buffer_limits(&value, writer),
             _ => {}
         }
     }
@@ -48,7 +48,7 @@ pub async fn configuration(
 }
 
 /// Converts a value such as `normal 0 0 0 slave 268435456 67108864 60`.
-fn buffer_limits(value: &str, page: &mut Page<'_>) {
+fn buffer_limits(value: &str, writer: &mut MetricWriter<'_>) {
     let words: Vec<&str> = value.split(' ').collect();
     for class in words.chunks_exact(4) {
         for (limit, name, word) in [
@@ -57,73 +57,78 @@ fn buffer_limits(value: &str, page: &mut Page<'_>) {
             ("soft", "config_client_output_buffer_limit_overcome_seconds", class[3]),
         ] {
             if let Ok(value) = word.parse::<f64>() {
-                page.add(name, &[("class", class[0]), ("limit", limit)], value);
+                writer.add(name, &[("class", class[0]), ("limit", limit)], value);
             }
         }
     }
 }
 
 /// Writes the latency spikes and the latency histogram of each command.
-pub async fn latencies(info: &str, connection: &mut Connection, page: &mut Page<'_>) -> Result<(), String> {
-    for event in asked(connection, &["LATENCY", "LATEST"]).await?.list() {
+pub async fn latencies(
+    info: &str,
+    connection: &mut Connection,
+    writer: &mut MetricWriter<'_>,
+) -> Result<(), String> {
+    for event in optional_command(connection, &["LATENCY", "LATEST"]).await?.list() {
         if let [name, last, milliseconds, ..] = event.list() {
             let name = name.text();
             let labels = [("event_name", &*name)];
-            page.add("latency_spike_last", &labels, last.number().unwrap_or_default());
+            writer.add("latency_spike_last", &labels, last.number().unwrap_or_default());
             let seconds = milliseconds.number().unwrap_or_default() / 1000.0;
-            page.add("latency_spike_duration_seconds", &labels, seconds);
+            writer.add("latency_spike_duration_seconds", &labels, seconds);
         }
     }
-    for (command, details) in asked(connection, &["LATENCY", "HISTOGRAM"]).await?.pairs() {
+    for (command, details) in optional_command(connection, &["LATENCY", "HISTOGRAM"]).await?.pairs() {
         let Some(count) = details.get("calls").and_then(Reply::number) else { continue };
         let buckets = details.get("histogram_usec").map(Reply::list).unwrap_or_default();
         let parts = buckets.chunks_exact(2).filter_map(|pair| Some((pair[0].number()?, pair[1].number()?)));
-        let points = Points::Many { parts: parts.collect(), sum: microseconds(info, &command), count };
+        let points =
+            Points::Distribution { parts: parts.collect(), sum: microseconds(info, &command), count };
         let metric = Metric { labels: vec![("cmd".into(), command)], timestamp: None, points };
-        page.family("commands_latencies_usec", Kind::Histogram).metrics.push(metric);
+        writer.family("commands_latencies_usec", Kind::Histogram).metrics.push(metric);
     }
     Ok(())
 }
 
 /// Returns the total microseconds spent in a command and its subcommands.
 fn microseconds(info: &str, command: &str) -> f64 {
-    let of_command = |line: &&str| {
+    let is_for_command = |line: &&str| {
         let rest = line.strip_prefix("cmdstat_").and_then(|line| line.strip_prefix(command));
         rest.is_some_and(|rest| rest.starts_with([':', '|']))
     };
-    let taken =
+    let parse_usec =
         |line: &str| line.split([':', ',']).find_map(|part| part.strip_prefix("usec="))?.parse::<f64>().ok();
-    info.lines().filter(of_command).filter_map(taken).sum()
+    info.lines().filter(is_for_command).filter_map(parse_usec).sum()
 }
 
-pub async fn slow_log(connection: &mut Connection, page: &mut Page<'_>) -> Result<(), String> {
-    if let Some(length) = asked(connection, &["SLOWLOG", "LEN"]).await?.number() {
-        page.add("slowlog_length", &[], length);
+pub async fn slow_log(connection: &mut Connection, writer: &mut MetricWriter<'_>) -> Result<(), String> {
+    if let Some(length) = optional_command(connection, &["SLOWLOG", "LEN"]).await?.number() {
+        writer.add("slowlog_length", &[], length);
     }
-    let last = asked(connection, &["SLOWLOG", "GET", "1"]).await?;
-    if last == Reply::Nothing {
+    let last = optional_command(connection, &["SLOWLOG", "GET", "1"]).await?;
+    if last == Reply::Nil {
         return Ok(());
     }
     let entry = last.list().first().map(Reply::list).unwrap_or_default();
-    let number = |at: usize| entry.get(at).and_then(Reply::number).unwrap_or_default();
-    page.add("slowlog_last_id", &[], number(0));
-    page.add("last_slow_execution_duration_seconds", &[], number(2) / 1e6);
+    let number = |index: usize| entry.get(index).and_then(Reply::number).unwrap_or_default();
+    writer.add("slowlog_last_id", &[], number(0));
+    writer.add("last_slow_execution_duration_seconds", &[], number(2) / 1e6);
     Ok(())
 }
 
 /// Writes the state of the masters that a Sentinel monitors.
-pub async fn sentinel(connection: &mut Connection, page: &mut Page<'_>) -> Result<(), String> {
-    let masters = asked(connection, &["SENTINEL", "MASTERS"]).await?;
+pub async fn sentinel(connection: &mut Connection, writer: &mut MetricWriter<'_>) -> Result<(), String> {
+    let masters = optional_command(connection, &["SENTINEL", "MASTERS"]).await?;
     for master in masters.list() {
         let text = |name| master.get(name).map(Reply::text).unwrap_or_default();
         let (name, address) = (text("name"), format!("{}:{}", text("ip"), text("port")));
-        let (is_reached, message) = match connection.ask(&["SENTINEL", "CKQUORUM", &name]).await {
+        let (has_quorum, message) = match connection.command(&["SENTINEL", "CKQUORUM", &name]).await {
             Ok(reply) => (true, reply.text()),
-            Err(Failure::Refused(why)) => (false, why),
-            Err(Failure::Broken(why)) => return Err(why),
+            Err(Failure::Rejected(reason)) => (false, reason),
+            Err(Failure::Broken(reason)) => return Err(reason),
         };
         let labels = [("master_name", &*name), ("message", &*message)];
-        page.add("sentinel_master_ckquorum_status", &labels, is_reached);
+        writer.add("sentinel_master_ckquorum_status", &labels, has_quorum);
         let labels = [("master_name", &*name), ("master_address", &*address)];
         for (field, metric, divisor) in [
             ("quorum", "sentinel_master_setting_ckquorum", 1.0),
@@ -133,18 +138,18 @@ pub async fn sentinel(connection: &mut Connection, page: &mut Page<'_>) -> Resul
             ("config-epoch", "sentinel_master_config_epoch", 1.0),
             ("last-ok-ping-reply", "sentinel_master_last_ok_ping_reply_seconds", 1000.0),
         ] {
-            page.add(metric, &labels, text(field).parse().unwrap_or(0.0) / divisor);
+            writer.add(metric, &labels, text(field).parse().unwrap_or(0.0) / divisor);
         }
-        let others = asked(connection, &["SENTINEL", "SENTINELS", &name]).await?;
-        page.add("sentinel_master_ok_sentinels", &labels, 1.0 + up(&others)); // Plus the queried Sentinel.
-        let replicas = asked(connection, &["SENTINEL", "SLAVES", &name]).await?;
-        page.add("sentinel_master_ok_slaves", &labels, up(&replicas));
+        let others = optional_command(connection, &["SENTINEL", "SENTINELS", &name]).await?;
+        writer.add("sentinel_master_ok_sentinels", &labels, 1.0 + count_up(&others)); // Plus the queried Sentinel.
+        let replicas = optional_command(connection, &["SENTINEL", "SLAVES", &name]).await?;
+        writer.add("sentinel_master_ok_slaves", &labels, count_up(&replicas));
     }
     Ok(())
 }
 
 /// Counts the instances that are neither subjectively nor objectively down.
-fn up(list: &Reply) -> f64 {
+fn count_up(list: &Reply) -> f64 {
     let flags = list.list().iter().filter_map(|one| one.get("flags")).map(Reply::text);
     flags.filter(|flags| !flags.contains("o_down") && !flags.contains("s_down")).count() as f64
 }
@@ -152,23 +157,23 @@ fn up(list: &Reply) -> f64 {
 /// Converts `CLIENT LIST`, whose lines look like `id=11 addr=127.0.0.1:63508 name= age=6321 idle=6320 flags=N
 /// db=0 sub=0 …`.
 pub async fn clients(
-    shows_port: bool,
+    include_port: bool,
     connection: &mut Connection,
-    page: &mut Page<'_>,
+    writer: &mut MetricWriter<'_>,
 ) -> Result<(), String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as f64;
-    for line in asked(connection, &["CLIENT", "LIST"]).await?.text().lines() {
+    for line in optional_command(connection, &["CLIENT", "LIST"]).await?.text().lines() {
         let field = |name: &str| line.split(' ').find_map(|part| part.strip_prefix(name)?.strip_prefix('='));
         let Some((host, port)) = field("addr").and_then(|address| address.rsplit_once(':')) else { continue };
         let text = |name| field(name).unwrap_or_default();
-        let of_client = [("id", text("id")), ("name", text("name"))];
-        let mut labels = of_client.to_vec();
+        let client_labels = [("id", text("id")), ("name", text("name"))];
+        let mut labels = client_labels.to_vec();
         labels.extend([("flags", text("flags")), ("db", text("db")), ("host", host)]);
-        labels.extend(shows_port.then_some(("port", port)));
+        labels.extend(include_port.then_some(("port", port)));
         labels.extend(
             [("user", text("user")), ("resp", text("resp"))].into_iter().filter(|(_, text)| !text.is_empty()),
         );
-        page.add("connected_client_info", &labels, true);
+        writer.add("connected_client_info", &labels, true);
         for (name, metric) in [
             ("omem", "output_buffer_memory_usage_bytes"),
             ("tot-mem", "total_memory_consumed_bytes"),
@@ -190,33 +195,37 @@ pub async fn clients(
             }
             let value = value.unwrap_or_default();
             let value = if matches!(name, "age" | "idle") { now - value } else { value };
-            page.add(&format!("connected_client_{metric}"), &of_client, value);
+            writer.add(&format!("connected_client_{metric}"), &client_labels, value);
         }
     }
     Ok(())
 }
 
-pub async fn tile38(connection: &mut Connection, page: &mut Page<'_>) -> Result<(), String> {
-    for (field, value) in asked(connection, &["SERVER", "EXT"]).await?.pairs() {
+pub async fn tile38(connection: &mut Connection, writer: &mut MetricWriter<'_>) -> Result<(), String> {
+    for (field, value) in optional_command(connection, &["SERVER", "EXT"]).await?.pairs() {
         let field = if field.starts_with("tile38_") { field } else { format!("tile38_{field}") };
-        one(&field, &value.text(), false, page);
+        write_field(&field, &value.text(), false, writer);
     }
     Ok(())
 }
 
 /// Runs a user script and writes the names and numbers that it returns.
-pub async fn script(path: &str, connection: &mut Connection, page: &mut Page<'_>) -> Result<(), String> {
+pub async fn script(
+    path: &str,
+    connection: &mut Connection,
+    writer: &mut MetricWriter<'_>,
+) -> Result<(), String> {
     /// The values of `script_result`, as in `redis_exporter`.
     const FAILED: f64 = 0.0;
-    const GOOD: f64 = 1.0;
+    const SUCCEEDED: f64 = 1.0;
     const EMPTY: f64 = 2.0;
     let labels = [("filename", path)];
     let script = tokio::fs::read_to_string(path).await;
-    let answer = match script.map_err(|error| Failure::Refused(error.to_string())) {
-        Ok(script) => connection.ask(&["EVAL", &script, "0"]).await,
+    let reply = match script.map_err(|error| Failure::Rejected(error.to_string())) {
+        Ok(script) => connection.command(&["EVAL", &script, "0"]).await,
         Err(error) => Err(error),
     };
-    let values = answer.map_err(Failure::text).and_then(|reply| {
+    let values = reply.map_err(Failure::text).and_then(|reply| {
         let number = |(name, value): (String, &Reply)| match value.number() {
             Some(value) => Ok((name, value)),
             None => Err(format!("{name} is not a number")),
@@ -226,13 +235,13 @@ pub async fn script(path: &str, connection: &mut Connection, page: &mut Page<'_>
     match values {
         Ok(values) => {
             for (name, value) in &values {
-                page.add("script_values", &[("key", name), ("filename", path)], *value);
+                writer.add("script_values", &[("key", name), ("filename", path)], *value);
             }
-            page.add("script_result", &labels, if values.is_empty() { EMPTY } else { GOOD });
+            writer.add("script_result", &labels, if values.is_empty() { EMPTY } else { SUCCEEDED });
             Ok(())
         }
         Err(error) => {
-            page.add("script_result", &labels, FAILED);
+            writer.add("script_result", &labels, FAILED);
             Err(format!("script {path}: {error}"))
         }
     }

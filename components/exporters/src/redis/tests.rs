@@ -5,13 +5,13 @@ use super::*;
 #[test]
 fn all_address_formats_are_parsed() {
     let address = |text| Address::parse(text).unwrap();
-    assert_eq!(address("localhost:6380").place, Place::Tcp("localhost".to_owned(), 6380));
-    assert_eq!(address("redis-host").place, Place::Tcp("redis-host".to_owned(), 6379));
-    assert_eq!(address("[::1]:6379").place, Place::Tcp("::1".to_owned(), 6379));
+    assert_eq!(address("localhost:6380").endpoint, Endpoint::Tcp("localhost".to_owned(), 6380));
+    assert_eq!(address("redis-host").endpoint, Endpoint::Tcp("redis-host".to_owned(), 6379));
+    assert_eq!(address("[::1]:6379").endpoint, Endpoint::Tcp("::1".to_owned(), 6379));
     let full = address("rediss://me:p%40ss@h/3");
     assert_eq!((full.is_tls, &*full.user, &*full.password, &*full.database), (true, "me", "p@ss", "3"));
     assert_eq!(address("redis://secret@h").password, "secret");
-    assert_eq!(address("unix:///run/redis.sock").place, Place::Socket("/run/redis.sock".into()));
+    assert_eq!(address("unix:///run/redis.sock").endpoint, Endpoint::Socket("/run/redis.sock".into()));
     assert!(Address::parse("http://h").is_err() && Address::parse("redis://h/a").is_err());
 }
 
@@ -34,7 +34,7 @@ fn info_output_is_converted_to_metrics() {
         # Latencystats\r\nlatency_percentiles_usec_config|get:p50=8.031,p99.9=27.007\r\n\
         # Errorstats\r\nerrorstat_ERR:count=4\r\n# Keyspace\r\ndb0:keys=3,expires=1,avg_ttl=2000\r\n";
     let mut families = Families::default();
-    info::all(info, false, &mut Page { families: &mut families, namespace: "redis" });
+    info::write_info(info, false, &mut MetricWriter { families: &mut families, namespace: "redis" });
     let text = component::exporter::text(&families.0);
     for line in [
         "redis_master_link_up{master_host=\"m\",master_port=\"1\"} 1",

@@ -15,7 +15,7 @@ use syntax::Secret;
 
 /// The 49 default modules of `snmp_exporter` 0.29 (Apache License 2.0), as JSON and without the MIB
 /// descriptions.
-const USUAL: &[u8] = include_bytes!("modules.json.gz");
+const BUILTIN_MODULES: &[u8] = include_bytes!("modules.json.gz");
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -32,20 +32,21 @@ impl Config {
             .map_err(|error| format!("invalid snmp_exporter config: {error}"))?;
         let config = config.unwrap_or_default();
         for (name, auth) in &config.auths {
-            auth.login("").map_err(|error| format!("invalid snmp_exporter config: auth {name}: {error}"))?;
+            auth.credentials("")
+                .map_err(|error| format!("invalid snmp_exporter config: auth {name}: {error}"))?;
         }
         Ok(config)
     }
 
     /// Returns the built-in configuration, which is parsed once.
-    pub fn usual() -> Result<Arc<Self>, String> {
-        static READ: OnceLock<Result<Arc<Config>, String>> = OnceLock::new();
+    pub fn builtin() -> Result<Arc<Self>, String> {
+        static PARSED: OnceLock<Result<Arc<Config>, String>> = OnceLock::new();
         let read = || {
             let mut text = Vec::new();
-            GzDecoder::new(USUAL).read_to_end(&mut text).map_err(|error| error.to_string())?;
+            GzDecoder::new(BUILTIN_MODULES).read_to_end(&mut text).map_err(|error| error.to_string())?;
             serde_json::from_slice(&text).map(Arc::new).map_err(|error| error.to_string())
         };
-        READ.get_or_init(read).clone()
+        PARSED.get_or_init(read).clone()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -88,7 +89,7 @@ impl Default for Auth {
 }
 
 impl Auth {
-    pub fn login(&self, context: &str) -> Result<Login, String> {
+    pub fn credentials(&self, context: &str) -> Result<Login, String> {
         match self.version {
             1 => return Ok(Login::v1(self.community.expose().as_bytes().to_vec())),
             2 => return Ok(Login::v2c(self.community.expose().as_bytes().to_vec())),
@@ -211,7 +212,7 @@ pub struct Metric {
     #[serde(default)]
     pub datetime_pattern: String,
     #[serde(default, deserialize_with = "numbered")]
-    pub enum_values: Names,
+    pub enum_values: EnumNames,
     #[serde(default)]
     pub offset: f64,
     #[serde(default)]
@@ -219,7 +220,7 @@ pub struct Metric {
 }
 
 /// The names of enumeration values.
-pub type Names = BTreeMap<i64, String>;
+pub type EnumNames = BTreeMap<i64, String>;
 
 /// A part of an OID's index that becomes a label.
 #[derive(Clone, Debug, Deserialize)]
@@ -233,7 +234,7 @@ pub struct Index {
     #[serde(default)]
     pub implied: bool,
     #[serde(default, deserialize_with = "numbered")]
-    pub enum_values: Names,
+    pub enum_values: EnumNames,
 }
 
 /// A label whose value is looked up at another OID.
@@ -255,7 +256,7 @@ pub struct Lookup {
 pub struct Extract {
     #[serde(default = "first")]
     pub value: String,
-    pub regex: Whole,
+    pub regex: AnchoredPattern,
 }
 
 fn first() -> String {
@@ -282,21 +283,21 @@ pub struct Pattern(pub Regex);
 
 impl<'de> Deserialize<'de> for Pattern {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        compiled(&String::deserialize(deserializer)?).map(Self)
+        compile_regex(&String::deserialize(deserializer)?).map(Self)
     }
 }
 
 /// A regular expression that must match the whole string.
 #[derive(Clone, Debug)]
-pub struct Whole(pub Regex);
+pub struct AnchoredPattern(pub Regex);
 
-impl<'de> Deserialize<'de> for Whole {
+impl<'de> Deserialize<'de> for AnchoredPattern {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        compiled(&format!("^(?:{})$", String::deserialize(deserializer)?)).map(Self)
+        compile_regex(&format!("^(?:{})$", String::deserialize(deserializer)?)).map(Self)
     }
 }
 
-fn compiled<E: de::Error>(text: &str) -> Result<Regex, E> {
+fn compile_regex<E: de::Error>(text: &str) -> Result<Regex, E> {
     re2::translate(text).and_then(|pattern| pattern.compile()).map_err(de::Error::custom)
 }
 
@@ -309,7 +310,7 @@ fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Secret, D::Error
 }
 
 /// Deserializes a map with integer keys, which JSON encodes as strings.
-fn numbered<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Names, D::Error> {
+fn numbered<'de, D: Deserializer<'de>>(deserializer: D) -> Result<EnumNames, D::Error> {
     let texts: BTreeMap<String, String> = BTreeMap::deserialize(deserializer)?;
     let number = |(number, name): (String, String)| {
         number

@@ -4,8 +4,8 @@
 //! (<https://github.com/prometheus/snmp_exporter>).
 
 mod config;
+mod metrics;
 mod session;
-mod show;
 mod text;
 
 use std::collections::BTreeMap;
@@ -16,10 +16,10 @@ use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup, Target};
 use config::{Config, Module, WalkParams};
 use futures_util::StreamExt as _;
-use session::{Counts, Session};
+use session::{RequestStats, Session};
 use syntax::{Block, Secret};
 
-use crate::asked;
+use crate::multi_target;
 
 /// Queries network devices over SNMP. It exports one scrape target per device, and each scrape queries that
 /// device.
@@ -43,7 +43,7 @@ pub struct Arguments {
     /// Devices to query, for example from a discovery component. Each needs the labels `name` and either
     /// `address` or `__address__`, and may have `module`, `auth`, `walk_params` and `snmp_context`. Other
     /// labels are kept. Mutually exclusive with `target` blocks.
-    pub targets: Vec<asked::Labels>,
+    pub targets: Vec<multi_target::Labels>,
     /// A device to query. Repeat the block for more devices.
     #[syntax(block)]
     pub target: Vec<Device>,
@@ -72,7 +72,7 @@ pub struct Device {
     /// SNMPv3 context name. Overrides the `context_name` of the auth.
     pub snmp_context: String,
     /// Additional labels for the device's metrics.
-    pub labels: asked::Labels,
+    pub labels: multi_target::Labels,
 }
 
 /// A named set of request parameters that overrides those of the modules. Targets select it with
@@ -102,39 +102,40 @@ impl Arguments {
         if !["replace", "merge"].contains(&&*self.config_merge_strategy) {
             return Err("config_merge_strategy must be `replace` or `merge`".to_owned());
         }
-        asked::check(&self.targets, !self.target.is_empty())?;
+        multi_target::check(&self.targets, !self.target.is_empty())?;
         Config::parse(text).map(drop)
     }
 
     fn modules(&self) -> Result<Arc<Config>, String> {
-        let given = if self.config_file.is_empty() {
+        let configured = if self.config_file.is_empty() {
             Config::parse(self.config.as_ref().map_or("", Secret::expose))?
         } else {
-            let at = |error: &dyn std::fmt::Display| format!("config_file {}: {error}", self.config_file);
-            let text = std::fs::read_to_string(&self.config_file).map_err(|error| at(&error))?;
-            Config::parse(&text).map_err(|error| at(&error))?
+            let with_path =
+                |error: &dyn std::fmt::Display| format!("config_file {}: {error}", self.config_file);
+            let text = std::fs::read_to_string(&self.config_file).map_err(|error| with_path(&error))?;
+            Config::parse(&text).map_err(|error| with_path(&error))?
         };
-        if given.is_empty() {
-            return Config::usual();
+        if configured.is_empty() {
+            return Config::builtin();
         }
         if self.config_merge_strategy == "replace" {
-            return Ok(Arc::new(given));
+            return Ok(Arc::new(configured));
         }
-        let mut all = Config::clone(&*Config::usual()?);
-        all.modules.extend(given.modules);
-        all.auths.extend(given.auths);
+        let mut all = Config::clone(&*Config::builtin()?);
+        all.modules.extend(configured.modules);
+        all.auths.extend(configured.auths);
         Ok(Arc::new(all))
     }
 
     fn devices(&self) -> Vec<Device> {
-        const OWN: [&str; 8] =
+        const RESERVED_LABELS: [&str; 8] =
             ["name", "module", "auth", "walk_params", "snmp_context", "address", "__address__", "target"];
-        let of_list = self.targets.iter().map(|target| {
+        let from_list = self.targets.iter().map(|target| {
             let text = |name: &str| target.get(name).cloned().unwrap_or_default();
-            let labels = target.iter().filter(|(name, _)| !OWN.contains(&&***name));
+            let labels = target.iter().filter(|(name, _)| !RESERVED_LABELS.contains(&&***name));
             Device {
                 name: text("name"),
-                address: asked::address(target).cloned().unwrap_or_default(),
+                address: multi_target::address(target).cloned().unwrap_or_default(),
                 module: text("module"),
                 auth: text("auth"),
                 walk_params: text("walk_params"),
@@ -142,7 +143,7 @@ impl Arguments {
                 labels: labels.map(|(name, value)| (name.clone(), value.clone())).collect(),
             }
         });
-        self.target.iter().cloned().chain(of_list).collect()
+        self.target.iter().cloned().chain(from_list).collect()
     }
 }
 
@@ -172,7 +173,7 @@ impl Exporter for Snmp {
                 ("snmp_context", &device.snmp_context),
                 ("auth", &device.auth),
             ];
-            asked::target(&base, &device.name, &device.labels, &parameters)
+            multi_target::target(&base, &device.name, &device.labels, &parameters)
         };
         self.devices.iter().map(target).collect()
     }
@@ -186,33 +187,34 @@ impl Exporter for Snmp {
         let address = device.map_or(target, |device| &device.address);
         let auth = parameter("auth").unwrap_or("public_v2");
         let auth = self.config.auths.get(auth).ok_or_else(|| format!("unknown auth {auth:?}"))?;
-        let auth = auth.login(parameter("snmp_context").unwrap_or_default())?;
+        let auth = auth.credentials(parameter("snmp_context").unwrap_or_default())?;
         let mut modules = Vec::new();
         for name in parameter("module").unwrap_or("if_mib").split(',') {
             let module = self.config.modules.get(name).ok_or_else(|| format!("unknown module {name:?}"))?;
             modules.push((name, module, self.walk_params(module, parameter("walk_params"))?));
         }
-        let asked: Vec<_> = modules
+        let requests: Vec<_> = modules
             .into_iter()
             .map(|(name, module, walk)| {
                 let auth = auth.clone();
                 async move {
                     let start = Instant::now();
                     let mut session = Session::open(address, auth, &walk, scrape.deadline.into()).await?;
-                    let values = session.ask(module).await?;
+                    let values = session.fetch_module(module).await?;
                     Ok::<_, String>((name, module, values, session.counts, start))
                 }
             })
             .collect();
-        let mut answers = futures_util::stream::iter(asked).buffered(self.arguments.concurrency.max(1));
-        let (mut page, mut counts) = (show::Page::default(), Counts::default());
-        let late = "the device did not respond in time; check the address and credentials";
-        while let Some(answer) =
-            tokio::time::timeout_at(scrape.deadline.into(), answers.next()).await.map_err(|_| late)?
+        let mut responses = futures_util::stream::iter(requests).buffered(self.arguments.concurrency.max(1));
+        let (mut page, mut counts) = (metrics::DeviceMetrics::default(), RequestStats::default());
+        let timeout_message = "the device did not respond in time; check the address and credentials";
+        while let Some(response) = tokio::time::timeout_at(scrape.deadline.into(), responses.next())
+            .await
+            .map_err(|_| timeout_message)?
         {
-            let (name, module, values, own, start) = answer?;
-            page.add(name, module, &values, &own, start);
-            counts.add(own);
+            let (name, module, values, module_counts, start) = response?;
+            page.add(name, module, &values, &module_counts, start);
+            counts.add(module_counts);
         }
         page.write(&counts, out);
         Ok(())
@@ -225,12 +227,12 @@ impl Snmp {
     fn walk_params(&self, module: &Module, name: Option<&str>) -> Result<WalkParams, String> {
         let mut walk = module.walk_params.clone();
         if let Some(name) = name {
-            let own = self.arguments.walk_param.iter().find(|own| own.name == name);
-            let own = own.ok_or_else(|| format!("unknown walk_param {name:?}"))?;
-            walk.retries = own.retries;
+            let overrides = self.arguments.walk_param.iter().find(|overrides| overrides.name == name);
+            let overrides = overrides.ok_or_else(|| format!("unknown walk_param {name:?}"))?;
+            walk.retries = overrides.retries;
             walk.max_repetitions =
-                if own.max_repetitions == 0 { walk.max_repetitions } else { own.max_repetitions };
-            walk.timeout = if own.timeout.is_zero() { walk.timeout } else { own.timeout };
+                if overrides.max_repetitions == 0 { walk.max_repetitions } else { overrides.max_repetitions };
+            walk.timeout = if overrides.timeout.is_zero() { walk.timeout } else { overrides.timeout };
         }
         Ok(walk)
     }

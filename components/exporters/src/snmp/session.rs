@@ -18,14 +18,14 @@ const PORT: u16 = 161;
 
 /// Request statistics of a scrape.
 #[derive(Clone, Debug, Default)]
-pub struct Counts {
+pub struct RequestStats {
     pub sent: f64,
     pub retried: f64,
     /// The duration of each successful request in seconds.
     pub times: Vec<f64>,
 }
 
-impl Counts {
+impl RequestStats {
     pub fn add(&mut self, other: Self) {
         self.sent += other.sent;
         self.retried += other.retried;
@@ -42,11 +42,11 @@ pub struct Session {
     connection: Connection,
     version: Version,
     walk: WalkParams,
-    pub counts: Counts,
+    pub counts: RequestStats,
 }
 
 /// An SNMP request.
-enum Question<'a> {
+enum SnmpRequest<'a> {
     Get(&'a [Oid]),
     /// Requests up to this many values after an OID.
     Next(&'a Oid, u32),
@@ -72,11 +72,11 @@ impl Session {
             other => return Err(format!("unsupported transport {other}://; expected udp:// or tcp://")),
         };
         let connection = connection.map_err(|error| error.to_string())?;
-        Ok(Self { connection, version, walk: walk.clone(), counts: Counts::default() })
+        Ok(Self { connection, version, walk: walk.clone(), counts: RequestStats::default() })
     }
 
     /// Fetches all values that a module needs.
-    pub async fn ask(&mut self, module: &Module) -> Result<Values, String> {
+    pub async fn fetch_module(&mut self, module: &Module) -> Result<Values, String> {
         let (mut get, mut walk) = (module.get.clone(), module.walk.clone());
         for filter in &module.filters {
             // If the filter query fails, all rows are requested.
@@ -89,13 +89,14 @@ impl Session {
             }
         }
         let mut values = Values::new();
-        let at_once = if self.version == Version::V1 { 1 } else { self.walk.max_repetitions.max(1) as usize };
-        for oids in get.chunks(at_once) {
+        let batch_size =
+            if self.version == Version::V1 { 1 } else { self.walk.max_repetitions.max(1) as usize };
+        for oids in get.chunks(batch_size) {
             let oids: Vec<Oid> = oids.iter().map(|oid| Oid::from_slice(&oid.0)).collect();
-            keep(self.question(Question::Get(&oids)).await?, &mut values);
+            store_values(self.send_with_retries(SnmpRequest::Get(&oids)).await?, &mut values);
         }
         for oid in &walk {
-            self.below(&oid.0, &mut values).await?;
+            self.walk_subtree(&oid.0, &mut values).await?;
         }
         Ok(values)
     }
@@ -103,26 +104,27 @@ impl Session {
     /// Returns the indexes of the table rows whose value matches the filter.
     async fn rows(&mut self, filter: &Filter) -> Result<Vec<u32>, String> {
         let mut values = Values::new();
-        self.below(&filter.oid.0, &mut values).await?;
-        let fits = |value: &Value| {
+        self.walk_subtree(&filter.oid.0, &mut values).await?;
+        let is_match = |value: &Value| {
             let value = text::value(value, "DisplayString");
             filter.values.iter().any(|pattern| pattern.0.is_match(&value))
         };
         Ok(values
             .iter()
-            .filter(|(_, value)| fits(value))
+            .filter(|(_, value)| is_match(value))
             .filter_map(|(oid, _)| oid.last().copied())
             .collect())
     }
 
     /// Walks the subtree at `root`. If it is empty, gets `root` as a single value.
-    async fn below(&mut self, root: &[u32], values: &mut Values) -> Result<(), String> {
+    async fn walk_subtree(&mut self, root: &[u32], values: &mut Values) -> Result<(), String> {
         let mut last = Oid::from_slice(root);
         let (mut is_first, mut seen) = (true, HashSet::new());
         loop {
-            let found = self.question(Question::Next(&last, self.walk.max_repetitions)).await?;
-            let mut ended = found.is_empty();
-            for VarBind { oid, value } in found {
+            let varbinds =
+                self.send_with_retries(SnmpRequest::Next(&last, self.walk.max_repetitions)).await?;
+            let mut ended = varbinds.is_empty();
+            for VarBind { oid, value } in varbinds {
                 let is_end = matches!(value, Value::EndOfMibView) || !oid.arcs().starts_with(root);
                 if is_end {
                     ended = true;
@@ -136,9 +138,9 @@ impl Session {
                 }
                 is_first = false;
                 // Stop at a repeated OID, because the walk would loop forever.
-                let ends = self.walk.allow_nonincreasing_oids && !seen.insert(oid.clone());
+                let is_repeated = self.walk.allow_nonincreasing_oids && !seen.insert(oid.clone());
                 values.insert(oid.arcs().to_vec(), value);
-                if values.len() > MAX_VALUES || ends {
+                if values.len() > MAX_VALUES || is_repeated {
                     return Ok(());
                 }
                 last = oid;
@@ -148,27 +150,30 @@ impl Session {
             }
         }
         if is_first {
-            keep(self.question(Question::Get(&[Oid::from_slice(root)])).await?, values);
+            store_values(self.send_with_retries(SnmpRequest::Get(&[Oid::from_slice(root)])).await?, values);
         }
         Ok(())
     }
 
-    async fn question(&mut self, question: Question<'_>) -> Result<Vec<VarBind>, String> {
-        let mut left = self.walk.retries;
+    async fn send_with_retries(
+        &mut self,
+        send_with_retries: SnmpRequest<'_>,
+    ) -> Result<Vec<VarBind>, String> {
+        let mut retries_left = self.walk.retries;
         loop {
             self.counts.sent += 1.0;
             let start = Instant::now();
-            let answer = match &self.connection {
-                Connection::Udp(client) => asked(client, self.version, &question).await,
-                Connection::Tcp(client) => asked(client, self.version, &question).await,
+            let response = match &self.connection {
+                Connection::Udp(client) => send_request(client, self.version, &send_with_retries).await,
+                Connection::Tcp(client) => send_request(client, self.version, &send_with_retries).await,
             };
-            match answer {
+            match response {
                 Ok(values) => {
                     self.counts.times.push(start.elapsed().as_secs_f64());
                     return Ok(values);
                 }
-                Err(error) if error.kind() == ErrorKind::Timeout && left > 0 => {
-                    (left, self.counts.retried) = (left - 1, self.counts.retried + 1.0);
+                Err(error) if error.kind() == ErrorKind::Timeout && retries_left > 0 => {
+                    (retries_left, self.counts.retried) = (retries_left - 1, self.counts.retried + 1.0);
                 }
                 // SNMPv1 reports a missing value as an error.
                 Err(error) if is_missing(&error) && self.version == Version::V1 => return Ok(Vec::new()),
@@ -178,15 +183,15 @@ impl Session {
     }
 }
 
-async fn asked<T: async_snmp::Transport + 'static>(
+async fn send_request<T: async_snmp::Transport + 'static>(
     client: &Client<T>,
     version: Version,
-    question: &Question<'_>,
+    request: &SnmpRequest<'_>,
 ) -> async_snmp::Result<Vec<VarBind>> {
-    match question {
-        Question::Get(oids) => Ok(client.get_many(oids).await?.varbinds),
-        Question::Next(oid, _) if version == Version::V1 => Ok(client.get_next(oid).await?.varbinds),
-        Question::Next(oid, at_once) => client.get_bulk(&[(*oid).clone()], 0, *at_once).await,
+    match request {
+        SnmpRequest::Get(oids) => Ok(client.get_many(oids).await?.varbinds),
+        SnmpRequest::Next(oid, _) if version == Version::V1 => Ok(client.get_next(oid).await?.varbinds),
+        SnmpRequest::Next(oid, batch_size) => client.get_bulk(&[(*oid).clone()], 0, *batch_size).await,
     }
 }
 
@@ -195,9 +200,9 @@ fn is_missing(error: &async_snmp::Error) -> bool {
 }
 
 /// Stores the returned values, skipping the markers for missing ones.
-fn keep(found: Vec<VarBind>, values: &mut Values) {
-    let is_there =
+fn store_values(varbinds: Vec<VarBind>, values: &mut Values) {
+    let is_present =
         |value: &Value| !matches!(value, Value::NoSuchObject | Value::NoSuchInstance | Value::EndOfMibView);
-    let found = found.into_iter().filter(|one| is_there(&one.value));
-    values.extend(found.map(|VarBind { oid, value }| (oid.arcs().to_vec(), value)));
+    let varbinds = varbinds.into_iter().filter(|varbind| is_present(&varbind.value));
+    values.extend(varbinds.map(|VarBind { oid, value }| (oid.arcs().to_vec(), value)));
 }

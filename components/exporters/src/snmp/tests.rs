@@ -3,8 +3,8 @@
 use async_snmp::Value;
 use component::exporter::text;
 
-use super::config::Names;
-use super::text::Part;
+use super::config::EnumNames;
+use super::text::IndexPart;
 use super::*;
 
 const CONFIG: &str = r"
@@ -31,10 +31,10 @@ fn values_are_converted_as_the_module_defines() {
         (vec![1, 2, 5, 0], Value::OctetString("v12.3".into())),
         (vec![1, 2, 6, 0], Value::OctetString(vec![7, 178, 1, 1, 1, 0, 10, 0, b'+', 1, 0].into())),
     ]);
-    let mut page = show::Page::default();
-    page.add("ports", &config.modules["ports"], &values, &Counts::default(), Instant::now());
+    let mut page = metrics::DeviceMetrics::default();
+    page.add("ports", &config.modules["ports"], &values, &RequestStats::default(), Instant::now());
     let mut out = Families::default();
-    page.write(&Counts::default(), &mut out);
+    page.write(&RequestStats::default(), &mut out);
     let page = text(&out.0);
     for line in [
         "octets{descr=\"eth\u{e9}\"} 5",
@@ -52,7 +52,7 @@ fn values_are_converted_as_the_module_defines() {
 #[test]
 fn index_parts_are_parsed_by_type() {
     let read = |kind, size, is_implied, numbers: &[u32]| {
-        Part { kind, size, is_implied, names: &Names::new() }.read(numbers)
+        IndexPart { kind, size, is_implied, names: &EnumNames::new() }.read(numbers)
     };
     assert_eq!(read("InetAddress", 0, false, &[1, 4, 10, 0, 0, 1, 9]), ("10.0.0.1".to_owned(), 6));
     assert_eq!(read("PhysAddress48", 0, false, &[0, 1, 2, 255]), ("00:01:02:FF:00:00".to_owned(), 6));
@@ -64,9 +64,9 @@ fn index_parts_are_parsed_by_type() {
 
 #[test]
 fn builtin_modules_load_and_invalid_configs_are_rejected() {
-    let usual = Config::usual().unwrap();
-    assert!(usual.modules.len() > 40 && usual.auths.contains_key("public_v2"));
-    for (text, told) in [
+    let builtin = Config::builtin().unwrap();
+    assert!(builtin.modules.len() > 40 && builtin.auths.contains_key("public_v2"));
+    for (text, expected) in [
         ("auths: {a: {version: 4}}", "auth a: SNMP version must be 1, 2 or 3"),
         (
             "auths: {a: {version: 3, username: b, security_level: authPriv, password: secret99}}",
@@ -75,7 +75,7 @@ fn builtin_modules_load_and_invalid_configs_are_rejected() {
         ("modules: {a: {walk: [x]}}", "invalid OID \"x\""),
     ] {
         let error = Config::parse(text).map(drop).unwrap_err();
-        assert!(error.contains(told) && !error.contains("secret99"), "{error}");
+        assert!(error.contains(expected) && !error.contains("secret99"), "{error}");
     }
 }
 
@@ -86,7 +86,7 @@ fn keys_without_a_value_are_accepted() {
                 oid: 1.2.1\n      type: gauge\n";
     let config = Config::parse(text).unwrap();
     let module = &config.modules["m"];
-    assert!(config.auths["a"].login("").is_ok());
+    assert!(config.auths["a"].credentials("").is_ok());
     assert_eq!((module.walk_params.retries, &*module.metrics[0].name), (3, "n"));
 }
 
@@ -94,6 +94,6 @@ fn keys_without_a_value_are_accepted() {
 fn inline_config_is_secret() {
     let source = "config = `auths: {a: {community: hunter2}}`";
     let arguments: Arguments = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
-    let shown = format!("{arguments:?} {}", syntax::json::statements(&arguments.to_body()));
-    assert!(!shown.contains("hunter2"), "{shown}");
+    let rendered = format!("{arguments:?} {}", syntax::json::statements(&arguments.to_body()));
+    assert!(!rendered.contains("hunter2"), "{rendered}");
 }

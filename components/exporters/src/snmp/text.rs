@@ -3,7 +3,7 @@
 
 use async_snmp::Value;
 
-use super::config::Names;
+use super::config::EnumNames;
 
 /// Converts a value to a number. Large counters wrap at the point where a float loses integer precision.
 pub fn number(value: &Value) -> f64 {
@@ -28,7 +28,7 @@ pub fn value(value: &Value, kind: &str) -> String {
         Value::OctetString(bytes) | Value::Nsap(bytes) => {
             let numbers: Vec<u32> = bytes.iter().map(|byte| u32::from(*byte)).collect();
             let kind = if kind.is_empty() || kind == "Bits" { "OctetString" } else { kind };
-            Part { kind, size: bytes.len(), is_implied: true, names: &Names::new() }.read(&numbers).0
+            IndexPart { kind, size: bytes.len(), is_implied: true, names: &EnumNames::new() }.read(&numbers).0
         }
         Value::Opaque(_) => match value.as_opaque_float() {
             Some(number) => number.to_string(),
@@ -40,7 +40,7 @@ pub fn value(value: &Value, kind: &str) -> String {
 
 /// For a type that depends on a preceding discriminator, returns the concrete type for each discriminator
 /// value.
-pub fn decided(kind: &str) -> Option<&'static [(u32, &'static str)]> {
+pub fn concrete_types(kind: &str) -> Option<&'static [(u32, &'static str)]> {
     match kind {
         "InetAddress" | "InetAddressMissingSize" => Some(&[(1, "InetAddressIPv4"), (2, "InetAddressIPv6")]),
         "LldpPortId" => Some(&[
@@ -55,21 +55,21 @@ pub fn decided(kind: &str) -> Option<&'static [(u32, &'static str)]> {
 }
 
 /// The definition of one component of an OID index.
-pub struct Part<'a> {
+pub struct IndexPart<'a> {
     pub kind: &'a str,
     /// The fixed length in sub-identifiers, or 0 if the first sub-identifier holds the length.
     pub size: usize,
     /// Whether the component extends to the end of the OID.
     pub is_implied: bool,
-    pub names: &'a Names,
+    pub names: &'a EnumNames,
 }
 
-impl Part<'_> {
+impl IndexPart<'_> {
     /// Returns the formatted component and the number of sub-identifiers consumed. Missing ones count as 0,
     /// because some devices omit trailing zeros.
     pub fn read(&self, numbers: &[u32]) -> (String, usize) {
         let at = |index: usize| numbers.get(index).copied().unwrap_or_default();
-        if let Some(types) = decided(self.kind) {
+        if let Some(types) = concrete_types(self.kind) {
             let head = if self.kind == "InetAddressMissingSize" { 1 } else { 2 };
             let found = types.iter().find(|(number, _)| *number == at(0));
             let (kind, skipped, size, is_implied) = match found {
@@ -78,7 +78,7 @@ impl Part<'_> {
                 None => ("OctetString", 0, at(1) as usize + 2, false),
             };
             let rest = numbers.get(skipped..).unwrap_or_default();
-            let (text, used) = Part { kind, size, is_implied, names: self.names }.read(rest);
+            let (text, used) = IndexPart { kind, size, is_implied, names: self.names }.read(rest);
             return (text, used + skipped);
         }
         match self.kind {

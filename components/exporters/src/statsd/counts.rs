@@ -7,7 +7,7 @@ use component::exporter::{Families, Kind};
 use super::mapping::Mappings;
 
 /// Counters without labels. All are exposed from the start, except the relay counters.
-const PLAIN: [(&str, &str); 15] = [
+const UNLABELED: [(&str, &str); 15] = [
     ("event_queue_flushed_total", "Always 0: there is no queue."),
     ("events_unmapped_total", "Events without a mapping."),
     ("lines_total", "Lines."),
@@ -29,7 +29,7 @@ const PLAIN: [(&str, &str); 15] = [
 ];
 
 /// Metrics with one label: the metric name, label name and help text.
-const LABELLED: [(&str, &str, &str); 6] = [
+const LABELED: [(&str, &str, &str); 6] = [
     ("events_total", "type", "Events by type."),
     ("events_actions_total", "action", "Number of mapped events by action."),
     ("events_conflict_total", "type", "Number of events that conflict with the type of an existing metric."),
@@ -39,12 +39,12 @@ const LABELLED: [(&str, &str, &str); 6] = [
 ];
 
 #[derive(Debug, Default)]
-pub struct Counts {
+pub struct ExporterStats {
     plain: BTreeMap<&'static str, f64>,
-    labelled: BTreeMap<(&'static str, &'static str), f64>,
+    labeled: BTreeMap<(&'static str, &'static str), f64>,
 }
 
-impl Counts {
+impl ExporterStats {
     pub fn add(&mut self, name: &'static str) {
         *self.plain.entry(name).or_default() += 1.0;
     }
@@ -54,30 +54,33 @@ impl Counts {
     }
 
     pub fn add_times(&mut self, name: &'static str, label: &'static str, times: u32) {
-        *self.labelled.entry((name, label)).or_default() += f64::from(times);
+        *self.labeled.entry((name, label)).or_default() += f64::from(times);
     }
 
-    pub fn show(&self, mappings: &Mappings, out: &mut Families) {
-        for (name, help) in PLAIN {
+    pub fn write_metrics(&self, mappings: &Mappings, out: &mut Families) {
+        for (name, help) in UNLABELED {
             let value = self.plain.get(name).copied().unwrap_or_default();
             if value == 0.0 && name.starts_with("relay_") {
                 continue;
             }
-            out.counter(format!("statsd_exporter_{name}"), help).one(value);
+            out.counter(format!("statsd_exporter_{name}"), help).add_unlabeled(value);
         }
-        for (name, label, help) in LABELLED {
-            let found = self.labelled.iter().filter(|((of, _), _)| *of == name);
-            let mut found = found.peekable();
-            if found.peek().is_some() {
+        for (name, label, help) in LABELED {
+            let matching = self.labeled.iter().filter(|((metric_name, _), _)| *metric_name == name);
+            let mut matching = matching.peekable();
+            if matching.peek().is_some() {
                 let kind = if name == "metrics_total" { Kind::Gauge } else { Kind::Counter };
                 let family = out.family(format!("statsd_exporter_{name}"), help, kind);
-                found.for_each(|((_, value), count)| family.add(&[(label, value)], *count));
+                matching.for_each(|((_, value), count)| family.add(&[(label, value)], *count));
             }
         }
-        out.gauge("statsd_exporter_loaded_mappings", "Mappings.").one(mappings.len() as f64);
-        let (asked, found, known) = mappings.cache();
-        out.counter("statsd_metric_mapper_cache_gets_total", "Number of mapping cache lookups.").one(asked);
-        out.counter("statsd_metric_mapper_cache_hits_total", "Number of mapping cache hits.").one(found);
-        out.gauge("statsd_metric_mapper_cache_length", "Number of entries in the mapping cache.").one(known);
+        out.gauge("statsd_exporter_loaded_mappings", "Mappings.").add_unlabeled(mappings.len() as f64);
+        let (lookups, matching, cached) = mappings.cache();
+        out.counter("statsd_metric_mapper_cache_gets_total", "Number of mapping cache lookups.")
+            .add_unlabeled(lookups);
+        out.counter("statsd_metric_mapper_cache_hits_total", "Number of mapping cache hits.")
+            .add_unlabeled(matching);
+        out.gauge("statsd_metric_mapper_cache_length", "Number of entries in the mapping cache.")
+            .add_unlabeled(cached);
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::counts::Counts;
+use super::counts::ExporterStats;
 
 /// The maximum weight of one sample. A sample rate that implies more is almost certainly an error.
-const MAX_TIMES: f64 = 10_000.0;
+const MAX_WEIGHT: f64 = 10_000.0;
 
 /// The tag dialects that are enabled.
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +18,7 @@ pub struct Dialects {
 
 /// The metric type of a sample.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum What {
+pub enum EventKind {
     Counter,
     Gauge { is_relative: bool },
     Observer,
@@ -28,7 +28,7 @@ pub enum What {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Event {
     pub name: String,
-    pub what: What,
+    pub kind: EventKind,
     pub value: f64,
     /// The number of observations that the sample represents, according to its sample rate.
     pub times: u32,
@@ -36,7 +36,7 @@ pub struct Event {
 }
 
 /// Parses a line of the form `NAME:VALUE|TYPE|@RATE|#TAGS`. It may have several colon-separated values.
-pub fn read(line: &[u8], dialects: Dialects, counts: &mut Counts) -> Vec<Event> {
+pub fn parse(line: &[u8], dialects: Dialects, counts: &mut ExporterStats) -> Vec<Event> {
     let parts = std::str::from_utf8(line).ok().and_then(|line| line.split_once(':'));
     let Some((name, rest)) = parts.filter(|(name, _)| !name.is_empty()) else {
         counts.add_with("sample_errors_total", "malformed_line");
@@ -90,18 +90,18 @@ fn event(
     name: &str,
     dialects: Dialects,
     labels: &mut BTreeMap<String, String>,
-    counts: &mut Counts,
+    counts: &mut ExporterStats,
 ) -> Result<Event, &'static str> {
     let parts: Vec<&str> = sample.split('|').collect();
-    let ([number, kind, more @ ..], true) = (&*parts, parts.len() <= 4) else {
+    let ([number, kind, extras @ ..], true) = (&*parts, parts.len() <= 4) else {
         return Err("malformed_component");
     };
     let mut value: f64 = number.parse().map_err(|_| "malformed_value")?;
-    if more.iter().any(|part| part.is_empty()) {
+    if extras.iter().any(|part| part.is_empty()) {
         return Err("malformed_component");
     }
     let mut times = 1.0;
-    for part in more {
+    for part in extras {
         if let Some(rate) = part.strip_prefix('@') {
             let rate = rate.parse::<f64>().ok().filter(|rate| *rate > 0.0);
             if rate.is_none() {
@@ -109,7 +109,7 @@ fn event(
             }
             match (rate.unwrap_or(1.0), *kind) {
                 (rate, "c") => value /= rate,
-                (rate, "ms" | "h" | "d") => times = (1.0 / rate).clamp(1.0, MAX_TIMES),
+                (rate, "ms" | "h" | "d") => times = (1.0 / rate).clamp(1.0, MAX_WEIGHT),
                 _ => {}
             }
         } else if let Some(tags) = part.strip_prefix('#') {
@@ -124,21 +124,21 @@ fn event(
     if !labels.is_empty() {
         counts.add("tags_total");
     }
-    let what = match *kind {
-        "c" => What::Counter,
-        "g" => What::Gauge { is_relative: number.starts_with(['+', '-']) },
-        "ms" | "h" | "d" => What::Observer,
+    let event_kind = match *kind {
+        "c" => EventKind::Counter,
+        "g" => EventKind::Gauge { is_relative: number.starts_with(['+', '-']) },
+        "ms" | "h" | "d" => EventKind::Observer,
         _ => return Err("illegal_event"),
     };
     if *kind == "ms" {
         value /= 1000.0; // Prometheus uses seconds.
     }
-    Ok(Event { name: name.to_owned(), what, value, times: times as u32, labels: labels.clone() })
+    Ok(Event { name: name.to_owned(), kind: event_kind, value, times: times as u32, labels: labels.clone() })
 }
 
 impl Dialects {
     /// Moves the tags that are embedded in a name to `labels`, and returns the remaining name.
-    fn name(self, name: &str, labels: &mut BTreeMap<String, String>, counts: &mut Counts) -> String {
+    fn name(self, name: &str, labels: &mut BTreeMap<String, String>, counts: &mut ExporterStats) -> String {
         let mut tags = |tags: &str| tags.split(',').for_each(|tag| add_tag(tag, '=', labels, counts));
         if self.signalfx {
             match (name.find('['), name.find(']')) {
@@ -153,8 +153,8 @@ impl Dialects {
                 }
             }
         }
-        let starts = |letter| letter == '#' && self.librato || letter == ',' && self.influxdb;
-        match name.split_once(starts) {
+        let starts_tags = |letter| letter == '#' && self.librato || letter == ',' && self.influxdb;
+        match name.split_once(starts_tags) {
             Some((name, rest)) => {
                 tags(rest);
                 name.to_owned()
@@ -164,27 +164,27 @@ impl Dialects {
     }
 }
 
-fn add_tag(tag: &str, separator: char, labels: &mut BTreeMap<String, String>, counts: &mut Counts) {
+fn add_tag(tag: &str, separator: char, labels: &mut BTreeMap<String, String>, counts: &mut ExporterStats) {
     match tag.split_once(separator).filter(|(name, value)| !name.is_empty() && !value.is_empty()) {
-        Some((name, value)) => drop(labels.insert(word(name), value.to_owned())),
+        Some((name, value)) => drop(labels.insert(sanitize_name(name), value.to_owned())),
         None => counts.add("tag_errors_total"),
     }
 }
 
 /// Converts a name to a valid Prometheus name. Invalid characters become `_`, and consecutive hyphens
 /// collapse into one.
-pub fn word(name: &str) -> String {
-    let mut word = String::with_capacity(name.len() + 1);
+pub fn sanitize_name(name: &str) -> String {
+    let mut sanitized = String::with_capacity(name.len() + 1);
     if name.starts_with(|letter: char| letter.is_ascii_digit()) {
-        word.push('_');
+        sanitized.push('_');
     }
     let mut last = ' ';
     for letter in name.chars() {
         if letter == '-' && last == '-' {
             continue;
         }
-        word.push(if letter.is_ascii_alphanumeric() { letter } else { '_' });
+        sanitized.push(if letter.is_ascii_alphanumeric() { letter } else { '_' });
         last = letter;
     }
-    word
+    sanitized
 }

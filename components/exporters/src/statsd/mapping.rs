@@ -9,19 +9,19 @@ use model::re2::{self, Template};
 use regex::Regex;
 use serde::{Deserialize, Deserializer, de};
 
-use super::line::{Event, What, word};
+use super::line::{Event, EventKind, sanitize_name};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Config {
     defaults: Options,
-    mappings: Vec<Given>,
+    mappings: Vec<RuleConfig>,
 }
 
 /// A mapping rule as it appears in the file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Given {
+struct RuleConfig {
     #[serde(rename = "match")]
     pattern: String,
     name: String,
@@ -76,13 +76,13 @@ struct Quantile {
 /// The metric type that observations are recorded in.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Observer {
-    Summary { quantiles: Arc<[f64]>, max_age: Duration, parts: usize },
+    Summary { quantiles: Arc<[f64]>, max_age: Duration, age_buckets: usize },
     Histogram { buckets: Arc<[f64]> },
 }
 
 /// The settings that a rule applies to its metrics.
 #[derive(Clone, Debug)]
-pub struct Treatment {
+pub struct MetricSettings {
     pub help: Arc<str>,
     pub ttl: Duration,
     pub observer: Observer,
@@ -94,12 +94,12 @@ pub struct Treatment {
 #[derive(Debug)]
 pub enum Mapped {
     /// No rule matches.
-    Unmapped(Treatment),
+    Unmapped(MetricSettings),
     Dropped,
     Metric {
         name: String,
         labels: Vec<(String, String)>,
-        treatment: Treatment,
+        settings: MetricSettings,
     },
 }
 
@@ -112,42 +112,42 @@ struct Rule {
     name: Template,
     labels: Vec<(String, Template)>,
     drops: bool,
-    treatment: Treatment,
+    settings: MetricSettings,
 }
 
 /// The mapping rules and a cache of their results.
 pub struct Mappings {
     rules: Vec<Rule>,
     is_unordered: bool,
-    unmapped: Treatment,
-    known: HashMap<(String, &'static str), Arc<Mapped>>,
-    max_known: usize,
-    asked: f64,
-    found: f64,
+    unmapped: MetricSettings,
+    cached: HashMap<(String, &'static str), Arc<Mapped>>,
+    cache_size: usize,
+    lookups: f64,
+    hits: f64,
 }
 
 impl Mappings {
-    pub fn parse(text: &str, max_known: usize) -> Result<Self, String> {
+    pub fn parse(text: &str, cache_size: usize) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
         let config: Config = syntax::from_yaml_config(text, &[])?.unwrap_or_default();
-        let rules = config.mappings.iter().map(|given| {
-            Rule::new(given, &config.defaults)
-                .map_err(|error| format!("mapping {:?}: {error}", given.pattern))
+        let rules = config.mappings.iter().map(|rule_config| {
+            Rule::new(rule_config, &config.defaults)
+                .map_err(|error| format!("mapping {:?}: {error}", rule_config.pattern))
         });
         Ok(Self {
             rules: rules.collect::<Result<_, _>>()?,
             is_unordered: config.defaults.glob_disable_ordering,
-            unmapped: Treatment {
+            unmapped: MetricSettings {
                 help: "Metric without a mapping.".into(),
                 ttl: config.defaults.ttl,
                 observer: observer(&Options::default(), &config.defaults)?,
                 scale: 1.0,
                 honors_labels: false,
             },
-            known: HashMap::new(),
-            max_known,
-            asked: 0.0,
-            found: 0.0,
+            cached: HashMap::new(),
+            cache_size,
+            lookups: 0.0,
+            hits: 0.0,
         })
     }
 
@@ -157,71 +157,73 @@ impl Mappings {
 
     /// Returns the numbers of cache lookups, hits and entries.
     pub fn cache(&self) -> (f64, f64, f64) {
-        (self.asked, self.found, self.known.len() as f64)
+        (self.lookups, self.hits, self.cached.len() as f64)
     }
 
     pub fn find(&mut self, event: &Event) -> Arc<Mapped> {
-        let kind = match event.what {
-            What::Counter => "counter",
-            What::Gauge { .. } => "gauge",
-            What::Observer => "observer",
+        let kind = match event.kind {
+            EventKind::Counter => "counter",
+            EventKind::Gauge { .. } => "gauge",
+            EventKind::Observer => "observer",
         };
         // A sampled event counts as `times` lookups, of which all but the first are hits.
-        self.asked += f64::from(event.times);
-        self.found += f64::from(event.times) - 1.0;
+        self.lookups += f64::from(event.times);
+        self.hits += f64::from(event.times) - 1.0;
         let key = (event.name.clone(), kind);
-        if let Some(mapped) = self.known.get(&key) {
-            self.found += 1.0;
+        if let Some(mapped) = self.cached.get(&key) {
+            self.hits += 1.0;
             return mapped.clone();
         }
-        let mapped = Arc::new(self.look(&event.name, kind));
-        if self.max_known > 0 {
-            if self.known.len() >= self.max_known
-                && let Some(any) = self.known.keys().next().cloned()
+        let mapped = Arc::new(self.apply_rules(&event.name, kind));
+        if self.cache_size > 0 {
+            if self.cached.len() >= self.cache_size
+                && let Some(evicted) = self.cached.keys().next().cloned()
             {
-                self.known.remove(&any);
+                self.cached.remove(&evicted);
             }
-            self.known.insert(key, mapped.clone());
+            self.cached.insert(key, mapped.clone());
         }
         mapped
     }
 
     /// Applies the rules to a name. Globs take precedence over regular expressions, regardless of their
     /// order.
-    fn look(&self, name: &str, kind: &str) -> Mapped {
-        let fits = |rule: &&Rule| (rule.kind.is_empty() || rule.kind == kind) && rule.pattern.is_match(name);
-        let mut globs = self.rules.iter().filter(|rule| rule.is_glob).filter(fits);
+    fn apply_rules(&self, name: &str, kind: &str) -> Mapped {
+        let is_match =
+            |rule: &&Rule| (rule.kind.is_empty() || rule.kind == kind) && rule.pattern.is_match(name);
+        let mut globs = self.rules.iter().filter(|rule| rule.is_glob).filter(is_match);
         let glob = if self.is_unordered { globs.min_by_key(|rule| &rule.stars) } else { globs.next() };
-        let rule = glob.or_else(|| self.rules.iter().filter(|rule| !rule.is_glob).find(fits));
-        let Some((rule, found)) = rule.and_then(|rule| Some((rule, rule.pattern.captures(name)?))) else {
+        let rule = glob.or_else(|| self.rules.iter().filter(|rule| !rule.is_glob).find(is_match));
+        let Some((rule, hits)) = rule.and_then(|rule| Some((rule, rule.pattern.captures(name)?))) else {
             return Mapped::Unmapped(self.unmapped.clone());
         };
         if rule.drops {
             return Mapped::Dropped;
         }
-        let filled = |template: &Template| {
+        let expand = |template: &Template| {
             let mut text = String::new();
-            template.expand(&mut text, |group| found.get(group).map(|part| part.as_str()));
+            template.expand(&mut text, |group| hits.get(group).map(|part| part.as_str()));
             text
         };
         Mapped::Metric {
-            name: word(&filled(&rule.name)),
-            labels: rule.labels.iter().map(|(name, value)| (name.clone(), filled(value))).collect(),
-            treatment: rule.treatment.clone(),
+            name: sanitize_name(&expand(&rule.name)),
+            labels: rule.labels.iter().map(|(name, value)| (name.clone(), expand(value))).collect(),
+            settings: rule.settings.clone(),
         }
     }
 }
 
 impl Rule {
-    fn new(given: &Given, defaults: &Options) -> Result<Self, String> {
-        let either = |own: &str, usual: &str| if own.is_empty() { usual.to_owned() } else { own.to_owned() };
-        let match_type = either(&given.options.match_type, &defaults.match_type);
+    fn new(config: &RuleConfig, defaults: &Options) -> Result<Self, String> {
+        let either =
+            |value: &str, default: &str| if value.is_empty() { default.to_owned() } else { value.to_owned() };
+        let match_type = either(&config.options.match_type, &defaults.match_type);
         let is_glob = match &*match_type {
             "" | "glob" => true,
             "regex" => false,
             other => return Err(format!("unknown match_type {other:?}; expected glob or regex")),
         };
-        let kind = match &*given.match_metric_type {
+        let kind = match &*config.match_metric_type {
             "timer" => "observer",
             kind @ ("" | "counter" | "gauge" | "observer") => kind,
             other => {
@@ -230,41 +232,41 @@ impl Rule {
                 ));
             }
         };
-        if !["", "map", "drop"].contains(&&*given.action) {
-            return Err(format!("unknown action {:?}; expected map or drop", given.action));
+        if !["", "map", "drop"].contains(&&*config.action) {
+            return Err(format!("unknown action {:?}; expected map or drop", config.action));
         }
-        let drops = given.action == "drop";
-        if given.name.is_empty() {
+        let drops = config.action == "drop";
+        if config.name.is_empty() {
             return Err("name is required".to_owned());
         }
         let is_label = |name: &&String| {
-            !name.starts_with(|letter: char| letter.is_ascii_digit()) && word(name) == **name
+            !name.starts_with(|letter: char| letter.is_ascii_digit()) && sanitize_name(name) == **name
         };
-        if let Some(name) = given.labels.keys().find(|name| !is_label(name)) {
+        if let Some(name) = config.labels.keys().find(|name| !is_label(name)) {
             return Err(format!("invalid label name {name:?}"));
         }
-        let pattern = if is_glob { glob(&given.pattern)? } else { given.pattern.clone() };
+        let pattern = if is_glob { glob(&config.pattern)? } else { config.pattern.clone() };
         let pattern = re2::translate(&pattern).map_err(|error| error.to_string())?;
         let template = |text: &str| Template::new(text, &pattern.group_names);
-        let ttl = Some(given.options.ttl).filter(|ttl| !ttl.is_zero()).unwrap_or(defaults.ttl);
+        let ttl = Some(config.options.ttl).filter(|ttl| !ttl.is_zero()).unwrap_or(defaults.ttl);
         Ok(Self {
             pattern: pattern.compile().map_err(|error| error.to_string())?,
-            stars: given.pattern.split('.').map(|part| part == "*").collect(),
+            stars: config.pattern.split('.').map(|part| part == "*").collect(),
             is_glob,
             kind: kind.to_owned(),
-            name: template(&given.name),
-            labels: given.labels.iter().map(|(name, text)| (name.clone(), template(text))).collect(),
+            name: template(&config.name),
+            labels: config.labels.iter().map(|(name, text)| (name.clone(), template(text))).collect(),
             drops,
-            treatment: Treatment {
-                help: if given.help.is_empty() {
+            settings: MetricSettings {
+                help: if config.help.is_empty() {
                     "Metric created by a mapping.".into()
                 } else {
-                    given.help.as_str().into()
+                    config.help.as_str().into()
                 },
                 ttl,
-                observer: observer(&given.options, defaults)?,
-                scale: given.scale.unwrap_or(1.0),
-                honors_labels: given.honor_labels,
+                observer: observer(&config.options, defaults)?,
+                scale: config.scale.unwrap_or(1.0),
+                honors_labels: config.honor_labels,
             },
         })
     }
@@ -284,25 +286,26 @@ fn glob(pattern: &str) -> Result<String, String> {
                 .to_owned(),
         );
     }
-    let parts: Vec<&str> =
+    let segments: Vec<&str> =
         pattern.split('.').map(|part| if part == "*" { "([^.]*)" } else { part }).collect();
-    Ok(format!("^{}$", parts.join("\\.")))
+    Ok(format!("^{}$", segments.join("\\.")))
 }
 
-fn observer(own: &Options, defaults: &Options) -> Result<Observer, String> {
+fn observer(options: &Options, defaults: &Options) -> Result<Observer, String> {
     /// The default buckets of the Prometheus Go client.
     const BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
     const QUANTILES: [f64; 3] = [0.5, 0.9, 0.99];
     const MAX_AGE: Duration = Duration::from_secs(600);
-    const PARTS: usize = 5;
-    let kinds = [&own.observer_type, &own.timer_type, &defaults.observer_type, &defaults.timer_type];
-    let first = |lists: [&Vec<f64>; 4], usual: &[f64]| -> Vec<f64> {
-        lists.into_iter().find(|list| !list.is_empty()).cloned().unwrap_or_else(|| usual.to_vec())
+    const AGE_BUCKETS: usize = 5;
+    let kinds = [&options.observer_type, &options.timer_type, &defaults.observer_type, &defaults.timer_type];
+    let first = |lists: [&Vec<f64>; 4], default: &[f64]| -> Vec<f64> {
+        lists.into_iter().find(|list| !list.is_empty()).cloned().unwrap_or_else(|| default.to_vec())
     };
     match kinds.into_iter().find(|kind| !kind.is_empty()).map_or("summary", |kind| kind) {
         "histogram" => {
-            let (own_new, new) = (&own.histogram_options.buckets, &defaults.histogram_options.buckets);
-            let buckets = first([own_new, &own.buckets, new, &defaults.buckets], &BUCKETS);
+            let (rule_options, new) =
+                (&options.histogram_options.buckets, &defaults.histogram_options.buckets);
+            let buckets = first([rule_options, &options.buckets, new, &defaults.buckets], &BUCKETS);
             if !buckets.is_sorted() {
                 return Err("buckets must be in increasing order".to_owned());
             }
@@ -311,18 +314,20 @@ fn observer(own: &Options, defaults: &Options) -> Result<Observer, String> {
         "summary" => {
             let list =
                 |quantiles: &Vec<Quantile>| quantiles.iter().map(|one| one.quantile).collect::<Vec<_>>();
-            let (own_new, new) = (&own.summary_options, &defaults.summary_options);
-            let lists = [&own_new.quantiles, &own.quantiles, &new.quantiles, &defaults.quantiles].map(list);
+            let (rule_options, new) = (&options.summary_options, &defaults.summary_options);
+            let lists =
+                [&rule_options.quantiles, &options.quantiles, &new.quantiles, &defaults.quantiles].map(list);
             let quantiles = first(lists.each_ref(), &QUANTILES);
             if quantiles.iter().any(|quantile| !(0.0..=1.0).contains(quantile)) {
                 return Err("quantiles must be between 0 and 1".to_owned());
             }
-            let max_age = [own_new.max_age, new.max_age].into_iter().find(|age| !age.is_zero());
-            let parts = [own_new.age_buckets, new.age_buckets].into_iter().find(|parts| *parts > 0);
+            let max_age = [rule_options.max_age, new.max_age].into_iter().find(|age| !age.is_zero());
+            let age_buckets =
+                [rule_options.age_buckets, new.age_buckets].into_iter().find(|age_buckets| *age_buckets > 0);
             Ok(Observer::Summary {
                 quantiles: quantiles.into(),
                 max_age: max_age.unwrap_or(MAX_AGE),
-                parts: parts.unwrap_or(PARTS),
+                age_buckets: age_buckets.unwrap_or(AGE_BUCKETS),
             })
         }
         other => Err(format!("unknown observer_type {other:?}; expected histogram or summary")),
@@ -333,12 +338,12 @@ fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::E
     /// A bare number is in nanoseconds, as in Go.
     #[derive(Deserialize)]
     #[serde(untagged)]
-    enum Written {
+    enum RawDuration {
         Number(u64),
         Text(String),
     }
-    match Written::deserialize(deserializer)? {
-        Written::Number(nanoseconds) => Ok(Duration::from_nanos(nanoseconds)),
-        Written::Text(text) => syntax::parse_duration(&text).map_err(de::Error::custom),
+    match RawDuration::deserialize(deserializer)? {
+        RawDuration::Number(nanoseconds) => Ok(Duration::from_nanos(nanoseconds)),
+        RawDuration::Text(text) => syntax::parse_duration(&text).map_err(de::Error::custom),
     }
 }

@@ -16,12 +16,12 @@ use std::time::Duration;
 
 use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
-use counts::Counts;
+use counts::ExporterStats;
 use line::Dialects;
 use mapping::Mappings;
 use parking_lot::Mutex;
 use relay::Relay;
-use sockets::{Come, Sockets};
+use sockets::{SocketInput, Sockets};
 use store::Store;
 use syntax::Block;
 
@@ -117,12 +117,12 @@ struct State {
     dialects: Dialects,
     mappings: Mappings,
     store: Store,
-    counts: Counts,
+    counts: ExporterStats,
 }
 
 impl State {
     /// Processes the lines of a datagram, or a line from a connection.
-    fn take(&mut self, text: &[u8], relay: Option<&Relay>) {
+    fn process(&mut self, text: &[u8], relay: Option<&Relay>) {
         for line in text.split(|byte| *byte == b'\n') {
             let line = line.strip_suffix(b"\r").unwrap_or(line);
             self.counts.add("lines_total");
@@ -130,10 +130,10 @@ impl State {
                 continue;
             }
             if let Some(relay) = relay {
-                relay.pass(line, &mut self.counts);
+                relay.enqueue(line, &mut self.counts);
             }
-            for event in line::read(line, self.dialects, &mut self.counts) {
-                self.store.take(event, &mut self.mappings, &mut self.counts);
+            for event in line::parse(line, self.dialects, &mut self.counts) {
+                self.store.record(event, &mut self.mappings, &mut self.counts);
             }
         }
     }
@@ -153,7 +153,7 @@ impl Exporter for Statsd {
             dialects: arguments.dialects(),
             mappings,
             store: Store::default(),
-            counts: Counts::default(),
+            counts: ExporterStats::default(),
         };
         let relay = (!arguments.relay_addr.is_empty())
             .then(|| Relay::new(&arguments.relay_addr, arguments.relay_packet_length));
@@ -161,15 +161,15 @@ impl Exporter for Statsd {
     }
 
     async fn run(&self) -> Result<(), String> {
-        let take = |come: Come<'_>| {
+        let handle_input = |input: SocketInput<'_>| {
             let mut state = self.state.lock();
-            match come {
-                Come::Datagram(text, counted) => {
-                    state.counts.add(counted);
-                    state.take(text, self.relay.as_ref());
+            match input {
+                SocketInput::Datagram(text, counter_name) => {
+                    state.counts.add(counter_name);
+                    state.process(text, self.relay.as_ref());
                 }
-                Come::Line(line) => state.take(line, self.relay.as_ref()),
-                Come::Event(counted) => state.counts.add(counted),
+                SocketInput::Line(line) => state.process(line, self.relay.as_ref()),
+                SocketInput::Event(counter_name) => state.counts.add(counter_name),
             }
         };
         let sockets = Sockets::open(&self.arguments)?;
@@ -180,7 +180,7 @@ impl Exporter for Statsd {
             }
         };
         tokio::select! {
-            () = sockets.run(&take) => Ok(()),
+            () = sockets.run(&handle_input) => Ok(()),
             error = relay => Err(error),
         }
     }
@@ -188,8 +188,8 @@ impl Exporter for Statsd {
     async fn collect(&self, _: &Scrape, out: &mut Families) -> Result<(), String> {
         let mut state = self.state.lock();
         let State { mappings, store, counts, .. } = &mut *state;
-        store.show(out);
-        counts.show(mappings, out);
+        store.write_metrics(out);
+        counts.write_metrics(mappings, out);
         component::exporter::build_info("statsd_exporter", out);
         Ok(())
     }

@@ -7,23 +7,23 @@ use std::path::{Path, PathBuf};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use net::server::{Acceptor, Admitted, Traffic, datagrams, listen};
+use net::server::{Acceptor, AdmittedStream, Traffic, bind_udp, listen};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::net::{TcpListener, UdpSocket, UnixDatagram};
 
 use super::Arguments;
 
 /// The default size of the kernel's receive buffer.
-const BUFFER: usize = 1 << 20;
+const DEFAULT_RECV_BUFFER: usize = 1 << 20;
 /// The maximum size of a datagram.
-const LARGEST: usize = 64 << 10;
+const MAX_DATAGRAM_BYTES: usize = 64 << 10;
 /// The maximum length of a line over TCP.
 const MAX_LINE: u64 = 64 << 10;
 /// The maximum number of concurrent TCP connections.
 const MAX_CONNECTIONS: usize = 16_384;
 
 /// An input from a socket.
-pub enum Come<'a> {
+pub enum SocketInput<'a> {
     /// A datagram with lines, and the name of the counter for its transport.
     Datagram(&'a [u8], &'static str),
     Line(&'a [u8]),
@@ -31,73 +31,74 @@ pub enum Come<'a> {
     Event(&'static str),
 }
 
-pub type Take<'a> = dyn Fn(Come<'_>) + Sync + 'a;
+pub type InputHandler<'a> = dyn Fn(SocketInput<'_>) + Sync + 'a;
 
 pub struct Sockets {
     udp: Option<UdpSocket>,
     tcp: Option<TcpListener>,
-    unix: Option<OwnSocket>,
+    unix: Option<OwnedUnixSocket>,
 }
 
 impl Sockets {
     pub fn open(arguments: &Arguments) -> Result<Self, String> {
         let Arguments { listen_udp, listen_tcp, listen_unixgram, read_buffer, .. } = arguments;
-        let buffer = if *read_buffer == 0 { BUFFER } else { *read_buffer };
-        let failed = |what: &str, address: &str, error: io::Error| {
-            format!("{what}: failed to listen on {address}: {error}")
+        let buffer = if *read_buffer == 0 { DEFAULT_RECV_BUFFER } else { *read_buffer };
+        let failed = |argument: &str, address: &str, error: io::Error| {
+            format!("{argument}: failed to listen on {address}: {error}")
         };
-        let opened = |address: &String| !address.is_empty();
-        let udp = Some(listen_udp).filter(|address| opened(address)).map(|address| {
-            datagrams(address, buffer)
+        let is_enabled = |address: &String| !address.is_empty();
+        let udp = Some(listen_udp).filter(|address| is_enabled(address)).map(|address| {
+            bind_udp(address, buffer)
                 .and_then(UdpSocket::from_std)
                 .map_err(|e| failed("listen_udp", address, e))
         });
-        let tcp = Some(listen_tcp).filter(|address| opened(address)).map(|address| {
+        let tcp = Some(listen_tcp).filter(|address| is_enabled(address)).map(|address| {
             listen(address).and_then(TcpListener::from_std).map_err(|e| failed("listen_tcp", address, e))
         });
         let mode = u32::from_str_radix(&arguments.unix_socket_mode, 8).unwrap_or(0o755);
-        let unix = Some(listen_unixgram).filter(|address| opened(address)).map(|path| {
-            OwnSocket::open(Path::new(path), mode).map_err(|error| failed("listen_unixgram", path, error))
+        let unix = Some(listen_unixgram).filter(|address| is_enabled(address)).map(|path| {
+            OwnedUnixSocket::open(Path::new(path), mode)
+                .map_err(|error| failed("listen_unixgram", path, error))
         });
         Ok(Self { udp: udp.transpose()?, tcp: tcp.transpose()?, unix: unix.transpose()? })
     }
 
     /// Receives from all sockets. Never returns.
-    pub async fn run(mut self, take: &Take<'_>) {
+    pub async fn run(mut self, handler: &InputHandler<'_>) {
         let tcp = self.tcp.take();
-        tokio::join!(self.udp(take), Self::tcp(tcp, take), self.unix(take));
+        tokio::join!(self.udp(handler), Self::tcp(tcp, handler), self.unix(handler));
     }
 
-    async fn udp(&self, take: &Take<'_>) {
+    async fn udp(&self, handler: &InputHandler<'_>) {
         let Some(socket) = &self.udp else { return std::future::pending().await };
-        let mut buffer = vec![0; LARGEST];
+        let mut buffer = vec![0; MAX_DATAGRAM_BYTES];
         loop {
             // An error affects only one datagram, and the socket remains usable.
             if let Ok(length) = socket.recv(&mut buffer).await {
-                take(Come::Datagram(&buffer[..length], "udp_packets_total"));
+                handler(SocketInput::Datagram(&buffer[..length], "udp_packets_total"));
             }
         }
     }
 
-    async fn unix(&self, take: &Take<'_>) {
+    async fn unix(&self, handler: &InputHandler<'_>) {
         let Some(socket) = &self.unix else { return std::future::pending().await };
-        let mut buffer = vec![0; LARGEST];
+        let mut buffer = vec![0; MAX_DATAGRAM_BYTES];
         loop {
             if let Ok(length) = socket.socket.recv(&mut buffer).await {
-                take(Come::Datagram(&buffer[..length], "unixgram_packets_total"));
+                handler(SocketInput::Datagram(&buffer[..length], "unixgram_packets_total"));
             }
         }
     }
 
-    async fn tcp(socket: Option<TcpListener>, take: &Take<'_>) {
+    async fn tcp(socket: Option<TcpListener>, handler: &InputHandler<'_>) {
         let Some(socket) = socket else { return std::future::pending().await };
         let mut acceptor = Acceptor::new(socket, Traffic::Stream);
         let mut connections = FuturesUnordered::new();
         loop {
             tokio::select! {
                 (connection, _) = acceptor.accept(MAX_CONNECTIONS) => {
-                    take(Come::Event("tcp_connections_total"));
-                    connections.push(read(connection, take));
+                    handler(SocketInput::Event("tcp_connections_total"));
+                    connections.push(read(connection, handler));
                 }
                 Some(()) = connections.next() => {}
             }
@@ -105,32 +106,34 @@ impl Sockets {
     }
 }
 
-async fn read(connection: Admitted, take: &Take<'_>) {
+async fn read(connection: AdmittedStream, handler: &InputHandler<'_>) {
     let mut reader = BufReader::new(connection);
     let mut line = Vec::new();
     loop {
         line.clear();
         match (&mut reader).take(MAX_LINE).read_until(b'\n', &mut line).await {
             Ok(0) => return,
-            Ok(_) if line.len() as u64 == MAX_LINE => return take(Come::Event("tcp_too_long_lines_total")),
-            Ok(_) => take(Come::Line(line.strip_suffix(b"\n").unwrap_or(&line))),
-            Err(_) => return take(Come::Event("tcp_connection_errors_total")),
+            Ok(_) if line.len() as u64 == MAX_LINE => {
+                return handler(SocketInput::Event("tcp_too_long_lines_total"));
+            }
+            Ok(_) => handler(SocketInput::Line(line.strip_suffix(b"\n").unwrap_or(&line))),
+            Err(_) => return handler(SocketInput::Event("tcp_connection_errors_total")),
         }
     }
 }
 
 /// A Unix socket whose file is removed on drop.
-struct OwnSocket {
+struct OwnedUnixSocket {
     socket: UnixDatagram,
     path: PathBuf,
 }
 
-impl OwnSocket {
+impl OwnedUnixSocket {
     fn open(path: &Path, mode: u32) -> io::Result<Self> {
-        let is_socket = fs::metadata(path).is_ok_and(|found| found.file_type().is_socket());
+        let is_socket = fs::metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket());
         // A socket without a listener was left behind by a killed process.
-        let is_left = |error: io::Error| error.kind() == ErrorKind::ConnectionRefused;
-        if is_socket && std::os::unix::net::UnixDatagram::unbound()?.connect(path).is_err_and(is_left) {
+        let is_stale = |error: io::Error| error.kind() == ErrorKind::ConnectionRefused;
+        if is_socket && std::os::unix::net::UnixDatagram::unbound()?.connect(path).is_err_and(is_stale) {
             fs::remove_file(path)?;
         }
         let socket = UnixDatagram::bind(path)?;
@@ -139,7 +142,7 @@ impl OwnSocket {
     }
 }
 
-impl Drop for OwnSocket {
+impl Drop for OwnedUnixSocket {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.path); // It may already be gone.
     }

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use component::exporter::{Families, Family, Kind, Metric, Points};
 
-use super::counts::Counts;
-use super::line::{Event, What};
-use super::mapping::{Mapped, Mappings, Observer, Treatment};
-use super::summary::Recent;
+use super::counts::ExporterStats;
+use super::line::{Event, EventKind};
+use super::mapping::{Mapped, Mappings, MetricSettings, Observer};
+use super::summary::SlidingQuantiles;
 
 /// The maximum number of series. Further series are rejected and counted; they usually indicate IDs in metric
 /// names.
@@ -19,12 +19,12 @@ type Labels = BTreeMap<String, String>;
 
 #[derive(Default)]
 pub struct Store {
-    families: BTreeMap<String, Sent>,
+    families: BTreeMap<String, StoredFamily>,
     len: usize,
 }
 
 /// A metric family: all series with one name.
-struct Sent {
+struct StoredFamily {
     kind: Kind,
     help: Arc<str>,
     series: HashMap<Labels, Series>,
@@ -32,104 +32,108 @@ struct Sent {
 
 struct Series {
     value: Value,
-    last: Instant,
+    updated_at: Instant,
     ttl: Duration,
 }
 
 enum Value {
     Number(f64),
-    Summary { recent: Recent, quantiles: Arc<[f64]>, sum: f64, count: f64 },
+    Summary { recent: SlidingQuantiles, quantiles: Arc<[f64]>, sum: f64, count: f64 },
     Histogram { buckets: Arc<[f64]>, counts: Vec<f64>, sum: f64, count: f64 },
 }
 
 impl Store {
-    pub fn take(&mut self, mut event: Event, mappings: &mut Mappings, counts: &mut Counts) {
+    pub fn record(&mut self, mut event: Event, mappings: &mut Mappings, counts: &mut ExporterStats) {
         let mapped = mappings.find(&event);
-        let (name, treatment) = match &*mapped {
+        let (name, settings) = match &*mapped {
             Mapped::Dropped => return counts.add_with("events_actions_total", "drop"),
-            Mapped::Unmapped(treatment) => {
+            Mapped::Unmapped(settings) => {
                 counts.add("events_unmapped_total");
-                (super::line::word(&event.name), treatment)
+                (super::line::sanitize_name(&event.name), settings)
             }
-            Mapped::Metric { name, labels, treatment } => {
+            Mapped::Metric { name, labels, settings } => {
                 for (label, value) in labels {
-                    if !treatment.honors_labels || !event.labels.contains_key(label) {
+                    if !settings.honors_labels || !event.labels.contains_key(label) {
                         event.labels.insert(label.clone(), value.clone());
                     }
                 }
                 counts.add_times("events_actions_total", "map", event.times);
-                (name.clone(), treatment)
+                (name.clone(), settings)
             }
         };
-        event.value *= treatment.scale;
+        event.value *= settings.scale;
         if name.is_empty() {
             return counts.add_with("events_error_total", "empty_metric_name");
         }
-        if event.what == What::Counter && event.value < 0.0 {
+        if event.kind == EventKind::Counter && event.value < 0.0 {
             return counts.add_with("events_error_total", "illegal_negative_counter");
         }
-        self.add(name, event, treatment, counts);
+        self.add(name, event, settings, counts);
     }
 
-    fn add(&mut self, name: String, event: Event, treatment: &Treatment, counts: &mut Counts) {
-        let (kind, label, event_type) = match (event.what, &treatment.observer) {
-            (What::Counter, _) => (Kind::Counter, "counter", "counter"),
-            (What::Gauge { .. }, _) => (Kind::Gauge, "gauge", "gauge"),
-            (What::Observer, Observer::Histogram { .. }) => (Kind::Histogram, "histogram", "observer"),
-            (What::Observer, Observer::Summary { .. }) => (Kind::Summary, "summary", "observer"),
+    fn add(&mut self, name: String, event: Event, settings: &MetricSettings, counts: &mut ExporterStats) {
+        let (kind, label, event_type) = match (event.kind, &settings.observer) {
+            (EventKind::Counter, _) => (Kind::Counter, "counter", "counter"),
+            (EventKind::Gauge { .. }, _) => (Kind::Gauge, "gauge", "gauge"),
+            (EventKind::Observer, Observer::Histogram { .. }) => (Kind::Histogram, "histogram", "observer"),
+            (EventKind::Observer, Observer::Summary { .. }) => (Kind::Summary, "summary", "observer"),
         };
         if self.conflicts(&name, kind) {
             return counts.add_with("events_conflict_total", event_type);
         }
-        let sent = self.families.entry(name).or_insert_with(|| {
+        let family = self.families.entry(name).or_insert_with(|| {
             counts.add_with("metrics_total", label);
-            Sent { kind, help: treatment.help.clone(), series: HashMap::new() }
+            StoredFamily { kind, help: settings.help.clone(), series: HashMap::new() }
         });
-        let is_new = !sent.series.contains_key(&event.labels);
+        let is_new = !family.series.contains_key(&event.labels);
         if is_new && self.len >= MAX_SERIES {
             return counts.add_with("events_error_total", "too_many_metrics");
         }
         self.len += usize::from(is_new);
-        let series = sent.series.entry(event.labels).or_insert_with(|| Series {
-            value: Value::new(kind, &treatment.observer),
-            last: Instant::now(),
-            ttl: treatment.ttl,
+        let series = family.series.entry(event.labels).or_insert_with(|| Series {
+            value: Value::new(kind, &settings.observer),
+            updated_at: Instant::now(),
+            ttl: settings.ttl,
         });
-        series.last = Instant::now();
-        series.value.take(event.what, event.value, event.times);
+        series.updated_at = Instant::now();
+        series.value.record(event.kind, event.value, event.times);
         counts.add_times("events_total", event_type, event.times);
     }
 
     /// Returns whether the name is in use with another type, or collides with the `_bucket`, `_count` or
     /// `_sum` series of a histogram or summary.
     fn conflicts(&self, name: &str, kind: Kind) -> bool {
-        let is_joined = |kind| matches!(kind, Kind::Histogram | Kind::Summary);
-        let whole = ["_bucket", "_count", "_sum"].iter().find_map(|suffix| name.strip_suffix(suffix));
-        self.families.get(name).is_some_and(|sent| sent.kind != kind)
-            || whole.and_then(|whole| self.families.get(whole)).is_some_and(|sent| is_joined(sent.kind))
-            || is_joined(kind)
+        let has_suffixes = |kind| matches!(kind, Kind::Histogram | Kind::Summary);
+        let base_name = ["_bucket", "_count", "_sum"].iter().find_map(|suffix| name.strip_suffix(suffix));
+        self.families.get(name).is_some_and(|family| family.kind != kind)
+            || base_name
+                .and_then(|base_name| self.families.get(base_name))
+                .is_some_and(|family| has_suffixes(family.kind))
+            || has_suffixes(kind)
                 && ["_bucket", "_count", "_sum"]
                     .iter()
                     .any(|suffix| self.families.contains_key(&format!("{name}{suffix}")))
     }
 
-    pub fn show(&mut self, out: &mut Families) {
-        for sent in self.families.values_mut() {
-            let before = sent.series.len();
-            sent.series.retain(|_, series| series.ttl.is_zero() || series.last.elapsed() <= series.ttl);
-            self.len -= before - sent.series.len();
+    pub fn write_metrics(&mut self, out: &mut Families) {
+        for family in self.families.values_mut() {
+            let before = family.series.len();
+            family
+                .series
+                .retain(|_, series| series.ttl.is_zero() || series.updated_at.elapsed() <= series.ttl);
+            self.len -= before - family.series.len();
         }
-        self.families.retain(|_, sent| !sent.series.is_empty());
-        for (name, sent) in &mut self.families {
-            let metrics = sent.series.iter_mut().map(|(labels, series)| Metric {
+        self.families.retain(|_, family| !family.series.is_empty());
+        for (name, family) in &mut self.families {
+            let metrics = family.series.iter_mut().map(|(labels, series)| Metric {
                 labels: labels.iter().map(|(name, value)| (name.clone().into(), value.clone())).collect(),
                 timestamp: None,
                 points: series.value.points(),
             });
             out.0.push(Family {
                 name: name.clone().into(),
-                help: Some(sent.help.to_string().into()),
-                kind: Some(sent.kind),
+                help: Some(family.help.to_string().into()),
+                kind: Some(family.kind),
                 metrics: metrics.collect(),
             });
         }
@@ -139,12 +143,14 @@ impl Store {
 impl Value {
     fn new(kind: Kind, observer: &Observer) -> Self {
         match observer {
-            Observer::Summary { quantiles, max_age, parts } if kind == Kind::Summary => Self::Summary {
-                recent: Recent::new(*max_age, *parts),
-                quantiles: quantiles.clone(),
-                sum: 0.0,
-                count: 0.0,
-            },
+            Observer::Summary { quantiles, max_age, age_buckets: parts } if kind == Kind::Summary => {
+                Self::Summary {
+                    recent: SlidingQuantiles::new(*max_age, *parts),
+                    quantiles: quantiles.clone(),
+                    sum: 0.0,
+                    count: 0.0,
+                }
+            }
             Observer::Histogram { buckets } if kind == Kind::Histogram => Self::Histogram {
                 buckets: buckets.clone(),
                 counts: vec![0.0; buckets.len()],
@@ -155,18 +161,20 @@ impl Value {
         }
     }
 
-    fn take(&mut self, what: What, value: f64, times: u32) {
+    fn record(&mut self, kind: EventKind, value: f64, times: u32) {
         let weight = f64::from(times);
         match self {
-            Self::Number(number) if matches!(what, What::Gauge { is_relative: false }) => *number = value,
+            Self::Number(number) if matches!(kind, EventKind::Gauge { is_relative: false }) => {
+                *number = value
+            }
             Self::Number(number) => *number += value,
             Self::Summary { recent, sum, count, .. } => {
                 recent.observe(value, times);
                 (*sum, *count) = (*sum + value * weight, *count + weight);
             }
             Self::Histogram { buckets, counts, sum, count } => {
-                if let Some(own) = counts.get_mut(buckets.partition_point(|bound| *bound < value)) {
-                    *own += weight;
+                if let Some(bucket_count) = counts.get_mut(buckets.partition_point(|bound| *bound < value)) {
+                    *bucket_count += weight;
                 }
                 (*sum, *count) = (*sum + value * weight, *count + weight);
             }
@@ -175,21 +183,25 @@ impl Value {
 
     fn points(&mut self) -> Points {
         match self {
-            Self::Number(number) => Points::One(*number),
+            Self::Number(number) => Points::Single(*number),
             Self::Summary { recent, quantiles, sum, count } => {
                 let values = recent.quantiles(quantiles);
-                Points::Many {
+                Points::Distribution {
                     parts: quantiles.iter().copied().zip(values).collect(),
                     sum: *sum,
                     count: *count,
                 }
             }
             Self::Histogram { buckets, counts, sum, count } => {
-                let below = counts.iter().scan(0.0, |all, own| {
-                    *all += own;
-                    Some(*all)
+                let cumulative = counts.iter().scan(0.0, |total, bucket_count| {
+                    *total += bucket_count;
+                    Some(*total)
                 });
-                Points::Many { parts: buckets.iter().copied().zip(below).collect(), sum: *sum, count: *count }
+                Points::Distribution {
+                    parts: buckets.iter().copied().zip(cumulative).collect(),
+                    sum: *sum,
+                    count: *count,
+                }
             }
         }
     }

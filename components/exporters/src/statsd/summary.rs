@@ -6,38 +6,38 @@ use std::time::{Duration, Instant};
 use sketches_ddsketch::{Config, DDSketch};
 
 /// The relative accuracy of a quantile.
-const ERROR: f64 = 0.001;
+const RELATIVE_ERROR: f64 = 0.001;
 /// Limits the memory of a sketch. It is enough for values that span a factor of a million.
 const MAX_BINS: u32 = 8192;
 /// Values below this, one nanosecond, are treated as 0.
-const SMALLEST: f64 = 1e-9;
+const MIN_VALUE: f64 = 1e-9;
 /// The number of values that are kept exactly before estimation starts, as in the Go client.
 const MAX_EXACT: usize = 500;
 
 /// The observations of one time bucket: the latest values, and a sketch of the earlier ones.
-struct Part {
+struct AgeBucket {
     exact: Vec<f64>,
     earlier: DDSketch,
 }
 
 /// A sliding window of consecutive time buckets. Each new bucket replaces the oldest.
-pub struct Recent {
-    parts: VecDeque<Part>,
+pub struct SlidingQuantiles {
+    parts: VecDeque<AgeBucket>,
     /// The duration of one bucket.
     step: Duration,
-    since: Instant,
+    bucket_start: Instant,
 }
 
-impl Recent {
+impl SlidingQuantiles {
     pub fn new(max_age: Duration, parts: usize) -> Self {
         let parts = parts.clamp(1, 100);
         let step = (max_age / parts as u32).max(Duration::from_millis(1));
-        Self { parts: (0..parts).map(|_| part()).collect(), step, since: Instant::now() }
+        Self { parts: (0..parts).map(|_| part()).collect(), step, bucket_start: Instant::now() }
     }
 
     pub fn observe(&mut self, value: f64, times: u32) {
-        self.turn();
-        let Some(Part { exact, earlier }) = self.parts.back_mut() else { return };
+        self.rotate();
+        let Some(AgeBucket { exact, earlier }) = self.parts.back_mut() else { return };
         for _ in 0..times {
             if exact.len() == MAX_EXACT {
                 exact.drain(..).for_each(|value| earlier.add(value));
@@ -48,7 +48,7 @@ impl Recent {
 
     /// Returns the value of each quantile, or NaN if the window has no observations.
     pub fn quantiles(&mut self, quantiles: &[f64]) -> Vec<f64> {
-        self.turn();
+        self.rotate();
         let mut exact: Vec<f64> = self.parts.iter().flat_map(|part| &part.exact).copied().collect();
         if self.parts.iter().all(|part| part.earlier.count() == 0) {
             exact.sort_by(f64::total_cmp);
@@ -69,32 +69,32 @@ impl Recent {
         let rank = |quantile: f64| (quantile * all.count() as f64).ceil() - 1.0;
         let value = |quantile: &f64| all.quantile(((rank(*quantile) + 0.5) / last).clamp(0.0, 1.0));
         // Clamp the estimates to the observed range, which their error could otherwise exceed.
-        let seen = all.min().zip(all.max());
+        let range = all.min().zip(all.max());
         let value = |quantile| {
             let value = value(quantile).ok().flatten().unwrap_or(f64::NAN);
-            seen.map_or(value, |(least, most)| value.max(least).min(most))
+            range.map_or(value, |(min, max)| value.max(min).min(max))
         };
         quantiles.iter().map(value).collect()
     }
 
-    fn turn(&mut self) {
-        let steps = (self.since.elapsed().as_nanos() / self.step.as_nanos()) as usize;
+    fn rotate(&mut self) {
+        let steps = (self.bucket_start.elapsed().as_nanos() / self.step.as_nanos()) as usize;
         for _ in 0..steps.min(self.parts.len()) {
             self.parts.pop_front();
             self.parts.push_back(part());
         }
         if steps > 0 {
-            self.since += self.step * u32::try_from(steps).unwrap_or(u32::MAX);
+            self.bucket_start += self.step * u32::try_from(steps).unwrap_or(u32::MAX);
         }
     }
 }
 
-fn part() -> Part {
-    Part { exact: Vec::new(), earlier: sketch() }
+fn part() -> AgeBucket {
+    AgeBucket { exact: Vec::new(), earlier: sketch() }
 }
 
 fn sketch() -> DDSketch {
-    DDSketch::new(Config::new(ERROR, MAX_BINS, SMALLEST))
+    DDSketch::new(Config::new(RELATIVE_ERROR, MAX_BINS, MIN_VALUE))
 }
 
 #[cfg(test)]
@@ -103,11 +103,11 @@ mod tests {
 
     #[test]
     fn quantiles_are_exact_for_few_values_and_close_for_many() {
-        let mut recent = Recent::new(Duration::from_secs(6000), 5);
+        let mut recent = SlidingQuantiles::new(Duration::from_secs(6000), 5);
         assert!(recent.quantiles(&[0.5])[0].is_nan());
         (1..=100).for_each(|value| recent.observe(f64::from(value), 2));
         assert_eq!(recent.quantiles(&[0.0, 0.5, 0.99, 1.0]), [1.0, 50.0, 99.0, 100.0]);
         (101..=1000).for_each(|value| recent.observe(f64::from(value), 2));
-        assert!((recent.quantiles(&[0.9])[0] - 900.0).abs() <= 900.0 * ERROR);
+        assert!((recent.quantiles(&[0.9])[0] - 900.0).abs() <= 900.0 * RELATIVE_ERROR);
     }
 }

@@ -7,24 +7,25 @@ use super::*;
 const ALL: Dialects = Dialects { dogstatsd: true, influxdb: true, librato: true, signalfx: true };
 
 /// Processes the lines and returns the sorted samples, without the exporter's own metrics.
-fn shown(mappings: &str, lines: &str) -> Vec<String> {
+fn exposed_samples(mappings: &str, lines: &str) -> Vec<String> {
     let mappings = Mappings::parse(mappings, 10).unwrap();
-    let mut state = State { dialects: ALL, mappings, store: Store::default(), counts: Counts::default() };
-    state.take(lines.as_bytes(), None);
+    let mut state =
+        State { dialects: ALL, mappings, store: Store::default(), counts: ExporterStats::default() };
+    state.process(lines.as_bytes(), None);
     let mut out = Families::default();
-    state.store.show(&mut out);
+    state.store.write_metrics(&mut out);
     let page = text(&out.0);
-    let mut shown: Vec<String> =
+    let mut samples: Vec<String> =
         page.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect();
-    shown.sort();
-    shown
+    samples.sort();
+    samples
 }
 
 #[test]
 fn all_sample_types_are_recorded() {
-    assert_eq!(shown("", "a:3|c\na:2|c|@0.5\nb:10|g\nb:+5|g\nb:-2|g"), ["a 7", "b 13"]);
-    assert_eq!(shown("", "a:1|c:2|c\r\n"), ["a 3"]);
-    let summary = shown("", "t:1000:2000:4000|ms|@0.5");
+    assert_eq!(exposed_samples("", "a:3|c\na:2|c|@0.5\nb:10|g\nb:+5|g\nb:-2|g"), ["a 7", "b 13"]);
+    assert_eq!(exposed_samples("", "a:1|c:2|c\r\n"), ["a 3"]);
+    let summary = exposed_samples("", "t:1000:2000:4000|ms|@0.5");
     assert_eq!(summary[..2], ["t_count 6", "t_sum 14"]);
     assert_eq!(summary[2], "t{quantile=\"0.5\"} 2");
 }
@@ -32,16 +33,16 @@ fn all_sample_types_are_recorded() {
 #[test]
 fn tags_of_four_dialects_become_labels() {
     for line in ["a:1|c|#k:v,e:", "a,k=v:1|c", "a#k=v:1|c", "a[k=v]:1|c"] {
-        assert_eq!(shown("", line), ["a{k=\"v\"} 1"], "{line}");
+        assert_eq!(exposed_samples("", line), ["a{k=\"v\"} 1"], "{line}");
     }
-    assert!(shown("", "a,k=v:1|c|#x:y").is_empty());
+    assert!(exposed_samples("", "a,k=v:1|c|#x:y").is_empty());
 }
 
 #[test]
 fn malformed_lines_are_ignored() {
     let lines =
         "bad\n:1|c\nx:y|c\nx:1|q\nx:1|s\nx:-1|c\nx:1|c|\nx:1:2|c\nx]a[:1|g\n\u{fffd}:1|g|@0\na:1|c\na:1|g";
-    assert_eq!(shown("", lines), ["_ 1", "a 1", "x_a_ 1"]);
+    assert_eq!(exposed_samples("", lines), ["_ 1", "a 1", "x_a_ 1"]);
 }
 
 #[test]
@@ -54,10 +55,10 @@ mappings:
 - {match: '^old\\.', match_type: regex, name: x, action: drop}
 ";
     assert_eq!(
-        shown(rules, "app.web.hits:2|c\nold.a:1|c\n--a--b:1|g"),
+        exposed_samples(rules, "app.web.hits:2|c\nold.a:1|c\n--a--b:1|g"),
         ["_a_b 1", "app_hits_total{who=\"web\"} 20"]
     );
-    let histogram = shown(rules, "t:500|ms");
+    let histogram = exposed_samples(rules, "t:500|ms");
     let expected = [
         "t_bucket{le=\"+Inf\"} 1",
         "t_bucket{le=\"0.1\"} 0",
@@ -70,13 +71,13 @@ mappings:
 
 #[test]
 fn invalid_rules_are_rejected_with_their_pattern() {
-    for (rule, told) in [
+    for (rule, expected) in [
         ("{match: 'a b', name: x}", "a glob segment must be"),
         ("{match: a}", "name is required"),
         ("{match: a, name: x, observer_type: z}", "observer_type \"z\""),
         ("{match: '(', match_type: regex, name: x}", "mapping \"(\""),
     ] {
         let error = Mappings::parse(&format!("mappings: [{rule}]"), 10).map(drop).unwrap_err();
-        assert!(error.contains(told), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }

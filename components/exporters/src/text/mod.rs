@@ -55,7 +55,7 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
-    use component::exporter::{Exporting, SelfMetrics, open_metrics, text};
+    use component::exporter::{ExporterComponent, SelfMetrics, open_metrics, text};
     use component::{Component as _, Services};
     use http::StatusCode;
     use syntax::Scope;
@@ -75,17 +75,17 @@ mod tests {
 
     #[tokio::test]
     async fn metrics_are_served_in_the_requested_format() {
-        let own =
+        let self_metrics =
             SelfMetrics { exposition: Arc::new(Bytes::new), memory_addr: "alloy.internal:12345".into() };
         let setup = Setup::detached(
             "prometheus.exporter.static.x",
             std::path::Path::new("/nowhere"),
-            Services::default().with(own),
+            Services::default().with(self_metrics),
         );
         let arguments = decode("text = \"up 1\"").unwrap();
-        let (_component, exports) = Exporting::<ExporterStatic>::build(arguments, &setup).unwrap();
+        let (_component, exports) = ExporterComponent::<ExporterStatic>::build(arguments, &setup).unwrap();
         assert_eq!(exports.targets[0].0.get("instance"), Some("prometheus.exporter.static.x"));
-        let handler = setup.served().unwrap();
+        let handler = setup.http_handler().unwrap();
         let get = |path: &str, accept: &str| {
             http::Request::get(path).header("accept", accept).body(Bytes::new()).unwrap()
         };

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use component::exporter::{Family, Kind, Metric, Points, Word};
+use component::exporter::{CowStr, Family, Kind, Metric, Points};
 
 /// A parse error and its location.
 #[derive(Debug, PartialEq, thiserror::Error)]
@@ -21,9 +21,9 @@ pub(super) struct ParseError {
 pub(super) fn parse(text: &str) -> Result<Vec<Family>, ParseError> {
     let mut families = Families::default();
     for (number, line) in text.split('\n').enumerate() {
-        let rest = blanks(line);
+        let rest = trim_blanks(line);
         let outcome = match rest.strip_prefix('#') {
-            Some(comment) => families.comment(blanks(comment)),
+            Some(comment) => families.comment(trim_blanks(comment)),
             None if rest.is_empty() => Ok(()),
             None => families.sample(rest),
         };
@@ -35,8 +35,8 @@ pub(super) fn parse(text: &str) -> Result<Vec<Family>, ParseError> {
 
 /// The role of a sample within a summary or histogram, according to its name suffix.
 #[derive(Clone, Copy, PartialEq)]
-enum Part {
-    Own,
+enum SampleRole {
+    Value,
     Sum,
     Count,
 }
@@ -46,31 +46,31 @@ struct Families {
     all: Vec<Family>,
     by_name: HashMap<String, usize>,
     /// The index of each summary or histogram, keyed by family and sorted labels.
-    joined: HashMap<(usize, Vec<(Word, String)>), usize>,
+    composite_indexes: HashMap<(usize, Vec<(CowStr, String)>), usize>,
 }
 
 impl Families {
     fn comment(&mut self, comment: &str) -> Result<(), String> {
-        let (keyword, rest) = word(comment);
-        if !["HELP", "TYPE"].contains(&keyword) || blanks(rest).is_empty() {
+        let (keyword, rest) = split_word(comment);
+        if !["HELP", "TYPE"].contains(&keyword) || trim_blanks(rest).is_empty() {
             return Ok(());
         }
-        let (name, rest) = name(blanks(rest)).ok_or("invalid metric name in comment")?;
+        let (name, rest) = name(trim_blanks(rest)).ok_or("invalid metric name in comment")?;
         if rest.is_empty() {
             return Ok(());
         }
         if !rest.starts_with([' ', '\t']) {
             return Err("invalid metric name in comment".to_owned());
         }
-        let (at, _) = self.family_of(&name)?;
-        let family = &mut self.all[at];
-        let text = blanks(rest);
+        let (index, _) = self.family_of(&name)?;
+        let family = &mut self.all[index];
+        let text = trim_blanks(rest);
         match keyword {
             _ if text.is_empty() => {}
             "HELP" if family.help.is_some() => {
                 return Err(format!("second HELP line for metric name {name:?}"));
             }
-            "HELP" => family.help = Some(unescaped(text)?.into()),
+            "HELP" => family.help = Some(unescape(text)?.into()),
             _ if family.kind.is_some() => {
                 return Err(format!(
                     "second TYPE line for metric name {name:?}, or TYPE reported after samples"
@@ -90,100 +90,102 @@ impl Families {
         let mut rest = line;
         let mut metric = None;
         if !line.starts_with('{') {
-            let (own, after) = name(line).ok_or("invalid metric name")?;
-            (metric, rest) = (Some(own), blanks(after));
+            let (metric_name, after) = name(line).ok_or("invalid metric name")?;
+            (metric, rest) = (Some(metric_name), trim_blanks(after));
         }
         if let Some(inside) = rest.strip_prefix('{') {
             rest = read_labels(inside, &mut metric, &mut labels)?;
         }
         let metric = metric.ok_or("invalid metric name")?;
-        let (value, rest) = word(blanks(rest));
+        let (value, rest) = split_word(trim_blanks(rest));
         let value = exposition::parse_value(value.as_bytes())
             .map_err(|_| format!("expected float as value, got {value:?}"))?;
-        let (stamp, rest) = word(blanks(rest));
-        let stamp = (!stamp.is_empty())
-            .then(|| stamp.parse().map_err(|_| format!("expected integer as timestamp, got {stamp:?}")));
-        if !blanks(rest).is_empty() {
-            return Err(format!("spurious string after timestamp: {:?}", blanks(rest)));
+        let (timestamp, rest) = split_word(trim_blanks(rest));
+        let timestamp = (!timestamp.is_empty()).then(|| {
+            timestamp.parse().map_err(|_| format!("expected integer as timestamp, got {timestamp:?}"))
+        });
+        if !trim_blanks(rest).is_empty() {
+            return Err(format!("spurious string after timestamp: {:?}", trim_blanks(rest)));
         }
-        self.add(&metric, labels, value, stamp.transpose()?)
+        self.add(&metric, labels, value, timestamp.transpose()?)
     }
 
     /// Returns the family of a name and the sample's role in it. Creates the family if needed.
-    fn family_of(&mut self, name: &str) -> Result<(usize, Part), String> {
+    fn family_of(&mut self, name: &str) -> Result<(usize, SampleRole), String> {
         if !is_legacy(name, true) {
             return Err(format!("invalid metric name {name:?}"));
         }
-        if let Some(at) = self.by_name.get(name) {
-            return Ok((*at, Part::Own));
+        if let Some(index) = self.by_name.get(name) {
+            return Ok((*index, SampleRole::Value));
         }
-        for (suffix, part) in [("_count", Part::Count), ("_sum", Part::Sum), ("_bucket", Part::Own)] {
-            let Some(at) = name
+        for (suffix, part) in
+            [("_count", SampleRole::Count), ("_sum", SampleRole::Sum), ("_bucket", SampleRole::Value)]
+        {
+            let Some(index) = name
                 .strip_suffix(suffix)
                 .filter(|base| !base.is_empty())
                 .and_then(|base| self.by_name.get(base))
             else {
                 continue;
             };
-            match self.all[*at].kind {
-                Some(Kind::Histogram | Kind::GaugeHistogram) => return Ok((*at, part)),
-                Some(Kind::Summary) if suffix != "_bucket" => return Ok((*at, part)),
+            match self.all[*index].kind {
+                Some(Kind::Histogram | Kind::GaugeHistogram) => return Ok((*index, part)),
+                Some(Kind::Summary) if suffix != "_bucket" => return Ok((*index, part)),
                 _ => {}
             }
         }
-        let at = self.all.len();
+        let index = self.all.len();
         self.all.push(Family { name: name.to_owned().into(), help: None, kind: None, metrics: Vec::new() });
-        self.by_name.insert(name.to_owned(), at);
-        Ok((at, Part::Own))
+        self.by_name.insert(name.to_owned(), index);
+        Ok((index, SampleRole::Value))
     }
 
     fn add(
         &mut self,
         name: &str,
-        mut labels: Vec<(Word, String)>,
+        mut labels: Vec<(CowStr, String)>,
         value: f64,
-        stamp: Option<i64>,
+        timestamp: Option<i64>,
     ) -> Result<(), String> {
-        let (at, part) = self.family_of(name)?;
-        let family = &mut self.all[at];
+        let (index, part) = self.family_of(name)?;
+        let family = &mut self.all[index];
         let kind = *family.kind.get_or_insert(Kind::Untyped);
-        let Some(own_label) = kind.own_label() else {
-            family.metrics.push(Metric { labels, timestamp: stamp, points: Points::One(value) });
+        let Some(bound_label) = kind.distribution_label() else {
+            family.metrics.push(Metric { labels, timestamp, points: Points::Single(value) });
             return Ok(());
         };
-        let own =
-            match labels.iter().position(|(name, _)| name == own_label) {
-                None => None,
-                Some(label) => {
-                    let text = labels.remove(label).1;
-                    let float = exposition::parse_value(text.as_bytes());
-                    Some(float.map_err(|_| {
-                        format!("expected float as value for {own_label:?} label, got {text:?}")
-                    })?)
-                }
-            };
+        let bound = match labels.iter().position(|(name, _)| name == bound_label) {
+            None => None,
+            Some(label) => {
+                let text = labels.remove(label).1;
+                let float = exposition::parse_value(text.as_bytes());
+                Some(float.map_err(|_| {
+                    format!("expected float as value for {bound_label:?} label, got {text:?}")
+                })?)
+            }
+        };
         let mut sorted = labels.clone();
         sorted.sort();
         let metrics = &mut family.metrics;
-        let metric = *self.joined.entry((at, sorted)).or_insert_with(|| {
+        let metric = *self.composite_indexes.entry((index, sorted)).or_insert_with(|| {
             metrics.push(Metric {
                 labels,
                 timestamp: None,
-                points: Points::Many { parts: Vec::new(), sum: 0.0, count: 0.0 },
+                points: Points::Distribution { parts: Vec::new(), sum: 0.0, count: 0.0 },
             });
             metrics.len() - 1
         });
         let metric = &mut metrics[metric];
-        metric.timestamp = stamp.or(metric.timestamp);
-        let Points::Many { parts, sum, count } = &mut metric.points else { return Ok(()) };
-        if kind != Kind::Summary && part != Part::Sum && value < 0.0 {
+        metric.timestamp = timestamp.or(metric.timestamp);
+        let Points::Distribution { parts, sum, count } = &mut metric.points else { return Ok(()) };
+        if kind != Kind::Summary && part != SampleRole::Sum && value < 0.0 {
             return Err(format!("negative bucket population or count for histogram {:?}", family.name));
         }
-        match (part, own) {
-            (Part::Sum, _) => *sum = value,
-            (Part::Count, _) => *count = if kind == Kind::Summary { value.trunc() } else { value },
-            (Part::Own, Some(own)) if !own.is_nan() => parts.push((own, value)),
-            (Part::Own, _) => {} // Ignore a sample without a valid bound or quantile.
+        match (part, bound) {
+            (SampleRole::Sum, _) => *sum = value,
+            (SampleRole::Count, _) => *count = if kind == Kind::Summary { value.trunc() } else { value },
+            (SampleRole::Value, Some(bound)) if !bound.is_nan() => parts.push((bound, value)),
+            (SampleRole::Value, _) => {} // Ignore a sample without a valid bound or quantile.
         }
         Ok(())
     }
@@ -194,15 +196,15 @@ impl Families {
 fn read_labels<'a>(
     mut rest: &'a str,
     metric: &mut Option<String>,
-    labels: &mut Vec<(Word, String)>,
+    labels: &mut Vec<(CowStr, String)>,
 ) -> Result<&'a str, String> {
     loop {
-        rest = blanks(rest);
+        rest = trim_blanks(rest);
         if let Some(after) = rest.strip_prefix('}') {
             return Ok(after);
         }
         let (label, after) = name(rest).ok_or("invalid label name")?;
-        let after = blanks(after);
+        let after = trim_blanks(after);
         rest = match after.strip_prefix('=') {
             Some(after) => {
                 if label == "__name__" {
@@ -215,10 +217,10 @@ fn read_labels<'a>(
                     return Err(format!("duplicate label names: {label:?}"));
                 }
                 let quoted =
-                    blanks(after).strip_prefix('"').ok_or("expected '\"' at start of label value")?;
+                    trim_blanks(after).strip_prefix('"').ok_or("expected '\"' at start of label value")?;
                 let (value, after) = read_quoted(quoted)?;
                 labels.push((label.into(), value));
-                blanks(after)
+                trim_blanks(after)
             }
             None if metric.is_none() && after.starts_with([',', '}']) => {
                 *metric = Some(label);
@@ -238,9 +240,9 @@ fn read_labels<'a>(
 fn read_quoted(rest: &str) -> Result<(String, &str), String> {
     let mut value = String::new();
     let mut characters = rest.char_indices();
-    while let Some((at, character)) = characters.next() {
+    while let Some((index, character)) = characters.next() {
         match character {
-            '"' => return Ok((value, &rest[at + 1..])),
+            '"' => return Ok((value, &rest[index + 1..])),
             '\\' => match characters.next() {
                 Some((_, 'n')) => value.push('\n'),
                 Some((_, escaped @ ('"' | '\\'))) => value.push(escaped),
@@ -265,12 +267,12 @@ fn name(text: &str) -> Option<(String, &str)> {
 
 /// Returns whether a name is valid in the legacy scheme. Only metric names may contain colons.
 fn is_legacy(name: &str, metric: bool) -> bool {
-    let fits = |c: char| c.is_ascii_alphanumeric() || c == '_' || (metric && c == ':');
-    !name.is_empty() && name.chars().all(fits) && !name.starts_with(|c: char| c.is_ascii_digit())
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || c == '_' || (metric && c == ':');
+    !name.is_empty() && name.chars().all(is_valid) && !name.starts_with(|c: char| c.is_ascii_digit())
 }
 
 /// Resolves the escape sequences in a help text.
-fn unescaped(text: &str) -> Result<String, String> {
+fn unescape(text: &str) -> Result<String, String> {
     let mut out = String::with_capacity(text.len());
     let mut characters = text.chars();
     while let Some(character) = characters.next() {
@@ -286,12 +288,12 @@ fn unescaped(text: &str) -> Result<String, String> {
 }
 
 /// Strips leading spaces and tabs.
-fn blanks(text: &str) -> &str {
+fn trim_blanks(text: &str) -> &str {
     text.trim_start_matches([' ', '\t'])
 }
 
 /// Splits at the next space or tab.
-fn word(text: &str) -> (&str, &str) {
+fn split_word(text: &str) -> (&str, &str) {
     text.split_at(text.find([' ', '\t']).unwrap_or(text.len()))
 }
 
@@ -309,7 +311,7 @@ mod tests {
         parse(text).unwrap_err().to_string()
     }
 
-    fn labels(pairs: &[(&str, &str)]) -> Vec<(Word, String)> {
+    fn labels(pairs: &[(&str, &str)]) -> Vec<(CowStr, String)> {
         pairs.iter().map(|(name, value)| ((*name).to_owned().into(), (*value).to_owned())).collect()
     }
 
@@ -323,11 +325,11 @@ mod tests {
         let first = Metric {
             labels: labels(&[("b", "x\"y\\\n"), ("a", "1")]),
             timestamp: Some(1_395_066_363_000),
-            points: Points::One(3.0),
+            points: Points::Single(3.0),
         };
         assert_eq!(
             family.metrics,
-            [first, Metric { labels: vec![], timestamp: None, points: Points::One(100.0) }]
+            [first, Metric { labels: vec![], timestamp: None, points: Points::Single(100.0) }]
         );
     }
 
@@ -346,7 +348,8 @@ mod tests {
                     h_count{b=\"2\",a=\"1\"} 4\nh_count 1\n";
         let family = one(text);
         assert_eq!(family.metrics.len(), 2);
-        let points = Points::Many { parts: vec![(0.5, 3.0), (f64::INFINITY, 4.0)], sum: 9.5, count: 4.0 };
+        let points =
+            Points::Distribution { parts: vec![(0.5, 3.0), (f64::INFINITY, 4.0)], sum: 9.5, count: 4.0 };
         assert_eq!(
             family.metrics[0],
             Metric { labels: labels(&[("a", "1"), ("b", "2")]), timestamp: None, points }
@@ -358,7 +361,7 @@ mod tests {
         let text =
             "# TYPE s summary\ns{quantile=\"0.5\"} 4773\ns_sum 1.7e+07\ns_count 2693\ns_bucket{le=\"1\"} 5\n";
         let families = parse(text).unwrap();
-        let points = Points::Many { parts: vec![(0.5, 4773.0)], sum: 1.7e7, count: 2693.0 };
+        let points = Points::Distribution { parts: vec![(0.5, 4773.0)], sum: 1.7e7, count: 2693.0 };
         assert_eq!(families[0].metrics, [Metric { labels: vec![], timestamp: None, points }]);
         assert_eq!((&*families[1].name, families[1].kind), ("s_bucket", Some(Kind::Untyped)));
     }

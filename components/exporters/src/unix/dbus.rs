@@ -7,14 +7,14 @@ use std::time::Instant;
 
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
-use super::host::wrong;
+use super::host::invalid_data;
 
 /// The default message size limit of the system bus. A list of 100,000 units takes 25 MB.
 const MAX_MESSAGE: usize = 32 << 20;
 /// The size limit of the authentication response, which normally has 37 bytes.
-const MAX_GREETING: usize = 512;
+const MAX_AUTH_RESPONSE: usize = 512;
 /// The size of the fixed header, including the length of the header fields.
-const START: usize = 16;
+const FIXED_HEADER_LEN: usize = 16;
 /// Message types.
 const CALL: u8 = 1;
 const ERROR: u8 = 3;
@@ -42,35 +42,35 @@ pub struct Object<'a> {
 }
 
 /// The return values of a method, or the message of its error reply.
-pub type Answer = Result<Reader, String>;
+pub type MethodReply = Result<Reader, String>;
 
 impl Connection {
     /// Connects to a bus at an address such as `unix:path=/run/dbus/system_bus_socket`.
-    pub fn to_bus(address: &str, deadline: Instant) -> io::Result<Self> {
+    pub fn connect_bus(address: &str, deadline: Instant) -> io::Result<Self> {
         const BUS: &str = "org.freedesktop.DBus";
-        let mut connection = Self::to_program(address, deadline)?;
+        let mut connection = Self::connect_peer(address, deadline)?;
         let bus = Object { owner: BUS, path: "/org/freedesktop/DBus" };
-        connection.call(&bus, BUS, "Hello", &[])?.map_err(|refusal| wrong(&refusal))?;
+        connection.call(&bus, BUS, "Hello", &[])?.map_err(|rejection| invalid_data(&rejection))?;
         Ok(connection)
     }
 
     /// Connects directly to a peer and authenticates.
-    pub fn to_program(address: &str, deadline: Instant) -> io::Result<Self> {
+    pub fn connect_peer(address: &str, deadline: Instant) -> io::Result<Self> {
         let socket =
             rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
         let mut connection = Self { stream: BufReader::new(socket.into()), deadline, serial: 0 };
         // `connect` can block too, if the peer does not accept the connection.
-        connection.limit()?;
-        rustix::net::connect(connection.stream.get_ref(), &socket_of(address)?)?;
+        connection.apply_deadline()?;
+        rustix::net::connect(connection.stream.get_ref(), &socket_address(address)?)?;
         let user: String =
             rustix::process::geteuid().as_raw().to_string().chars().flat_map(|digit| ['3', digit]).collect();
         connection.stream.get_mut().write_all(format!("\0AUTH EXTERNAL {user}\r\nBEGIN\r\n").as_bytes())?;
-        let mut greeting = Vec::new();
-        while !greeting.ends_with(b"\r\n") && greeting.len() < MAX_GREETING {
-            connection.read(&mut greeting, 1)?;
+        let mut auth_response = Vec::new();
+        while !auth_response.ends_with(b"\r\n") && auth_response.len() < MAX_AUTH_RESPONSE {
+            connection.read(&mut auth_response, 1)?;
         }
-        if !greeting.starts_with(b"OK ") {
-            return Err(wrong(
+        if !auth_response.starts_with(b"OK ") {
+            return Err(invalid_data(
                 "D-Bus authentication was rejected; in a container, run as a user that exists on the host",
             ));
         }
@@ -84,11 +84,11 @@ impl Connection {
         interface: &str,
         method: &str,
         arguments: &[&str],
-    ) -> io::Result<Answer> {
+    ) -> io::Result<MethodReply> {
         self.serial += 1;
         let fields =
             [(PATH, object.path), (DESTINATION, object.owner), (INTERFACE, interface), (MEMBER, method)];
-        self.limit()?;
+        self.apply_deadline()?;
         self.stream.get_mut().write_all(&call(self.serial, fields, arguments))?;
         // Skip unsolicited signals.
         loop {
@@ -101,33 +101,33 @@ impl Connection {
 
     /// Reads the next message. Returns whether it is an error, the serial that it replies to, and its body.
     fn message(&mut self) -> io::Result<(bool, Option<u32>, Reader)> {
-        let broken = || wrong("the response is not a valid D-Bus message");
-        let mut message = Reader { bytes: Vec::new(), at: 4 };
-        self.read(&mut message.bytes, START)?;
+        let invalid = || invalid_data("the response is not a valid D-Bus message");
+        let mut message = Reader { bytes: Vec::new(), offset: 4 };
+        self.read(&mut message.bytes, FIXED_HEADER_LEN)?;
         let [body, _serial, fields] = [(); 3].map(|()| message.number().unwrap_or_default() as usize);
         if !b"lB".contains(&message.bytes[0]) || body.saturating_add(fields) > MAX_MESSAGE {
-            return Err(broken());
+            return Err(invalid());
         }
         self.read(&mut message.bytes, fields.next_multiple_of(8) + body)?;
         let mut serial = None;
-        while message.next_before(START + fields) {
-            let [field] = message.fixed().ok_or_else(broken)?;
-            if let (REPLY_SERIAL, Value::Number(number)) = (field, message.variant().ok_or_else(broken)?) {
+        while message.next_before(FIXED_HEADER_LEN + fields) {
+            let [field] = message.fixed().ok_or_else(invalid)?;
+            if let (REPLY_SERIAL, Value::Number(number)) = (field, message.variant().ok_or_else(invalid)?) {
                 serial = u32::try_from(number).ok();
             }
         }
         Ok((message.bytes[1] == ERROR, serial, message))
     }
 
-    fn read(&mut self, bytes: &mut Vec<u8>, more: usize) -> io::Result<()> {
+    fn read(&mut self, bytes: &mut Vec<u8>, length_to_read: usize) -> io::Result<()> {
         let mut filled = bytes.len();
-        bytes.resize(filled + more, 0);
+        bytes.resize(filled + length_to_read, 0);
         while filled < bytes.len() {
             if self.stream.buffer().is_empty() {
-                self.limit()?;
+                self.apply_deadline()?;
             }
             match self.stream.read(&mut bytes[filled..]) {
-                Ok(0) => return Err(wrong("the connection was closed")),
+                Ok(0) => return Err(invalid_data("the connection was closed")),
                 Ok(length) => filled += length,
                 Err(error)
                     if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
@@ -138,23 +138,23 @@ impl Connection {
     }
 
     /// Sets the socket's timeouts to the time left until the deadline.
-    fn limit(&self) -> io::Result<()> {
-        let left = self.deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() {
+    fn apply_deadline(&self) -> io::Result<()> {
+        let remaining = self.deadline.saturating_duration_since(Instant::now());
+        if remaining.is_zero() {
             return Err(io::Error::new(
                 io::ErrorKind::TimedOut,
                 "no response within half of the remaining scrape time",
             ));
         }
-        self.stream.get_ref().set_read_timeout(Some(left))?;
-        self.stream.get_ref().set_write_timeout(Some(left))
+        self.stream.get_ref().set_read_timeout(Some(remaining))?;
+        self.stream.get_ref().set_write_timeout(Some(remaining))
     }
 }
 
 /// Returns the first Unix socket in a D-Bus address.
-fn socket_of(address: &str) -> io::Result<SocketAddrUnix> {
+fn socket_address(address: &str) -> io::Result<SocketAddrUnix> {
     let keys =
-        address.split(';').filter_map(|one| one.strip_prefix("unix:")).flat_map(|keys| keys.split(','));
+        address.split(';').filter_map(|entry| entry.strip_prefix("unix:")).flat_map(|keys| keys.split(','));
     for (key, value) in keys.filter_map(|key| key.split_once('=')) {
         let value: Vec<u8> = percent_encoding::percent_decode_str(value).collect();
         match key {
@@ -163,13 +163,13 @@ fn socket_of(address: &str) -> io::Result<SocketAddrUnix> {
             _ => {}
         }
     }
-    Err(wrong(
+    Err(invalid_data(
         "the address contains no socket; expected a value such as unix:path=/run/dbus/system_bus_socket",
     ))
 }
 
 fn call(serial: u32, fields: [(u8, &str); 4], arguments: &[&str]) -> Vec<u8> {
-    let pad = |out: &mut Vec<u8>, to: usize| out.resize(out.len().next_multiple_of(to), 0);
+    let pad = |out: &mut Vec<u8>, alignment: usize| out.resize(out.len().next_multiple_of(alignment), 0);
     let text = |out: &mut Vec<u8>, text: &str| {
         pad(out, 4);
         out.extend((text.len() as u32).to_le_bytes().into_iter().chain(text.bytes()).chain([0]));
@@ -201,30 +201,30 @@ pub enum Value {
 /// Reads the values of a message in order. Its methods return `None` if the message is truncated.
 pub struct Reader {
     bytes: Vec<u8>,
-    at: usize,
+    offset: usize,
 }
 
 impl Reader {
     /// Reads `N` aligned bytes and returns them in little-endian order.
     fn fixed<const N: usize>(&mut self) -> Option<[u8; N]> {
-        self.at = self.at.next_multiple_of(N);
-        let mut bytes: [u8; N] = *self.bytes.get(self.at..)?.first_chunk()?;
-        self.at += N;
+        self.offset = self.offset.next_multiple_of(N);
+        let mut bytes: [u8; N] = *self.bytes.get(self.offset..)?.first_chunk()?;
+        self.offset += N;
         if self.bytes[0] == b'B' {
             bytes.reverse();
         }
         Some(bytes)
     }
 
-    fn letters(&mut self, length: usize) -> Option<String> {
-        let text = String::from_utf8_lossy(self.bytes.get(self.at..)?.get(..length)?).into_owned();
-        self.at += length + 1;
+    fn read_string(&mut self, length: usize) -> Option<String> {
+        let text = String::from_utf8_lossy(self.bytes.get(self.offset..)?.get(..length)?).into_owned();
+        self.offset += length + 1;
         Some(text)
     }
 
     fn signature(&mut self) -> Option<String> {
         let [length] = self.fixed()?;
-        self.letters(length.into())
+        self.read_string(length.into())
     }
 
     pub fn number(&mut self) -> Option<u32> {
@@ -234,7 +234,7 @@ impl Reader {
     /// Reads a string or an object path.
     pub fn text(&mut self) -> Option<String> {
         let length = self.number()?;
-        self.letters(length as usize)
+        self.read_string(length as usize)
     }
 
     /// Reads a variant. Also returns `None` for types that this client does not need.
@@ -248,16 +248,16 @@ impl Reader {
         }
     }
 
-    /// Reads an array of structs, using `one` for each element.
-    pub fn structures<T>(&mut self, one: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+    /// Reads an array of structs, using `read_element` for each element.
+    pub fn read_structs<T>(&mut self, read_element: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         let length = self.number()? as usize;
-        let end = self.at.next_multiple_of(8).checked_add(length)?;
-        std::iter::from_fn(|| self.next_before(end).then(|| one(self))).collect()
+        let end = self.offset.next_multiple_of(8).checked_add(length)?;
+        std::iter::from_fn(|| self.next_before(end).then(|| read_element(self))).collect()
     }
 
     /// Aligns to the start of the next struct, and returns whether that is before `end`.
     fn next_before(&mut self, end: usize) -> bool {
-        self.at = self.at.next_multiple_of(8);
-        self.at < end
+        self.offset = self.offset.next_multiple_of(8);
+        self.offset < end
     }
 }

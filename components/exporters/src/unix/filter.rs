@@ -5,14 +5,14 @@ use model::re2;
 use regex::Regex;
 
 /// The maximum number of cached results, more than the names that a machine normally has.
-const MAX_KNOWN: usize = 4096;
+const MAX_CACHED: usize = 4096;
 
 /// Selects either the names that match an include pattern or those that do not match an exclude pattern.
 /// Results are cached because the names rarely change between scrapes.
 pub struct Filter {
     include: Option<Regex>,
     exclude: Option<Regex>,
-    known: HashMap<String, bool>,
+    cache: HashMap<String, bool>,
 }
 
 impl Filter {
@@ -22,20 +22,20 @@ impl Filter {
         if include.is_some() && exclude.is_some() {
             return Err(format!("{block}: the include and exclude patterns are mutually exclusive"));
         }
-        Ok(Self { include, exclude, known: HashMap::new() })
+        Ok(Self { include, exclude, cache: HashMap::new() })
     }
 
-    pub fn shows(&mut self, name: &str) -> bool {
-        if let Some(known) = self.known.get(name) {
-            return *known;
+    pub fn matches(&mut self, name: &str) -> bool {
+        if let Some(cached) = self.cache.get(name) {
+            return *cached;
         }
         let is_excluded = self.exclude.as_ref().is_some_and(|pattern| pattern.is_match(name));
-        let shows = !is_excluded && self.include.as_ref().is_none_or(|pattern| pattern.is_match(name));
-        if self.known.len() >= MAX_KNOWN {
-            self.known.clear();
+        let is_match = !is_excluded && self.include.as_ref().is_none_or(|pattern| pattern.is_match(name));
+        if self.cache.len() >= MAX_CACHED {
+            self.cache.clear();
         }
-        self.known.insert(name.to_owned(), shows);
-        shows
+        self.cache.insert(name.to_owned(), is_match);
+        is_match
     }
 }
 

@@ -1,12 +1,12 @@
 //! `prometheus.exporter.unix`: machine metrics that are compatible with node_exporter.
 
+mod absence;
 mod arguments;
 mod collectors;
 mod dbus;
 mod filter;
 mod host;
-mod lacking;
-mod named;
+mod key_value;
 mod netlink;
 
 pub use host::{names, number};
@@ -15,12 +15,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use absence::AbsenceCache;
 use arguments::Arguments;
-use collectors::{COLLECTORS, Collect, MISSING};
+use collectors::{COLLECTORS, CollectFn, UNIMPLEMENTED};
 use component::exporter::{Exporter, Families, Page, Scrape};
 use component::{BuildError, Setup};
 use host::Host;
-use lacking::Lacking;
 use parking_lot::Mutex;
 
 /// The `prometheus.exporter.unix` component.
@@ -40,12 +40,12 @@ struct Machine {
 
 struct Collector {
     name: &'static str,
-    collect: Collect,
-    is_usual: bool,
-    lacking: Lacking,
+    collect: CollectFn,
+    is_default: bool,
+    absence: AbsenceCache,
     was_ok: bool,
     /// The last logged error, so that each failure is logged once.
-    trouble: String,
+    last_error: String,
 }
 
 impl Exporter for Unix {
@@ -56,26 +56,26 @@ impl Exporter for Unix {
         let Arguments { procfs_path, sysfs_path, rootfs_path, udev_data_path, .. } = arguments;
         let host = Host::new(procfs_path, sysfs_path, rootfs_path, udev_data_path);
         let mut collectors = Vec::new();
-        for (name, is_usual, new) in COLLECTORS {
-            if runs(arguments, name, *is_usual) {
+        for (name, is_default, new) in COLLECTORS {
+            if is_enabled(arguments, name, *is_default) {
                 let collect = new(arguments).map_err(BuildError::new)?;
-                let (lacking, trouble) = (Lacking::of(name, &host), String::new());
+                let (absence, last_error) = (AbsenceCache::for_collector(name, &host), String::new());
                 collectors.push(Collector {
                     name,
                     collect,
-                    is_usual: *is_usual,
-                    lacking,
+                    is_default: *is_default,
+                    absence,
                     was_ok: false,
-                    trouble,
+                    last_error,
                 });
             }
         }
         let names = collectors.iter().map(|collector| collector.name).collect();
-        let asked = arguments.enable_collectors.iter().chain(&arguments.set_collectors);
+        let requested = arguments.enable_collectors.iter().chain(&arguments.set_collectors);
         // Disabling an unimplemented collector is harmless, but an unknown name is reported as a likely typo.
-        let off = arguments.disable_collectors.iter().filter(|name| !MISSING.contains(&&***name));
-        let is_unknown = |name: &&String| !COLLECTORS.iter().any(|(known, ..)| known == name);
-        let missing = asked.chain(off).filter(is_unknown).cloned().collect();
+        let disabled = arguments.disable_collectors.iter().filter(|name| !UNIMPLEMENTED.contains(&&***name));
+        let is_unknown = |name: &&String| !COLLECTORS.iter().any(|(key, ..)| key == name);
+        let missing = requested.chain(disabled).filter(is_unknown).cloned().collect();
         Ok(Self {
             id: setup.id().into(),
             machine: Arc::new(Mutex::new(Machine { host, collectors, length: 0 })),
@@ -88,12 +88,12 @@ impl Exporter for Unix {
         crate::hostname()
     }
 
-    fn trouble(&self) -> Option<String> {
+    fn degradation(&self) -> Option<String> {
         let (missing, unknown): (Vec<_>, Vec<_>) =
-            self.missing.iter().map(|name| &**name).partition(|name| MISSING.contains(name));
+            self.missing.iter().map(|name| &**name).partition(|name| UNIMPLEMENTED.contains(name));
         let missing = (!missing.is_empty()).then(|| {
-            let way_out = "run node_exporter with only these collectors and scrape it";
-            format!("not supported yet: {} ({way_out})", missing.join(", "))
+            let remedy = "run node_exporter with only these collectors and scrape it";
+            format!("not supported yet: {} ({remedy})", missing.join(", "))
         });
         let unknown = (!unknown.is_empty()).then(|| format!("unknown collectors: {}", unknown.join(", ")));
         let all: Vec<String> = missing.into_iter().chain(unknown).collect();
@@ -106,7 +106,7 @@ impl Exporter for Unix {
         // The lock serialises concurrent scrapes.
         let span = tracing::error_span!("component", component_id = &*self.id);
         let work = tokio::task::spawn_blocking(move || {
-            let _of_component = span.enter();
+            let _entered = span.enter();
             machine.try_lock_until(deadline).map(|mut machine| machine.collect(deadline))
         });
         let families = match tokio::time::timeout_at(deadline.into(), work).await {
@@ -126,11 +126,11 @@ impl Exporter for Unix {
 const SUCCESS: (&str, &str) = ("node_scrape_collector_success", "Whether the collector succeeded.");
 
 /// Returns whether a collector runs. As in Alloy, `enable_collectors` overrides `disable_collectors`.
-fn runs(arguments: &Arguments, name: &str, is_usual: bool) -> bool {
-    let has = |names: &[String]| names.iter().any(|given| given == name);
+fn is_enabled(arguments: &Arguments, name: &str, is_default: bool) -> bool {
+    let has = |names: &[String]| names.iter().any(|candidate| candidate == name);
     let set = &arguments.set_collectors;
-    let runs = if set.is_empty() { is_usual } else { has(set) };
-    has(&arguments.enable_collectors) || runs && !has(&arguments.disable_collectors)
+    let is_selected = if set.is_empty() { is_default } else { has(set) };
+    has(&arguments.enable_collectors) || is_selected && !has(&arguments.disable_collectors)
 }
 
 impl Machine {
@@ -138,22 +138,22 @@ impl Machine {
         let mut out = Families::default();
         component::exporter::build_info("node_exporter", &mut out);
         let mut page = Page::with_capacity(self.length + self.length / 16);
-        let mut runs = Vec::with_capacity(self.collectors.len());
-        self.host.begin(deadline);
+        let mut results = Vec::with_capacity(self.collectors.len());
+        self.host.begin_scrape(deadline);
         for collector in &mut self.collectors {
-            if collector.lacking.still(&self.host) {
-                runs.push((collector.name, Duration::ZERO, collector.was_ok));
+            if collector.absence.is_still_absent(&self.host) {
+                results.push((collector.name, Duration::ZERO, collector.was_ok));
                 continue;
             }
-            let (start, before) = (Instant::now(), page.mark());
+            let (start, mark) = (Instant::now(), page.mark());
             let result = (collector.collect)(&mut self.host, &mut page);
             collector.was_ok = result.is_ok();
-            runs.push((collector.name, start.elapsed(), collector.was_ok));
+            results.push((collector.name, start.elapsed(), collector.was_ok));
             match result {
-                Ok(()) => collector.trouble.clear(),
+                Ok(()) => collector.last_error.clear(),
                 Err(error) => {
-                    page.back_to(before);
-                    collector.has_failed(&error, &mut out);
+                    page.roll_back_to(mark);
+                    collector.report_failure(&error, &mut out);
                 }
             }
         }
@@ -161,28 +161,31 @@ impl Machine {
             "node_scrape_collector_duration_seconds",
             "Duration of the collector's scrape in seconds.",
         );
-        runs.iter().for_each(|(name, took, _)| family.add(&[("collector", name)], took.as_secs_f64()));
+        results
+            .iter()
+            .for_each(|(name, elapsed, _)| family.add(&[("collector", name)], elapsed.as_secs_f64()));
         let family = page.gauge(SUCCESS.0, SUCCESS.1);
-        runs.iter()
+        results
+            .iter()
             .for_each(|(name, _, is_ok)| family.add(&[("collector", name)], f64::from(u8::from(*is_ok))));
         let text = page.finish();
         self.length = text.len();
-        out.written(text);
+        out.set_text(text);
         out
     }
 }
 
 impl Collector {
-    fn has_failed(&mut self, error: &io::Error, out: &mut Families) {
-        if !self.is_usual {
+    fn report_failure(&mut self, error: &io::Error, out: &mut Families) {
+        if !self.is_default {
             // The collector was enabled explicitly, so report the failure.
-            out.trouble(format!("collector {} failed: {error}", self.name));
+            out.report_error(format!("collector {} failed: {error}", self.name));
         } else if error.kind() == io::ErrorKind::NotFound {
             // Most machines lack the files of some default collectors.
             tracing::debug!(collector = self.name, %error, "collector has no data");
-        } else if self.trouble != error.to_string() {
+        } else if self.last_error != error.to_string() {
             tracing::warn!(collector = self.name, %error, "collector failed");
-            self.trouble = error.to_string();
+            self.last_error = error.to_string();
         }
     }
 }

@@ -18,7 +18,7 @@ fn exporter(arguments: &str) -> Result<Unix, String> {
 
 async fn page(exporter: &Unix) -> String {
     let mut families = Families::default();
-    exporter.collect(&Scrape::within(Duration::from_secs(60)), &mut families).await.unwrap();
+    exporter.collect(&Scrape::with_timeout(Duration::from_secs(60)), &mut families).await.unwrap();
     families.into_text()
 }
 
@@ -53,18 +53,19 @@ fn collector_selection_matches_alloy() {
 
 #[test]
 fn unknown_collectors_are_reported_and_bad_options_rejected() {
-    let trouble = exporter("enable_collectors = [\"wifi\"]\ndisable_collectors = [\"cpuu\", \"perf\"]")
-        .unwrap()
-        .trouble();
+    let health_message =
+        exporter("enable_collectors = [\"wifi\"]\ndisable_collectors = [\"cpuu\", \"perf\"]")
+            .unwrap()
+            .degradation();
     assert_eq!(
-        trouble.as_deref(),
+        health_message.as_deref(),
         Some(
             "not supported yet: wifi (run node_exporter with only these collectors and scrape it); \
              unknown collectors: cpuu; the other collectors are unaffected"
         )
     );
-    assert_eq!(exporter("").unwrap().trouble(), None);
-    for (arguments, told) in [
+    assert_eq!(exporter("").unwrap().degradation(), None);
+    for (arguments, expected) in [
         (
             "netdev {\ndevice_include = \"a\"\ndevice_exclude = \"b\"\n}",
             "netdev: the include and exclude patterns are mutually exclusive",
@@ -73,16 +74,16 @@ fn unknown_collectors_are_reported_and_bad_options_rejected() {
         ("ipvs {\nbackend_labels = [\"port\"]\n}", "unknown label \"port\"; expected one of local_address"),
     ] {
         let error = exporter(arguments).map(drop).unwrap_err();
-        assert!(error.contains(told), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
     assert!(exporter("disk {\ndevice_include = \"sda\"\n}").is_ok());
 }
 
 #[tokio::test]
 async fn collectors_fail_independently_when_files_are_missing() {
-    let folder = tempfile::tempdir().unwrap();
-    let at = folder.path().display();
-    let paths = format!("procfs_path = \"{at}\"\nsysfs_path = \"{at}\"\nrootfs_path = \"{at}\"");
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().display();
+    let paths = format!("procfs_path = \"{root}\"\nsysfs_path = \"{root}\"\nrootfs_path = \"{root}\"");
     let page = page(&exporter(&paths).unwrap()).await;
     assert!(page.contains("node_scrape_collector_success{collector=\"cpu\"} 0"), "{page}");
     assert!(page.contains("node_scrape_collector_success{collector=\"uname\"} 1"), "{page}");
@@ -94,7 +95,7 @@ async fn hanging_collector_does_not_block_the_scrape() {
     let exporter = exporter("set_collectors = [\"cpu\"]").unwrap();
     let _busy = exporter.machine.lock();
     let mut families = Families::default();
-    exporter.collect(&Scrape::within(Duration::from_millis(50)), &mut families).await.unwrap();
+    exporter.collect(&Scrape::with_timeout(Duration::from_millis(50)), &mut families).await.unwrap();
     assert!(families.into_text().contains("node_scrape_collector_success{collector=\"cpu\"} 0"));
 }
 
@@ -107,8 +108,8 @@ async fn concurrent_scrapes_all_succeed() {
 
 #[tokio::test]
 async fn reused_device_name_is_read_as_a_new_device() {
-    let folder = tempfile::tempdir().unwrap();
-    let devices = folder.path().join("class/net");
+    let dir = tempfile::tempdir().unwrap();
+    let devices = dir.path().join("class/net");
     let device = |name: &str, mtu: &str| {
         std::fs::create_dir_all(devices.join(name)).unwrap();
         std::fs::write(devices.join(name).join("mtu"), mtu).unwrap();
@@ -116,7 +117,7 @@ async fn reused_device_name_is_read_as_a_new_device() {
     device("eth0", "1500");
     let exporter = exporter(&format!(
         "sysfs_path = {:?}\nset_collectors = [\"netclass\"]",
-        folder.path().display().to_string()
+        dir.path().display().to_string()
     ));
     let exporter = exporter.unwrap();
     assert!(page(&exporter).await.contains("node_network_mtu_bytes{device=\"eth0\"} 1500"));
@@ -130,26 +131,26 @@ async fn reused_device_name_is_read_as_a_new_device() {
 
 #[tokio::test]
 async fn absent_hardware_is_rechecked_after_a_uevent() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let write = |path: &str, text: &str| {
-        let path = folder.path().join(path);
+        let path = dir.path().join(path);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
     };
     write("kernel/uevent_seqnum", "7\n");
-    let at = folder.path().display();
+    let root = dir.path().display();
     let exporter =
-        exporter(&format!("sysfs_path = \"{at}\"\nset_collectors = [\"nvme\", \"edac\"]")).unwrap();
+        exporter(&format!("sysfs_path = \"{root}\"\nset_collectors = [\"nvme\", \"edac\"]")).unwrap();
     for _ in 0..4 {
         let page = page(&exporter).await;
         assert!(
             page.contains("success{collector=\"nvme\"} 0") && page.contains("success{collector=\"edac\"} 1")
         );
     }
-    for (disk, announced) in [("nvme0", "8\n"), ("nvme1", "9\n")] {
+    for (disk, uevent_seqnum) in [("nvme0", "8\n"), ("nvme1", "9\n")] {
         write(&format!("class/nvme/{disk}/model"), "fast");
         assert!(!page(&exporter).await.contains(disk));
-        write("kernel/uevent_seqnum", announced);
+        write("kernel/uevent_seqnum", uevent_seqnum);
         for _ in 0..3 {
             assert!(page(&exporter).await.contains(disk));
         }
@@ -158,13 +159,13 @@ async fn absent_hardware_is_rechecked_after_a_uevent() {
 
 #[tokio::test]
 async fn os_release_change_is_detected() {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::create_dir(folder.path().join("etc")).unwrap();
-    let at = folder.path().display();
-    let exporter = exporter(&format!("rootfs_path = \"{at}\"\nset_collectors = [\"os\"]")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("etc")).unwrap();
+    let root = dir.path().display();
+    let exporter = exporter(&format!("rootfs_path = \"{root}\"\nset_collectors = [\"os\"]")).unwrap();
     for version in ["12", "13"] {
-        std::fs::write(folder.path().join("new"), format!("VERSION_ID={version}\n")).unwrap();
-        std::fs::rename(folder.path().join("new"), folder.path().join("etc/os-release")).unwrap();
+        std::fs::write(dir.path().join("new"), format!("VERSION_ID={version}\n")).unwrap();
+        std::fs::rename(dir.path().join("new"), dir.path().join("etc/os-release")).unwrap();
         for _ in 0..2 {
             assert!(page(&exporter).await.contains(&format!("version_id=\"{version}\"")));
         }

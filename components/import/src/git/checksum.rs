@@ -14,7 +14,7 @@ const FILE: &str = "checksum";
 /// Records the checksum of a new checkout.
 pub(super) fn write(checkout: &Path) -> io::Result<()> {
     fs::create_dir_all(checkout.join(DIRECTORY))?;
-    fs::write(checkout.join(DIRECTORY).join(FILE), of(checkout)?)
+    fs::write(checkout.join(DIRECTORY).join(FILE), compute(checkout)?)
 }
 
 /// Removes a checkout that does not match its checksum, so that it is fetched again.
@@ -23,20 +23,21 @@ pub(super) fn remove_if_corrupt(checkout: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         expected => expected?,
     };
-    if expected != of(checkout)?.as_bytes() {
+    if expected != compute(checkout)?.as_bytes() {
         tracing::warn!(directory = %checkout.display(), "the cached checkout is corrupt; fetching it again");
         fs::remove_dir_all(checkout)?;
     }
     Ok(())
 }
 
-fn of(directory: &Path) -> io::Result<String> {
+fn compute(directory: &Path) -> io::Result<String> {
     let mut entries = fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()?;
     entries.sort_by_key(fs::DirEntry::file_name);
     let mut hash = Sha256::new();
     for entry in entries.iter().filter(|entry| entry.file_name() != DIRECTORY) {
         let is_directory = entry.file_type()?.is_dir();
-        let content = if is_directory { of(&entry.path())?.into_bytes() } else { fs::read(entry.path())? };
+        let content =
+            if is_directory { compute(&entry.path())?.into_bytes() } else { fs::read(entry.path())? };
         hash.update(entry.file_name().as_encoded_bytes());
         hash.update([0, u8::from(is_directory)]);
         hash.update(Sha256::digest(content));

@@ -12,7 +12,7 @@ const MAX_PACK: usize = 256 << 20;
 /// The requested capabilities: side-band packets, which also carry errors, and offset deltas. Azure DevOps
 /// rejects clients without `multi_ack` (<https://github.com/go-git/go-git/issues/64>), which has no effect on
 /// a client without commits.
-const WISHES: &str = "multi_ack multi_ack_detailed side-band-64k ofs-delta no-progress agent=collector";
+const CAPABILITIES: &str = "multi_ack multi_ack_detailed side-band-64k ofs-delta no-progress agent=collector";
 /// The capabilities that allow fetching a commit that no reference points to.
 const ANY_COMMIT: [&str; 2] = ["allow-reachable-sha1-in-want", "allow-any-sha1-in-want"];
 
@@ -26,7 +26,7 @@ pub(super) enum Repository {
 }
 
 /// A resolved revision.
-pub(super) struct Found {
+pub(super) struct ResolvedRevision {
     pub commit: String,
     /// The objects to request: an annotated tag, the commit, or all references if the server does not allow
     /// fetching the commit directly.
@@ -36,72 +36,73 @@ pub(super) struct Found {
 
 impl Repository {
     /// Returns the repository's URL without credentials.
-    pub fn place(&self) -> String {
+    pub fn redacted_url(&self) -> String {
         match self {
             Self::Http(http) => http.url.to_string(),
-            Self::Ssh(ssh) => ssh.address.written.clone(),
+            Self::Ssh(ssh) => ssh.address.original.clone(),
         }
     }
 
     /// Resolves a revision as a tag, a branch, another reference or a commit, in this order.
-    pub async fn find(&mut self, revision: &str) -> Result<Found, String> {
-        let answer = match self {
+    pub async fn resolve(&mut self, revision: &str) -> Result<ResolvedRevision, String> {
+        let response = match self {
             Self::Http(http) => http.references(MAX_REFERENCES).await?,
-            Self::Ssh(ssh) => ssh.ask(FLUSH, MAX_REFERENCES).await?,
+            Self::Ssh(ssh) => ssh.upload_pack(FLUSH, MAX_REFERENCES).await?,
         };
-        check_references(&answer)?;
+        check_references(&response)?;
         let mut references: Vec<(&str, &str)> = Vec::new();
-        let mut abilities = "";
-        for line in packets(&answer).flatten().filter_map(|packet| std::str::from_utf8(packet).ok()) {
+        let mut server_capabilities = "";
+        for line in packets(&response).flatten().filter_map(|packet| std::str::from_utf8(packet).ok()) {
             let line = line.trim_end_matches('\n');
-            let (line, told) = line.split_once('\0').unwrap_or((line, abilities));
-            abilities = told;
+            let (line, advertised) = line.split_once('\0').unwrap_or((line, server_capabilities));
+            server_capabilities = advertised;
             references.extend(line.split_once(' ').filter(|(id, _)| is_id(id)));
         }
-        let named =
-            |name: &str| references.iter().find(|(_, known)| *known == name).map(|(id, _)| (*id).to_owned());
+        let id_of = |name: &str| {
+            references.iter().find(|(_, reference)| *reference == name).map(|(id, _)| (*id).to_owned())
+        };
         let names = match revision {
             // Alloy uses `main`, although its documentation names the default branch. Support both.
             "" => vec!["refs/heads/main".to_owned(), "HEAD".to_owned()],
             name => {
-                ["refs/tags/", "refs/heads/", "", "refs/"].map(|folder| format!("{folder}{name}")).to_vec()
+                ["refs/tags/", "refs/heads/", "", "refs/"].map(|prefix| format!("{prefix}{name}")).to_vec()
             }
         };
-        if let Some((name, id)) = names.iter().find_map(|name| Some((name, named(name)?))) {
+        if let Some((name, id)) = names.iter().find_map(|name| Some((name, id_of(name)?))) {
             // Peel an annotated tag to its commit.
-            let commit = named(&format!("{name}^{{}}")).unwrap_or_else(|| id.clone());
-            return Ok(Found { commit, wants: vec![id], is_shallow: true });
+            let commit = id_of(&format!("{name}^{{}}")).unwrap_or_else(|| id.clone());
+            return Ok(ResolvedRevision { commit, wants: vec![id], is_shallow: true });
         }
         if !is_id(revision) {
             return Err(format!("unknown branch, tag or commit {revision:?}"));
         }
-        let is_given = references.iter().any(|(id, _)| *id == revision)
-            || abilities.split(' ').any(|ability| ANY_COMMIT.contains(&ability));
+        let is_fetchable = references.iter().any(|(id, _)| *id == revision)
+            || server_capabilities.split(' ').any(|capability| ANY_COMMIT.contains(&capability));
         let mut all: Vec<String> = references.iter().map(|(id, _)| (*id).to_owned()).collect();
         all.sort();
         all.dedup();
-        let wants = if is_given { vec![revision.to_owned()] } else { all };
-        Ok(Found { commit: revision.to_owned(), wants, is_shallow: is_given })
+        let wants = if is_fetchable { vec![revision.to_owned()] } else { all };
+        Ok(ResolvedRevision { commit: revision.to_owned(), wants, is_shallow: is_fetchable })
     }
 
     /// Fetches a commit with its files.
-    pub async fn fetch(&self, found: &Found) -> Result<Objects, String> {
+    pub async fn fetch(&self, resolved: &ResolvedRevision) -> Result<Objects, String> {
         let mut body = String::new();
-        for (index, want) in found.wants.iter().enumerate() {
-            let wishes = if index == 0 { format!(" {WISHES}") } else { String::new() };
-            body += &packet(&format!("want {want}{wishes}\n"));
+        for (index, want) in resolved.wants.iter().enumerate() {
+            let capabilities = if index == 0 { format!(" {CAPABILITIES}") } else { String::new() };
+            body += &packet(&format!("want {want}{capabilities}\n"));
         }
-        if found.is_shallow {
+        if resolved.is_shallow {
             body += &packet("deepen 1\n");
         }
         body += FLUSH;
         body += &packet("done\n");
-        let answer = match self {
-            Self::Http(http) => http.ask(body, MAX_PACK).await?,
-            Self::Ssh(ssh) => ssh.ask(&body, MAX_PACK).await?,
+        let response = match self {
+            Self::Http(http) => http.upload_pack(body, MAX_PACK).await?,
+            Self::Ssh(ssh) => ssh.upload_pack(&body, MAX_PACK).await?,
         };
-        let mut pack = Vec::with_capacity(answer.len());
-        for packet in packets(&answer).flatten() {
+        let mut pack = Vec::with_capacity(response.len());
+        for packet in packets(&response).flatten() {
             match packet.split_first() {
                 Some((1, data)) => pack.extend_from_slice(data),
                 Some((3, error)) => return Err(String::from_utf8_lossy(error).trim().to_owned()),
@@ -118,8 +119,8 @@ impl Repository {
 
 /// Checks that a response is a reference list. Any other response with status 200 would be misreported as a
 /// missing branch.
-fn check_references(answer: &[u8]) -> Result<(), String> {
-    let lines = || packets(answer).flatten();
+fn check_references(response: &[u8]) -> Result<(), String> {
+    let lines = || packets(response).flatten();
     if let Some(error) = lines().find_map(|line| line.strip_prefix(b"ERR ")) {
         return Err(String::from_utf8_lossy(error).trim().to_owned());
     }
@@ -165,8 +166,8 @@ mod tests {
     #[test]
     fn pkt_lines_are_split_by_length() {
         let text = packet("want x\n") + "0000" + &packet("") + "00zz";
-        let found: Vec<Option<&[u8]>> = packets(text.as_bytes()).collect();
-        assert_eq!(found, [Some(&b"want x\n"[..]), None, Some(&b""[..])]);
+        let resolved: Vec<Option<&[u8]>> = packets(text.as_bytes()).collect();
+        assert_eq!(resolved, [Some(&b"want x\n"[..]), None, Some(&b""[..])]);
         assert_eq!(packets(b"00ffshort").count(), 0);
     }
 
@@ -174,8 +175,8 @@ mod tests {
     fn responses_without_references_are_reported() {
         let head = packet("# service=git-upload-pack\n") + "0000";
         assert_eq!(check_references(head.as_bytes()), Ok(()));
-        let refused = head + &packet("ERR access denied\n");
-        assert_eq!(check_references(refused.as_bytes()), Err("access denied".to_owned()));
+        let rejected = head + &packet("ERR access denied\n");
+        assert_eq!(check_references(rejected.as_bytes()), Err("access denied".to_owned()));
         for other in ["", "<!DOCTYPE html><title>Sign in</title>", "95dcfa36\trefs/heads/main\n"] {
             assert!(
                 check_references(other.as_bytes()).unwrap_err().contains("not from a Git server"),

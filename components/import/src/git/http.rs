@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::{Request, Response, StatusCode, header};
 use http_body_util::Full;
-use net::{AnswerBody, BasicAuth, Client, ClientOptions, HttpClientConfig, HttpUrl};
+use net::{BasicAuth, Client, ClientOptions, HttpClientConfig, HttpUrl, ResponseBody};
 use percent_encoding::percent_decode_str;
 use syntax::Secret;
 use url::Url;
@@ -11,7 +11,7 @@ use url::Url;
 /// The path of the reference advertisement.
 const REFERENCES: &str = "info/refs?service=git-upload-pack";
 /// The limit on requests while following redirects.
-const MAX_MOVES: usize = 5;
+const MAX_REDIRECTS: usize = 5;
 
 /// An HTTP client for one repository.
 pub(super) struct Http {
@@ -22,18 +22,21 @@ pub(super) struct Http {
 
 impl Http {
     /// Creates a client. Credentials in the URL are used if `login` is `None`.
-    pub fn new(written: &Url, login: Option<(String, Secret)>) -> Result<Self, String> {
+    pub fn new(configured_url: &Url, login: Option<(String, Secret)>) -> Result<Self, String> {
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let in_url = (!written.username().is_empty()).then(|| {
-            (decoded(written.username()), Secret::new(decoded(written.password().unwrap_or_default())))
+        let in_url = (!configured_url.username().is_empty()).then(|| {
+            (
+                decoded(configured_url.username()),
+                Secret::new(decoded(configured_url.password().unwrap_or_default())),
+            )
         });
-        let mut url = written.clone();
+        let mut url = configured_url.clone();
         // This cannot fail, because the URL has a host.
         let _ = (url.set_username(""), url.set_password(None));
         let basic_auth = login.or(in_url);
         let basic_auth =
             basic_auth.map(|(username, password)| BasicAuth { username, password, ..BasicAuth::default() });
-        let proxy = net::ProxyConfig::of_environment();
+        let proxy = net::ProxyConfig::from_environment();
         let config =
             HttpClientConfig { basic_auth, proxy, follow_redirects: false, ..HttpClientConfig::default() };
         let client = Client::new(&config, ClientOptions::default()).map_err(|error| error.to_string())?;
@@ -42,25 +45,26 @@ impl Http {
 
     /// Fetches the reference list, following redirects on the same host and scheme.
     pub async fn references(&mut self, limit: usize) -> Result<Bytes, String> {
-        for _ in 0..MAX_MOVES {
+        for _ in 0..MAX_REDIRECTS {
             let request = self.request("GET", REFERENCES, Bytes::new())?;
             let response = self.client.send(request).await.map_err(|error| error.to_string())?;
             if !response.status().is_redirection() {
                 return read(response, limit).await;
             }
-            let place = response.headers().get(header::LOCATION).and_then(|place| place.to_str().ok());
-            let place = place
-                .and_then(|place| self.url.parsed().join(place).ok())
+            let location =
+                response.headers().get(header::LOCATION).and_then(|location| location.to_str().ok());
+            let location = location
+                .and_then(|location| self.url.parsed().join(location).ok())
                 .ok_or("the redirect has no valid Location header")?;
-            let is_near =
-                place.host() == self.url.parsed().host() && place.scheme() == self.url.parsed().scheme();
-            match place.as_str().strip_suffix(REFERENCES).filter(|_| is_near) {
+            let is_same_host = location.host() == self.url.parsed().host()
+                && location.scheme() == self.url.parsed().scheme();
+            match location.as_str().strip_suffix(REFERENCES).filter(|_| is_same_host) {
                 Some(base) => self.url = base.trim_end_matches('/').parse()?,
                 // Do not follow other redirects, which could leak the credentials.
                 None => {
                     return Err(format!(
                         "the repository has moved; set its new URL at {}",
-                        place.origin().ascii_serialization()
+                        location.origin().ascii_serialization()
                     ));
                 }
             }
@@ -69,7 +73,7 @@ impl Http {
     }
 
     /// Sends a request to `git-upload-pack`.
-    pub async fn ask(&self, body: String, limit: usize) -> Result<Bytes, String> {
+    pub async fn upload_pack(&self, body: String, limit: usize) -> Result<Bytes, String> {
         let mut request = self.request("POST", "git-upload-pack", body.into())?;
         let kind = header::HeaderValue::from_static("application/x-git-upload-pack-request");
         request.headers_mut().insert(header::CONTENT_TYPE, kind);
@@ -83,7 +87,7 @@ impl Http {
     }
 }
 
-async fn read(response: Response<AnswerBody>, limit: usize) -> Result<Bytes, String> {
+async fn read(response: Response<ResponseBody>, limit: usize) -> Result<Bytes, String> {
     match response.status() {
         StatusCode::OK => net::read_body(response, limit).await.map_err(|error| error.to_string()),
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => {

@@ -28,67 +28,68 @@ pub(super) struct Objects(HashMap<Id, (Kind, Vec<u8>)>);
 impl Objects {
     /// Returns an object if it exists and has this type.
     pub fn get(&self, id: &Id, kind: Kind) -> Option<&[u8]> {
-        self.0.get(id).filter(|(found, _)| *found == kind).map(|(_, data)| data.as_slice())
+        self.0.get(id).filter(|(actual, _)| *actual == kind).map(|(_, data)| data.as_slice())
     }
 }
 
-const BROKEN: &str = "the server sent a corrupt packfile";
+const CORRUPT: &str = "the server sent a corrupt packfile";
 
 /// Reads all objects of a pack.
 pub(super) fn read(pack: &[u8]) -> Result<Objects, String> {
-    Reader { pack, at: 12, left: MAX_BYTES, places: HashMap::new(), objects: Objects::default() }.read()
+    Reader { pack, at: 12, remaining: MAX_BYTES, ids_by_offset: HashMap::new(), objects: Objects::default() }
+        .read()
 }
 
 struct Reader<'a> {
     pack: &'a [u8],
     at: usize,
     /// The remaining size budget for objects.
-    left: usize,
+    remaining: usize,
     /// Object IDs by their offset in the pack.
-    places: HashMap<usize, Id>,
+    ids_by_offset: HashMap<usize, Id>,
     objects: Objects,
 }
 
 /// The base of a delta entry, or the type of a complete object.
 enum Base {
     None(Kind),
-    Place(usize),
+    Offset(usize),
     Object(Id),
 }
 
 impl Reader<'_> {
     fn read(mut self) -> Result<Objects, String> {
         let count = self.pack.get(8..12).filter(|_| self.pack.starts_with(b"PACK\0\0\0\x02"));
-        let count = count.and_then(|count| count.try_into().ok()).map(u32::from_be_bytes).ok_or(BROKEN)?;
+        let count = count.and_then(|count| count.try_into().ok()).map(u32::from_be_bytes).ok_or(CORRUPT)?;
         // Deltas whose base appears later in the pack.
-        let mut waiting: Vec<(usize, Id, Vec<u8>)> = Vec::new();
+        let mut pending: Vec<(usize, Id, Vec<u8>)> = Vec::new();
         for _ in 0..count {
-            let begin = self.at;
-            let (base, size) = self.head().ok_or(BROKEN)?;
+            let start = self.at;
+            let (base, size) = self.head().ok_or(CORRUPT)?;
             let data = self.inflate(size)?;
             let base = match base {
                 Base::None(kind) => {
-                    self.add(begin, kind, data);
+                    self.add(start, kind, data);
                     continue;
                 }
-                Base::Place(place) => *self.places.get(&place).ok_or(BROKEN)?,
+                Base::Offset(offset) => *self.ids_by_offset.get(&offset).ok_or(CORRUPT)?,
                 Base::Object(id) => id,
             };
             match self.objects.0.contains_key(&base) {
-                true => self.change(begin, &base, &data)?,
-                false => waiting.push((begin, base, data)),
+                true => self.add_delta(start, &base, &data)?,
+                false => pending.push((start, base, data)),
             }
         }
-        while !waiting.is_empty() {
-            let before = waiting.len();
-            for (begin, base, data) in std::mem::take(&mut waiting) {
+        while !pending.is_empty() {
+            let before = pending.len();
+            for (start, base, data) in std::mem::take(&mut pending) {
                 match self.objects.0.contains_key(&base) {
-                    true => self.change(begin, &base, &data)?,
-                    false => waiting.push((begin, base, data)),
+                    true => self.add_delta(start, &base, &data)?,
+                    false => pending.push((start, base, data)),
                 }
             }
-            if waiting.len() == before {
-                return Err(BROKEN.to_owned());
+            if pending.len() == before {
+                return Err(CORRUPT.to_owned());
             }
         }
         Ok(self.objects)
@@ -102,7 +103,7 @@ impl Reader<'_> {
 
     /// Reads the type and size of the next entry.
     fn head(&mut self) -> Option<(Base, usize)> {
-        let begin = self.at;
+        let start = self.at;
         let first = self.byte()?;
         let (mut size, mut shift, mut byte) = (usize::from(first & 15), 4, first);
         while byte & 128 != 0 {
@@ -122,7 +123,7 @@ impl Reader<'_> {
                     byte = self.byte()?;
                     back = (back + 1).checked_mul(128)? | usize::from(byte & 127);
                 }
-                Base::Place(begin.checked_sub(back)?)
+                Base::Offset(start.checked_sub(back)?)
             }
             7 => {
                 let id = self.pack.get(self.at..self.at + 20)?.try_into().ok()?;
@@ -135,22 +136,22 @@ impl Reader<'_> {
     }
 
     fn inflate(&mut self, size: usize) -> Result<Vec<u8>, String> {
-        self.claim(size)?;
+        self.reserve(size)?;
         let mut data = Vec::with_capacity(size);
         let mut stream = Decompress::new(true);
-        let rest = self.pack.get(self.at..).ok_or(BROKEN)?;
+        let rest = self.pack.get(self.at..).ok_or(CORRUPT)?;
         // Reserve one extra byte, so that the decompressor can reach the end of the stream.
         data.reserve(1);
         let status = stream.decompress_vec(rest, &mut data, FlushDecompress::Finish);
         self.at += usize::try_from(stream.total_in()).unwrap_or(usize::MAX);
         match status {
             Ok(Status::StreamEnd) if data.len() == size => Ok(data),
-            _ => Err(BROKEN.to_owned()),
+            _ => Err(CORRUPT.to_owned()),
         }
     }
 
-    fn claim(&mut self, size: usize) -> Result<(), String> {
-        self.left = self.left.checked_sub(size).ok_or_else(|| {
+    fn reserve(&mut self, size: usize) -> Result<(), String> {
+        self.remaining = self.remaining.checked_sub(size).ok_or_else(|| {
             format!(
                 "the repository is larger than {} MiB; move the configuration to a separate repository",
                 MAX_BYTES >> 20
@@ -159,7 +160,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn add(&mut self, begin: usize, kind: Kind, data: Vec<u8>) {
+    fn add(&mut self, start: usize, kind: Kind, data: Vec<u8>) {
         let name = match kind {
             Kind::Commit => "commit",
             Kind::Tree => "tree",
@@ -168,16 +169,16 @@ impl Reader<'_> {
         };
         let hash = Sha1::new().chain_update(format!("{name} {}\0", data.len())).chain_update(&data);
         let id: Id = hash.finalize().into();
-        self.places.insert(begin, id);
+        self.ids_by_offset.insert(start, id);
         self.objects.0.insert(id, (kind, data));
     }
 
-    fn change(&mut self, begin: usize, base: &Id, delta: &[u8]) -> Result<(), String> {
-        let (kind, data) = self.objects.0.get(base).ok_or(BROKEN)?;
-        let (kind, size) = (*kind, sizes(delta).ok_or(BROKEN)?.1);
-        let data = changed(data, delta).ok_or(BROKEN)?;
-        self.claim(size)?;
-        self.add(begin, kind, data);
+    fn add_delta(&mut self, start: usize, base: &Id, delta: &[u8]) -> Result<(), String> {
+        let (kind, data) = self.objects.0.get(base).ok_or(CORRUPT)?;
+        let (kind, size) = (*kind, sizes(delta).ok_or(CORRUPT)?.1);
+        let data = apply_delta(data, delta).ok_or(CORRUPT)?;
+        self.reserve(size)?;
+        self.add(start, kind, data);
         Ok(())
     }
 }
@@ -202,7 +203,7 @@ fn sizes(delta: &[u8]) -> Option<(usize, usize, usize)> {
 }
 
 /// Applies a delta, whose instructions copy ranges from `old` or insert new data.
-fn changed(old: &[u8], delta: &[u8]) -> Option<Vec<u8>> {
+fn apply_delta(old: &[u8], delta: &[u8]) -> Option<Vec<u8>> {
     let (before, after, mut at) = sizes(delta)?;
     if before != old.len() || after > MAX_BYTES {
         return None;
@@ -227,9 +228,9 @@ fn changed(old: &[u8], delta: &[u8]) -> Option<Vec<u8>> {
             }
             Some(number)
         };
-        let place = number(0..4)?;
+        let offset = number(0..4)?;
         let length = Some(number(4..7)?).filter(|length| *length > 0).unwrap_or(0x10000);
-        new.extend_from_slice(old.get(place..place.checked_add(length)?)?);
+        new.extend_from_slice(old.get(offset..offset.checked_add(length)?)?);
         if new.len() > after {
             return None;
         }
@@ -245,20 +246,20 @@ mod tests {
     fn delta_copies_and_inserts() {
         // 5 bytes become 7: copy 3 from 1, add "xy", copy 2 from 0.
         let delta = [5, 7, 0b1001_0001, 1, 3, 2, b'x', b'y', 0b1001_0000, 2];
-        assert_eq!(changed(b"abcde", &delta).unwrap(), b"bcdxyab");
-        for broken in
+        assert_eq!(apply_delta(b"abcde", &delta).unwrap(), b"bcdxyab");
+        for invalid in
             [&[5, 7, 0][..], &[4, 7], &[5, 7, 0b1001_0001, 4, 3], &[5, 1, 2, b'x', b'y'], &[255; 40]]
         {
-            assert_eq!(changed(b"abcde", broken), None, "{broken:?}");
+            assert_eq!(apply_delta(b"abcde", invalid), None, "{invalid:?}");
         }
     }
 
     #[test]
     fn invalid_packfile_is_rejected() {
-        for broken in
+        for invalid in
             [&b""[..], b"PACK", b"PACK\0\0\0\x02\0\0\0\x01", b"PACK\0\0\0\x02\0\0\0\x01\xb5\x78\x9c"]
         {
-            assert_eq!(read(broken).unwrap_err(), BROKEN);
+            assert_eq!(read(invalid).unwrap_err(), CORRUPT);
         }
     }
 }

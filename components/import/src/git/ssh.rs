@@ -17,9 +17,9 @@ use url::Url;
 use super::SshKey;
 
 /// The limit on the standard error output of `ssh`, enough for a banner and a few lines.
-const MAX_REMARKS: usize = 16 << 10;
+const MAX_STDERR_BYTES: usize = 16 << 10;
 /// The number of trailing lines of that output that are included in an error.
-const TOLD_LINES: usize = 3;
+const STDERR_TAIL_LINES: usize = 3;
 
 /// Options that disable interactive authentication, and that neither trust nor record unknown hosts.
 const OPTIONS: [&str; 6] = [
@@ -38,7 +38,7 @@ const ASKPASS: &str = "#!/bin/sh\nprintf '%s\\n' \"$COLLECTOR_SSH_PASSPHRASE\"\n
 /// be interpreted as an option, locally or on the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Address {
-    pub written: String,
+    pub original: String,
     user: String,
     host: String,
     port: u16,
@@ -49,26 +49,27 @@ impl FromStr for Address {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let address = if text.starts_with("ssh://") { Self::of_url(text) } else { Self::of_short(text) };
-        let is_sound = |Self { user, host, path, .. }: &Self| {
+        let address =
+            if text.starts_with("ssh://") { Self::from_url(text) } else { Self::from_scp_form(text) };
+        let is_valid = |Self { user, host, path, .. }: &Self| {
             is_user(user)
                 && is_name(host, "._-:")
                 && !(path.is_empty() || path.starts_with('-') || path.contains(char::is_control))
         };
         let remedy = "is not a remote repository address; write https://HOST/PATH.git, USER@HOST:PATH.git or \
              ssh://USER@HOST:PORT/PATH.git";
-        address.filter(is_sound).ok_or_else(|| remedy.to_owned())
+        address.filter(is_valid).ok_or_else(|| remedy.to_owned())
     }
 }
 
 impl Address {
-    fn of_url(text: &str) -> Option<Self> {
+    fn from_url(text: &str) -> Option<Self> {
         let url = Url::parse(text).ok().filter(|url| url.password().is_none())?;
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         // `/~me/x` is relative to a home directory.
         let path = url.path().strip_prefix('/').filter(|path| path.starts_with('~')).unwrap_or(url.path());
         Some(Self {
-            written: text.to_owned(),
+            original: text.to_owned(),
             user: decoded(url.username()),
             host: url.host_str()?.trim_matches(['[', ']']).to_owned(),
             port: url.port().unwrap_or(22),
@@ -77,7 +78,7 @@ impl Address {
     }
 
     /// Parses the scp-like form. As in Alloy, it may include a port: `git@host:2222:path`.
-    fn of_short(text: &str) -> Option<Self> {
+    fn from_scp_form(text: &str) -> Option<Self> {
         let (login, rest) = text.split_once(':').filter(|_| !text.contains("://"))?;
         let (user, host) = login.rsplit_once('@').unwrap_or(("", login));
         // Reject `user:password@host/path` without `https://`. As an SSH address, it would be displayed with
@@ -87,8 +88,8 @@ impl Address {
         }
         let with_port = rest.split_once(':').and_then(|(port, path)| Some((port.parse().ok()?, path)));
         let (port, path) = with_port.unwrap_or((22, rest));
-        let [written, user, host, path] = [text, user, host, path].map(str::to_owned);
-        Some(Self { written, user, host, port, path })
+        let [original, user, host, path] = [text, user, host, path].map(str::to_owned);
+        Some(Self { original, user, host, port, path })
     }
 }
 
@@ -101,7 +102,7 @@ pub(super) fn is_user(text: &str) -> bool {
 fn is_name(text: &str, others: &str) -> bool {
     !text.is_empty()
         && !text.starts_with('-')
-        && text.chars().all(|one| one.is_ascii_alphanumeric() || others.contains(one))
+        && text.chars().all(|character| character.is_ascii_alphanumeric() || others.contains(character))
 }
 
 /// An SSH client for one repository.
@@ -109,7 +110,7 @@ pub(super) struct Ssh {
     pub address: Address,
     pub key: Option<SshKey>,
     /// The directory that holds the key while `ssh` runs.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     pub environment: Environment,
 }
 
@@ -124,11 +125,11 @@ impl Drop for Scratch {
 }
 
 impl Scratch {
-    fn new(folder: &Path) -> io::Result<Self> {
-        drop(Self(folder.to_owned()));
-        fs::create_dir_all(folder.parent().unwrap_or(folder))?;
-        fs::DirBuilder::new().mode(0o700).create(folder)?;
-        std::path::absolute(folder).map(Self)
+    fn new(dir: &Path) -> io::Result<Self> {
+        drop(Self(dir.to_owned()));
+        fs::create_dir_all(dir.parent().unwrap_or(dir))?;
+        fs::DirBuilder::new().mode(0o700).create(dir)?;
+        std::path::absolute(dir).map(Self)
     }
 
     fn write(&self, name: &str, mode: u32, content: &[u8]) -> io::Result<()> {
@@ -143,16 +144,16 @@ impl Scratch {
 
 impl Ssh {
     /// Sends a request to `git-upload-pack`. The response always starts with the reference list.
-    pub async fn ask(&self, request: &str, limit: usize) -> Result<Bytes, String> {
+    pub async fn upload_pack(&self, request: &str, limit: usize) -> Result<Bytes, String> {
         let mut command = self.command();
-        let _key = self.log_in(&mut command).await?;
+        let _key = self.configure_auth(&mut command).await?;
         let Address { host, path, .. } = &self.address;
         // Quote the path for the server's shell.
         let path = path.replace('\'', "'\\''").replace('!', "'\\!'");
         command.args(["--", host, &format!("git-upload-pack '{path}'")]);
         match run(command, request, limit).await? {
-            Ok(answer) => Ok(answer),
-            Err(remarks) => Err(self.explained(&remarks).await),
+            Ok(output) => Ok(output),
+            Err(error_output) => Err(self.explain_error(&error_output).await),
         }
     }
 
@@ -170,8 +171,8 @@ impl Ssh {
         let quoted = |file: &String| format!("\"{}\"", file.replace('\\', "\\\\").replace('"', "\\\""));
         let files: Vec<String> = self.known_hosts().iter().map(quoted).collect();
         command.args(["-o", &format!("GlobalKnownHostsFile={}", files.join(" "))]);
-        let own = self.key.as_ref().map(|key| &key.username).filter(|user| !user.is_empty());
-        let user = own.unwrap_or(&self.address.user);
+        let key_user = self.key.as_ref().map(|key| &key.username).filter(|user| !user.is_empty());
+        let user = key_user.unwrap_or(&self.address.user);
         if !user.is_empty() {
             command.args(["-l", user]);
         }
@@ -181,9 +182,9 @@ impl Ssh {
     /// Returns the same `known_hosts` files that Alloy uses (`getDefaultKnownHostsFiles` in
     /// <https://github.com/go-git/go-git/blob/master/plumbing/transport/ssh/auth_method.go>).
     fn known_hosts(&self) -> Vec<String> {
-        let named = self.environment.get("SSH_KNOWN_HOSTS").unwrap_or_default();
+        let configured = self.environment.get("SSH_KNOWN_HOSTS").unwrap_or_default();
         let mut files: Vec<String> =
-            named.split(':').filter(|file| !file.is_empty()).map(str::to_owned).collect();
+            configured.split(':').filter(|file| !file.is_empty()).map(str::to_owned).collect();
         if files.is_empty() {
             files.extend(self.environment.get("HOME").map(|home| format!("{home}/.ssh/known_hosts")));
             files.push("/etc/ssh/ssh_known_hosts".to_owned());
@@ -195,7 +196,7 @@ impl Ssh {
 
     /// Passes the key to `ssh`. A key file is copied too, because `ssh` rejects files that others can read,
     /// which mounted secrets usually are.
-    async fn log_in(&self, command: &mut Command) -> Result<Option<Scratch>, String> {
+    async fn configure_auth(&self, command: &mut Command) -> Result<Option<Scratch>, String> {
         let key = self.key.as_ref().filter(|key| !key.key.is_empty() || !key.key_file.is_empty());
         let Some(SshKey { key, key_file, passphrase, .. }) = key else {
             command.args(["-o", "BatchMode=yes"]);
@@ -208,14 +209,13 @@ impl Ssh {
             key.expose().to_owned()
         };
         let write = || -> io::Result<Scratch> {
-            let scratch = Scratch::new(&self.folder)?;
+            let scratch = Scratch::new(&self.dir)?;
             // OpenSSH rejects a key without a final newline.
             scratch.write("key", 0o600, format!("{}\n", key.trim().replace('\r', "")).as_bytes())?;
             scratch.write("askpass", 0o700, ASKPASS.as_bytes())?;
             Ok(scratch)
         };
-        let scratch =
-            write().map_err(|error| format!("failed to write {}: {error}", self.folder.display()))?;
+        let scratch = write().map_err(|error| format!("failed to write {}: {error}", self.dir.display()))?;
         command.current_dir(&scratch.0).args([
             "-i",
             "key",
@@ -234,27 +234,27 @@ impl Ssh {
     }
 
     /// Converts the error output of `ssh` to a message with the cause and remedy.
-    async fn explained(&self, remarks: &str) -> String {
+    async fn explain_error(&self, error_output: &str) -> String {
         let (host, files) = (&self.address.host, self.known_hosts().join(" or "));
-        if remarks.contains("REMOTE HOST IDENTIFICATION HAS CHANGED") {
+        if error_output.contains("REMOTE HOST IDENTIFICATION HAS CHANGED") {
             return format!(
                 "the host key of {host} does not match the one in {files}; replace the line only after \
                  the host's owner confirms the change"
             );
         }
-        if remarks.contains("host key is known for") {
+        if error_output.contains("host key is known for") {
             let line = self.host_key().await.unwrap_or_else(|| format!("the output of `ssh-keyscan {host}`"));
             return format!(
                 "the host key of {host} is unknown; if the host's owner confirms it, add this line to \
                  {files}: {line}"
             );
         }
-        let lines: Vec<&str> = remarks.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-        let told = lines[lines.len().saturating_sub(TOLD_LINES)..].join(" ");
-        match told.contains("Permission denied (") {
-            true => format!("{told} Check username, key and passphrase in ssh_key"),
-            false if told.is_empty() => "ssh failed without an error message".to_owned(),
-            false => told,
+        let lines: Vec<&str> = error_output.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        let tail = lines[lines.len().saturating_sub(STDERR_TAIL_LINES)..].join(" ");
+        match tail.contains("Permission denied (") {
+            true => format!("{tail} Check username, key and passphrase in ssh_key"),
+            false if tail.is_empty() => "ssh failed without an error message".to_owned(),
+            false => tail,
         }
     }
 
@@ -262,7 +262,7 @@ impl Ssh {
     async fn host_key(&self) -> Option<String> {
         let mut command = self.program("ssh-keyscan");
         command.args(["--", &self.address.host]);
-        let lines = run(command, "", MAX_REMARKS).await.ok()?.ok()?;
+        let lines = run(command, "", MAX_STDERR_BYTES).await.ok()?.ok()?;
         let lines = std::str::from_utf8(&lines).ok()?.lines().filter(|line| !line.starts_with('#'));
         lines.min_by_key(|line| (!line.contains(" ssh-ed25519 "), *line)).map(str::to_owned)
     }
@@ -285,9 +285,14 @@ async fn run(mut command: Command, input: &str, limit: usize) -> Result<Result<B
         let _ = stdin.write_all(input.as_bytes()).await;
         Ok::<(), String>(())
     };
-    let ((), answer, remarks) = tokio::try_join!(write, read(stdout, limit), read(stderr, MAX_REMARKS))?;
+    let ((), output, error_output) =
+        tokio::try_join!(write, read(stdout, limit), read(stderr, MAX_STDERR_BYTES))?;
     let status = child.wait().await.map_err(|error| error.to_string())?;
-    Ok(if status.success() { Ok(answer.into()) } else { Err(String::from_utf8_lossy(&remarks).into_owned()) })
+    Ok(if status.success() {
+        Ok(output.into())
+    } else {
+        Err(String::from_utf8_lossy(&error_output).into_owned())
+    })
 }
 
 async fn read(from: impl AsyncRead + Unpin, limit: usize) -> Result<Vec<u8>, String> {

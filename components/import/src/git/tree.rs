@@ -8,39 +8,39 @@ use super::pack::{Id, Kind, Objects};
 /// The maximum nesting depth of directories.
 const MAX_DEPTH: usize = 64;
 
-/// Checks out a commit into `folder`. If `keep` is given, removes the checkouts of all commits not in it.
+/// Checks out a commit into `dir`. If `keep` is given, removes the checkouts of all commits not in it.
 pub(super) fn check_out(
     objects: &Objects,
     commit: &str,
-    folder: &Path,
+    dir: &Path,
     keep: Option<Vec<String>>,
 ) -> Result<(), String> {
-    let at = |error: std::io::Error| format!("{}: {error}", folder.display());
-    let id = parsed(commit).ok_or("the server returned an invalid commit ID")?;
+    let with_path = |error: std::io::Error| format!("{}: {error}", dir.display());
+    let id = parse_id(commit).ok_or("the server returned an invalid commit ID")?;
     let text =
         objects.get(&id, Kind::Commit).ok_or_else(|| format!("the repository has no commit {commit}"))?;
     // `tree <id>` is the first line.
     let tree =
-        text.strip_prefix(b"tree ").and_then(|rest| parsed(std::str::from_utf8(rest.get(..40)?).ok()?));
-    let parent = folder.parent().unwrap_or(folder);
-    fs::create_dir_all(parent).map_err(at)?;
-    for old in fs::read_dir(parent).map_err(at)?.flatten() {
+        text.strip_prefix(b"tree ").and_then(|rest| parse_id(std::str::from_utf8(rest.get(..40)?).ok()?));
+    let parent = dir.parent().unwrap_or(dir);
+    fs::create_dir_all(parent).map_err(with_path)?;
+    for old in fs::read_dir(parent).map_err(with_path)?.flatten() {
         let name = old.file_name().to_string_lossy().into_owned();
-        let is_commit = parsed(name.trim_end_matches(".next")).is_some();
+        let is_commit = parse_id(name.trim_end_matches(".next")).is_some();
         if is_commit && keep.as_ref().is_some_and(|keep| !keep.contains(&name)) {
-            fs::remove_dir_all(old.path()).map_err(at)?;
+            fs::remove_dir_all(old.path()).map_err(with_path)?;
         }
     }
-    let next = folder.with_extension("next");
+    let next = dir.with_extension("next");
     write(objects, &tree.ok_or("the commit has no tree")?, &next, 0)?;
-    super::checksum::write(&next).map_err(at)?;
-    fs::rename(next, folder).map_err(at)
+    super::checksum::write(&next).map_err(with_path)?;
+    fs::rename(next, dir).map_err(with_path)
 }
 
-fn write(objects: &Objects, tree: &Id, folder: &Path, depth: usize) -> Result<(), String> {
-    let at = |error: std::io::Error| format!("{}: {error}", folder.display());
+fn write(objects: &Objects, tree: &Id, dir: &Path, depth: usize) -> Result<(), String> {
+    let with_path = |error: std::io::Error| format!("{}: {error}", dir.display());
     let mut rest = objects.get(tree, Kind::Tree).ok_or("the packfile is missing a directory")?;
-    fs::create_dir_all(folder).map_err(at)?;
+    fs::create_dir_all(dir).map_err(with_path)?;
     while let Some((Entry { mode, name, id }, after)) = entry(rest) {
         rest = after;
         let name = std::str::from_utf8(name).map_err(|_| "a file name is not valid UTF-8")?;
@@ -48,10 +48,10 @@ fn write(objects: &Objects, tree: &Id, folder: &Path, depth: usize) -> Result<()
             return Err(format!("the repository contains an unsafe file name: {name:?}"));
         }
         match mode {
-            b"40000" if depth < MAX_DEPTH => write(objects, id, &folder.join(name), depth + 1)?,
+            b"40000" if depth < MAX_DEPTH => write(objects, id, &dir.join(name), depth + 1)?,
             b"100644" | b"100755" | b"100664" => {
                 let data = objects.get(id, Kind::Blob).ok_or("the packfile is missing a file")?;
-                fs::write(folder.join(name), data).map_err(at)?;
+                fs::write(dir.join(name), data).map_err(with_path)?;
             }
             // Symbolic links could point outside the checkout, and submodules are not fetched.
             _ => tracing::debug!(name, "skipping a symbolic link or submodule"),
@@ -75,7 +75,7 @@ fn entry(rest: &[u8]) -> Option<(Entry<'_>, &[u8])> {
     Some((Entry { mode: &rest[..space], name: &rest[space + 1..end], id }, &rest[end + 21..]))
 }
 
-fn parsed(hex: &str) -> Option<Id> {
+fn parse_id(hex: &str) -> Option<Id> {
     let mut id = [0; 20];
     if hex.len() != 40 || !hex.is_ascii() {
         return None;

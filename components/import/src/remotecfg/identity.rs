@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 const FILE: &str = "alloy_seed.json";
 
 /// Returns the ID stored in `storage`, creating one if there is none.
-pub(super) fn of(storage: &Path) -> String {
+pub(super) fn load_or_create(storage: &Path) -> String {
     let path = storage.join(FILE);
-    let kept =
+    let stored =
         || serde_json::from_slice::<Value>(&fs::read(&path).ok()?).ok()?["UID"].as_str().map(str::to_owned);
-    if let Some(kept) = kept().filter(|id| !id.is_empty()) {
-        return kept;
+    if let Some(stored) = stored().filter(|id| !id.is_empty()) {
+        return stored;
     }
     let id = uuid::Uuid::new_v4().to_string();
     let created = jiff::Timestamp::now().to_string();
@@ -38,11 +38,11 @@ mod tests {
 
     #[test]
     fn id_is_persisted_and_alloy_id_is_reused() {
-        let folder = tempfile::tempdir().unwrap();
-        let id = of(folder.path());
-        assert_eq!((id.len(), of(folder.path())), (36, id));
-        fs::write(folder.path().join(FILE), r#"{"UID":"of-alloy","created_at":"2026-01-01T00:00:00Z"}"#)
+        let dir = tempfile::tempdir().unwrap();
+        let id = load_or_create(dir.path());
+        assert_eq!((id.len(), load_or_create(dir.path())), (36, id));
+        fs::write(dir.path().join(FILE), r#"{"UID":"of-alloy","created_at":"2026-01-01T00:00:00Z"}"#)
             .unwrap();
-        assert_eq!(of(folder.path()), "of-alloy");
+        assert_eq!(load_or_create(dir.path()), "of-alloy");
     }
 }

@@ -23,9 +23,9 @@ use tokio::time::timeout;
 use super::{Arguments, identity};
 
 /// The maximum size of a response, and therefore of a remote configuration.
-const MAX_ANSWER: usize = 16 << 20;
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
 /// The timeout of a call.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+const CALL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// A client for one server, and the identity that it presents.
 pub(super) struct Server {
@@ -35,7 +35,7 @@ pub(super) struct Server {
     name: String,
     attributes: HashMap<String, String>,
     /// The status and effective configuration that were last reported successfully. Only changes are sent.
-    told: Mutex<(RemoteConfigStatus, Option<String>)>,
+    reported: Mutex<(RemoteConfigStatus, Option<String>)>,
 }
 
 impl Server {
@@ -45,11 +45,12 @@ impl Server {
         let client =
             Client::new(&arguments.client, ClientOptions::default()).map_err(|error| error.to_string())?;
         let storage = setup.data_path().parent().unwrap_or(setup.data_path());
-        let id = if arguments.id.is_empty() { identity::of(storage) } else { arguments.id };
-        let own = [("collector.os", std::env::consts::OS), ("collector.version", env!("CARGO_PKG_VERSION"))];
-        let own = own.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let attributes = arguments.attributes.into_iter().chain(own).collect();
-        Ok(Some(Self { client, url, id, name: arguments.name, attributes, told: Mutex::default() }))
+        let id = if arguments.id.is_empty() { identity::load_or_create(storage) } else { arguments.id };
+        let builtin =
+            [("collector.os", std::env::consts::OS), ("collector.version", env!("CARGO_PKG_VERSION"))];
+        let builtin = builtin.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let attributes = arguments.attributes.into_iter().chain(builtin).collect();
+        Ok(Some(Self { client, url, id, name: arguments.name, attributes, reported: Mutex::default() }))
     }
 
     pub async fn register(&self) -> Result<(), String> {
@@ -74,29 +75,29 @@ impl Server {
         effective: Option<&str>,
         metrics: &Metrics,
     ) -> Result<GetConfigResponse, String> {
-        let mut told = self.told.lock().await;
+        let mut reported = self.reported.lock().await;
         let effective = effective.map(str::to_owned);
         let request = GetConfigRequest {
             id: self.id.clone(),
             hash: hash.to_owned(),
             local_attributes: self.attributes.clone(),
-            remote_config_status: (told.0 != *status).then(|| status.clone()),
-            effective_config: effective.clone().filter(|_| told.1 != effective).map(effective_config),
+            remote_config_status: (reported.0 != *status).then(|| status.clone()),
+            effective_config: effective.clone().filter(|_| reported.1 != effective).map(effective_config),
         };
-        let asked = Instant::now();
-        let answer = self.call("GetConfig", &request).await?;
-        metrics.duration.observe(asked.elapsed().as_secs_f64());
-        *told = (status.clone(), effective);
-        Ok(answer)
+        let started = Instant::now();
+        let send = self.call("GetConfig", &request).await?;
+        metrics.duration.observe(started.elapsed().as_secs_f64());
+        *reported = (status.clone(), effective);
+        Ok(send)
     }
 
     async fn call<A: Message + Default>(&self, method: &str, request: &impl Message) -> Result<A, String> {
-        let called = timeout(PATIENCE, self.answer(method, request)).await;
-        let called = called.unwrap_or_else(|_| Err(format!("no response within {PATIENCE:?}")));
-        called.map_err(|error| format!("{} {method}: {error}", self.url))
+        let result = timeout(CALL_TIMEOUT, self.send(method, request)).await;
+        let result = result.unwrap_or_else(|_| Err(format!("no response within {CALL_TIMEOUT:?}")));
+        result.map_err(|error| format!("{} {method}: {error}", self.url))
     }
 
-    async fn answer<A: Message + Default>(&self, method: &str, request: &impl Message) -> Result<A, String> {
+    async fn send<A: Message + Default>(&self, method: &str, request: &impl Message) -> Result<A, String> {
         let base = self.url.as_written().trim_end_matches('/');
         let request = Request::post(format!("{base}/collector.v1.CollectorService/{method}"))
             .header(header::CONTENT_TYPE, "application/proto")
@@ -105,18 +106,18 @@ impl Server {
             .map_err(|error| error.to_string())?;
         let response = self.client.send(request).await.map_err(|error| error.to_string())?;
         let status = response.status();
-        let body = net::read_body(response, MAX_ANSWER).await.map_err(|error| error.to_string())?;
+        let body = net::read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| error.to_string())?;
         if status != StatusCode::OK {
-            return Err(refusal(status, &body));
+            return Err(format_error(status, &body));
         }
         A::decode(body).map_err(|error| format!("failed to decode the response: {error}"))
     }
 }
 
 /// Formats a Connect error body such as `{"code": "unavailable", "message": "…"}`.
-fn refusal(status: StatusCode, body: &[u8]) -> String {
-    let told: Value = serde_json::from_slice(body).unwrap_or_default();
-    match (told["code"].as_str(), told["message"].as_str()) {
+fn format_error(status: StatusCode, body: &[u8]) -> String {
+    let error: Value = serde_json::from_slice(body).unwrap_or_default();
+    match (error["code"].as_str(), error["message"].as_str()) {
         (Some(code), Some(message)) => format!("{code}: {message}"),
         (Some(code), None) => code.to_owned(),
         _ => format!("unexpected status code {status}"),

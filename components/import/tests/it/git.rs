@@ -5,15 +5,15 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use bytes::Bytes;
-use conformance::Running;
+use conformance::RunningComponent;
 use http::{Request, Response};
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
-use crate::offered;
+use crate::exported_definitions;
 
-fn git(folder: &Path, arguments: &[&str]) -> String {
+fn git(dir: &Path, arguments: &[&str]) -> String {
     let identity = ["-c", "user.name=a", "-c", "user.email=a@b", "-c", "init.defaultBranch=main"];
-    let output = Command::new("git").current_dir(folder).args(identity).args(arguments).output().unwrap();
+    let output = Command::new("git").current_dir(dir).args(identity).args(arguments).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
@@ -23,10 +23,10 @@ fn backend(root: &Path, request: &Request<Bytes>) -> Response<Bytes> {
     let header =
         |name: &str| request.headers().get(name).map_or("", |value| value.to_str().unwrap()).to_owned();
     if header("authorization") != "Basic bWU6cHc=" {
-        return answer(401, "who are you?");
+        return build_response(401, "who are you?");
     }
     if request.method() == "POST" && !String::from_utf8_lossy(request.body()).contains(" multi_ack") {
-        return answer(400, "as Azure DevOps: TF401041");
+        return build_response(400, "as Azure DevOps: TF401041");
     }
     let mut backend = Command::new("git")
         .arg("http-backend")
@@ -48,21 +48,21 @@ fn backend(root: &Path, request: &Request<Bytes>) -> Response<Bytes> {
         .lines()
         .find_map(|line| line.strip_prefix("Status: "))
         .map_or(200, |status| status[..3].parse().unwrap());
-    answer(status, output[end + 4..].to_vec())
+    build_response(status, output[end + 4..].to_vec())
 }
 
-fn start(server: &Server, body: &str) -> Running {
+fn start(server: &Server, body: &str) -> RunningComponent {
     let body = format!(
         "repository = {:?}\npull_frequency = \"50ms\"\nbasic_auth {{\nusername = \"me\"\npassword = \"pw\"\n}}\n{body}",
         server.url("/r")
     );
-    Running::start(import_components::COMPONENTS, "import.git", &body).unwrap()
+    RunningComponent::start(import_components::COMPONENTS, "import.git", &body).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn branches_are_followed_and_tags_and_commits_are_pinned() {
-    let folder = tempfile::tempdir().unwrap();
-    let root = folder.path().to_owned();
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().to_owned();
     let repository = root.join("r");
     std::fs::create_dir_all(repository.join("lib/deep")).unwrap();
     git(&repository, &["init", "-q"]);
@@ -82,7 +82,7 @@ async fn branches_are_followed_and_tags_and_commits_are_pinned() {
     let served = root.clone();
     let server = Server::start(move |request| match request.uri().path() {
         "/old/info/refs" => {
-            let mut moved = answer(301, "");
+            let mut moved = build_response(301, "");
             moved.headers_mut().insert("location", "/r/info/refs?service=git-upload-pack".parse().unwrap());
             moved
         }
@@ -92,33 +92,37 @@ async fn branches_are_followed_and_tags_and_commits_are_pinned() {
 
     let mut branch = start(&server, "path = \"lib\"\nrevision = \"main\"");
     branch.next().await;
-    let two = offered(&branch);
+    let two = exported_definitions(&branch);
     assert_eq!(two.files.len(), 1, "only the directory's own files must be imported");
     assert!(two.files[0].0 == "lib/a.alloy" && two.files[0].1.ends_with("line 1999\ntwo"));
     assert_eq!(std::fs::read_to_string(Path::new(&two.directory).join("lib/deep/b.alloy")).unwrap(), "two");
     for revision in ["v1", &first] {
-        let mut fixed = start(&server, &format!("path = \"lib/deep/b.alloy\"\nrevision = {revision:?}"));
-        fixed.next().await;
-        assert_eq!(offered(&fixed).files, [("lib/deep/b.alloy".to_owned(), "one".to_owned())], "{revision}");
+        let mut pinned = start(&server, &format!("path = \"lib/deep/b.alloy\"\nrevision = {revision:?}"));
+        pinned.next().await;
+        assert_eq!(
+            exported_definitions(&pinned).files,
+            [("lib/deep/b.alloy".to_owned(), "one".to_owned())],
+            "{revision}"
+        );
     }
     commit("three");
     branch.next().await;
-    assert!(offered(&branch).files[0].1.ends_with("three"));
+    assert!(exported_definitions(&branch).files[0].1.ends_with("three"));
 
     // Use credentials in the URL, and an address that redirects.
     let url = server.url("/old").replace("http://", "http://me:pw@");
     let body = format!("repository = {url:?}\npath = \"/\"");
-    let moved = Running::start(import_components::COMPONENTS, "import.git", &body).unwrap();
-    let told = moved.until("unhealthy", "contains no *.alloy files").await;
-    assert!(!told.contains("pw@"), "{told}");
+    let moved = RunningComponent::start(import_components::COMPONENTS, "import.git", &body).unwrap();
+    let message = moved.wait_for_health("unhealthy", "contains no *.alloy files").await;
+    assert!(!message.contains("pw@"), "{message}");
 
     start(&server, "path = \"lib\"\nrevision = \"nowhere\"")
-        .until("unhealthy", "unknown branch, tag or commit \"nowhere\"")
+        .wait_for_health("unhealthy", "unknown branch, tag or commit \"nowhere\"")
         .await;
-    start(&server, "path = \"../x\"").until("unhealthy", "../x is not in the repository").await;
-    let stranger = format!("repository = {:?}\npath = \"lib\"", server.url("/r"));
-    let stranger = Running::start(import_components::COMPONENTS, "import.git", &stranger).unwrap();
-    stranger.until("unhealthy", "401 Unauthorized; check the URL, and basic_auth").await;
+    start(&server, "path = \"../x\"").wait_for_health("unhealthy", "../x is not in the repository").await;
+    let anonymous = format!("repository = {:?}\npath = \"lib\"", server.url("/r"));
+    let anonymous = RunningComponent::start(import_components::COMPONENTS, "import.git", &anonymous).unwrap();
+    anonymous.wait_for_health("unhealthy", "401 Unauthorized; check the URL, and basic_auth").await;
 }
 
 #[test]
@@ -131,7 +135,8 @@ fn invalid_arguments_are_rejected_with_a_remedy() {
         ("git@h:b", "ssh_key { username = \"-v\" }", "must not start with -"),
     ] {
         let body = format!("repository = {repository:?}\npath = \"x\"\n{login}");
-        let error = Running::start(import_components::COMPONENTS, "import.git", &body).err().unwrap();
+        let error =
+            RunningComponent::start(import_components::COMPONENTS, "import.git", &body).err().unwrap();
         assert!(error.contains(remedy), "{error}");
     }
 }

@@ -6,11 +6,11 @@ mod git;
 mod http;
 mod remotecfg;
 
-use component::{Offer, Offered};
-use conformance::Running;
+use component::{ModuleSource, ModuleSourceData};
+use conformance::RunningComponent;
 use syntax::FromValue as _;
 
 /// Returns the definitions that a component exports.
-fn offered(running: &Running) -> std::sync::Arc<Offered> {
-    Offer::from_value(running.exports.to_object().unwrap().get("definitions").unwrap()).unwrap().0
+fn exported_definitions(running: &RunningComponent) -> std::sync::Arc<ModuleSourceData> {
+    ModuleSource::from_value(running.exports.to_object().unwrap().get("definitions").unwrap()).unwrap().0
 }

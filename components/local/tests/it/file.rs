@@ -3,44 +3,44 @@
 use std::fs;
 use std::path::Path;
 
-use conformance::Running;
+use conformance::RunningComponent;
 use syntax::{FromValue as _, OptionalSecret};
 
-fn start(body: &str) -> Result<Running, String> {
-    Running::start(local_components::COMPONENTS, "local.file", body)
+fn start(body: &str) -> Result<RunningComponent, String> {
+    RunningComponent::start(local_components::COMPONENTS, "local.file", body)
 }
 
-fn content(running: &Running) -> OptionalSecret {
+fn content(running: &RunningComponent) -> OptionalSecret {
     OptionalSecret::from_value(running.exports.to_object().unwrap().get("content").unwrap()).unwrap()
 }
 
-async fn changed(running: &mut Running) -> OptionalSecret {
+async fn next_content(running: &mut RunningComponent) -> OptionalSecret {
     running.next().await;
     content(running)
 }
 
-fn arguments(path: &Path, more: &str) -> String {
-    format!("filename = \"{}\"\n{more}", path.display())
+fn arguments(path: &Path, extra: &str) -> String {
+    format!("filename = \"{}\"\n{extra}", path.display())
 }
 
 fn replace(path: &Path, text: &str) {
-    let beside = path.with_extension("tmp");
-    fs::write(&beside, text).unwrap();
-    fs::rename(beside, path).unwrap();
+    let temporary = path.with_extension("tmp");
+    fs::write(&temporary, text).unwrap();
+    fs::rename(temporary, path).unwrap();
 }
 
 #[tokio::test]
 async fn content_is_exported_at_start_and_follows_changes() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("a");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a");
     fs::write(&path, "one\n").unwrap();
     let mut running = start(&arguments(&path, "poll_frequency = \"1h\"")).unwrap();
     assert_eq!(content(&running), OptionalSecret::plain("one\n"));
-    running.until("healthy", "read file").await;
+    running.wait_for_health("healthy", "read file").await;
     replace(&path, "two");
-    assert_eq!(changed(&mut running).await.expose(), "two");
+    assert_eq!(next_content(&mut running).await.expose(), "two");
     fs::write(&path, "three").unwrap();
-    assert_eq!(changed(&mut running).await.expose(), "three");
+    assert_eq!(next_content(&mut running).await.expose(), "three");
     let metrics = running.metrics();
     assert!(metrics.contains("local_file_timestamp_last_accessed_unix_seconds{"), "{metrics}");
     running.stop().await;
@@ -48,8 +48,8 @@ async fn content_is_exported_at_start_and_follows_changes() {
 
 #[tokio::test]
 async fn byte_order_marks_and_utf16_are_decoded() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("a");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a");
     for saved in [&b"\xef\xbb\xbfone\n"[..], b"\xff\xfeo\0n\0e\0\n\0", b"\xfe\xff\0o\0n\0e\0\n"] {
         fs::write(&path, saved).unwrap();
         let running = start(&arguments(&path, "")).unwrap();
@@ -60,56 +60,56 @@ async fn byte_order_marks_and_utf16_are_decoded() {
 
 #[tokio::test]
 async fn read_error_keeps_content_and_is_reported() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("a");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a");
     fs::write(&path, "one").unwrap();
     let mut running = start(&arguments(&path, "poll_frequency = \"1h\"")).unwrap();
     fs::remove_file(&path).unwrap();
-    running.until("unhealthy", "failed to read file").await;
-    fs::write(folder.path().join("b"), [0xff]).unwrap();
-    fs::rename(folder.path().join("b"), &path).unwrap();
-    running.until("unhealthy", "the file is neither UTF-8 nor UTF-16 text").await;
+    running.wait_for_health("unhealthy", "failed to read file").await;
+    fs::write(dir.path().join("b"), [0xff]).unwrap();
+    fs::rename(dir.path().join("b"), &path).unwrap();
+    running.wait_for_health("unhealthy", "the file is neither UTF-8 nor UTF-16 text").await;
     assert!(running.is_quiet(), "the previous content is kept");
     replace(&path, "back");
-    assert_eq!(changed(&mut running).await.expose(), "back");
-    running.until("healthy", "read file").await;
+    assert_eq!(next_content(&mut running).await.expose(), "back");
+    running.wait_for_health("healthy", "read file").await;
     running.stop().await;
 }
 
 #[tokio::test]
 async fn is_secret_hides_content_and_can_be_updated() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("a");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a");
     fs::write(&path, "hunter2").unwrap();
     let mut running = start(&arguments(&path, "is_secret = true")).unwrap();
     assert_eq!(content(&running), OptionalSecret::hidden("hunter2"));
     assert!(!format!("{:?}", content(&running)).contains("hunter2"));
     running.update(&arguments(&path, ""));
-    assert_eq!(changed(&mut running).await, OptionalSecret::plain("hunter2"));
+    assert_eq!(next_content(&mut running).await, OptionalSecret::plain("hunter2"));
     running.stop().await;
 }
 
 #[tokio::test]
 async fn poll_detector_detects_changes() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("a");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a");
     fs::write(&path, "one").unwrap();
     let mut running = start(&arguments(&path, "detector = \"poll\"\npoll_frequency = \"10ms\"")).unwrap();
     replace(&path, "two");
-    assert_eq!(changed(&mut running).await.expose(), "two");
+    assert_eq!(next_content(&mut running).await.expose(), "two");
     running.stop().await;
 }
 
 #[tokio::test]
 async fn new_filename_is_watched_after_update() {
-    let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (path, next) = (folder.path().join("a"), other.path().join("b"));
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (path, next) = (dir.path().join("a"), other.path().join("b"));
     fs::write(&path, "one").unwrap();
     let mut running = start(&arguments(&path, "")).unwrap();
     running.update(&arguments(&next, ""));
-    running.until("unhealthy", "b: No such file").await;
+    running.wait_for_health("unhealthy", "b: No such file").await;
     fs::write(&next, "two").unwrap();
-    assert_eq!(changed(&mut running).await.expose(), "two");
+    assert_eq!(next_content(&mut running).await.expose(), "two");
     running.stop().await;
 }
 

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use aho_corasick::{AhoCorasick, BuildError as KeywordError};
-use component::discovery::Durations;
+use component::discovery::DurationSummary;
 use component::{BuildError, Fanout, Setup, Transform};
 use model::Labels;
 use model::flow::Consume as _;
@@ -71,44 +71,44 @@ pub struct SecretFilter {
     /// The keywords of all rules.
     keywords: AhoCorasick,
     /// The index of the rule for each keyword.
-    owners: Vec<usize>,
+    keyword_rules: Vec<usize>,
     metrics: Metrics,
 }
 
 struct Metrics {
     redacted: IntCounter,
     by_category: IntCounterVec,
-    duration: Durations,
+    duration: DurationSummary,
     bypassed: IntCounter,
     timed_out: IntCounter,
     dropped: IntCounter,
 }
 
 /// A secret of at least this many bytes is redacted everywhere it occurs in the line.
-const LONG: usize = 8;
+const MIN_GLOBAL_SECRET_LEN: usize = 8;
 
 /// Sorted, non-overlapping ranges of secrets, each with the first rule that matched there.
 #[derive(Default)]
-struct Found<'a>(Vec<(Range<usize>, &'a Rule)>);
+struct SecretRanges<'a>(Vec<(Range<usize>, &'a Rule)>);
 
-impl<'a> Found<'a> {
-    fn add(&mut self, rule: &'a Rule, place: Range<usize>) {
-        let from = self.0.partition_point(|(known, _)| known.end <= place.start);
-        let to = self.0.partition_point(|(known, _)| known.start < place.end);
+impl<'a> SecretRanges<'a> {
+    fn add(&mut self, rule: &'a Rule, range: Range<usize>) {
+        let from = self.0.partition_point(|(existing, _)| existing.end <= range.start);
+        let to = self.0.partition_point(|(existing, _)| existing.start < range.end);
         let (start, end, first) = match &self.0[from..to] {
-            [] => (place.start, place.end, rule),
+            [] => (range.start, range.end, rule),
             [one, .., last] => (one.0.start, last.0.end, one.1),
             [one] => (one.0.start, one.0.end, one.1),
         };
-        let whole = start.min(place.start)..end.max(place.end);
-        self.0.splice(from..to, [(whole, first)]);
+        let merged = start.min(range.start)..end.max(range.end);
+        self.0.splice(from..to, [(merged, first)]);
     }
 }
 
 /// The result of filtering a line.
 struct Filtered<'a> {
     line: Cow<'a, str>,
-    is_late: bool,
+    is_timed_out: bool,
 }
 
 impl Transform for SecretFilter {
@@ -123,15 +123,16 @@ impl Transform for SecretFilter {
         let rules = rules::load(&arguments.gitleaks_config)
             .map_err(|error| BuildError::new(format!("gitleaks_config: {error}")))?;
         let keywords = rules.iter().enumerate();
-        let keywords = keywords.flat_map(|(rule, found)| found.keywords.iter().map(move |word| (rule, word)));
-        let (owners, words): (Vec<usize>, Vec<&String>) = keywords.unzip();
+        let keywords =
+            keywords.flat_map(|(rule, config)| config.keywords.iter().map(move |word| (rule, word)));
+        let (keyword_rules, words): (Vec<usize>, Vec<&String>) = keywords.unzip();
         let keywords = AhoCorasick::builder().ascii_case_insensitive(true).build(words);
         let keywords = keywords.map_err(|error: KeywordError| BuildError::new(error.to_string()))?;
         Ok(Self {
             arguments: arguments.clone(),
             rules,
             keywords,
-            owners,
+            keyword_rules,
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
         })
     }
@@ -155,13 +156,13 @@ impl Transform for SecretFilter {
         let mut entries = Vec::with_capacity(filtered.len());
         for (entry, filtered) in lines.entries.iter().zip(&filtered) {
             let mut entry = Entry { line: &filtered.line, ..*entry };
-            if filtered.is_late {
+            if filtered.is_timed_out {
                 if self.arguments.drop_on_timeout {
                     self.metrics.dropped.inc();
                     continue;
                 }
                 if self.arguments.label_timed_out {
-                    entry.stream = marked(&mut streams, lines.streams.len(), entry.stream);
+                    entry.stream = timed_out_stream(&mut streams, lines.streams.len(), entry.stream);
                 }
             }
             entries.push(entry);
@@ -174,63 +175,63 @@ impl Transform for SecretFilter {
 
 /// Returns the index of the stream's copy with the timed-out label. It is never one of the first `original`
 /// streams, because each of those may have its own receipt.
-fn marked(streams: &mut Vec<Labels>, original: usize, stream: u32) -> u32 {
+fn timed_out_stream(streams: &mut Vec<Labels>, original: usize, stream: u32) -> u32 {
     let Some(labels) = streams.get(stream as usize) else { return stream };
     let mut labels = labels.to_builder();
     labels.set("secretfilter", "timed-out");
     let labels = labels.build();
-    let known = (original..streams.len()).find(|at| streams[*at] == labels).unwrap_or_else(|| {
+    let existing = (original..streams.len()).find(|at| streams[*at] == labels).unwrap_or_else(|| {
         streams.push(labels);
         streams.len() - 1
     });
-    known as u32
+    existing as u32
 }
 
 impl SecretFilter {
     fn filter<'a>(&self, line: &'a str, origin: &str) -> Filtered<'a> {
-        let same = Filtered { line: Cow::Borrowed(line), is_late: false };
+        let unchanged = Filtered { line: Cow::Borrowed(line), is_timed_out: false };
         if self.arguments.rate < 1.0 && !rand::random_bool(self.arguments.rate) {
             self.metrics.bypassed.inc();
-            return same;
+            return unchanged;
         }
-        let begun = Instant::now();
+        let start = Instant::now();
         let limit = Some(self.arguments.processing_timeout).filter(|limit| !limit.is_zero());
-        let mut is_wanted: Vec<bool> = self.rules.iter().map(|rule| rule.keywords.is_empty()).collect();
+        let mut is_candidate: Vec<bool> = self.rules.iter().map(|rule| rule.keywords.is_empty()).collect();
         for keyword in self.keywords.find_overlapping_iter(line) {
-            is_wanted[self.owners[keyword.pattern().as_usize()]] = true;
+            is_candidate[self.keyword_rules[keyword.pattern().as_usize()]] = true;
         }
-        let mut found = Found::default();
-        let mut is_late = false;
-        for (rule, _) in self.rules.iter().zip(is_wanted).filter(|(_, is_wanted)| *is_wanted) {
-            is_late = limit.is_some_and(|limit| begun.elapsed() > limit);
-            if is_late {
+        let mut secrets = SecretRanges::default();
+        let mut is_timed_out = false;
+        for (rule, _) in self.rules.iter().zip(is_candidate).filter(|(_, is_candidate)| *is_candidate) {
+            is_timed_out = limit.is_some_and(|limit| start.elapsed() > limit);
+            if is_timed_out {
                 self.metrics.timed_out.inc();
                 break;
             }
-            for place in rule.find(line) {
-                let secret = &line[place.clone()];
+            for range in rule.find(line) {
+                let secret = &line[range.clone()];
                 // A short secret may also occur as an ordinary word.
-                if secret.len() >= LONG {
-                    line.match_indices(secret).for_each(|(at, _)| found.add(rule, at..at + secret.len()));
+                if secret.len() >= MIN_GLOBAL_SECRET_LEN {
+                    line.match_indices(secret).for_each(|(at, _)| secrets.add(rule, at..at + secret.len()));
                 }
-                found.add(rule, place);
+                secrets.add(rule, range);
             }
         }
-        self.metrics.duration.observe(begun.elapsed());
-        if found.0.is_empty() {
-            return Filtered { is_late, ..same };
+        self.metrics.duration.observe(start.elapsed());
+        if secrets.0.is_empty() {
+            return Filtered { is_timed_out, ..unchanged };
         }
-        let mut clean = String::with_capacity(line.len());
+        let mut redacted_line = String::with_capacity(line.len());
         let mut from = 0;
-        for (place, rule) in found.0 {
-            clean.push_str(&line[from..place.start]);
-            clean.push_str(&self.replacement(&rule.id, &line[place.clone()]));
-            from = place.end;
+        for (range, rule) in secrets.0 {
+            redacted_line.push_str(&line[from..range.start]);
+            redacted_line.push_str(&self.replacement(&rule.id, &line[range.clone()]));
+            from = range.end;
             self.metrics.redacted.inc();
             self.metrics.by_category.with_label_values(&[&*rule.id, origin]).inc();
         }
-        clean.push_str(&line[from..]);
-        Filtered { line: Cow::Owned(clean), is_late }
+        redacted_line.push_str(&line[from..]);
+        Filtered { line: Cow::Owned(redacted_line), is_timed_out }
     }
 
     fn replacement(&self, name: &str, secret: &str) -> String {
@@ -250,9 +251,12 @@ impl SecretFilter {
         match redact_percent {
             100 => "REDACTED".to_owned(),
             percent => {
-                let hidden = if (1..100).contains(percent) { *percent as usize } else { 80 };
-                let shown = (secret.len() * (100 - hidden)) as f64 / 100.0;
-                format!("{}...", &secret[..secret.floor_char_boundary(shown.round_ties_even() as usize)])
+                let redacted_percent = if (1..100).contains(percent) { *percent as usize } else { 80 };
+                let visible_len = (secret.len() * (100 - redacted_percent)) as f64 / 100.0;
+                format!(
+                    "{}...",
+                    &secret[..secret.floor_char_boundary(visible_len.round_ties_even() as usize)]
+                )
             }
         }
     }
@@ -273,7 +277,7 @@ impl Metrics {
             duration: metrics.custom(
                 "loki_secretfilter_processing_duration_seconds",
                 "Summary of the time taken to process and redact logs in seconds.",
-                Durations::new,
+                DurationSummary::new,
             )?,
             bypassed: metrics.counter(
                 "loki_secretfilter_entries_bypassed_total",

@@ -19,9 +19,9 @@ const MAX_DEPTH: usize = 2;
 #[serde(default)]
 struct File {
     extend: Extend,
-    rules: Vec<RuleText>,
-    allowlist: Option<AllowText>,
-    allowlists: Vec<AllowText>,
+    rules: Vec<RuleConfig>,
+    allowlist: Option<AllowlistConfig>,
+    allowlists: Vec<AllowlistConfig>,
 }
 
 #[derive(Default, Deserialize)]
@@ -36,7 +36,7 @@ struct Extend {
 
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
-struct RuleText {
+struct RuleConfig {
     id: String,
     regex: String,
     path: String,
@@ -47,13 +47,13 @@ struct RuleText {
     /// The rule only supports other rules and reports nothing itself.
     #[serde(rename = "skipreport")]
     is_silent: bool,
-    allowlist: Option<AllowText>,
-    allowlists: Vec<AllowText>,
+    allowlist: Option<AllowlistConfig>,
+    allowlists: Vec<AllowlistConfig>,
 }
 
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
-struct AllowText {
+struct AllowlistConfig {
     condition: String,
     #[serde(rename = "regextarget")]
     target: String,
@@ -73,12 +73,12 @@ pub(super) struct Rule {
     regex: Regex,
     group: usize,
     entropy: f64,
-    allowed: Vec<Allowed>,
+    allowed: Vec<Allowlist>,
 }
 
 /// An allowlist of matches that are not secrets.
 #[derive(Clone)]
-struct Allowed {
+struct Allowlist {
     /// Whether all criteria must match, rather than any.
     is_all: bool,
     target: Target,
@@ -99,25 +99,25 @@ enum Target {
 /// The file is unreadable or invalid.
 pub(super) fn load(path: &str) -> Result<Vec<Rule>, String> {
     let file = if path.is_empty() { parse(BUILTIN)? } else { read(Path::new(path), 0)? };
-    let everywhere: Vec<&AllowText> = file.allowlist.iter().chain(&file.allowlists).collect();
+    let global_allowlists: Vec<&AllowlistConfig> = file.allowlist.iter().chain(&file.allowlists).collect();
     let mut rules = Vec::new();
     for rule in &file.rules {
-        let wrong = |error: String| format!("rule {:?}: {error}", rule.id);
+        let with_context = |error: String| format!("rule {:?}: {error}", rule.id);
         // A log line is treated as having an empty path.
-        let fits = rule.path.is_empty() || compile(&rule.path).map_err(wrong)?.is_match("");
-        if rule.regex.is_empty() || rule.is_silent || !fits {
+        let path_matches = rule.path.is_empty() || compile(&rule.path).map_err(with_context)?.is_match("");
+        if rule.regex.is_empty() || rule.is_silent || !path_matches {
             continue;
         }
-        rules.push(rule.build(&everywhere).map_err(wrong)?);
+        rules.push(rule.build(&global_allowlists).map_err(with_context)?);
     }
     Ok(rules)
 }
 
 fn read(path: &Path, depth: usize) -> Result<File, String> {
-    let wrong = |error: String| format!("{}: {error}", path.display());
-    let text = fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
-    let mut file: File = parse(text.trim_start_matches('\u{feff}')).map_err(wrong)?;
-    let below = match &file.extend {
+    let with_context = |error: String| format!("{}: {error}", path.display());
+    let text = fs::read_to_string(path).map_err(|error| with_context(error.to_string()))?;
+    let mut file: File = parse(text.trim_start_matches('\u{feff}')).map_err(with_context)?;
+    let base = match &file.extend {
         _ if depth >= MAX_DEPTH => None,
         extend if extend.use_default => Some(parse(BUILTIN)?),
         extend if !extend.path.is_empty() => {
@@ -125,12 +125,12 @@ fn read(path: &Path, depth: usize) -> Result<File, String> {
         }
         _ => None,
     };
-    if let Some(mut below) = below {
-        below.rules.retain(|rule| !file.extend.disabled.contains(&rule.id));
-        file.allowlists.extend(below.allowlist.into_iter().chain(below.allowlists));
-        for rule in below.rules {
-            match file.rules.iter_mut().find(|own| own.id == rule.id) {
-                Some(own) => own.complete(rule),
+    if let Some(mut base) = base {
+        base.rules.retain(|rule| !file.extend.disabled.contains(&rule.id));
+        file.allowlists.extend(base.allowlist.into_iter().chain(base.allowlists));
+        for rule in base.rules {
+            match file.rules.iter_mut().find(|existing| existing.id == rule.id) {
+                Some(existing) => existing.merge_base(rule),
                 None => file.rules.push(rule),
             }
         }
@@ -140,38 +140,38 @@ fn read(path: &Path, depth: usize) -> Result<File, String> {
 
 /// Parses TOML with case-insensitive keys, as gitleaks does.
 fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
-    fn lowered(value: Value) -> Value {
+    fn lowercase_keys(value: Value) -> Value {
         match value {
             Value::Table(table) => Value::Table(
-                table.into_iter().map(|(key, value)| (key.to_lowercase(), lowered(value))).collect(),
+                table.into_iter().map(|(key, value)| (key.to_lowercase(), lowercase_keys(value))).collect(),
             ),
-            Value::Array(values) => Value::Array(values.into_iter().map(lowered).collect()),
+            Value::Array(values) => Value::Array(values.into_iter().map(lowercase_keys).collect()),
             other => other,
         }
     }
     let table: Table = text.parse().map_err(|error: toml::de::Error| error.to_string())?;
-    lowered(Value::Table(table)).try_into().map_err(|error| error.to_string())
+    lowercase_keys(Value::Table(table)).try_into().map_err(|error| error.to_string())
 }
 
-impl RuleText {
+impl RuleConfig {
     /// Fills unset fields from the base rule with the same ID, and appends its keywords and allowlists.
-    fn complete(&mut self, below: Self) {
-        let text = |own: &mut String, below: String| {
-            if own.is_empty() {
-                *own = below;
+    fn merge_base(&mut self, base: Self) {
+        let text = |existing: &mut String, base: String| {
+            if existing.is_empty() {
+                *existing = base;
             }
         };
-        text(&mut self.regex, below.regex);
-        text(&mut self.path, below.path);
-        self.group = if self.group == 0 { below.group } else { self.group };
-        self.entropy = if self.entropy == 0.0 { below.entropy } else { self.entropy };
-        self.keywords.extend(below.keywords);
-        self.allowlists.extend(below.allowlist.into_iter().chain(below.allowlists));
+        text(&mut self.regex, base.regex);
+        text(&mut self.path, base.path);
+        self.group = if self.group == 0 { base.group } else { self.group };
+        self.entropy = if self.entropy == 0.0 { base.entropy } else { self.entropy };
+        self.keywords.extend(base.keywords);
+        self.allowlists.extend(base.allowlist.into_iter().chain(base.allowlists));
     }
 
-    fn build(&self, everywhere: &[&AllowText]) -> Result<Rule, String> {
-        let own = self.allowlist.iter().chain(&self.allowlists);
-        let others = everywhere.iter().copied();
+    fn build(&self, global_allowlists: &[&AllowlistConfig]) -> Result<Rule, String> {
+        let existing = self.allowlist.iter().chain(&self.allowlists);
+        let others = global_allowlists.iter().copied();
         let others = others.filter(|allow| allow.rules.is_empty() || allow.rules.contains(&self.id));
         Ok(Rule {
             id: self.id.as_str().into(),
@@ -179,23 +179,23 @@ impl RuleText {
             regex: compile(&self.regex)?,
             group: self.group,
             entropy: self.entropy,
-            allowed: own
+            allowed: existing
                 .chain(others)
-                .filter(|allow| allow.can_fit())
-                .map(AllowText::build)
+                .filter(|allow| allow.can_match_lines())
+                .map(AllowlistConfig::build)
                 .collect::<Result<_, _>>()?,
         })
     }
 }
 
-impl AllowText {
+impl AllowlistConfig {
     /// Whether the allowlist can match a log line, which has neither a path nor a commit.
-    fn can_fit(&self) -> bool {
+    fn can_match_lines(&self) -> bool {
         let is_all = matches!(&*self.condition.to_lowercase(), "and" | "&&");
         !is_all || (self.paths.is_empty() && self.commits.is_empty())
     }
 
-    fn build(&self) -> Result<Allowed, String> {
+    fn build(&self) -> Result<Allowlist, String> {
         let is_all = match &*self.condition.to_lowercase() {
             "" | "or" | "||" => false,
             "and" | "&&" => true,
@@ -209,34 +209,34 @@ impl AllowText {
         };
         let regexes = self.regexes.iter().map(|regex| compile(regex)).collect::<Result<_, _>>()?;
         let stopwords = self.stopwords.iter().map(|word| word.to_lowercase()).collect();
-        Ok(Allowed { is_all, target, regexes, stopwords })
+        Ok(Allowlist { is_all, target, regexes, stopwords })
     }
 }
 
 impl Rule {
     /// Returns the byte ranges of the secrets in a line.
     pub fn find(&self, line: &str) -> Vec<Range<usize>> {
-        let mut found = Vec::new();
+        let mut ranges = Vec::new();
         for captures in self.regex.captures_iter(line) {
             let Some(whole) = captures.get(0) else { continue };
             let secret = match self.group {
                 0 => captures.iter().skip(1).flatten().find(|group| !group.is_empty()).unwrap_or(whole),
                 group => captures.get(group).unwrap_or(whole),
             };
-            let (place, secret) = (secret.range(), secret.as_str());
-            let is_allowed = |allowed: &Allowed| allowed.allows(secret, whole.as_str(), line);
+            let (range, secret) = (secret.range(), secret.as_str());
+            let is_allowed = |allowed: &Allowlist| allowed.allows(secret, whole.as_str(), line);
             if !secret.is_empty()
                 && (self.entropy == 0.0 || entropy(secret) > self.entropy)
                 && !self.allowed.iter().any(is_allowed)
             {
-                found.push(place);
+                ranges.push(range);
             }
         }
-        found
+        ranges
     }
 }
 
-impl Allowed {
+impl Allowlist {
     fn allows(&self, secret: &str, whole: &str, line: &str) -> bool {
         let text = match self.target {
             Target::Secret => secret,

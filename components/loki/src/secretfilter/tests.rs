@@ -56,30 +56,30 @@ fn service_keys_are_redacted_and_other_text_is_kept() {
 #[test]
 fn redact_percent_keeps_a_prefix() {
     let line = format!("x=ghp_{}", "aB3d".repeat(9));
-    let shown = |arguments| filter(arguments).unwrap().0.filter(&line, "").line.into_owned();
-    assert_eq!(shown(""), "x=ghp_aB3d...");
-    assert_eq!(shown("redact_percent = 100"), "x=REDACTED");
-    assert_eq!(shown("redact_percent = 0"), "x=ghp_aB3d...");
-    assert_eq!(shown("rate = 0"), line);
+    let redact = |arguments| filter(arguments).unwrap().0.filter(&line, "").line.into_owned();
+    assert_eq!(redact(""), "x=ghp_aB3d...");
+    assert_eq!(redact("redact_percent = 100"), "x=REDACTED");
+    assert_eq!(redact("redact_percent = 0"), "x=ghp_aB3d...");
+    assert_eq!(redact("rate = 0"), line);
 }
 
 #[test]
 fn gitleaks_config_is_interpreted_as_in_gitleaks() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("rules.toml");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("rules.toml");
     let load = |text: &str| {
         std::fs::write(&path, text).unwrap();
         filter(&format!("gitleaks_config = {path:?}\nredact_with = \"<$SECRET_NAME:$SECRET_HASH>\""))
     };
-    let own = "\u{feff}[[rules]]\r\nid = \"own\"\r\nregex = '''own-(\\d+)-(\\d+)'''\r\nsecretGroup = 2\r\n\
+    let custom = "\u{feff}[[rules]]\r\nid = \"own\"\r\nregex = '''own-(\\d+)-(\\d+)'''\r\nsecretGroup = 2\r\n\
                [[rules.allowlists]]\r\ncondition = \"AND\"\r\nregexes = ['9$']\r\nstopwords = [\"1\"]\r\n";
-    let (only, _) = load(own).unwrap();
+    let (only, _) = load(custom).unwrap();
     let github = format!("ghp_{}", "aB3d".repeat(9));
-    let hidden = "own-1-<own:12c6fc06c99a462375eeb3f43dfd832b08ca9e17>";
-    assert_eq!(only.filter(&format!("own-1-22x {github}"), "").line, format!("{hidden}x {github}"));
+    let redacted = "own-1-<own:12c6fc06c99a462375eeb3f43dfd832b08ca9e17>";
+    assert_eq!(only.filter(&format!("own-1-22x {github}"), "").line, format!("{redacted}x {github}"));
     assert_eq!(only.filter("own-1-19 own-1-29", "").line.matches("<own:").count(), 1);
-    let more = format!("[extend]\nuseDefault = true\ndisabledRules = [\"jwt\"]\n{}", &own[3..]);
-    assert!(load(&more).unwrap().0.filter(&github, "").line.starts_with("<github-pat:"));
+    let extended = format!("[extend]\nuseDefault = true\ndisabledRules = [\"jwt\"]\n{}", &custom[3..]);
+    assert!(load(&extended).unwrap().0.filter(&github, "").line.starts_with("<github-pat:"));
     for (text, expected) in [
         ("[[rules]]\nid = \"a\"\nregex = '('", "rule \"a\": "),
         ("[[rules]\n", "rules.toml: TOML parse error at line 1"),
@@ -96,8 +96,11 @@ fn gitleaks_config_is_interpreted_as_in_gitleaks() {
 #[test]
 fn timed_out_line_is_labeled_or_dropped() {
     let (filter, setup) = filter("processing_timeout = \"1ns\"").unwrap();
-    assert!(filter.filter("a token=x", "").is_late);
+    assert!(filter.filter("a token=x", "").is_timed_out);
     assert!(setup.metrics().text().contains("loki_secretfilter_lines_timed_out_total"));
     let mut streams = vec![[("app", "a")].into_iter().collect::<Labels>()];
-    assert_eq!((marked(&mut streams, 1, 0), marked(&mut streams, 1, 0), streams.len()), (1, 1, 2));
+    assert_eq!(
+        (timed_out_stream(&mut streams, 1, 0), timed_out_stream(&mut streams, 1, 0), streams.len()),
+        (1, 1, 2)
+    );
 }

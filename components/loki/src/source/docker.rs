@@ -4,29 +4,29 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use component::{BuildError, RelabelRules, Setup, Target};
-use docker::{Engine, Frames, Piece, State};
+use docker::{Engine, LogChunk, LogStream, State};
 use model::Labels;
 use net::HttpClientConfig;
 use prometheus::IntCounter;
 use syntax::Block;
 use tokio::time::{Instant, timeout};
 
-use super::remote::{Batch, Cursor, Line, Log, Remote, Wanted};
+use super::remote::{Batch, Cursor, Line, Log, LogTarget, Remote};
 use crate::LogsReceiver;
-use crate::labels::ruled;
+use crate::labels::apply_relabel_rules;
 use stages::{Warning, rfc3339};
 
 /// Docker splits longer lines into pieces without a newline (`daemon/logger/copier.go`, `defaultBufSize`).
-const PIECE: usize = 16 << 10;
+const PIECE_BYTES: usize = 16 << 10;
 /// An unterminated line is forwarded when it reaches this size.
 const MAX_LINE: usize = 1 << 20;
 /// How long the reader waits for the remainder of a partial line.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Docker's error for the logging driver `none`, which cannot change for a container
 /// (`daemon/logger/logger.go`, `ErrReadLogsNotSupported`).
-const NO_LOG: &str = "logging driver does not support reading";
+const LOGS_UNSUPPORTED: &str = "logging driver does not support reading";
 /// How often a stopped container is checked for a restart, as in Alloy.
-const RESTART: Duration = Duration::from_secs(5);
+const RESTART_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Follows the logs of containers of a Docker Engine.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -66,7 +66,7 @@ impl Arguments {
             labels.set(name, value);
         }
         labels.set("__meta_docker_container_log_stream", name);
-        ruled(labels, self.relabel_rules.as_ref()).map(|labels| labels.build())
+        apply_relabel_rules(labels, self.relabel_rules.as_ref()).map(|labels| labels.build())
     }
 }
 
@@ -78,7 +78,7 @@ pub struct Docker {
 
 impl Remote for Docker {
     const NAME: &'static str = "loki.source.docker";
-    const LINES: &'static str = "loki_source_docker_target_entries_total";
+    const LINES_METRIC: &'static str = "loki_source_docker_target_entries_total";
     type Arguments = Arguments;
     type Log = ContainerLog;
 
@@ -98,7 +98,7 @@ impl Remote for Docker {
         })
     }
 
-    fn is_same(before: &Arguments, now: &Arguments) -> bool {
+    fn can_reuse_followers(before: &Arguments, now: &Arguments) -> bool {
         (&before.host, &before.http_client_config) == (&now.host, &now.http_client_config)
     }
 
@@ -110,14 +110,14 @@ impl Remote for Docker {
         &mut self,
         arguments: &Arguments,
         _: &mut Vec<String>,
-    ) -> Result<Vec<Wanted<ContainerLog>>, String> {
+    ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
         let engine = Engine::new(&arguments.host, &arguments.http_client_config)?;
         // A container has one target per port. The first in sort order is used, as in Alloy.
         let mut containers: BTreeMap<&str, &Labels> = BTreeMap::new();
         for Target(labels) in &arguments.targets {
             if let Some(id) = labels.get("__meta_docker_container_id") {
-                let known = containers.entry(id).or_insert(labels);
-                *known = (*known).min(labels);
+                let selected = containers.entry(id).or_insert(labels);
+                *selected = (*selected).min(labels);
             }
         }
         let wanted = |(id, labels): (&str, &Labels)| {
@@ -125,20 +125,20 @@ impl Remote for Docker {
             let log = ContainerLog {
                 engine: engine.clone(),
                 id: id.to_owned(),
-                seen: State::default(),
+                last_state: State::default(),
                 has_terminal: false,
                 drops: streams.each_ref().map(Option::is_none),
                 errors: self.errors.clone(),
                 incomplete: self.incomplete.clone(),
             };
             let streams = streams.into_iter().map(Option::unwrap_or_default).collect();
-            Wanted { key: id.to_owned(), streams, log }
+            LogTarget { key: id.to_owned(), streams, log }
         };
         Ok(containers.into_iter().map(wanted).collect())
     }
 
-    fn before(_: &Arguments, key: &str, noted: &HashMap<String, String>) -> Option<Cursor> {
-        noted.get(key)?.parse().ok().map(Cursor::at) // in seconds
+    fn import_cursor(_: &Arguments, key: &str, imported: &HashMap<String, String>) -> Option<Cursor> {
+        imported.get(key)?.parse().ok().map(Cursor::at) // in seconds
     }
 }
 
@@ -148,7 +148,7 @@ pub struct ContainerLog {
     engine: Engine,
     id: String,
     /// The container's state when the log was opened.
-    seen: State,
+    last_state: State,
     has_terminal: bool,
     /// Whether to drop the lines of stdout and of stderr.
     drops: [bool; 2],
@@ -157,13 +157,13 @@ pub struct ContainerLog {
 }
 
 impl Log for ContainerLog {
-    type Open = Reading;
+    type Open = OpenLog;
 
-    async fn open(&mut self, from: &Cursor) -> Result<Option<Reading>, String> {
+    async fn open(&mut self, from: &Cursor) -> Result<Option<OpenLog>, String> {
         let Some(container) = self.engine.container(&self.id).await? else { return Ok(None) };
-        (self.seen, self.has_terminal) = (container.state, container.config.tty);
+        (self.last_state, self.has_terminal) = (container.state, container.config.tty);
         let frames = match self.engine.logs(&self.id, container.config.tty, from.since()).await {
-            Err(error) if error.contains(NO_LOG) => {
+            Err(error) if error.contains(LOGS_UNSUPPORTED) => {
                 let name = container.name.trim_start_matches('/');
                 tracing::warn!(
                     container = name,
@@ -173,29 +173,33 @@ impl Log for ContainerLog {
             }
             frames => frames?,
         };
-        let joining =
-            Joining::new(container.config.tty, self.drops, self.errors.clone(), self.incomplete.clone());
-        Ok(frames.map(|frames| Reading { frames, joining }))
+        let assembler = LineAssembler::new(
+            container.config.tty,
+            self.drops,
+            self.errors.clone(),
+            self.incomplete.clone(),
+        );
+        Ok(frames.map(|frames| OpenLog { frames, assembler }))
     }
 
-    async fn read(open: &mut Reading) -> Result<Option<Batch>, String> {
+    async fn read(open: &mut OpenLog) -> Result<Option<Batch>, String> {
         loop {
-            let Some(next) = open.joining.wait(open.frames.next()).await else {
-                return Ok(Some(open.joining.expire().into()));
+            let Some(next) = open.assembler.wait(open.frames.next()).await else {
+                return Ok(Some(open.assembler.expire().into()));
             };
             let Some(pieces) = next? else {
-                let rest = open.joining.end();
+                let rest = open.assembler.flush();
                 return Ok((!rest.is_empty()).then(|| rest.into()));
             };
-            let lines = open.joining.lines(&pieces);
+            let lines = open.assembler.lines(&pieces);
             if !lines.is_empty() {
                 return Ok(Some(lines.into()));
             }
         }
     }
 
-    fn received(open: &Reading) -> Option<i64> {
-        open.joining.received
+    fn received(open: &OpenLog) -> Option<i64> {
+        open.assembler.received
     }
 
     async fn newest(&mut self) -> Result<Option<i64>, String> {
@@ -203,41 +207,41 @@ impl Log for ContainerLog {
             return Ok(None);
         };
         // Both streams are dropped, because only the time is needed.
-        let joining =
-            Joining::new(self.has_terminal, [true; 2], self.errors.clone(), self.incomplete.clone());
-        let mut last = Reading { frames, joining };
-        Ok(Self::read(&mut last).await.ok().and(last.joining.received))
+        let assembler =
+            LineAssembler::new(self.has_terminal, [true; 2], self.errors.clone(), self.incomplete.clone());
+        let mut last = OpenLog { frames, assembler };
+        Ok(Self::read(&mut last).await.ok().and(last.assembler.received))
     }
 
-    async fn goes_on(&mut self) -> bool {
+    async fn wait_for_more(&mut self) -> bool {
         loop {
-            tokio::time::sleep(RESTART).await;
+            tokio::time::sleep(RESTART_POLL_INTERVAL).await;
             match self.engine.container(&self.id).await {
                 Ok(None) => return false,
-                Ok(Some(container)) if container.state != self.seen => return true,
+                Ok(Some(container)) if container.state != self.last_state => return true,
                 Ok(Some(container)) if container.state.running => return true,
                 _ => {}
             }
         }
     }
 
-    async fn is_over(&mut self) -> bool {
+    async fn is_finished(&mut self) -> bool {
         let container = self.engine.container(&self.id).await;
         container.is_ok_and(|container| container.is_some_and(|container| !container.state.running))
     }
 }
 
 /// An open log stream.
-pub struct Reading {
-    frames: Frames,
-    joining: Joining,
+pub struct OpenLog {
+    frames: LogStream,
+    assembler: LineAssembler,
 }
 
 /// Reassembles lines from the pieces of a log.
-struct Joining {
+struct LineAssembler {
     has_terminal: bool,
     /// The partial line of each stream, with its timestamp. It may end inside a character.
-    open: [Option<(i64, Vec<u8>)>; 2],
+    partial: [Option<(i64, Vec<u8>)>; 2],
     /// For a container with a terminal, the bytes after the last newline.
     rest: Vec<u8>,
     /// The time of the newest line, including empty and dropped ones.
@@ -249,12 +253,12 @@ struct Joining {
     waited: (i64, Duration),
 }
 
-impl Joining {
+impl LineAssembler {
     fn new(has_terminal: bool, drops: [bool; 2], errors: IntCounter, incomplete: Warning) -> Self {
         let waited = (0, Duration::ZERO);
         Self {
             has_terminal,
-            open: [None, None],
+            partial: [None, None],
             rest: Vec::new(),
             received: None,
             drops,
@@ -267,8 +271,8 @@ impl Joining {
     /// The timestamp of the oldest partial line.
     fn oldest(&self) -> Option<i64> {
         let head = memchr::memchr(b' ', &self.rest).map(|at| &self.rest[..at]);
-        let of_rest = head.and_then(|head| rfc3339(std::str::from_utf8(head).ok()?));
-        self.open.iter().flatten().map(|(time, _)| *time).chain(of_rest).min()
+        let rest_time = head.and_then(|head| rfc3339(std::str::from_utf8(head).ok()?));
+        self.partial.iter().flatten().map(|(time, _)| *time).chain(rest_time).min()
     }
 
     /// Awaits more of the log; `None` once a partial line has waited for [`MAX_WAIT`]. Only the time spent
@@ -294,26 +298,26 @@ impl Joining {
     /// Gives up waiting for the remainder of partial lines.
     fn expire(&mut self) -> Vec<Line> {
         self.waited.1 = Duration::ZERO;
-        let lines = self.end();
+        let lines = self.flush();
         self.incomplete.add(lines.len() as u64);
         lines
     }
 
-    fn lines(&mut self, pieces: &[Piece]) -> Vec<Line> {
+    fn lines(&mut self, pieces: &[LogChunk]) -> Vec<Line> {
         let mut lines = Vec::new();
         for piece in pieces {
             if !self.has_terminal {
-                let is_part = piece.text.len() >= PIECE && !piece.text.ends_with(b"\n");
-                lines.extend(self.add(usize::from(piece.is_error), &piece.text, is_part));
+                let is_partial = piece.text.len() >= PIECE_BYTES && !piece.text.ends_with(b"\n");
+                lines.extend(self.add(usize::from(piece.is_stderr), &piece.text, is_partial));
                 continue;
             }
             self.rest.extend_from_slice(&piece.text);
             let rest = std::mem::take(&mut self.rest);
-            let whole = memchr::memrchr(b'\n', &rest).map_or(0, |at| at + 1);
-            for line in rest[..whole].split_inclusive(|byte| *byte == b'\n') {
+            let complete_len = memchr::memrchr(b'\n', &rest).map_or(0, |at| at + 1);
+            for line in rest[..complete_len].split_inclusive(|byte| *byte == b'\n') {
                 lines.extend(self.add(0, line, false));
             }
-            self.rest = rest[whole..].to_vec();
+            self.rest = rest[complete_len..].to_vec();
             if self.rest.len() >= MAX_LINE {
                 self.incomplete.add(1);
                 // The remainder keeps the same timestamp.
@@ -327,17 +331,17 @@ impl Joining {
     }
 
     /// Adds a timestamp-prefixed line or part of one. Returns the line once it is complete.
-    fn add(&mut self, stream: usize, text: &[u8], is_part: bool) -> Option<Line> {
+    fn add(&mut self, stream: usize, text: &[u8], is_partial: bool) -> Option<Line> {
         let (head, text) = text.split_at(memchr::memchr(b' ', text).map_or(text.len(), |at| at + 1));
-        let begun = || Some((rfc3339(std::str::from_utf8(head).ok()?.trim_end())?, Vec::new()));
+        let start_line = || Some((rfc3339(std::str::from_utf8(head).ok()?.trim_end())?, Vec::new()));
         // Text without a timestamp is not container output.
-        let Some((time, mut bytes)) = self.open[stream].take().or_else(begun) else {
+        let Some((time, mut bytes)) = self.partial[stream].take().or_else(start_line) else {
             self.errors.inc_by(u64::from(!head.is_empty()));
             return None;
         };
         self.received = self.received.max(Some(time));
         let mut from = 0;
-        if self.has_terminal && text.len() > PIECE {
+        if self.has_terminal && text.len() > PIECE_BYTES {
             // A terminal log has no frames, but each part repeats the first part's timestamp.
             for at in memchr::memmem::find_iter(text, head) {
                 bytes.extend_from_slice(&text[from..at]);
@@ -345,13 +349,13 @@ impl Joining {
             }
         }
         bytes.extend_from_slice(&text[from..]);
-        if is_part && bytes.len() < MAX_LINE {
-            self.open[stream] = Some((time, bytes));
+        if is_partial && bytes.len() < MAX_LINE {
+            self.partial[stream] = Some((time, bytes));
             return None;
         }
-        self.incomplete.add(u64::from(is_part));
-        for end in [b'\n', b'\r'] {
-            bytes.pop_if(|last| *last == end);
+        self.incomplete.add(u64::from(is_partial));
+        for flush in [b'\n', b'\r'] {
+            bytes.pop_if(|last| *last == flush);
         }
         let text = String::from_utf8(bytes)
             .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
@@ -359,7 +363,7 @@ impl Joining {
     }
 
     /// Flushes the partial lines.
-    fn end(&mut self) -> Vec<Line> {
+    fn flush(&mut self) -> Vec<Line> {
         let rest = std::mem::take(&mut self.rest);
         [self.add(0, &rest, false), self.add(1, &[], false)].into_iter().flatten().collect()
     }
@@ -367,27 +371,27 @@ impl Joining {
 
 #[cfg(test)]
 mod tests {
-    use testkit::server::{Server, answer};
+    use testkit::server::{Server, build_response};
 
     use super::*;
 
     #[tokio::test]
     async fn the_newest_line_is_requested_without_following() {
         let server = Server::start(|request| match request.uri().query().unwrap_or_default() {
-            "" => answer(200, r#"{"Config":{"Tty":true}}"#),
-            query if query.contains("follow") => answer(200, "1970-01-01T00:00:01Z old\r\n"),
-            query if query.contains("tail=1") => answer(200, "1970-01-01T00:00:02Z new\r\n"),
-            _ => answer(400, ""),
+            "" => build_response(200, r#"{"Config":{"Tty":true}}"#),
+            query if query.contains("follow") => build_response(200, "1970-01-01T00:00:01Z old\r\n"),
+            query if query.contains("tail=1") => build_response(200, "1970-01-01T00:00:02Z new\r\n"),
+            _ => build_response(400, ""),
         })
         .await;
         let mut log = ContainerLog {
             engine: Engine::new(&server.url(""), &HttpClientConfig::default()).unwrap(),
             id: "a".to_owned(),
-            seen: State::default(),
+            last_state: State::default(),
             has_terminal: false,
             drops: [true; 2],
             errors: IntCounter::new("a", "a").unwrap(),
-            incomplete: joining(false).incomplete,
+            incomplete: assembler(false).incomplete,
         };
         let mut open = log.open(&Cursor::default()).await.unwrap().unwrap();
         ContainerLog::read(&mut open).await.unwrap();
@@ -395,9 +399,9 @@ mod tests {
         assert_eq!(log.newest().await, Ok(Some(2_000_000_000)));
     }
 
-    fn joining(has_terminal: bool) -> Joining {
+    fn assembler(has_terminal: bool) -> LineAssembler {
         let counter = || IntCounter::new("a", "a").unwrap();
-        Joining::new(has_terminal, [false; 2], counter(), Warning::new(counter(), "x", "incomplete"))
+        LineAssembler::new(has_terminal, [false; 2], counter(), Warning::new(counter(), "x", "incomplete"))
     }
 
     #[test]
@@ -405,12 +409,13 @@ mod tests {
         let long = "€".repeat(14_000);
         for (has_terminal, end) in [(false, "\n"), (true, "\r\n")] {
             let written = format!("{long}{end}");
-            let parts = written.as_bytes().chunks(PIECE).chain([&b"last"[..]]);
+            let parts = written.as_bytes().chunks(PIECE_BYTES).chain([&b"last"[..]]);
             let texts = parts.map(|part| [&b"2026-01-01T00:00:00.000000001Z "[..], part].concat());
-            let pieces: Vec<Piece> = texts.map(|text| Piece { is_error: false, text: text.into() }).collect();
-            let mut joining = joining(has_terminal);
-            let mut lines = joining.lines(&pieces);
-            lines.extend(joining.end());
+            let pieces: Vec<LogChunk> =
+                texts.map(|text| LogChunk { is_stderr: false, text: text.into() }).collect();
+            let mut assembler = assembler(has_terminal);
+            let mut lines = assembler.lines(&pieces);
+            lines.extend(assembler.flush());
             let texts: Vec<&str> = lines.iter().map(|line| line.text.as_str()).collect();
             assert_eq!(texts, [long.as_str(), "last"], "with a terminal: {has_terminal}");
         }
@@ -419,17 +424,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn partial_line_is_released_while_the_container_runs() {
         for has_terminal in [false, true] {
-            let mut joining = joining(has_terminal);
-            let text = format!("2026-01-01T00:00:00Z {}", "x".repeat(PIECE));
-            assert!(joining.lines(&[Piece { is_error: false, text: text.into() }]).is_empty());
+            let mut assembler = assembler(has_terminal);
+            let text = format!("2026-01-01T00:00:00Z {}", "x".repeat(PIECE_BYTES));
+            assert!(assembler.lines(&[LogChunk { is_stderr: false, text: text.into() }]).is_empty());
             // Backpressure does not count, and output on the other stream does not restart the wait.
             tokio::time::sleep(MAX_WAIT * 2).await;
             for is_in_time in [true, true, false] {
-                let more = joining.wait(tokio::time::sleep(MAX_WAIT * 2 / 5)).await;
+                let more = assembler.wait(tokio::time::sleep(MAX_WAIT * 2 / 5)).await;
                 assert_eq!(more.is_some(), is_in_time);
             }
-            assert_eq!(joining.expire()[0].text.len(), PIECE);
-            assert_eq!(joining.oldest(), None);
+            assert_eq!(assembler.expire()[0].text.len(), PIECE_BYTES);
+            assert_eq!(assembler.oldest(), None);
         }
     }
 }

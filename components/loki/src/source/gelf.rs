@@ -7,33 +7,33 @@ use std::time::{Duration, Instant};
 
 use component::{BuildError, Component, Context, Event, Fanout, NoExports, RelabelRules, RunError, Setup};
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
-use model::flow::{Downstream as _, Room};
+use model::flow::{Capacity, Downstream as _};
 use model::logs::Logs;
 use model::{LabelsBuilder, Receipt};
 use prometheus::IntCounter;
-use push_source::Datagrams;
+use push_source::DatagramSocket;
 use serde::Deserialize;
 use stages::Warning;
 use syntax::Block;
 
 use super::remote::{Batch, Line};
 use crate::LogsReceiver;
-use crate::labels::ruled;
+use crate::labels::apply_relabel_rules;
 
 /// The maximum number of chunks in a message, and the time in which all must arrive
 /// (<https://go2docs.graylog.org/current/getting_in_log_data/gelf.html>).
-const CHUNKS: usize = 128;
-const WITHIN: Duration = Duration::from_secs(5);
+const MAX_CHUNKS: usize = 128;
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of incomplete messages.
-const PARTIAL: usize = 1000;
+const MAX_PARTIAL_MESSAGES: usize = 1000;
 /// The maximum total size of their chunks.
-const PARTIAL_BYTES: usize = 64 << 20;
+const MAX_PARTIAL_BYTES: usize = 64 << 20;
 /// How often incomplete messages expire and health is updated.
 const TICK: Duration = Duration::from_secs(1);
 /// Bytes at which a batch is forwarded: each datagram can expand a thousandfold.
 const BATCH_BYTES: usize = 1 << 20;
 /// The maximum size of a decompressed message.
-const LARGEST: u64 = 16 << 20;
+const MAX_MESSAGE_BYTES: u64 = 16 << 20;
 const MAGIC: [u8; 2] = [0x1e, 0x0f];
 /// Alloy's level names (`SeverityLevels` in `loki/source/gelf/internal/target`).
 const LEVELS: [&str; 8] =
@@ -59,8 +59,8 @@ pub struct Arguments {
 pub struct Gelf {
     arguments: Arguments,
     outputs: Fanout<Logs>,
-    socket: Datagrams,
-    partial: Partial,
+    socket: DatagramSocket,
+    partial: ChunkAssembler,
     entries: IntCounter,
     errors: Warning,
     dropped: Warning,
@@ -94,7 +94,7 @@ impl Component for Gelf {
             socket: listen(&arguments.listen_address).map_err(BuildError::new)?,
             arguments,
             is_rejected: false,
-            partial: Partial::new(warning(
+            partial: ChunkAssembler::new(warning(
                 "collector_source_gelf_dropped_chunks_total",
                 "Chunks that were invalid, did not fit the buffer, or whose message stayed incomplete.",
                 "dropped GELF chunks that were invalid or whose message could not be completed",
@@ -125,7 +125,7 @@ impl Component for Gelf {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
                         let updated = self.update(arguments, context.setup());
-                        self.is_rejected = updated.map_err(|error| context.health().refused(error)).is_err();
+                        self.is_rejected = updated.map_err(|error| context.health().reject_update(error)).is_err();
                         self.report(context.setup());
                     }
                     Event::Debug(reply) => reply.send(&NoExports {}),
@@ -135,16 +135,16 @@ impl Component for Gelf {
                     self.partial.expire(Instant::now());
                     self.report(context.setup());
                 }
-                come = self.socket.next() => self.take(come.into_iter().map(|(_, datagram)| datagram)),
+                received = self.socket.next() => self.process(received.into_iter().map(|(_, datagram)| datagram)),
             }
         }
-        self.outputs.each((), |queue| queue.flush());
+        self.outputs.for_each_queue((), |queue| queue.flush());
         Ok(())
     }
 }
 
-fn listen(address: &str) -> Result<Datagrams, String> {
-    Datagrams::listen(address).map_err(|error| {
+fn listen(address: &str) -> Result<DatagramSocket, String> {
+    DatagramSocket::listen(address).map_err(|error| {
         format!(
             "failed to listen on {address}: {error}; set listen_address to a free address of this machine"
         )
@@ -166,15 +166,15 @@ impl Gelf {
         if self.is_rejected {
             return;
         }
-        if self.outputs.room(()) == Room::Free {
+        if self.outputs.capacity(()) == Capacity::Available {
             setup.health().healthy(format!("listening on {}", self.arguments.listen_address));
         } else {
             setup.health().unhealthy("a downstream component is full: datagrams are dropped");
         }
     }
 
-    fn take(&mut self, datagrams: impl Iterator<Item = Vec<u8>>) {
-        if self.outputs.room(()) != Room::Free {
+    fn process(&mut self, datagrams: impl Iterator<Item = Vec<u8>>) {
+        if self.outputs.capacity(()) != Capacity::Available {
             self.dropped.add(datagrams.count() as u64);
             return;
         }
@@ -203,7 +203,7 @@ impl Gelf {
 
     /// Adds the line of a message, unless the rules drop it, and returns its size.
     fn add(&self, message: &[u8], batch: &mut Batch) -> Result<usize, String> {
-        let text = unpacked(message).map_err(|error| error.to_string())?;
+        let text = decompress(message).map_err(|error| error.to_string())?;
         let text = String::from_utf8_lossy(&text);
         let text = text.trim_matches(['\0', ' ', '\r', '\n']);
         let message: Message = serde_json::from_str(text).map_err(|error| error.to_string())?;
@@ -217,10 +217,10 @@ impl Gelf {
         ] {
             labels.set(name, value.unwrap_or_default());
         }
-        // `ruled` drops an empty set, but a message may have none of these fields.
+        // `apply_relabel_rules` drops an empty set, but a message may have none of these fields.
         let labels = match &self.arguments.relabel_rules {
             None => Some(LabelsBuilder::default()),
-            rules => ruled(labels, rules.as_ref()),
+            rules => apply_relabel_rules(labels, rules.as_ref()),
         };
         let Some(labels) = labels else { return Ok(0) };
         let stream = batch.stream(labels.build());
@@ -233,21 +233,21 @@ impl Gelf {
 }
 
 /// Decompresses a message, which may be gzip, zlib or uncompressed.
-fn unpacked(message: &[u8]) -> std::io::Result<Vec<u8>> {
-    let packed: &mut dyn Read = match message {
+fn decompress(message: &[u8]) -> std::io::Result<Vec<u8>> {
+    let decoder: &mut dyn Read = match message {
         [0x1f, 0x8b, ..] => &mut MultiGzDecoder::new(message),
         [0x78, ..] => &mut ZlibDecoder::new(message),
         _ => return Ok(message.to_vec()),
     };
     let mut text = Vec::new();
-    if packed.take(LARGEST + 1).read_to_end(&mut text)? as u64 > LARGEST {
+    if decoder.take(MAX_MESSAGE_BYTES + 1).read_to_end(&mut text)? as u64 > MAX_MESSAGE_BYTES {
         return Err(std::io::Error::other("the decompressed message is larger than 16 MiB"));
     }
     Ok(text)
 }
 
 /// Reassembles chunked messages.
-struct Partial {
+struct ChunkAssembler {
     messages: HashMap<[u8; 8], Chunks>,
     /// The size of all buffered chunks.
     bytes: usize,
@@ -260,7 +260,7 @@ struct Chunks {
     chunks: Vec<Option<Vec<u8>>>,
 }
 
-impl Partial {
+impl ChunkAssembler {
     fn new(dropped: Warning) -> Self {
         Self { messages: HashMap::new(), bytes: 0, dropped }
     }
@@ -283,14 +283,14 @@ impl Partial {
         let (&id, rest) = chunk.split_first_chunk::<8>()?;
         let (&[number, count], text) = rest.split_first_chunk::<2>()?;
         let (number, count) = (usize::from(number), usize::from(count));
-        if count > CHUNKS || number >= count {
+        if count > MAX_CHUNKS || number >= count {
             return None;
         }
-        if self.messages.get(&id).is_some_and(|known| known.chunks.len() != count) {
+        if self.messages.get(&id).is_some_and(|existing| existing.chunks.len() != count) {
             self.discard(id);
         }
-        let is_full = self.messages.len() >= PARTIAL && !self.messages.contains_key(&id);
-        if is_full || self.bytes + text.len() > PARTIAL_BYTES {
+        let is_full = self.messages.len() >= MAX_PARTIAL_MESSAGES && !self.messages.contains_key(&id);
+        if is_full || self.bytes + text.len() > MAX_PARTIAL_BYTES {
             return None;
         }
         let new = || Chunks { since: Instant::now(), chunks: vec![None; count] };
@@ -313,7 +313,7 @@ impl Partial {
 
     /// Drops the messages that were not completed in time.
     fn expire(&mut self, now: Instant) {
-        let expired = self.messages.iter().filter(|(_, message)| message.since + WITHIN <= now);
+        let expired = self.messages.iter().filter(|(_, message)| message.since + CHUNK_TIMEOUT <= now);
         let expired: Vec<[u8; 8]> = expired.map(|(id, _)| *id).collect();
         expired.into_iter().for_each(|id| self.discard(id));
     }
@@ -332,15 +332,15 @@ mod tests {
 
     use super::*;
 
-    fn partial() -> (Partial, IntCounter) {
+    fn partial() -> (ChunkAssembler, IntCounter) {
         let dropped = IntCounter::new("a", "a").unwrap();
-        (Partial::new(Warning::new(dropped.clone(), "x", "dropped")), dropped)
+        (ChunkAssembler::new(Warning::new(dropped.clone(), "x", "dropped")), dropped)
     }
 
     fn gelf(consumer: impl Consume<Logs> + 'static) -> (Gelf, Setup) {
-        let to = LogsReceiver::new("to");
-        to.fill(consumer);
-        let scope = Scope::new().with("to", to.to_value());
+        let receiver = LogsReceiver::new("to");
+        receiver.fill(consumer);
+        let scope = Scope::new().with("to", receiver.to_value());
         let arguments = syntax::decode_str("forward_to = [to]\nlisten_address = \"127.0.0.1:0\"", &scope);
         let setup = Setup::detached("loki.source.gelf.x", Path::new("/nowhere"), Services::default());
         (Gelf::build(arguments.unwrap(), &setup).unwrap().0, setup)
@@ -364,12 +364,12 @@ mod tests {
         assert_eq!(partial.add(chunk(1, 1, 2, b"b")), None);
         assert_eq!(partial.add(chunk(2, 0, 1, b"c")), Some(b"c".to_vec()));
         assert_eq!(partial.add(chunk(1, 0, 2, b"a")), Some(b"ab".to_vec()));
-        for wrong in [&MAGIC[..], &chunk(3, 2, 2, b"x"), &chunk(3, 0, 200, b"x"), &chunk(3, 0, 0, b"")] {
-            assert_eq!(partial.add(wrong.to_vec()), None);
+        for invalid in [&MAGIC[..], &chunk(3, 2, 2, b"x"), &chunk(3, 0, 200, b"x"), &chunk(3, 0, 0, b"")] {
+            assert_eq!(partial.add(invalid.to_vec()), None);
         }
         (0..=255).for_each(|id| assert_eq!(partial.add(chunk(id, 0, 2, b"x")), None));
         assert_eq!((partial.messages.len(), dropped.get()), (256, 4));
-        partial.expire(Instant::now() + WITHIN);
+        partial.expire(Instant::now() + CHUNK_TIMEOUT);
         assert_eq!((partial.messages.len(), partial.bytes, dropped.get()), (0, 0, 260));
     }
 
@@ -377,13 +377,13 @@ mod tests {
     fn incomplete_messages_are_bounded_in_bytes() {
         let ((mut partial, dropped), text) = (partial(), vec![0; 1 << 20]);
         (0..70).for_each(|id| assert_eq!(partial.add(chunk(id, 0, 2, &text)), None));
-        assert_eq!((partial.bytes, dropped.get()), (PARTIAL_BYTES, 6));
+        assert_eq!((partial.bytes, dropped.get()), (MAX_PARTIAL_BYTES, 6));
     }
 
     #[tokio::test]
     async fn a_message_without_optional_fields_is_forwarded() {
         let lines = CollectedLines::default();
-        gelf(lines.clone()).0.take([br#"{"short_message":"a"}"#.to_vec()].into_iter());
+        gelf(lines.clone()).0.process([br#"{"short_message":"a"}"#.to_vec()].into_iter());
         assert_eq!(lines.len(), 1);
     }
 
@@ -391,8 +391,8 @@ mod tests {
     async fn backpressure_drops_datagrams_and_reports_unhealthy() {
         let lines = CollectedLines::default();
         let (mut gelf, setup) = gelf(lines.clone());
-        lines.queue().set_room(Room::Full);
-        gelf.take([compressed(1)].into_iter());
+        lines.queue().set_capacity(Capacity::Full);
+        gelf.process([compressed(1)].into_iter());
         gelf.report(&setup);
         assert!(setup.metrics().text().contains("collector_source_gelf_dropped_datagrams_total 1\n"));
         assert_eq!(setup.health().get().state, HealthState::Unhealthy);
@@ -411,7 +411,7 @@ mod tests {
         }
 
         let (sender, sizes) = std::sync::mpsc::channel();
-        gelf(Sizes(sender)).0.take(std::iter::repeat_n(compressed(BATCH_BYTES), 3));
+        gelf(Sizes(sender)).0.process(std::iter::repeat_n(compressed(BATCH_BYTES), 3));
         assert_eq!(sizes.try_iter().collect::<Vec<_>>(), [1, 1, 1]);
     }
 }

@@ -5,31 +5,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use component::{BuildError, Permission, Place, Setup, Target};
+use component::{BuildError, Permission, PermissionScope, Setup, Target};
 use futures_util::future::BoxFuture;
 use kubernetes::object::{Object as _, Pod};
-use kubernetes::{Api, ClientArguments, End, Lines, Refusal, Watches};
+use kubernetes::{Api, ClientArguments, Lines, RequestError, StreamEnd, Watches};
 use model::Labels;
 use syntax::Block;
 
-use super::remote::{Batch, Cursor, Line, Log, Remote, Wanted};
+use super::remote::{Batch, Cursor, Line, Log, LogTarget, Remote};
 use crate::LogsReceiver;
 use stages::rfc3339;
 
 /// A stream is reopened after a random number of seconds in this range, even if no stall was detected: at
 /// most an hour, as in Alloy.
-const LASTS: std::ops::Range<u64> = 2700..3600;
+const STREAM_LIFETIME_SECS: std::ops::Range<u64> = 2700..3600;
 /// Longer lines are split.
 const MAX_LINE: usize = 1 << 20;
 /// The maximum number of lines in a batch.
-const BATCH: usize = 1000;
+const MAX_BATCH_LINES: usize = 1000;
 /// What a kubelet sends in place of the log of a container that it has removed (`GetContainerLogs` in
 /// `pkg/kubelet/kuberuntime/kuberuntime_container.go`).
 const REMOVED: &[u8] = b"unable to retrieve container logs";
 /// The error of a response that ended early.
 const BROKEN: &str = "the connection was interrupted";
 /// The delay before checking a container whose log has ended.
-const PAUSE: Duration = Duration::from_secs(2);
+const RECHECK_DELAY: Duration = Duration::from_secs(2);
 
 /// Reads container logs through the Kubernetes API, without access to the nodes' file systems.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -65,13 +65,15 @@ pub struct Kubernetes {
 
 impl Remote for Kubernetes {
     const NAME: &'static str = "loki.source.kubernetes";
-    const LINES: &'static str = "collector_source_kubernetes_entries_total";
+    const LINES_METRIC: &'static str = "collector_source_kubernetes_entries_total";
     type Arguments = Arguments;
     type Log = ContainerLog;
 
     fn permissions(_: Option<&Arguments>) -> Vec<Permission> {
-        let get =
-            |resource| Permission { verbs: &["get"], ..Permission::watch("", resource, Place::Everywhere) };
+        let get = |resource| Permission {
+            verbs: &["get"],
+            ..Permission::watch("", resource, PermissionScope::Cluster)
+        };
         vec![get("pods"), get("pods/log")]
     }
 
@@ -79,11 +81,11 @@ impl Remote for Kubernetes {
         Ok(Self { job: setup.id().to_owned() })
     }
 
-    fn is_shared(arguments: &Arguments) -> bool {
+    fn is_clustered(arguments: &Arguments) -> bool {
         arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
     }
 
-    fn is_same(before: &Arguments, now: &Arguments) -> bool {
+    fn can_reuse_followers(before: &Arguments, now: &Arguments) -> bool {
         before.client == now.client
     }
 
@@ -94,22 +96,22 @@ impl Remote for Kubernetes {
     fn logs(
         &mut self,
         arguments: &Arguments,
-        refused: &mut Vec<String>,
-    ) -> Result<Vec<Wanted<ContainerLog>>, String> {
+        target_errors: &mut Vec<String>,
+    ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
         let api = Watches::shared().api(&arguments.client.access());
-        let mut wanted: BTreeMap<String, Wanted<ContainerLog>> = BTreeMap::new();
+        let mut targets: BTreeMap<String, LogTarget<ContainerLog>> = BTreeMap::new();
         for Target(labels) in &arguments.targets {
             let log = match ContainerLog::new(&api, labels) {
                 Ok(log) => log,
                 Err(error) => {
-                    refused.push(error);
+                    target_errors.push(error);
                     continue;
                 }
             };
             // A container has a target for each port.
-            wanted.entry(log.key()).or_insert_with(|| log.wanted(labels, &self.job, false));
+            targets.entry(log.key()).or_insert_with(|| log.to_target(labels, &self.job, false));
         }
-        Ok(wanted.into_values().collect())
+        Ok(targets.into_values().collect())
     }
 }
 
@@ -129,10 +131,12 @@ pub struct ContainerLog {
 
 impl ContainerLog {
     pub(super) fn new(api: &Arc<Api>, labels: &Labels) -> Result<Self, String> {
-        let label = |own: &str, found: &str| {
-            let value = labels.get(own).or_else(|| labels.get(found)).map(str::to_owned);
+        let label = |primary: &str, fallback: &str| {
+            let value = labels.get(primary).or_else(|| labels.get(fallback)).map(str::to_owned);
             value.ok_or_else(|| {
-                format!("target {labels} has neither {own} nor {found}; only pod targets are supported")
+                format!(
+                    "target {labels} has neither {primary} nor {fallback}; only pod targets are supported"
+                )
             })
         };
         Ok(Self {
@@ -156,30 +160,30 @@ impl ContainerLog {
     }
 
     /// Pairs the log with its target's labels. Labels that start with `__` are removed, except `__meta_*`
-    /// labels if `keeps` is set.
-    pub(super) fn wanted(self, target: &Labels, job: &str, keeps: bool) -> Wanted<Self> {
+    /// labels if `keep_meta_labels` is set.
+    pub(super) fn to_target(self, target: &Labels, job: &str, keep_meta_labels: bool) -> LogTarget<Self> {
         let mut labels = target.to_builder();
-        labels.retain(|name, _| !name.starts_with("__") || keeps && name.starts_with("__meta_"));
+        labels.retain(|name, _| !name.starts_with("__") || keep_meta_labels && name.starts_with("__meta_"));
         for (name, value) in [("job", job), ("instance", &self.instance())] {
             if target.get(name).is_none() {
                 labels.set(name, value);
             }
         }
-        Wanted { key: self.key(), streams: vec![labels.build()], log: self }
+        LogTarget { key: self.key(), streams: vec![labels.build()], log: self }
     }
 
     /// Requests the log with timestamps and with the given parameters.
-    async fn request(&self, parameters: &[(&str, &str)]) -> Result<Reading, Refusal> {
+    async fn request(&self, parameters: &[(&str, &str)]) -> Result<RunStream, RequestError> {
         let path = ["api", "v1", "namespaces", &self.namespace, "pods", &self.pod, "log"];
         let parameters = [&[("container", &*self.container), ("timestamps", "true")], parameters].concat();
         let response = self.api.get(&path, &parameters, "*/*").await?;
-        let lasts = Duration::from_secs(rand::random_range(LASTS));
-        let lines = Lines::new(response.into_body(), lasts).cut_at(MAX_LINE);
-        Ok(Reading { lines, goes_on: None, received: None, first: None })
+        let lifetime = Duration::from_secs(rand::random_range(STREAM_LIFETIME_SECS));
+        let lines = Lines::new(response.into_body(), lifetime).split_at(MAX_LINE);
+        Ok(RunStream { lines, continued_at: None, received: None, first: None })
     }
 
     /// Requests the lines from the second `since`, or all lines if it is zero.
-    async fn request_since(&self, parameter: (&str, &str), since: i64) -> Result<Reading, Refusal> {
+    async fn request_since(&self, parameter: (&str, &str), since: i64) -> Result<RunStream, RequestError> {
         let time = jiff::Timestamp::from_second(since).unwrap_or_default().to_string();
         let mut parameters = vec![parameter];
         if since > 0 {
@@ -189,28 +193,28 @@ impl ContainerLog {
     }
 
     /// Follows the current run of the container from the second `since`.
-    async fn follow(self, since: i64) -> Result<Option<Reading>, String> {
+    async fn follow(self, since: i64) -> Result<Option<RunStream>, String> {
         match self.request_since(("follow", "true"), since).await {
-            Ok(reading) => Ok(Some(reading)),
+            Ok(stream) => Ok(Some(stream)),
             // The pod has no node yet, or the container has not started.
-            Err(refusal)
-                if refusal.status == Some(400)
+            Err(rejection)
+                if rejection.status == Some(400)
                     && ["is waiting to start", "does not have a host assigned"]
                         .iter()
-                        .any(|text| refusal.message.contains(text)) =>
+                        .any(|text| rejection.message.contains(text)) =>
             {
                 Err(String::new())
             }
             // A kubelet that has just started or does not know the pod yet also responds with 404. For an
             // evicted container, 400 is permanent (`getContainerLogs` in `pkg/kubelet/server/server.go`).
-            Err(refusal) if matches!(refusal.status, Some(400 | 404)) => {
-                if self.lives().await? {
-                    Err(refusal.to_string())
+            Err(rejection) if matches!(rejection.status, Some(400 | 404)) => {
+                if self.is_alive().await? {
+                    Err(rejection.to_string())
                 } else {
                     Ok(None)
                 }
             }
-            Err(refusal) => Err(refusal.to_string()),
+            Err(rejection) => Err(rejection.to_string()),
         }
     }
 
@@ -218,21 +222,21 @@ impl ContainerLog {
     async fn pod(&self) -> Result<Option<Pod>, String> {
         match self.api.object::<Pod>(&self.namespace, &self.pod).await {
             Ok(pod) => Ok(Some(pod).filter(|pod| *pod.meta().uid == *self.uid)),
-            Err(refusal) if refusal.status == Some(404) => Ok(None),
-            Err(refusal) => Err(refusal.to_string()),
+            Err(rejection) if rejection.status == Some(404) => Ok(None),
+            Err(rejection) => Err(rejection.to_string()),
         }
     }
 
     /// Whether the container runs, or will do so again
     /// (<https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>).
-    async fn lives(&self) -> Result<bool, String> {
+    async fn is_alive(&self) -> Result<bool, String> {
         let Some(pod) = self.pod().await? else { return Ok(false) };
         if matches!(&*pod.status.phase, "Succeeded" | "Failed") {
             return Ok(false);
         }
         let all = pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses);
-        let mut own = all.filter(|status| *status.name == *self.container);
-        let Some(code) = own.find_map(|status| status.exit_code) else { return Ok(true) };
+        let mut matching = all.filter(|status| *status.name == *self.container);
+        let Some(code) = matching.find_map(|status| status.exit_code) else { return Ok(true) };
         let mut first = pod.spec.init_containers.iter().filter(|first| *first.name == *self.container);
         Ok(match (first.next(), &*pod.spec.restart_policy) {
             (Some(first), _) if &*first.restart_policy == "Always" => true,
@@ -244,22 +248,22 @@ impl ContainerLog {
 }
 
 impl Log for ContainerLog {
-    type Open = Runs;
+    type Open = ContainerRuns;
 
     /// The kubelet serves each run of a container separately, and keeps the last two. The previous run comes
     /// first, because it may have ended before it was read.
-    async fn open(&mut self, from: &Cursor) -> Result<Option<Runs>, String> {
+    async fn open(&mut self, from: &Cursor) -> Result<Option<ContainerRuns>, String> {
         // Not requested before it is read: an unread response would hold the connection's HTTP/2 window.
         let current = Box::pin(self.clone().follow(from.since()));
         match self.request_since(("previous", "true"), from.since()).await {
-            Ok(previous) => Ok(Some(Runs::new(previous, Some(current)))),
-            Err(refusal) if matches!(refusal.status, None | Some(429)) => Err(refusal.to_string()),
+            Ok(previous) => Ok(Some(ContainerRuns::new(previous, Some(current)))),
+            Err(rejection) if matches!(rejection.status, None | Some(429)) => Err(rejection.to_string()),
             // Usually 400: the container has not restarted.
-            Err(_) => Ok(current.await?.map(|current| Runs::new(current, None))),
+            Err(_) => Ok(current.await?.map(|current| ContainerRuns::new(current, None))),
         }
     }
 
-    async fn read(open: &mut Runs) -> Result<Option<Batch>, String> {
+    async fn read(open: &mut ContainerRuns) -> Result<Option<Batch>, String> {
         open.batch().await
     }
 
@@ -267,49 +271,49 @@ impl Log for ContainerLog {
         &self.run
     }
 
-    fn received(open: &Runs) -> Option<i64> {
-        open.reading.received.max(open.previous.map(|previous| previous.newest))
+    fn received(open: &ContainerRuns) -> Option<i64> {
+        open.stream.received.max(open.previous.map(|previous| previous.newest))
     }
 
     async fn newest(&mut self) -> Result<Option<i64>, String> {
         let mut last = match self.request(&[("tailLines", "1")]).await {
             Ok(last) => last,
             // A rejection, such as a rate limit, is no reason to close a stream that may work.
-            Err(refusal) if refusal.status.is_some() => return Ok(None),
-            Err(refusal) => return Err(refusal.to_string()),
+            Err(rejection) if rejection.status.is_some() => return Ok(None),
+            Err(rejection) => return Err(rejection.to_string()),
         };
         while let Ok(Some(_)) = last.batch().await {}
         Ok(last.received)
     }
 
-    async fn goes_on(&mut self) -> bool {
-        tokio::time::sleep(PAUSE).await;
+    async fn wait_for_more(&mut self) -> bool {
+        tokio::time::sleep(RECHECK_DELAY).await;
         // Assume that the container is alive if the request fails.
-        let lives = self.lives().await.unwrap_or(true);
+        let is_alive = self.is_alive().await.unwrap_or(true);
         // The final run may have started and ended since the last read, so the log is read once more.
-        let had_terminated = std::mem::replace(&mut self.has_terminated, !lives);
-        lives || !had_terminated
+        let had_terminated = std::mem::replace(&mut self.has_terminated, !is_alive);
+        is_alive || !had_terminated
     }
 
-    async fn is_over(&mut self) -> bool {
-        self.lives().await.is_ok_and(|lives| !lives)
+    async fn is_finished(&mut self) -> bool {
+        self.is_alive().await.is_ok_and(|is_alive| !is_alive)
     }
 }
 
 /// The previous and the current run of a container, read as one log.
-pub struct Runs {
-    reading: Reading,
-    /// The request for the current run, while `reading` is the previous run.
-    current: Option<BoxFuture<'static, Result<Option<Reading>, String>>>,
-    /// Whether `reading` has ended and `current` is awaited.
+pub struct ContainerRuns {
+    stream: RunStream,
+    /// The request for the current run, while `stream` is the previous run.
+    current: Option<BoxFuture<'static, Result<Option<RunStream>, String>>>,
+    /// Whether `stream` has ended and `current` is awaited.
     is_switching: bool,
-    previous: Option<Previous>,
+    previous: Option<PreviousRun>,
 }
 
 /// What was read of the previous run. During a restart backoff, the kubelet serves the same run as the
 /// current one too.
 #[derive(Clone, Copy)]
-struct Previous {
+struct PreviousRun {
     /// The time of its first line, which identifies the run.
     first: i64,
     newest: i64,
@@ -317,20 +321,23 @@ struct Previous {
     lines: usize,
 }
 
-impl Runs {
-    fn new(reading: Reading, current: Option<BoxFuture<'static, Result<Option<Reading>, String>>>) -> Self {
-        Self { reading, current, is_switching: false, previous: None }
+impl ContainerRuns {
+    fn new(
+        stream: RunStream,
+        current: Option<BoxFuture<'static, Result<Option<RunStream>, String>>>,
+    ) -> Self {
+        Self { stream, current, is_switching: false, previous: None }
     }
 
     /// Waits for lines; `None` at the end of the current run. Cancel-safe.
     async fn batch(&mut self) -> Result<Option<Batch>, String> {
         if let Some(current) = &mut self.current {
             if !self.is_switching {
-                match self.reading.batch().await {
+                match self.stream.batch().await {
                     Ok(Some(batch)) => {
                         let lines = batch.lines.len() + self.previous.map_or(0, |previous| previous.lines);
-                        let times = self.reading.first.zip(self.reading.received);
-                        self.previous = times.map(|(first, newest)| Previous { first, newest, lines });
+                        let times = self.stream.first.zip(self.stream.received);
+                        self.previous = times.map(|(first, newest)| PreviousRun { first, newest, lines });
                         return Ok(Some(batch));
                     }
                     Err(error) if error == BROKEN => return Err(error),
@@ -340,11 +347,11 @@ impl Runs {
             }
             let opened = current.await;
             self.current = None;
-            let Some(reading) = opened? else { return Ok(None) };
-            self.reading = reading;
+            let Some(stream) = opened? else { return Ok(None) };
+            self.stream = stream;
         }
-        let Some(mut batch) = self.reading.batch().await? else { return Ok(None) };
-        if let Some(same) = self.previous.as_mut().filter(|run| Some(run.first) == self.reading.first) {
+        let Some(mut batch) = self.stream.batch().await? else { return Ok(None) };
+        if let Some(same) = self.previous.as_mut().filter(|run| Some(run.first) == self.stream.first) {
             same.lines -= batch.lines.drain(..same.lines.min(batch.lines.len())).count();
         }
         Ok(Some(batch))
@@ -352,30 +359,30 @@ impl Runs {
 }
 
 /// An open stream of one run of a container.
-struct Reading {
+struct RunStream {
     lines: Lines,
     /// The timestamp of a split line that continues.
-    goes_on: Option<i64>,
+    continued_at: Option<i64>,
     /// The time of the newest line.
     received: Option<i64>,
     /// The time of the first line.
     first: Option<i64>,
 }
 
-impl Reading {
+impl RunStream {
     /// Waits for lines; `None` at the end. Cancel-safe.
     async fn batch(&mut self) -> Result<Option<Batch>, String> {
         let first = match self.lines.next().await {
             Ok(line) => line,
-            Err(End::Over | End::Late) => return Ok(None),
-            Err(End::Broken | End::TooLong) => return Err(BROKEN.to_owned()),
+            Err(StreamEnd::Closed | StreamEnd::TimedOut) => return Ok(None),
+            Err(StreamEnd::Disconnected | StreamEnd::TooLong) => return Err(BROKEN.to_owned()),
         };
-        if self.goes_on.is_none() && first.starts_with(REMOVED) {
+        if self.continued_at.is_none() && first.starts_with(REMOVED) {
             return Ok(None);
         }
         let mut lines = vec![self.line(&first)?];
-        while lines.len() < BATCH
-            && let Some(next) = self.lines.ready()
+        while lines.len() < MAX_BATCH_LINES
+            && let Some(next) = self.lines.next_buffered()
         {
             lines.push(self.line(&next)?);
         }
@@ -386,7 +393,7 @@ impl Reading {
     /// watcher`.
     fn line(&mut self, bytes: &BytesMut) -> Result<Line, String> {
         let text = String::from_utf8_lossy(bytes);
-        let (time, rest) = match self.goes_on {
+        let (time, rest) = match self.continued_at {
             Some(time) => (Some(time + 1), &*text),
             None => {
                 let (time, rest) = text.split_once(' ').unwrap_or((&text, ""));
@@ -399,7 +406,7 @@ impl Reading {
                 text.chars().take(300).collect::<String>()
             ));
         };
-        self.goes_on = self.lines.is_cut().then_some(time);
+        self.continued_at = self.lines.is_split().then_some(time);
         self.received = self.received.max(Some(time));
         self.first.get_or_insert(time);
         Ok(Line { time, text: rest.strip_suffix('\r').unwrap_or(rest).to_owned(), stream: 0 })
@@ -410,7 +417,7 @@ impl Reading {
 mod tests {
     use kubernetes::Access;
     use testkit::kubernetes::ApiServer;
-    use testkit::server::{Server, answer};
+    use testkit::server::{Server, build_response};
 
     use super::*;
 
@@ -425,12 +432,12 @@ mod tests {
             let pod = request.uri().path().rsplit("/pods/").next().unwrap();
             match (pod, request.uri().query().unwrap().contains("previous=true")) {
                 ("restarted/log", true) | ("backoff/log", _) => {
-                    answer(200, "1970-01-01T00:00:01Z a\n1970-01-01T00:00:02Z b\n")
+                    build_response(200, "1970-01-01T00:00:01Z a\n1970-01-01T00:00:02Z b\n")
                 }
-                ("unreadable/log", true) => answer(200, "failed to try resolving symlinks"),
-                ("failing/log", true) => answer(500, "{}"),
-                (_, true) => answer(400, "{}"),
-                (_, false) => answer(200, "1970-01-01T00:00:03Z c\n"),
+                ("unreadable/log", true) => build_response(200, "failed to try resolving symlinks"),
+                ("failing/log", true) => build_response(500, "{}"),
+                (_, true) => build_response(400, "{}"),
+                (_, false) => build_response(200, "1970-01-01T00:00:03Z c\n"),
             }
         })
         .await;
@@ -451,11 +458,11 @@ mod tests {
     #[tokio::test]
     async fn the_log_of_a_terminated_container_is_read_once_more() {
         let succeeded = r#"{"metadata":{"uid":"x"},"status":{"phase":"Succeeded"}}"#;
-        let server = Server::start(move |_| answer(200, succeeded)).await;
+        let server = Server::start(move |_| build_response(200, succeeded)).await;
         let client = Box::default();
         let api = Watches::shared().api(&Access::Server { url: server.url("").parse().unwrap(), client });
         let mut log = container_log(&api, "x");
-        assert_eq!((log.goes_on().await, log.goes_on().await), (true, false));
+        assert_eq!((log.wait_for_more().await, log.wait_for_more().await), (true, false));
     }
 
     #[tokio::test]
@@ -489,10 +496,10 @@ mod tests {
     #[tokio::test]
     async fn the_newest_line_is_requested_without_following() {
         let server = Server::start(|request| match (request.uri().path(), request.uri().query().unwrap()) {
-            (path, _) if path.contains("limited") => answer(429, "{}"),
-            (_, query) if query.contains("follow") => answer(200, "1970-01-01T00:00:01Z old\n"),
-            (_, query) if query.contains("tailLines=1") => answer(200, "1970-01-01T00:00:02Z new\n"),
-            _ => answer(400, "{}"),
+            (path, _) if path.contains("limited") => build_response(429, "{}"),
+            (_, query) if query.contains("follow") => build_response(200, "1970-01-01T00:00:01Z old\n"),
+            (_, query) if query.contains("tailLines=1") => build_response(200, "1970-01-01T00:00:02Z new\n"),
+            _ => build_response(400, "{}"),
         })
         .await;
         let client = Box::default();
@@ -509,11 +516,11 @@ mod tests {
     #[tokio::test]
     async fn pod_status_decides_whether_a_rejected_log_is_retried() {
         let server = Server::start(|request| match request.uri().path().rsplit("/pods/").next().unwrap() {
-            "new" => answer(200, r#"{"metadata":{"uid":"x"},"status":{"phase":"Pending"}}"#),
-            "evicted" => answer(200, r#"{"metadata":{"uid":"x"},"status":{"phase":"Failed"}}"#),
-            "evicted/log" => answer(400, r#"{"message":"container x in pod evicted is terminated"}"#),
-            "old/log" => answer(200, "unable to retrieve container logs for containerd://1"),
-            _ => answer(404, "{}"),
+            "new" => build_response(200, r#"{"metadata":{"uid":"x"},"status":{"phase":"Pending"}}"#),
+            "evicted" => build_response(200, r#"{"metadata":{"uid":"x"},"status":{"phase":"Failed"}}"#),
+            "evicted/log" => build_response(400, r#"{"message":"container x in pod evicted is terminated"}"#),
+            "old/log" => build_response(200, "unable to retrieve container logs for containerd://1"),
+            _ => build_response(404, "{}"),
         })
         .await;
         let client = Box::default();

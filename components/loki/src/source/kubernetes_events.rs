@@ -4,15 +4,15 @@ use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use component::{BuildError, Permission, Place, Setup};
+use component::{BuildError, Permission, PermissionScope, Setup};
 use kubernetes::object::Event;
-use kubernetes::{Api, Changes, ClientArguments, Part, Query, Watches};
+use kubernetes::{Api, ChangeBatch, Changes, ClientArguments, Query, Watches};
 use model::Labels;
 use serde_json::{Map, Value};
 use syntax::{Block, quoted};
 
 use super::kubernetes::Clustering;
-use super::remote::{Batch, Cursor, Line, Log, Remote, Wanted};
+use super::remote::{Batch, Cursor, Line, Log, LogTarget, Remote};
 use crate::LogsReceiver;
 use stages::rfc3339;
 
@@ -63,16 +63,18 @@ pub struct Events {
 
 impl Remote for Events {
     const NAME: &'static str = "loki.source.kubernetes_events";
-    const LINES: &'static str = "collector_source_kubernetes_events_entries_total";
+    const LINES_METRIC: &'static str = "collector_source_kubernetes_events_entries_total";
     type Arguments = Arguments;
     type Log = EventLog;
 
     fn permissions(arguments: Option<&Arguments>) -> Vec<Permission> {
         let namespaces = arguments.map(|arguments| arguments.namespaces.as_slice()).unwrap_or_default();
-        let watch = |place| Permission::watch("", "events", place);
+        let watch = |scope| Permission::watch("", "events", scope);
         match namespaces {
-            [] => vec![watch(Place::Everywhere)],
-            some => some.iter().map(|namespace| watch(Place::Namespace(namespace.clone()))).collect(),
+            [] => vec![watch(PermissionScope::Cluster)],
+            listed => {
+                listed.iter().map(|namespace| watch(PermissionScope::Namespace(namespace.clone()))).collect()
+            }
         }
     }
 
@@ -80,11 +82,11 @@ impl Remote for Events {
         Ok(Self { id: setup.id().into() })
     }
 
-    fn is_shared(arguments: &Arguments) -> bool {
+    fn is_clustered(arguments: &Arguments) -> bool {
         arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
     }
 
-    fn is_same(before: &Arguments, now: &Arguments) -> bool {
+    fn can_reuse_followers(before: &Arguments, now: &Arguments) -> bool {
         (&before.client, &before.job_name, before.log_format) == (&now.client, &now.job_name, now.log_format)
     }
 
@@ -92,24 +94,32 @@ impl Remote for Events {
         arguments.forward_to.clone()
     }
 
-    fn logs(&mut self, arguments: &Arguments, _: &mut Vec<String>) -> Result<Vec<Wanted<EventLog>>, String> {
+    fn logs(
+        &mut self,
+        arguments: &Arguments,
+        _: &mut Vec<String>,
+    ) -> Result<Vec<LogTarget<EventLog>>, String> {
         let api = Watches::shared().api(&arguments.client.access());
-        let everywhere = [String::new()];
+        let all_namespaces = [String::new()];
         let namespaces = match arguments.namespaces.as_slice() {
-            [] => &everywhere,
-            some => some,
+            [] => &all_namespaces,
+            listed => listed,
         };
-        let wanted = |namespace: &String| Wanted {
+        let to_target = |namespace: &String| LogTarget {
             key: if namespace.is_empty() { "events".to_owned() } else { format!("events-{namespace}") },
             // For display only: each event gets the labels of its own namespace.
             streams: vec![labels(arguments, &self.id, namespace)],
             log: EventLog {
                 api: api.clone(),
                 query: Query { namespace: namespace.clone(), ..Query::default() },
-                writer: Writer { arguments: arguments.clone(), id: self.id.clone(), known: HashMap::new() },
+                formatter: EventFormatter {
+                    arguments: arguments.clone(),
+                    id: self.id.clone(),
+                    labels_by_namespace: HashMap::new(),
+                },
             },
         };
-        Ok(namespaces.iter().map(wanted).collect())
+        Ok(namespaces.iter().map(to_target).collect())
     }
 }
 
@@ -122,44 +132,45 @@ fn labels(arguments: &Arguments, id: &str, namespace: &str) -> Labels {
 pub struct EventLog {
     api: Arc<Api>,
     query: Query,
-    writer: Writer,
+    formatter: EventFormatter,
 }
 
 /// Formats events as lines.
 #[derive(Clone)]
-struct Writer {
+struct EventFormatter {
     arguments: Arguments,
     id: Arc<str>,
     /// Labels by namespace.
-    known: HashMap<Box<str>, Labels>,
+    labels_by_namespace: HashMap<Box<str>, Labels>,
 }
 
 /// An open watch of events.
-pub struct Open {
+pub struct EventWatch {
     changes: Changes<Event>,
-    writer: Writer,
+    formatter: EventFormatter,
     /// Events before this Unix second are skipped. Set if the cursor has no resource version.
     since: i64,
 }
 
 impl Log for EventLog {
-    type Open = Open;
+    type Open = EventWatch;
 
-    async fn open(&mut self, from: &Cursor) -> Result<Option<Open>, String> {
+    async fn open(&mut self, from: &Cursor) -> Result<Option<EventWatch>, String> {
         let changes = Changes::open(self.api.clone(), self.query.clone(), &from.mark).await;
-        let changes = changes.map_err(|refusal| refusal.to_string())?;
+        let changes = changes.map_err(|rejection| rejection.to_string())?;
         let since = if from.mark.is_empty() { from.since() } else { 0 };
-        Ok(Some(Open { changes, writer: self.writer.clone(), since }))
+        Ok(Some(EventWatch { changes, formatter: self.formatter.clone(), since }))
     }
 
-    async fn read(open: &mut Open) -> Result<Option<Batch>, String> {
-        let Part { objects, version } = open.changes.next().await.map_err(|refusal| refusal.to_string())?;
+    async fn read(open: &mut EventWatch) -> Result<Option<Batch>, String> {
+        let ChangeBatch { objects, version } =
+            open.changes.next().await.map_err(|rejection| rejection.to_string())?;
         let mut batch = Batch { mark: version, ..Batch::default() };
         for event in &objects {
             let time = time(event);
             if time >= open.since * 1_000_000_000 && !event.involved_object.name.is_empty() {
-                let stream = batch.stream(open.writer.labels(event));
-                batch.lines.push(Line { time, text: open.writer.text(event), stream });
+                let stream = batch.stream(open.formatter.labels(event));
+                batch.lines.push(Line { time, text: open.formatter.text(event), stream });
             }
         }
         if batch.mark.is_some() {
@@ -175,11 +186,11 @@ fn time(event: &Event) -> i64 {
     times.into_iter().find_map(|time| rfc3339(time)).unwrap_or_else(crate::now)
 }
 
-impl Writer {
+impl EventFormatter {
     fn labels(&mut self, event: &Event) -> Labels {
         let namespace = &event.involved_object.namespace;
         let make = || labels(&self.arguments, &self.id, namespace);
-        self.known.entry(namespace.clone()).or_insert_with(make).clone()
+        self.labels_by_namespace.entry(namespace.clone()).or_insert_with(make).clone()
     }
 
     /// Formats an event with Alloy's field names and order, so that existing queries keep working.
@@ -237,7 +248,7 @@ mod tests {
         assert_eq!(time(&event), 1_767_323_045_000_000_000);
         let arguments: Arguments = syntax::decode_str("forward_to = []", &syntax::Scope::new()).unwrap();
         let arguments = Arguments { log_format, ..arguments };
-        Writer { arguments, id: "x".into(), known: HashMap::new() }.text(&event)
+        EventFormatter { arguments, id: "x".into(), labels_by_namespace: HashMap::new() }.text(&event)
     }
 
     #[test]

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Permission, Place, Setup};
+use component::{BuildError, Permission, PermissionScope, Setup};
 use kubernetes::object::{Meta, Namespace, Object, Pod, Resource, nullable};
+use kubernetes::operator::{LabelSelector, Relabeling, relabel_configs};
 use kubernetes::selector::Requirement;
-use kubernetes::target::{Around, Source as _};
-use kubernetes::written::{LabelSelector, Relabeling, written};
-use kubernetes::{ClientArguments, Objects, Query, Selector, View, Watched as _, Watches};
+use kubernetes::target::{ObjectLookup, Source as _};
+use kubernetes::{AnyView as _, ClientArguments, Objects, Query, Selector, View, Watches};
 use model::labels::{Pairs, sanitized};
 use model::relabel::{NameScheme, Rules};
 use model::{Labels, LabelsBuilder};
@@ -18,11 +18,11 @@ use syntax::Block;
 use tokio::time::{Instant, sleep_until};
 
 use super::kubernetes::{Clustering, ContainerLog};
-use super::remote::{Cursor, Remote, Wanted};
+use super::remote::{Cursor, LogTarget, Remote};
 use crate::LogsReceiver;
 
 /// Changes are batched and applied at most once per interval.
-const PACE: Duration = Duration::from_secs(1);
+const MIN_UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reads the logs of the pods that `PodLogs` resources select, through the Kubernetes API.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -63,8 +63,8 @@ pub struct NodeFilter {
 impl NodeFilter {
     /// Returns the field selector, which is empty for all nodes.
     fn fields(&self) -> String {
-        let own = || std::env::var("NODE_NAME").unwrap_or_default();
-        let node = if self.node_name.is_empty() { own() } else { self.node_name.clone() };
+        let from_env = || std::env::var("NODE_NAME").unwrap_or_default();
+        let node = if self.node_name.is_empty() { from_env() } else { self.node_name.clone() };
         if self.enabled && !node.is_empty() { format!("spec.nodeName={node}") } else { String::new() }
     }
 }
@@ -104,20 +104,20 @@ impl Object for PodLogs {
 }
 
 /// The component's state.
-pub struct Chosen {
+pub struct PodLogsSource {
     views: Views,
     /// The arguments that `views` was created for.
     arguments: Arguments,
     has_changed: bool,
-    looked: Instant,
+    last_update: Instant,
     /// Keeps a starting node from being assigned logs until discovery is complete.
     discovery: Option<cluster::DiscoveryStatus>,
 }
 
 struct Views {
-    wishes: View<PodLogs>,
+    pod_logs: View<PodLogs>,
     /// The namespaces whose PodLogs resources are used.
-    counting: View<Namespace>,
+    selected_namespaces: View<Namespace>,
     pods: View<Pod>,
     namespaces: View<Namespace>,
 }
@@ -128,22 +128,22 @@ impl Views {
         let labels = |labels: String| Query { labels, ..Query::default() };
         let fields = arguments.node_filter.fields();
         Self {
-            wishes: Watches::shared().view(&access, labels(arguments.selector.text())),
-            counting: Watches::shared().view(&access, labels(arguments.namespace_selector.text())),
+            pod_logs: Watches::shared().view(&access, labels(arguments.selector.text())),
+            selected_namespaces: Watches::shared().view(&access, labels(arguments.namespace_selector.text())),
             pods: Watches::shared().view(&access, Query { fields, ..Query::default() }),
             namespaces: Watches::shared().view(&access, Query::default()),
         }
     }
 }
 
-impl Remote for Chosen {
+impl Remote for PodLogsSource {
     const NAME: &'static str = "loki.source.podlogs";
-    const LINES: &'static str = "collector_source_podlogs_entries_total";
+    const LINES_METRIC: &'static str = "collector_source_podlogs_entries_total";
     type Arguments = Arguments;
     type Log = ContainerLog;
 
     fn permissions(_: Option<&Arguments>) -> Vec<Permission> {
-        let watch = |group, resource| Permission::watch(group, resource, Place::Everywhere);
+        let watch = |group, resource| Permission::watch(group, resource, PermissionScope::Cluster);
         let get = |resource| Permission { verbs: &["get"], ..watch("", resource) };
         vec![
             watch("monitoring.grafana.com", "podlogs"),
@@ -163,15 +163,15 @@ impl Remote for Chosen {
             discovery,
             arguments: arguments.clone(),
             has_changed: false,
-            looked: Instant::now(),
+            last_update: Instant::now(),
         })
     }
 
-    fn is_shared(arguments: &Arguments) -> bool {
+    fn is_clustered(arguments: &Arguments) -> bool {
         arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
     }
 
-    fn is_same(before: &Arguments, now: &Arguments) -> bool {
+    fn can_reuse_followers(before: &Arguments, now: &Arguments) -> bool {
         before.client == now.client
     }
 
@@ -179,78 +179,87 @@ impl Remote for Chosen {
         arguments.forward_to.clone()
     }
 
-    fn before(arguments: &Arguments, key: &str, noted: &HashMap<String, String>) -> Option<Cursor> {
-        let micros = noted.get(key).and_then(|noted| noted.parse().ok());
+    fn import_cursor(arguments: &Arguments, key: &str, imported: &HashMap<String, String>) -> Option<Cursor> {
+        let micros = imported.get(key).and_then(|imported| imported.parse().ok());
         let now = arguments.tail_from_end.then(|| crate::now() / 1000);
         micros.or(now).map(|micros: i64| Cursor::at(micros / 1_000_000))
     }
 
     async fn changed(&mut self) {
-        let Self { views, has_changed, looked, .. } = self;
+        let Self { views, has_changed, last_update, .. } = self;
         if !*has_changed {
             tokio::select! {
-                () = views.wishes.changed() => {}
-                () = views.counting.changed() => {}
+                () = views.pod_logs.changed() => {}
+                () = views.selected_namespaces.changed() => {}
                 () = views.pods.changed() => {}
                 () = views.namespaces.changed() => {}
             }
             *has_changed = true;
         }
-        sleep_until(*looked + PACE).await;
-        (*has_changed, *looked) = (false, Instant::now());
+        sleep_until(*last_update + MIN_UPDATE_INTERVAL).await;
+        (*has_changed, *last_update) = (false, Instant::now());
     }
 
     fn logs(
         &mut self,
         arguments: &Arguments,
-        refused: &mut Vec<String>,
-    ) -> Result<Vec<Wanted<ContainerLog>>, String> {
+        target_errors: &mut Vec<String>,
+    ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
         if *arguments != self.arguments {
             (self.views, self.arguments) = (Views::new(arguments), arguments.clone());
         }
-        let Views { wishes, counting, pods, namespaces } = &mut self.views;
-        let news = [wishes.news(), counting.news(), pods.news(), namespaces.news()];
-        refused.extend(news.iter().flat_map(|news| news.failure().or_else(|| news.missing())));
-        let (counting, pods, namespaces) = (counting.objects(), pods.objects(), namespaces.objects());
+        let Views { pod_logs, selected_namespaces, pods, namespaces } = &mut self.views;
+        let statuses = [
+            pod_logs.take_status(),
+            selected_namespaces.take_status(),
+            pods.take_status(),
+            namespaces.take_status(),
+        ];
+        target_errors
+            .extend(statuses.iter().flat_map(|statuses| statuses.failure().or_else(|| statuses.missing())));
+        let (selected_namespaces, pods, namespaces) =
+            (selected_namespaces.objects(), pods.objects(), namespaces.objects());
         let api = Watches::shared().api(&arguments.client.access());
-        let around = Around { namespaces: Some(namespaces.clone()), ..Around::default() };
-        let mut wanted = BTreeMap::new();
-        for (key, wish) in wishes.objects().iter() {
-            if !counting.contains_key(&wish.metadata.namespace) {
+        let related = ObjectLookup { namespaces: Some(namespaces.clone()), ..ObjectLookup::default() };
+        let mut targets = BTreeMap::new();
+        for (key, resource) in pod_logs.objects().iter() {
+            if !selected_namespaces.contains_key(&resource.metadata.namespace) {
                 continue;
             }
-            let chosen = match Wish::new(&wish) {
-                Ok(chosen) => chosen,
+            let rule = match PodLogsRule::new(&resource) {
+                Ok(rule) => rule,
                 Err(error) => {
-                    refused.push(format!("PodLogs {key}: {error}"));
+                    target_errors.push(format!("PodLogs {key}: {error}"));
                     continue;
                 }
             };
-            for pod in pods.values().filter(|pod| chosen.fits(pod, &namespaces)) {
-                for target in pod.targets(&pod.related(&around)) {
+            for pod in pods.values().filter(|pod| rule.selects(pod, &namespaces)) {
+                for target in pod.targets(&pod.related(&related)) {
                     let log = ContainerLog::new(&api, &target)?;
                     // A container has one target per port, and several resources may select it.
-                    if let Some(labels) = chosen.labels(&target, &log) {
-                        let keeps = arguments.preserve_discovered_labels;
-                        wanted.entry(log.key()).or_insert_with(|| log.wanted(&labels, "", keeps));
+                    if let Some(labels) = rule.labels(&target, &log) {
+                        let keep_meta_labels = arguments.preserve_discovered_labels;
+                        targets
+                            .entry(log.key())
+                            .or_insert_with(|| log.to_target(&labels, "", keep_meta_labels));
                     }
                 }
             }
         }
-        let failures: Vec<String> = news.iter().filter_map(kubernetes::News::failure).collect();
-        let is_complete =
-            failures.is_empty() && news.iter().all(|news| news.is_complete || news.missing().is_some());
+        let failures: Vec<String> = statuses.iter().filter_map(kubernetes::WatchStatus::failure).collect();
+        let is_complete = failures.is_empty()
+            && statuses.iter().all(|statuses| statuses.is_complete || statuses.missing().is_some());
         match &self.discovery {
-            Some(status) if is_complete || !Self::is_shared(arguments) => status.complete(),
-            Some(status) => status.incomplete(&failures, wanted.len()),
+            Some(status) if is_complete || !Self::is_clustered(arguments) => status.complete(),
+            Some(status) => status.incomplete(&failures, targets.len()),
             None => {}
         }
-        Ok(wanted.into_values().collect())
+        Ok(targets.into_values().collect())
     }
 }
 
 /// A parsed `PodLogs` resource.
-struct Wish {
+struct PodLogsRule {
     name: String,
     selector: Vec<Requirement>,
     namespaces: Vec<Requirement>,
@@ -259,10 +268,10 @@ struct Wish {
     labels: Labels,
 }
 
-impl Wish {
-    fn new(wish: &Arc<PodLogs>) -> Result<Self, String> {
-        let rules = written("relabelings", &wish.spec.relabelings)?;
-        let meta = &wish.metadata;
+impl PodLogsRule {
+    fn new(resource: &Arc<PodLogs>) -> Result<Self, String> {
+        let rules = relabel_configs("relabelings", &resource.spec.relabelings)?;
+        let meta = &resource.metadata;
         let mut labels = LabelsBuilder::default();
         labels.set("__meta_kubernetes_podlogs_namespace", &meta.namespace);
         labels.set("__meta_kubernetes_podlogs_name", &meta.name);
@@ -277,18 +286,19 @@ impl Wish {
         add("annotation", &meta.annotations);
         Ok(Self {
             name: format!("{}/{}", meta.namespace, meta.name),
-            selector: wish.spec.selector.requirements()?,
-            namespaces: wish.spec.namespace_selector.requirements()?,
+            selector: resource.spec.selector.requirements()?,
+            namespaces: resource.spec.namespace_selector.requirements()?,
             rules: Rules::with_names(rules, NameScheme::Legacy).map_err(|error| error.to_string())?,
             labels: labels.build(),
         })
     }
 
-    fn fits(&self, pod: &Pod, namespaces: &Objects<Namespace>) -> bool {
-        let fit = |wanted: &[Requirement], labels: &Pairs| wanted.iter().all(|one| one.fits(labels));
+    fn selects(&self, pod: &Pod, namespaces: &Objects<Namespace>) -> bool {
+        let all_match =
+            |requirements: &[Requirement], labels: &Pairs| requirements.iter().all(|one| one.matches(labels));
         let namespace = namespaces.get(&pod.meta().namespace);
-        fit(&self.selector, &pod.meta().labels)
-            && namespace.is_some_and(|namespace| fit(&self.namespaces, &namespace.meta().labels))
+        all_match(&self.selector, &pod.meta().labels)
+            && namespace.is_some_and(|namespace| all_match(&self.namespaces, &namespace.meta().labels))
     }
 
     /// Applies the resource's rules to a container's labels. Returns `None` if they drop it.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::{Absent, Why};
+use component::{Unsupported, UnsupportedReason};
 use syntax::Block;
 
 use crate::LogsReceiver;
@@ -45,9 +45,10 @@ pub struct Arguments {
 /// The component's state.
 pub struct WindowsEvent;
 
-impl Absent for WindowsEvent {
+impl Unsupported for WindowsEvent {
     const NAME: &'static str = "loki.source.windowsevent";
-    const WHY: Why =
-        Why::Elsewhere("the event log exists only on Windows; this component does nothing on this platform");
+    const REASON: UnsupportedReason = UnsupportedReason::OtherPlatform(
+        "the event log exists only on Windows; this component does nothing on this platform",
+    );
     type Arguments = Arguments;
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::Unsettled;
+use component::UnstableFeature;
 use net::{HttpClientConfig, HttpUrl};
 use sink::DiskQueue;
 use syntax::{Block, ByteSize, Secret};
@@ -108,17 +108,24 @@ impl Arguments {
     fn validate(&self) -> Result<(), String> {
         crate::labels::check_names(self.external_labels.keys().map(String::as_str))
             .map_err(|error| format!("external_labels: {error}"))?;
-        sink::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), Endpoint::validate)
+        sink::validate_endpoints(
+            &self.endpoint,
+            |endpoint| (&endpoint.name, &endpoint.url),
+            Endpoint::validate,
+        )
     }
 
     /// Returns the features in use that Alloy classifies as experimental.
-    pub(super) fn unsettled(&self) -> Vec<Unsettled> {
+    pub(super) fn unstable_features(&self) -> Vec<UnstableFeature> {
         let changed = self.endpoint.iter().any(|endpoint| {
             // Ignore `block_on_overflow`, whose default differs from Alloy's.
             let queue = QueueConfig { block_on_overflow: false, ..endpoint.queue_config.clone() };
             Some(queue) != QueueConfig::defaults()
         });
-        changed.then(|| Unsettled::experimental("block \"queue_config\" of loki.write")).into_iter().collect()
+        changed
+            .then(|| UnstableFeature::experimental("block \"queue_config\" of loki.write"))
+            .into_iter()
+            .collect()
     }
 }
 

@@ -16,9 +16,9 @@ const OVERHEAD: usize = 256;
 
 /// Lines of one tenant: complete `streams` fields of Loki's push message, as a Snappy fragment.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Content {
+pub(crate) struct BlockContent {
     /// The shard. Blocks of one shard must stay in order.
-    pub way: u64,
+    pub shard: u64,
     /// The tenant, or empty for the endpoint's default.
     pub tenant: Box<str>,
     /// The number of lines.
@@ -29,20 +29,20 @@ pub(crate) struct Content {
     pub newest: i64,
     /// When the first line was received, in the same unit. Not persisted: a block read from disk uses
     /// `newest`.
-    pub taken: i64,
+    pub received_at: i64,
     /// The uncompressed size.
-    pub plain: u32,
+    pub uncompressed_len: u32,
     /// The compressed bytes, without Snappy's length prefix.
-    pub packed: Bytes,
+    pub compressed: Bytes,
 }
 
 /// A finished block. Each endpoint gets a clone with its own share of the receipts.
 #[derive(Clone)]
-pub struct Sealed {
-    pub(crate) content: Arc<Content>,
+pub struct SealedBlock {
+    pub(crate) content: Arc<BlockContent>,
     pub(crate) receipts: Vec<Receipt>,
-    /// See [`Payload::is_kept_by_sources`].
-    pub(crate) is_kept: bool,
+    /// See [`Payload::is_retained_by_sources`].
+    pub(crate) is_replayable: bool,
 }
 
 /// The signal that endpoints consume.
@@ -51,56 +51,56 @@ pub enum Blocks {}
 impl Signal for Blocks {
     const RECEIVER: &'static str = "Blocks";
     const ITEMS: &'static str = "log entries";
-    const FANOUT: [&'static str; 3] = [""; 3]; // blocks never pass through a fanout
-    type Data<'a> = Sealed;
+    const FANOUT_METRICS: [&'static str; 3] = [""; 3]; // blocks never pass through a fanout
+    type Data<'a> = SealedBlock;
     type Kind = ();
 
-    fn kind(_: &Sealed) {}
+    fn kind(_: &SealedBlock) {}
 
-    fn count(block: &Sealed) -> usize {
+    fn count(block: &SealedBlock) -> usize {
         block.content.entries as usize
     }
 
-    fn settle(block: Sealed) {
-        block.receipts.into_iter().for_each(Receipt::settle);
+    fn acknowledge(block: SealedBlock) {
+        block.receipts.into_iter().for_each(Receipt::acknowledge);
     }
 }
 
 impl Owned for Blocks {
     const KINDS: &'static [()] = &[()];
-    type Kept = Sealed;
+    type OwnedData = SealedBlock;
 }
 
 /// A block that waits in an endpoint's queue.
 #[derive(Clone)]
 pub struct Block {
-    pub(crate) content: Arc<Content>,
+    pub(crate) content: Arc<BlockContent>,
     /// Shared between clones, so that they are acknowledged once.
     receipts: Arc<Mutex<Vec<Receipt>>>,
-    is_kept: bool,
+    is_replayable: bool,
 }
 
-impl From<Sealed> for Block {
-    fn from(Sealed { content, receipts, is_kept }: Sealed) -> Self {
-        Self { content, receipts: Arc::new(Mutex::new(receipts)), is_kept }
+impl From<SealedBlock> for Block {
+    fn from(SealedBlock { content, receipts, is_replayable }: SealedBlock) -> Self {
+        Self { content, receipts: Arc::new(Mutex::new(receipts)), is_replayable }
     }
 }
 
-impl From<Content> for Block {
-    fn from(content: Content) -> Self {
-        Self { content: Arc::new(content), receipts: Arc::default(), is_kept: false }
+impl From<BlockContent> for Block {
+    fn from(content: BlockContent) -> Self {
+        Self { content: Arc::new(content), receipts: Arc::default(), is_replayable: false }
     }
 }
 
 impl Payload for Block {
-    const ROWS: &'static str = "log entries";
-    const SETTLES: bool = true;
-    const ROW: usize = 200;
-    type Tally = usize;
+    const ROW_NAME: &'static str = "log entries";
+    const NEEDS_ACK: bool = true;
+    const ROW_WEIGHT: usize = 200;
+    type Counts = usize;
     type Codec = BlockCodec;
 
     fn source(&self) -> u64 {
-        self.content.way
+        self.content.shard
     }
 
     fn partition(&self) -> &str {
@@ -116,7 +116,7 @@ impl Payload for Block {
     }
 
     fn weight(&self) -> usize {
-        self.content.plain as usize
+        self.content.uncompressed_len as usize
     }
 
     fn time(&self) -> i64 {
@@ -124,18 +124,18 @@ impl Payload for Block {
     }
 
     fn bytes(&self) -> usize {
-        OVERHEAD + self.content.packed.len()
+        OVERHEAD + self.content.compressed.len()
     }
 
-    fn tally(&self) -> usize {
+    fn counts(&self) -> usize {
         self.rows()
     }
 
-    fn is_kept_by_sources(&self) -> bool {
-        self.is_kept
+    fn is_retained_by_sources(&self) -> bool {
+        self.is_replayable
     }
 
-    fn settle(&self) {
-        std::mem::take(&mut *self.receipts.lock()).into_iter().for_each(Receipt::settle);
+    fn acknowledge(&self) {
+        std::mem::take(&mut *self.receipts.lock()).into_iter().for_each(Receipt::acknowledge);
     }
 }

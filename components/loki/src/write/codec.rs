@@ -5,14 +5,14 @@
 //! length of the tenant u32 │ tenant │ compressed lines
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use delivery::{Codec, Head, Malformed, Records};
+use delivery::{Codec, MalformedRecord, RecordHeader, Records};
 
-use super::block::{Block, Content};
+use super::block::{Block, BlockContent};
 
 /// The record kind. Kinds 1 to 4 are used for metrics.
 const KIND: u8 = 5;
 /// Bytes before the tenant.
-const HEAD: usize = 1 + 3 * 8 + 4 * 4;
+const HEADER_LEN: usize = 1 + 3 * 8 + 4 * 4;
 
 /// Encodes and decodes block records.
 #[derive(Default)]
@@ -22,45 +22,56 @@ impl Codec for BlockCodec {
     type Payload = Block;
 
     fn write(&mut self, record: u64, block: &Block, out: &mut Records) {
-        let Content { way, tenant, entries, streams, newest, plain, packed, .. } = &*block.content;
+        let BlockContent {
+            shard, tenant, entries, streams, newest, uncompressed_len: plain, compressed, ..
+        } = &*block.content;
         out.put(|bytes| {
             bytes.put_u8(KIND);
             bytes.put_u64_le(record);
-            bytes.put_u64_le(*way);
+            bytes.put_u64_le(*shard);
             bytes.put_i64_le(*newest);
             bytes.put_u32_le(*entries);
             bytes.put_u32_le(*streams);
             bytes.put_u32_le(*plain);
             bytes.put_u32_le(tenant.len() as u32);
             bytes.put_slice(tenant.as_bytes());
-            bytes.put_slice(packed);
+            bytes.put_slice(compressed);
         });
     }
 
-    fn read(&mut self, content: &[u8]) -> Result<Option<Head>, Malformed> {
+    fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord> {
         let (record, block, _) = split(content)?;
-        Ok(Some(Head { record, source: block.way, time: block.newest, rows: block.entries }))
+        Ok(Some(RecordHeader { record, source: block.shard, time: block.newest, rows: block.entries }))
     }
 
-    fn unpack(&self, content: &[u8]) -> Result<Block, Malformed> {
-        let (_, block, packed) = split(content)?;
-        Ok(Content { packed: Bytes::copy_from_slice(packed), ..block }.into())
+    fn decode(&self, content: &[u8]) -> Result<Block, MalformedRecord> {
+        let (_, block, compressed) = split(content)?;
+        Ok(BlockContent { compressed: Bytes::copy_from_slice(compressed), ..block }.into())
     }
 }
 
 /// Splits a record into its number, the block's metadata and the compressed lines.
-fn split(mut content: &[u8]) -> Result<(u64, Content, &[u8]), Malformed> {
-    if content.len() < HEAD || content.get_u8() != KIND {
-        return Err(Malformed);
+fn split(mut content: &[u8]) -> Result<(u64, BlockContent, &[u8]), MalformedRecord> {
+    if content.len() < HEADER_LEN || content.get_u8() != KIND {
+        return Err(MalformedRecord);
     }
-    let (record, way, newest) = (content.get_u64_le(), content.get_u64_le(), content.get_i64_le());
+    let (record, shard, newest) = (content.get_u64_le(), content.get_u64_le(), content.get_i64_le());
     let [entries, streams, plain, len] = [(); 4].map(|()| content.get_u32_le());
-    let (tenant, packed) = content.split_at_checked(len as usize).ok_or(Malformed)?;
-    let tenant = std::str::from_utf8(tenant).map_err(|_| Malformed)?.into();
+    let (tenant, compressed) = content.split_at_checked(len as usize).ok_or(MalformedRecord)?;
+    let tenant = std::str::from_utf8(tenant).map_err(|_| MalformedRecord)?.into();
     Ok((
         record,
-        Content { way, tenant, entries, streams, newest, taken: newest, plain, packed: Bytes::new() },
-        packed,
+        BlockContent {
+            shard,
+            tenant,
+            entries,
+            streams,
+            newest,
+            received_at: newest,
+            uncompressed_len: plain,
+            compressed: Bytes::new(),
+        },
+        compressed,
     ))
 }
 
@@ -71,28 +82,28 @@ mod tests {
 
     #[test]
     fn block_round_trips_through_disk() {
-        let folder = tempfile::tempdir().unwrap();
-        let content = |way| Content {
-            way,
+        let dir = tempfile::tempdir().unwrap();
+        let content = |shard| BlockContent {
+            shard,
             tenant: "tenant".into(),
             entries: 3,
             streams: 2,
             newest: -5,
-            taken: -5,
-            plain: 100,
-            packed: Bytes::from_static(b"packed"),
+            received_at: -5,
+            uncompressed_len: 100,
+            compressed: Bytes::from_static(b"packed"),
         };
-        let mut log = delivery::Log::<Block>::open(folder.path(), 1 << 20, false).unwrap();
-        let blocks = [1, 2].map(|way| Block::from(content(way)));
+        let mut log = delivery::Log::<Block>::open(dir.path(), 1 << 20, false).unwrap();
+        let blocks = [1, 2].map(|shard| Block::from(content(shard)));
         let first = log.append(&[(&blocks[0], false), (&blocks[1], false)], &mut delivery::Losses::default());
         assert_eq!(first.unwrap(), 0);
-        let back = log.read(usize::MAX, &mut delivery::Losses::default());
+        let restored = log.read(usize::MAX, &mut delivery::Losses::default());
         assert_eq!(
-            back.iter().map(|(_, block)| &*block.content).collect::<Vec<_>>(),
+            restored.iter().map(|(_, block)| &*block.content).collect::<Vec<_>>(),
             [&content(1), &content(2)]
         );
         drop(log);
-        assert_eq!(delivery::rows_on_disk::<Block>(folder.path()).unwrap(), 6);
+        assert_eq!(delivery::rows_on_disk::<Block>(dir.path()).unwrap(), 6);
     }
 
     proptest! {

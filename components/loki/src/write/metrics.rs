@@ -29,8 +29,8 @@ pub(super) struct Metrics {
 }
 
 /// The metrics of an endpoint for one tenant.
-pub(super) struct OfTenant<'a> {
-    of: &'a Metrics,
+pub(super) struct TenantMetrics<'a> {
+    endpoint: &'a Metrics,
     tenant: &'a str,
 }
 
@@ -84,34 +84,34 @@ impl Metrics {
         })
     }
 
-    pub fn tenant<'a>(&'a self, tenant: &'a str) -> OfTenant<'a> {
-        OfTenant { of: self, tenant }
+    pub fn tenant<'a>(&'a self, tenant: &'a str) -> TenantMetrics<'a> {
+        TenantMetrics { endpoint: self, tenant }
     }
 }
 
-impl OfTenant<'_> {
+impl TenantMetrics<'_> {
     /// Initializes the counters to zero, so that they are exposed before the first event.
-    pub fn show(&self) {
+    pub fn initialize(&self) {
         self.sent(0, 0);
-        self.of.retries.with_label_values(&[&*self.of.host, self.tenant]).inc_by(0);
+        self.endpoint.retries.with_label_values(&[&*self.endpoint.host, self.tenant]).inc_by(0);
         for reason in ["ingester_error", "rate_limited", "stream_limited", "queue_is_full"] {
             self.dropped(reason, 0, 0);
         }
     }
 
     pub fn sent(&self, entries: usize, bytes: usize) {
-        let labels = [&*self.of.host, self.tenant];
-        self.of.sent_entries.with_label_values(&labels).inc_by(entries as u64);
-        self.of.sent_bytes.with_label_values(&labels).inc_by(bytes as u64);
+        let labels = [&*self.endpoint.host, self.tenant];
+        self.endpoint.sent_entries.with_label_values(&labels).inc_by(entries as u64);
+        self.endpoint.sent_bytes.with_label_values(&labels).inc_by(bytes as u64);
         if bytes > 0 {
-            self.of.size.with_label_values(&labels).observe(bytes as f64);
+            self.endpoint.size.with_label_values(&labels).observe(bytes as f64);
         }
     }
 
     pub fn dropped(&self, reason: &str, entries: usize, bytes: usize) {
-        let labels = [&*self.of.host, self.tenant, reason];
-        self.of.dropped_entries.with_label_values(&labels).inc_by(entries as u64);
-        self.of.dropped_bytes.with_label_values(&labels).inc_by(bytes as u64);
+        let labels = [&*self.endpoint.host, self.tenant, reason];
+        self.endpoint.dropped_entries.with_label_values(&labels).inc_by(entries as u64);
+        self.endpoint.dropped_bytes.with_label_values(&labels).inc_by(bytes as u64);
     }
 
     /// Records the latency of finished blocks, each given as its receive time in Unix milliseconds and its
@@ -119,22 +119,22 @@ impl OfTenant<'_> {
     pub fn propagated(&self, blocks: &[(i64, u32)]) {
         let now = stages::now() / 1_000_000;
         // Use a local histogram, because each line is an observation.
-        let latency = self.of.latency.with_label_values(&[&*self.of.host, self.tenant]).local();
-        for (taken, entries) in blocks {
-            let seconds = now.saturating_sub(*taken).max(0) as f64 / 1e3;
+        let latency = self.endpoint.latency.with_label_values(&[&*self.endpoint.host, self.tenant]).local();
+        for (received_at, entries) in blocks {
+            let seconds = now.saturating_sub(*received_at).max(0) as f64 / 1e3;
             (0..*entries).for_each(|_| latency.observe(seconds));
         }
         latency.flush();
     }
 
     pub fn retried(&self) {
-        self.of.retries.with_label_values(&[&*self.of.host, self.tenant]).inc();
+        self.endpoint.retries.with_label_values(&[&*self.endpoint.host, self.tenant]).inc();
     }
 
     /// Records a request's duration. A `status` of 0 means no response, and is exposed as -1 as in Alloy.
     pub fn duration(&self, status: u16, duration: Duration) {
         let status = if status == 0 { "-1".to_owned() } else { status.to_string() };
-        let labels = [&*status, &*self.of.host, self.tenant];
-        self.of.duration.with_label_values(&labels).observe(duration.as_secs_f64());
+        let labels = [&*status, &*self.endpoint.host, self.tenant];
+        self.endpoint.duration.with_label_values(&labels).observe(duration.as_secs_f64());
     }
 }

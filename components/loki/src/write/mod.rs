@@ -8,30 +8,34 @@ mod metrics;
 mod open;
 mod part;
 mod protocol;
-mod refusal;
+mod rejection;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Setup, Unsettled};
+use component::{BuildError, Setup, UnstableFeature};
 use delivery::{
-    BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, RetryLimit, WhenFull,
+    BufferConfig, Config, DEFAULT_MEMORY_BYTES, OpenedDelivery, Payload as _, QueueConfig, RetryLimit,
+    WhenFull,
 };
 use http::HeaderValue;
-use model::flow::{Consume, Passage, QueueControl};
+use model::flow::{Consume, QueueControl, TransientBuffer};
 use model::logs::{Lines, Logs};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
-use sink::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Transfer, Writer};
+use sink::{
+    Addressed, EndpointState, Outputs, Poster, PosterConfig, QueuedEndpoint, StartedEndpoint, Transfer,
+    Writer,
+};
 use syntax::ByteSize;
 use tokio::runtime::Handle;
 
 use crate::LogsReceiver;
 pub use arguments::Arguments;
 use arguments::Endpoint;
-pub use block::{Block, Blocks, Sealed};
+pub use block::{Block, Blocks, SealedBlock};
 use metrics::Metrics;
-use open::{OpenBlocks, WAIT, WAYS};
+use open::{MAX_OPEN_TIME, OpenBlocks, SHARDS};
 use protocol::{Loki, ORG_ID, Options};
 
 /// Exports of `loki.write`.
@@ -66,8 +70,8 @@ impl Addressed for Target {
 
 impl Writer for Write {
     const NAME: &'static str = "loki.write";
-    const TICK: Duration = WAIT;
-    const GAP: usize = 500_000;
+    const TICK: Duration = MAX_OPEN_TIME;
+    const MAX_BUFFERED_ROWS: usize = 500_000;
     type Arguments = Arguments;
     type Exports = Exports;
     type Debug = DebugInfo;
@@ -75,10 +79,10 @@ impl Writer for Write {
     type Output = Blocks;
     type Payload = Block;
     type Endpoint = Target;
-    type Delivery = Queued<Block>;
+    type Delivery = QueuedEndpoint<Block>;
 
-    fn unsettled(arguments: &Arguments) -> Vec<Unsettled> {
-        arguments.unsettled()
+    fn unstable_features(arguments: &Arguments) -> Vec<UnstableFeature> {
+        arguments.unstable_features()
     }
 
     fn new(
@@ -89,7 +93,7 @@ impl Writer for Write {
         let blocks = Arc::new(OpenBlocks::new(outputs));
         let writer = Self { blocks: blocks.clone() };
         writer.update(arguments);
-        Ok((writer, Entrance(blocks)))
+        Ok((writer, WriteInput(blocks)))
     }
 
     fn exports(receiver: LogsReceiver) -> Exports {
@@ -109,38 +113,43 @@ impl Writer for Write {
         &self,
         name: &str,
         target: &Target,
-        folder: &Path,
+        dir: &Path,
         setup: &Setup,
-    ) -> Result<Started<Self>, BuildError> {
+    ) -> Result<StartedEndpoint<Self>, BuildError> {
         let (endpoint, metrics) = (&target.endpoint, setup.metrics().with_labels([("endpoint", name)]));
-        let of_requests = Metrics::new(&metrics, &endpoint.url).map_err(BuildError::new)?;
-        let counters = sink::queue_counters(&metrics, Block::ROWS).map_err(BuildError::new)?;
+        let request_metrics = Metrics::new(&metrics, &endpoint.url).map_err(BuildError::new)?;
+        let counters = sink::queue_counters(&metrics, Block::ROW_NAME).map_err(BuildError::new)?;
         let mut headers = sink::headers(&endpoint.headers).map_err(BuildError::new)?;
         let options = options(target, headers.remove(ORG_ID));
-        let address = Address {
+        let address = PosterConfig {
             url: &endpoint.url,
             http_client: &endpoint.http_client,
             cloud_auth: &CloudAuthConfig::default(),
             headers,
-            own: &[],
-            connections: WAYS,
+            reserved_headers: &[],
+            connections: SHARDS,
             http2: Http2Use::Offered,
             round_robin_dns: false,
         };
         let poster = Poster::new(address, setup)?;
-        let opened = Opened::new(&config(name, endpoint, folder), |_| counters).map_err(BuildError::new)?;
+        let opened =
+            OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
         let transfer = Transfer::register(setup, name, options.tenant.as_ref(), &queue);
-        let loki = Arc::new(Loki { poster, metrics: of_requests.clone(), options });
-        of_requests.tenant(loki.default_tenant()).show();
-        let delivery = Queued::new(opened.start(loki, &Handle::current()), transfer, metrics);
-        Ok(Started { delivery, consumer: Arc::new(IntoQueue(queue, of_requests)) })
+        let loki = Arc::new(Loki { poster, metrics: request_metrics.clone(), options });
+        request_metrics.tenant(loki.default_tenant()).initialize();
+        let delivery = QueuedEndpoint::new(opened.start(loki, &Handle::current()), transfer, metrics);
+        Ok(StartedEndpoint { delivery, consumer: Arc::new(QueueInput(queue, request_metrics)) })
     }
 
     fn update(&self, arguments: &Arguments) {
         let external = arguments.external_labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let sizes = arguments.endpoint.iter().map(|endpoint| size(endpoint.batch_size));
-        self.blocks.change(external.collect(), max_streams(arguments), sizes.min().unwrap_or(usize::MAX));
+        self.blocks.reconfigure(
+            external.collect(),
+            max_streams(arguments),
+            sizes.min().unwrap_or(usize::MAX),
+        );
     }
 
     fn tick(&self) {
@@ -176,7 +185,7 @@ fn options(target: &Target, header: Option<HeaderValue>) -> Options {
     }
 }
 
-fn config(name: &str, endpoint: &Endpoint, folder: &Path) -> Config {
+fn config(name: &str, endpoint: &Endpoint, dir: &Path) -> Config {
     let queue = &endpoint.queue_config;
     Config {
         name: name.into(),
@@ -184,44 +193,48 @@ fn config(name: &str, endpoint: &Endpoint, folder: &Path) -> Config {
         queue: QueueConfig {
             capacity: 1, // rows; memory is bounded in bytes
             min_shards: queue.min_shards,
-            max_shards: queue.min_shards.max(WAYS),
+            max_shards: queue.min_shards.max(SHARDS),
             max_samples_per_send: size(endpoint.batch_size),
             batch_send_deadline: endpoint.batch_wait.max(Duration::from_millis(1)),
             min_backoff: endpoint.min_backoff_period,
             max_backoff: endpoint.max_backoff_period,
             retry_on_http_429: endpoint.retry_on_http_429,
             sample_age_limit: Duration::ZERO,
-            retry_limit: RetryLimit::of_retries(endpoint.max_backoff_retries),
+            retry_limit: RetryLimit::from_retries(endpoint.max_backoff_retries),
         },
         buffer: BufferConfig {
             memory_bytes: DEFAULT_MEMORY_BYTES.max(size(queue.capacity)),
-            disk: Some(endpoint.disk_queue.config(folder)),
+            disk: Some(endpoint.disk_queue.config(dir)),
         },
-        when_full: if queue.block_on_overflow { WhenFull::StopAll } else { WhenFull::Refuse },
+        when_full: if queue.block_on_overflow { WhenFull::StopAll } else { WhenFull::Reject },
     }
 }
 
 /// The component's input.
-struct Entrance(Arc<OpenBlocks>);
+struct WriteInput(Arc<OpenBlocks>);
 
-impl Consume<Logs> for Entrance {
+impl Consume<Logs> for WriteInput {
     fn consume(&self, lines: Lines<'_>) {
-        self.0.take(lines);
+        self.0.append_batch(lines);
     }
 
     fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        Passage { is_blocked: false, flush: &|| self.0.flush(true) }.queues(self.0.outputs(), (), visit);
+        TransientBuffer { is_blocked: false, flush: &|| self.0.flush(true) }.queues(
+            self.0.outputs(),
+            (),
+            visit,
+        );
     }
 }
 
 /// Adds blocks to an endpoint's queue.
-struct IntoQueue(Arc<delivery::Endpoint<Block>>, Metrics);
+struct QueueInput(Arc<delivery::Endpoint<Block>>, Metrics);
 
-impl Consume<Blocks> for IntoQueue {
-    fn consume(&self, block: Sealed) {
+impl Consume<Blocks> for QueueInput {
+    fn consume(&self, block: SealedBlock) {
         let (tenant, entries, bytes) =
-            (block.content.tenant.clone(), block.content.entries as usize, block.content.packed.len());
-        if !self.0.take(block.into()) {
+            (block.content.tenant.clone(), block.content.entries as usize, block.content.compressed.len());
+        if !self.0.enqueue(block.into()) {
             self.1.tenant(&tenant).dropped("queue_is_full", entries, bytes);
         }
     }

@@ -18,17 +18,17 @@ use parking_lot::Mutex;
 use prost::encoding::{encode_varint, encoded_len_varint};
 use sink::Outputs;
 
-use super::block::{Blocks, Content, Sealed};
+use super::block::{BlockContent, Blocks, SealedBlock};
 
 /// The number of shards, which allows as many concurrent requests. A stream's labels determine its shard, and
 /// the lines of a shard stay in order.
-pub(super) const WAYS: usize = 8;
+pub(super) const SHARDS: usize = 8;
 /// A block is compressed at this size, because Snappy finds no matches that are further apart.
-const FULL: usize = 64 << 10;
+const MAX_BLOCK_BYTES: usize = 64 << 10;
 /// How long a block stays open. Until it is sealed, a crash loses its lines.
-pub(super) const WAIT: Duration = Duration::from_millis(250);
+pub(super) const MAX_OPEN_TIME: Duration = Duration::from_millis(250);
 /// Blocks with an explicit tenant stay open longer: a request holds one tenant, and there may be many.
-const TENANT_WAIT: Duration = Duration::from_secs(1);
+const TENANT_MAX_OPEN_TIME: Duration = Duration::from_secs(1);
 /// Larger buffers are freed, so that one long line does not hold memory indefinitely.
 const MAX_BUFFER: usize = 1 << 20;
 /// The size of a stream's length field: a padded varint that is filled in later.
@@ -43,7 +43,7 @@ const TAG_2_NUMBER: u8 = 2 << 3;
 
 /// The open blocks of a component.
 pub(super) struct OpenBlocks {
-    ways: [Mutex<Way>; WAYS],
+    shards: [Mutex<Shard>; SHARDS],
     /// Labels to add to streams that lack them.
     external: ArcSwap<Labels>,
     /// The maximum number of streams in a block.
@@ -55,20 +55,20 @@ pub(super) struct OpenBlocks {
 
 /// A shard, with one open block per tenant.
 #[derive(Default)]
-struct Way {
-    open: HashMap<String, Open>,
+struct Shard {
+    open: HashMap<String, OpenBlock>,
     /// The buffer of the last sealed block, for reuse.
     spare: Vec<u8>,
 }
 
 thread_local! {
     /// The encoder and its buffer. One per shard would be evicted from the CPU caches between uses.
-    static PACKER: RefCell<(snap::raw::Encoder, Vec<u8>)> = RefCell::new((snap::raw::Encoder::new(), Vec::new()));
+    static COMPRESSOR: RefCell<(snap::raw::Encoder, Vec<u8>)> = RefCell::new((snap::raw::Encoder::new(), Vec::new()));
 }
 
 /// An open block: `streams` fields of Loki's `PushRequest` (`pkg/push/push.proto`), of which the last has no
 /// length yet.
-struct Open {
+struct OpenBlock {
     bytes: Vec<u8>,
     /// The labels of the last stream.
     labels: String,
@@ -81,7 +81,7 @@ struct Open {
     since: Instant,
     receipts: Vec<Receipt>,
     /// Whether the sources of all lines retain them.
-    is_kept: bool,
+    is_replayable: bool,
 }
 
 /// A stream of a batch.
@@ -89,7 +89,7 @@ struct Stream {
     labels: String,
     hash: u64,
     tenant: Box<str>,
-    way: usize,
+    shard: usize,
 }
 
 impl Stream {
@@ -107,26 +107,26 @@ impl Stream {
         text.hash(&mut hasher);
         let hash = hasher.finish();
         let tenant = labels.get(TENANT).unwrap_or_default().into();
-        Self { labels: text, hash, tenant, way: hash as usize % WAYS }
+        Self { labels: text, hash, tenant, shard: hash as usize % SHARDS }
     }
 }
 
 impl OpenBlocks {
     pub fn new(outputs: Arc<Outputs<Blocks>>) -> Self {
         Self {
-            ways: Default::default(),
+            shards: Default::default(),
             external: ArcSwap::default(),
             max_streams: AtomicUsize::new(usize::MAX),
-            max_bytes: AtomicUsize::new(FULL),
+            max_bytes: AtomicUsize::new(MAX_BLOCK_BYTES),
             outputs,
         }
     }
 
     /// Applies new arguments. `batch_size` is the smallest of all endpoints.
-    pub fn change(&self, external: Labels, max_streams: usize, batch_size: usize) {
+    pub fn reconfigure(&self, external: Labels, max_streams: usize, batch_size: usize) {
         self.external.store(Arc::new(external));
         self.max_streams.store(max_streams, Ordering::Relaxed);
-        self.max_bytes.store(batch_size.min(FULL), Ordering::Relaxed);
+        self.max_bytes.store(batch_size.min(MAX_BLOCK_BYTES), Ordering::Relaxed);
     }
 
     /// Returns the consumers of sealed blocks.
@@ -137,24 +137,24 @@ impl OpenBlocks {
     /// Seals and forwards the blocks that are due, or all blocks. They are ordered by tenant, because
     /// requests are built from adjacent blocks.
     pub fn flush(&self, all: bool) {
-        let is_due = |tenant: &str, open: &Open| {
-            let wait = if tenant.is_empty() { WAIT } else { TENANT_WAIT };
+        let is_due = |tenant: &str, open: &OpenBlock| {
+            let wait = if tenant.is_empty() { MAX_OPEN_TIME } else { TENANT_MAX_OPEN_TIME };
             all || open.since.elapsed() >= wait
         };
         let mut due: Vec<(String, usize)> = Vec::new();
-        for (number, way) in self.ways.iter().enumerate() {
-            let way = way.lock();
-            let tenants = way.open.iter().filter(|(tenant, open)| is_due(tenant, open));
+        for (number, shard) in self.shards.iter().enumerate() {
+            let shard = shard.lock();
+            let tenants = shard.open.iter().filter(|(tenant, open)| is_due(tenant, open));
             due.extend(tenants.map(|(tenant, _)| (tenant.clone(), number)));
         }
         due.sort_unstable();
-        due.iter().for_each(|(tenant, number)| self.seal(&mut self.ways[*number].lock(), *number, tenant));
+        due.iter().for_each(|(tenant, number)| self.seal(&mut self.shards[*number].lock(), *number, tenant));
     }
 
     /// Seals and forwards a block. The shard's lock is held, so that its blocks stay in order.
-    fn seal(&self, way: &mut Way, number: usize, tenant: &str) {
-        if let Some((tenant, open)) = way.open.remove_entry(tenant) {
-            self.outputs.consume(way.pack(number, tenant, open));
+    fn seal(&self, shard: &mut Shard, number: usize, tenant: &str) {
+        if let Some((tenant, open)) = shard.open.remove_entry(tenant) {
+            self.outputs.consume(shard.seal_block(number, tenant, open));
         }
     }
 
@@ -162,23 +162,23 @@ impl OpenBlocks {
     fn append(&self, stream: &Stream, entries: &[&Entry<'_>], lines: &Lines<'_>) {
         let max_streams = self.max_streams.load(Ordering::Relaxed);
         let max_bytes = self.max_bytes.load(Ordering::Relaxed);
-        let mut way = self.ways[stream.way].lock();
-        if way.block(&stream.tenant).streams_with(stream) > max_streams {
-            self.seal(&mut way, stream.way, &stream.tenant);
+        let mut shard = self.shards[stream.shard].lock();
+        if shard.block(&stream.tenant).streams_with(stream) > max_streams {
+            self.seal(&mut shard, stream.shard, &stream.tenant);
         }
         let mut rest = entries;
         while !rest.is_empty() {
-            let open = way.block(&stream.tenant);
-            let taken = open.append(stream, rest, lines, max_bytes);
-            rest = &rest[taken..];
+            let open = shard.block(&stream.tenant);
+            let appended = open.append(stream, rest, lines, max_bytes);
+            rest = &rest[appended..];
             if open.bytes.len() >= max_bytes {
-                self.seal(&mut way, stream.way, &stream.tenant);
+                self.seal(&mut shard, stream.shard, &stream.tenant);
             }
         }
     }
 
     /// Appends a batch of lines.
-    pub fn take(&self, lines: Lines<'_>) {
+    pub fn append_batch(&self, lines: Lines<'_>) {
         let external = self.external.load();
         let streams: Vec<Stream> =
             lines.streams.iter().map(|labels| Stream::new(labels, &external)).collect();
@@ -194,52 +194,52 @@ impl OpenBlocks {
     }
 }
 
-impl Way {
+impl Shard {
     /// The open block of a tenant.
-    fn block(&mut self, tenant: &str) -> &mut Open {
+    fn block(&mut self, tenant: &str) -> &mut OpenBlock {
         let Self { open, spare } = self;
-        open.entry_ref(tenant).or_insert_with(|| Open::new(std::mem::take(spare)))
+        open.entry_ref(tenant).or_insert_with(|| OpenBlock::new(std::mem::take(spare)))
     }
 
-    fn pack(&mut self, number: usize, tenant: String, mut open: Open) -> Sealed {
+    fn seal_block(&mut self, number: usize, tenant: String, mut open: OpenBlock) -> SealedBlock {
         open.close_stream();
-        let content = Content {
-            way: number as u64,
+        let content = BlockContent {
+            shard: number as u64,
             tenant: tenant.into(),
             entries: open.entries,
             streams: open.streams.len() as u32,
             newest: open.newest / 1_000_000,
-            taken: stages::now() / 1_000_000 - open.since.elapsed().as_millis() as i64,
-            plain: open.bytes.len() as u32,
-            packed: fragment(&open.bytes),
+            received_at: stages::now() / 1_000_000 - open.since.elapsed().as_millis() as i64,
+            uncompressed_len: open.bytes.len() as u32,
+            compressed: fragment(&open.bytes),
         };
         open.bytes.clear();
         if open.bytes.capacity() <= MAX_BUFFER {
             self.spare = open.bytes;
         }
-        Sealed { content: Arc::new(content), receipts: open.receipts, is_kept: open.is_kept }
+        SealedBlock { content: Arc::new(content), receipts: open.receipts, is_replayable: open.is_replayable }
     }
 }
 
 /// Compresses with Snappy, and strips the length prefix.
 pub(super) fn fragment(plain: &[u8]) -> Bytes {
-    PACKER.with_borrow_mut(|(encoder, packed)| {
-        let room = snap::raw::max_compress_len(plain.len());
-        if packed.len() < room {
-            *packed = vec![0; room.next_power_of_two()];
+    COMPRESSOR.with_borrow_mut(|(encoder, compressed)| {
+        let max_len = snap::raw::max_compress_len(plain.len());
+        if compressed.len() < max_len {
+            *compressed = vec![0; max_len.next_power_of_two()];
         }
         // Compression fails only above 4 GiB; such a block is sent without its lines.
-        let len = encoder.compress(plain, packed).unwrap_or_default();
+        let len = encoder.compress(plain, compressed).unwrap_or_default();
         let head = encoded_len_varint(plain.len() as u64).min(len);
-        let fragment = Bytes::copy_from_slice(&packed[head..len]);
-        if packed.len() > MAX_BUFFER {
-            *packed = Vec::new();
+        let fragment = Bytes::copy_from_slice(&compressed[head..len]);
+        if compressed.len() > MAX_BUFFER {
+            *compressed = Vec::new();
         }
         fragment
     })
 }
 
-impl Open {
+impl OpenBlock {
     fn new(bytes: Vec<u8>) -> Self {
         Self {
             bytes,
@@ -250,7 +250,7 @@ impl Open {
             newest: i64::MIN,
             since: Instant::now(),
             receipts: Vec::new(),
-            is_kept: true,
+            is_replayable: true,
         }
     }
 
@@ -271,21 +271,21 @@ impl Open {
             self.open_stream(&stream.labels);
             self.streams.insert(stream.hash);
         }
-        let mut taken = 0;
+        let mut appended = 0;
         for entry in entries {
             put_entry(&mut self.bytes, entry, lines.metadata_of(entry));
             self.newest = self.newest.max(entry.time);
-            taken += 1;
+            appended += 1;
             if self.bytes.len() >= max_bytes {
                 break;
             }
         }
-        self.entries += taken as u32;
-        self.is_kept &= lines.receipt.is_kept();
-        if lines.receipt.is_wanted() {
+        self.entries += appended as u32;
+        self.is_replayable &= lines.receipt.is_replayable();
+        if lines.receipt.is_tracked() {
             self.receipts.push(lines.receipt.clone());
         }
-        taken
+        appended
     }
 
     fn open_stream(&mut self, labels: &str) {
@@ -306,8 +306,8 @@ impl Open {
         let from = self.length_at + LENGTH_BYTES;
         let len = self.bytes.len() - from;
         for (at, byte) in self.bytes[self.length_at..from].iter_mut().enumerate() {
-            let more = if at + 1 < LENGTH_BYTES { 0x80 } else { 0 };
-            *byte = (len >> (7 * at)) as u8 & 0x7f | more;
+            let continuation = if at + 1 < LENGTH_BYTES { 0x80 } else { 0 };
+            *byte = (len >> (7 * at)) as u8 & 0x7f | continuation;
         }
     }
 }
@@ -318,10 +318,10 @@ fn put_entry(out: &mut Vec<u8>, entry: &Entry<'_>, metadata: Pairs<'_>) {
     let time = 2 + encoded_len_varint(seconds) + encoded_len_varint(nanos);
     let pair = |(name, value): &(&str, &str)| text_len(&metadata_name(name)) + text_len(value);
     let mut length = 2 + time + text_len(entry.line);
-    for one in metadata {
-        length += 1 + encoded_len_varint(pair(one) as u64) + pair(one);
+    for field in metadata {
+        length += 1 + encoded_len_varint(pair(field) as u64) + pair(field);
     }
-    let mut head = Head { bytes: [0; 55], length: 0 };
+    let mut head = EntryPrefix { bytes: [0; 55], length: 0 };
     head.put(TAG_2, length as u64);
     head.put(TAG_1, time as u64);
     head.put(TAG_1_NUMBER, seconds);
@@ -329,11 +329,11 @@ fn put_entry(out: &mut Vec<u8>, entry: &Entry<'_>, metadata: Pairs<'_>) {
     head.put(TAG_2, entry.line.len() as u64);
     out.extend_from_slice(&head.bytes[..head.length]);
     out.extend_from_slice(entry.line.as_bytes());
-    for one in metadata {
+    for field in metadata {
         out.push(TAG_3);
-        encode_varint(pair(one) as u64, out);
-        put_text(out, TAG_1, &metadata_name(one.0));
-        put_text(out, TAG_2, one.1);
+        encode_varint(pair(field) as u64, out);
+        put_text(out, TAG_1, &metadata_name(field.0));
+        put_text(out, TAG_2, field.1);
     }
 }
 
@@ -350,12 +350,12 @@ fn metadata_name(name: &str) -> Cow<'_, str> {
 
 /// The encoded prefix of a line: five tags, each with a varint of at most 10 bytes. Pushing them to the block
 /// byte by byte would cost more than compression.
-struct Head {
+struct EntryPrefix {
     bytes: [u8; 55],
     length: usize,
 }
 
-impl Head {
+impl EntryPrefix {
     fn put(&mut self, tag: u8, mut number: u64) {
         let mut at = self.length + 1;
         self.bytes[self.length] = tag;

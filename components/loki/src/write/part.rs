@@ -6,7 +6,7 @@ use prost::encoding::encode_varint;
 use proto::wire::{Malformed, Reader};
 use proto::write;
 
-use super::block::Content;
+use super::block::BlockContent;
 use super::open::fragment;
 
 /// Fields of Loki's `PushRequest` and `StreamAdapter` (`pkg/push/push.proto`).
@@ -18,10 +18,10 @@ const ENTRIES: u32 = 2;
 type Line<'a> = (&'a [u8], &'a [u8]);
 
 /// Returns a block with the lines in `rows`.
-pub(super) fn slice(block: &Content, rows: Range<usize>) -> Content {
-    let mut body = Vec::with_capacity(10 + block.packed.len());
-    encode_varint(u64::from(block.plain), &mut body);
-    body.extend_from_slice(&block.packed);
+pub(super) fn slice(block: &BlockContent, rows: Range<usize>) -> BlockContent {
+    let mut body = Vec::with_capacity(10 + block.compressed.len());
+    encode_varint(u64::from(block.uncompressed_len), &mut body);
+    body.extend_from_slice(&block.compressed);
     // `open` encoded the block and a checksum protects it on disk, so it decodes.
     let whole = snap::raw::Decoder::new().decompress_vec(&body).unwrap_or_default();
     let lines = lines(&whole).unwrap_or_default();
@@ -33,12 +33,12 @@ pub(super) fn slice(block: &Content, rows: Range<usize>) -> Content {
             stream.iter().for_each(|(_, entry)| write::bytes(ENTRIES, entry, out));
         });
     }
-    Content {
+    BlockContent {
         tenant: block.tenant.clone(),
         entries: rows.len() as u32,
         streams: block.streams.min(streams),
-        plain: plain.len() as u32,
-        packed: fragment(&plain),
+        uncompressed_len: plain.len() as u32,
+        compressed: fragment(&plain),
         ..*block
     }
 }

@@ -6,15 +6,15 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use delivery::{Built, Outcome, Protocol, RejectedRows, Response};
+use delivery::{BuiltRequest, Outcome, Protocol, RejectedRows, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use prost::encoding::encode_varint;
-use sink::{Answer, Poster};
+use sink::{HttpResponse, Poster};
 use tokio::time::{Instant, timeout};
 
 use super::block::Block;
-use super::metrics::{Metrics, OfTenant};
-use super::{part, refusal};
+use super::metrics::{Metrics, TenantMetrics};
+use super::{part, rejection};
 
 /// The header that names the tenant.
 pub(super) const ORG_ID: HeaderName = HeaderName::from_static("x-scope-orgid");
@@ -22,7 +22,8 @@ pub(super) const ORG_ID: HeaderName = HeaderName::from_static("x-scope-orgid");
 /// A request smaller than this is below any burst size that is used in practice.
 const MIN_BURST: usize = 32 << 10;
 /// The hint about `url` in the message for a 404.
-const URL: &str = "which usually ends with /loki/api/v1/push, for VictoriaLogs with /insert/loki/api/v1/push";
+const URL_HINT: &str =
+    "which usually ends with /loki/api/v1/push, for VictoriaLogs with /insert/loki/api/v1/push";
 
 /// What all shards of an endpoint share.
 pub(super) struct Loki {
@@ -51,7 +52,7 @@ pub(super) struct Request {
     /// An upper bound, because a stream may occur in several blocks.
     streams: usize,
     /// Its size before compression.
-    plain: usize,
+    uncompressed_len: usize,
     /// For each block: when it was accepted, and its lines.
     blocks: Vec<(i64, u32)>,
 }
@@ -66,40 +67,40 @@ impl Protocol for Loki {
         payloads: &mut dyn Iterator<Item = (Block, usize)>,
         max_bytes: usize,
         (): &mut (),
-    ) -> Built<Request> {
+    ) -> BuiltRequest<Request> {
         let limit = self.options.batch_size.min(max_bytes);
         let mut request = Request::default();
         let mut blocks = Vec::new();
         for (block, from) in payloads {
-            let (entries, plain) = (block.content.entries as usize, block.content.plain as usize);
+            let (entries, plain) = (block.content.entries as usize, block.content.uncompressed_len as usize);
             // Only a limit of the receiver cuts a block. Lines are assumed to have similar sizes.
             let fitting = if plain > max_bytes { (entries * max_bytes / plain).max(1) } else { entries };
             let rows = from..entries.min(from + fitting);
-            let is_cut = rows.end < entries;
+            let is_partial = rows.end < entries;
             let block = if rows.len() < entries { self.slice(&block, rows) } else { block };
             let content = &*block.content;
-            let fits = request.plain + content.plain as usize <= limit
+            let fits = request.uncompressed_len + content.uncompressed_len as usize <= limit
                 && request.streams + content.streams as usize <= self.options.max_streams;
             if !fits && !blocks.is_empty() {
                 break;
             }
-            request.plain += content.plain as usize;
+            request.uncompressed_len += content.uncompressed_len as usize;
             request.streams += content.streams as usize;
             request.entries += content.entries as usize;
-            request.blocks.push((content.taken, content.entries));
+            request.blocks.push((content.received_at, content.entries));
             blocks.push(block);
-            if is_cut {
+            if is_partial {
                 break;
             }
         }
-        let compressed = blocks.iter().map(|block| block.content.packed.len()).sum::<usize>();
+        let compressed = blocks.iter().map(|block| block.content.compressed.len()).sum::<usize>();
         let mut body = Vec::with_capacity(10 + compressed);
-        encode_varint(request.plain as u64, &mut body);
-        blocks.iter().for_each(|block| body.extend_from_slice(&block.content.packed));
+        encode_varint(request.uncompressed_len as u64, &mut body);
+        blocks.iter().for_each(|block| body.extend_from_slice(&block.content.compressed));
         request.body = body.into();
         request.tenant = blocks.first().map(|block| block.content.tenant.clone()).unwrap_or_default();
-        let (rows, bytes) = (request.entries, request.plain);
-        Built { request, rows, kept: rows, is_empty: rows == 0, bytes }
+        let (rows, bytes) = (request.entries, request.uncompressed_len);
+        BuiltRequest { request, rows, kept_rows: rows, is_empty: rows == 0, bytes }
     }
 
     fn slice(&self, block: &Block, rows: Range<usize>) -> Block {
@@ -108,19 +109,23 @@ impl Protocol for Loki {
 
     async fn send(&self, request: &Request, _: u32) -> Response {
         let metrics = self.metrics_of(request);
-        metrics.show();
+        metrics.initialize();
         // Without the header, the lines would be stored under another tenant.
         let Ok(tenant) = HeaderValue::from_str(&request.tenant) else {
             return Response::unsendable("the tenant name is not a valid HTTP header value".to_owned());
         };
         let started = Instant::now();
-        let answer = self.post(tenant, request.body.clone()).await;
-        metrics.duration(answer.as_ref().map_or(0, |answer| answer.status), started.elapsed());
-        let response = answer.map_or_else(Response::missing, |answer| classify(&answer, request));
+        let http_response = self.post(tenant, request.body.clone()).await;
+        metrics.duration(
+            http_response.as_ref().map_or(0, |http_response| http_response.status),
+            started.elapsed(),
+        );
+        let response =
+            http_response.map_or_else(Response::missing, |http_response| classify(&http_response, request));
         match response.outcome {
             Outcome::Accepted => metrics.sent(request.entries, request.body.len()),
             Outcome::Partial(rejected) => {
-                let (lost, unconfirmed) = rejected.of(request.entries);
+                let (lost, unconfirmed) = rejected.split_counts(request.entries);
                 let bytes = |entries: usize| request.body.len() * entries / request.entries.max(1);
                 let reason = if response.status == 429 { "stream_limited" } else { "ingester_error" };
                 metrics.dropped(reason, lost, bytes(lost));
@@ -141,21 +146,21 @@ impl Protocol for Loki {
         self.metrics_of(request).dropped(reason, request.entries, request.body.len());
     }
 
-    fn done(&self, request: &Request) {
+    fn on_complete(&self, request: &Request) {
         self.metrics_of(request).propagated(&request.blocks);
     }
 }
 
 impl Loki {
-    async fn post(&self, tenant: HeaderValue, body: Bytes) -> Result<Answer, String> {
+    async fn post(&self, tenant: HeaderValue, body: Bytes) -> Result<HttpResponse, String> {
         let mut headers = HeaderMap::new();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-protobuf"));
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("snappy"));
         let tenant = Some(tenant).filter(|tenant| !tenant.is_empty()).or_else(|| self.options.tenant.clone());
         headers.extend(tenant.map(|tenant| (ORG_ID, tenant)));
-        let within = self.options.remote_timeout;
-        let answer = timeout(within, self.poster.post(headers, body)).await;
-        answer.unwrap_or_else(|_| Err(format!("no response within {} s", within.as_secs_f64())))
+        let limit = self.options.remote_timeout;
+        let http_response = timeout(limit, self.poster.post(headers, body)).await;
+        http_response.unwrap_or_else(|_| Err(format!("no response within {} s", limit.as_secs_f64())))
     }
 
     /// Returns the `tenant` label for lines without a tenant. A tenant from `headers` may be secret.
@@ -164,24 +169,27 @@ impl Loki {
         configured.and_then(|tenant| tenant.to_str().ok()).unwrap_or_default()
     }
 
-    fn metrics_of<'a>(&'a self, request: &'a Request) -> OfTenant<'a> {
+    fn metrics_of<'a>(&'a self, request: &'a Request) -> TenantMetrics<'a> {
         self.metrics.tenant(if request.tenant.is_empty() { self.default_tenant() } else { &request.tenant })
     }
 }
 
-fn classify(answer: &Answer, request: &Request) -> Response {
-    let mut response = answer.classify(|| answer.describe("lines", URL));
-    let text = || String::from_utf8_lossy(&answer.body);
-    let may_split = request.entries > 1 && request.plain >= MIN_BURST;
+fn classify(http_response: &HttpResponse, request: &Request) -> Response {
+    let mut response = http_response.classify(|| http_response.describe("lines", URL_HINT));
+    let text = || String::from_utf8_lossy(&http_response.body);
+    let may_split = request.entries > 1 && request.uncompressed_len >= MIN_BURST;
     match response.outcome {
         Outcome::Partial(_) => {
             let whole_stream =
-                (request.streams == 1 && refusal::is_about_stream(&text())).then_some(request.entries);
-            if let Some(lines) = whole_stream.or_else(|| refusal::refused(&text(), request.entries)) {
+                (request.streams == 1 && rejection::is_about_stream(&text())).then_some(request.entries);
+            if let Some(lines) = whole_stream.or_else(|| rejection::rejected_lines(&text(), request.entries))
+            {
                 response.outcome = Outcome::Partial(RejectedRows::Exactly(lines));
             }
         }
-        Outcome::Failed if answer.status == 429 && may_split && refusal::may_exceed_burst(&text()) => {
+        Outcome::Failed
+            if http_response.status == 429 && may_split && rejection::may_exceed_burst(&text()) =>
+        {
             response.outcome = Outcome::TooLarge;
         }
         _ => {}

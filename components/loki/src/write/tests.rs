@@ -7,30 +7,30 @@ use component::{Component as _, Services};
 use futures_util::future::BoxFuture;
 use http::{Request, Response, StatusCode};
 use model::Receipt;
-use model::flow::{Downstream as _, Room};
+use model::flow::{Capacity, Downstream as _};
 use model::logs::{Entry, Pairs};
-use net::server::{Answer, HttpServerConfig, Memory, Reply, RequestBody, Server, ServerMetrics};
+use net::server::{Handler, HttpServerConfig, MemoryBudget, Reply, RequestBody, Server, ServerMetrics};
 use parking_lot::Mutex;
-use push_source::Pushing;
-use sink::Writing;
+use push_source::PushComponent;
+use sink::WriterComponent;
 use syntax::{Scope, ToValue as _};
 use testkit::{CollectedLines, Line};
 
 use super::*;
 use crate::source::api::Api;
 
-fn setup(id: &str, folder: &Path) -> Setup {
-    Setup::detached(id, folder, Services::default())
+fn setup(id: &str, dir: &Path) -> Setup {
+    Setup::detached(id, dir, Services::default())
 }
 
 /// A component that sends to `url`.
-fn write(folder: &Path, url: &str, more: &str) -> (Writing<Write>, LogsReceiver, Setup) {
+fn write(dir: &Path, url: &str, extra_arguments: &str) -> (WriterComponent<Write>, LogsReceiver, Setup) {
     let source = format!(
-        "endpoint {{\nurl = {url:?}\nbatch_wait = \"10ms\"\nmin_backoff_period = \"10ms\"\n{more}\n}}"
+        "endpoint {{\nurl = {url:?}\nbatch_wait = \"10ms\"\nmin_backoff_period = \"10ms\"\n{extra_arguments}\n}}"
     );
-    let setup = setup("loki.write.x", folder);
+    let setup = setup("loki.write.x", dir);
     let (component, exports) =
-        Writing::<Write>::build(syntax::decode_str(&source, &Scope::new()).unwrap(), &setup).unwrap();
+        WriterComponent::<Write>::build(syntax::decode_str(&source, &Scope::new()).unwrap(), &setup).unwrap();
     (component, exports.receiver, setup)
 }
 
@@ -52,14 +52,15 @@ async fn lines_arrive_as_they_were_sent() {
     to.fill(lines.clone());
     let scope = Scope::new().with("to", vec![to.to_value()].to_value());
     let source = "forward_to = to\nuse_incoming_timestamp = true\nhttp {\nlisten_address = \"127.0.0.1\"\nlisten_port = 0\n}";
-    let of_api = setup("loki.source.api.x", Path::new("/nowhere"));
-    let (api, _) = Pushing::<Api>::build(syntax::decode_str(source, &scope).unwrap(), &of_api).unwrap();
-    let folder = tempfile::tempdir().unwrap();
+    let api_setup = setup("loki.source.api.x", Path::new("/nowhere"));
+    let (api, _) =
+        PushComponent::<Api>::build(syntax::decode_str(source, &scope).unwrap(), &api_setup).unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let url = format!("http://{}/loki/api/v1/push", api.address());
-    let (component, receiver, _) = write(folder.path(), &url, "tenant_id = \"all\"");
+    let (component, receiver, _) = write(dir.path(), &url, "tenant_id = \"all\"");
     send(&receiver, &[("app", "we\"b"), ("__path__", "/x")], &["first", "zweite: ü"], &Receipt::default());
     send(&receiver, &[("app", "db"), ("__tenant_id__", "one")], &["third"], &Receipt::default());
-    assert_eq!(end(component).await, (0, 0));
+    assert_eq!(shut_down(component).await, (0, 0));
     let mut got = lines.take();
     got.sort_by(|a, b| a.labels.cmp(&b.labels));
     let line = |labels: &str, time, text: &str, metadata: &[(&str, &str)]| Line {
@@ -75,35 +76,35 @@ async fn lines_arrive_as_they_were_sent() {
         line(r#"{__tenant_id__="one", app="db"}"#, 0, "third", &[("trace_id", "7")]),
     ];
     assert_eq!(got, expected);
-    assert!(of_api.metrics().text().contains("loki_source_api_entries_written 3\n"));
+    assert!(api_setup.metrics().text().contains("loki_source_api_entries_written 3\n"));
 }
 
 /// Shuts a component down, and returns the numbers of lines lost and left on disk.
-async fn end(component: Writing<Write>) -> (u64, u64) {
+async fn shut_down(component: WriterComponent<Write>) -> (u64, u64) {
     let ended = component.shutdown(Duration::from_secs(10)).await;
     ended.iter().fold((0, 0), |(lost, on_disk), (_, left)| (lost + left.lost, on_disk + left.on_disk))
 }
 
 /// A mock server that responds with these statuses in order, then with 204.
-struct Receiver {
+struct MockLoki {
     statuses: Vec<u16>,
-    answered: AtomicUsize,
-    heads: Mutex<Vec<(Option<String>, usize)>>,
+    request_count: AtomicUsize,
+    requests: Mutex<Vec<(Option<String>, usize)>>,
 }
 
-impl Answer for Receiver {
+impl Handler for MockLoki {
     fn route(&self, _: &str) -> &'static str {
         "push"
     }
 
-    fn answer(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
             let tenant =
                 request.headers().get("x-scope-orgid").map(|tenant| tenant.to_str().unwrap().to_owned());
-            let (_, body) = RequestBody::read(request, 1 << 20, &Memory::new(1 << 20)).await.unwrap();
+            let (_, body) = RequestBody::read(request, 1 << 20, &MemoryBudget::new(1 << 20)).await.unwrap();
             let plain = snap::raw::Decoder::new().decompress_vec(&body).unwrap();
-            self.heads.lock().push((tenant, plain.len()));
-            let at = self.answered.fetch_add(1, Ordering::SeqCst);
+            self.requests.lock().push((tenant, plain.len()));
+            let at = self.request_count.fetch_add(1, Ordering::SeqCst);
             let mut reply = Response::new(Bytes::from_static(b"no org id").into());
             *reply.status_mut() =
                 StatusCode::from_u16(self.statuses.get(at).copied().unwrap_or(204)).unwrap();
@@ -113,9 +114,10 @@ impl Answer for Receiver {
 }
 
 /// Starts a mock server that responds with these statuses first.
-fn receiver(statuses: &[u16]) -> (Server, Arc<Receiver>, String) {
-    let answered = AtomicUsize::new(0);
-    let receiver = Arc::new(Receiver { statuses: statuses.to_vec(), answered, heads: Mutex::default() });
+fn receiver(statuses: &[u16]) -> (Server, Arc<MockLoki>, String) {
+    let request_count = AtomicUsize::new(0);
+    let receiver =
+        Arc::new(MockLoki { statuses: statuses.to_vec(), request_count, requests: Mutex::default() });
     let config: HttpServerConfig =
         syntax::decode_str("listen_address = \"127.0.0.1\"\nlisten_port = 0", &Scope::new()).unwrap();
     let metrics = ServerMetrics::register("test", &prometheus::Registry::new()).unwrap();
@@ -126,30 +128,30 @@ fn receiver(statuses: &[u16]) -> (Server, Arc<Receiver>, String) {
 
 /// Returns a receipt and its eventual outcome.
 fn receipt() -> (Receipt, Arc<Mutex<Option<bool>>>) {
-    let told = Arc::new(Mutex::new(None));
-    let to = told.clone();
-    (Receipt::new(move |safe| *to.lock() = Some(safe)), told)
+    let outcome = Arc::new(Mutex::new(None));
+    let to = outcome.clone();
+    (Receipt::new(move |safe| *to.lock() = Some(safe)), outcome)
 }
 
 #[tokio::test]
 async fn retryable_failures_are_retried_and_rejections_are_not() {
     let (_server, receiver, url) = receiver(&[500, 429, 401, 400]);
-    let folder = tempfile::tempdir().unwrap();
-    let (component, to, setup) = write(folder.path(), &url, "");
-    let (receipt, told) = receipt();
+    let dir = tempfile::tempdir().unwrap();
+    let (component, to, setup) = write(dir.path(), &url, "");
+    let (receipt, outcome) = receipt();
     send(&to, &[("app", "web")], &["x"], &receipt);
-    receipt.settle();
-    assert_eq!(*told.lock(), None, "the block still holds the receipt");
-    assert_eq!(end(component).await, (0, 0));
-    assert_eq!((receiver.answered.load(Ordering::SeqCst), *told.lock()), (4, Some(true)));
+    receipt.acknowledge();
+    assert_eq!(*outcome.lock(), None, "the block still holds the receipt");
+    assert_eq!(shut_down(component).await, (0, 0));
+    assert_eq!((receiver.request_count.load(Ordering::SeqCst), *outcome.lock()), (4, Some(true)));
     drop(setup);
 }
 
 #[tokio::test]
 async fn latency_is_measured_from_receipt_of_each_line() {
     let (_server, _, url) = receiver(&[]);
-    let folder = tempfile::tempdir().unwrap();
-    let (component, to, setup) = write(folder.path(), &url, "");
+    let dir = tempfile::tempdir().unwrap();
+    let (component, to, setup) = write(dir.path(), &url, "");
     send(&to, &[("app", "web")], &["of 1970", "too"], &Receipt::default());
     component.flush();
     let is_counted = |line: &str| {
@@ -162,31 +164,31 @@ async fn latency_is_measured_from_receipt_of_each_line() {
 #[tokio::test]
 async fn oversized_request_is_split() {
     let (_server, receiver, url) = receiver(&[413]);
-    let folder = tempfile::tempdir().unwrap();
-    let (component, to, _) = write(folder.path(), &url, "headers = { \"X-Scope-OrgID\" = \"header\" }");
+    let dir = tempfile::tempdir().unwrap();
+    let (component, to, _) = write(dir.path(), &url, "headers = { \"X-Scope-OrgID\" = \"header\" }");
     // Enough streams to use all shards.
     (0..50).for_each(|n| send(&to, &[("app", &*n.to_string())], &["x"], &Receipt::default()));
-    assert_eq!(end(component).await, (0, 0));
-    let heads = receiver.heads.lock().clone();
-    let sent: usize = heads[1..].iter().map(|(_, len)| len).sum();
-    assert!(heads.len() > 2 && heads[0].1 == sent, "{heads:?}");
-    assert_eq!(heads[0].0.as_deref(), Some("header"));
+    assert_eq!(shut_down(component).await, (0, 0));
+    let requests = receiver.requests.lock().clone();
+    let sent: usize = requests[1..].iter().map(|(_, len)| len).sum();
+    assert!(requests.len() > 2 && requests[0].1 == sent, "{requests:?}");
+    assert_eq!(requests[0].0.as_deref(), Some("header"));
 }
 
 #[tokio::test]
 async fn oversized_line_does_not_drop_the_rest_of_its_block() {
     let server = testkit::server::Server::start(|request| {
         let is_too_large = snap::raw::decompress_len(request.body()).unwrap() > 20_000;
-        testkit::server::answer(if is_too_large { 413 } else { 204 }, "")
+        testkit::server::build_response(if is_too_large { 413 } else { 204 }, "")
     })
     .await;
     let url = server.url("/");
-    let folder = tempfile::tempdir().unwrap();
-    let (component, to, setup) = write(folder.path(), &url, "");
+    let dir = tempfile::tempdir().unwrap();
+    let (component, to, setup) = write(dir.path(), &url, "");
     send(&to, &[("app", "web")], &["a", &"b".repeat(20_000), "c", "d"], &Receipt::default());
     component.flush();
-    let counted = |name: &str, end: &str| {
-        setup.metrics().text().lines().any(|line| line.starts_with(name) && line.ends_with(end))
+    let counted = |name: &str, shut_down: &str| {
+        setup.metrics().text().lines().any(|line| line.starts_with(name) && line.ends_with(shut_down))
     };
     testkit::until("three lines are sent", || counted("loki_write_sent_entries_total", "} 3")).await;
     assert!(counted("loki_write_dropped_entries_total", "} 1"));
@@ -194,15 +196,15 @@ async fn oversized_line_does_not_drop_the_rest_of_its_block() {
 
 #[tokio::test]
 async fn undelivered_lines_stay_on_disk_for_the_next_start() {
-    let folder = tempfile::tempdir().unwrap();
-    let (mut component, to, setup) = write(folder.path(), "http://127.0.0.1:1/push", "");
+    let dir = tempfile::tempdir().unwrap();
+    let (mut component, to, setup) = write(dir.path(), "http://127.0.0.1:1/push", "");
     send(&to, &[("app", "web")], &["x", "y"], &Receipt::default());
     let (_server, receiver, url) = receiver(&[]);
     let corrected = format!("endpoint {{\nurl = {url:?}\n}}");
     component.update(syntax::decode_str(&corrected, &Scope::new()).unwrap(), &setup).await;
-    assert_eq!(end(component).await, (0, 0));
-    assert_eq!(receiver.heads.lock().len(), 1, "queued lines must be sent to the updated endpoint");
-    let (component, to, _) = write(folder.path(), "http://127.0.0.1:1/push", "");
+    assert_eq!(shut_down(component).await, (0, 0));
+    assert_eq!(receiver.requests.lock().len(), 1, "queued lines must be sent to the updated endpoint");
+    let (component, to, _) = write(dir.path(), "http://127.0.0.1:1/push", "");
     send(&to, &[("app", "web")], &["z"], &Receipt::default());
     let left = component.shutdown(Duration::ZERO).await;
     assert_eq!((left[0].1.lost, left[0].1.on_disk), (0, 1));
@@ -221,31 +223,33 @@ fn noise(seed: &mut u64, bytes: usize) -> String {
 
 #[tokio::test]
 async fn flush_seals_open_blocks_immediately() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     // The component is not running, so no tick seals the block. The endpoint is down, so it goes to disk.
-    let (_component, to, _) = write(folder.path(), "http://127.0.0.1:1/push", "");
-    let (tell, told) = tokio::sync::oneshot::channel();
-    let receipt = Receipt::kept(move |is_safe| _ = tell.send(is_safe));
+    let (_component, to, _) = write(dir.path(), "http://127.0.0.1:1/push", "");
+    let (sender, outcome) = tokio::sync::oneshot::channel();
+    let receipt = Receipt::replayable(move |is_acked| _ = sender.send(is_acked));
     send(&to, &[("app", "web")], &["last"], &receipt);
-    receipt.settle();
-    to.each((), |queue| queue.flush());
-    assert_eq!(tokio::time::timeout(Duration::from_secs(20), told).await, Ok(Ok(true)));
+    receipt.acknowledge();
+    to.for_each_queue((), |queue| queue.flush());
+    assert_eq!(tokio::time::timeout(Duration::from_secs(20), outcome).await, Ok(Ok(true)));
 }
 
 #[tokio::test]
 async fn full_disk_queue_applies_backpressure() {
-    for (block, room) in [("", Room::Full), ("queue_config {\nblock_on_overflow = true\n}", Room::Blocked)] {
-        let folder = tempfile::tempdir().unwrap();
+    for (block, capacity) in
+        [("", Capacity::Full), ("queue_config {\nblock_on_overflow = true\n}", Capacity::Blocked)]
+    {
+        let dir = tempfile::tempdir().unwrap();
         let disk = format!("{block}\ndisk_queue {{\nmax_bytes = 8388608\n}}");
-        let (component, to, setup) = write(folder.path(), "http://127.0.0.1:1/push", &disk);
+        let (component, to, setup) = write(dir.path(), "http://127.0.0.1:1/push", &disk);
         let (mut seed, mut sent) = (1, 0);
-        while to.room(()) == Room::Free {
+        while to.capacity(()) == Capacity::Available {
             assert!(sent < 1000, "backpressure was never applied");
             send(&to, &[("app", "web")], &[&noise(&mut seed, 64 << 10)], &Receipt::default());
             sent += 1;
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        assert_eq!(to.room(()), room);
+        assert_eq!(to.capacity(()), capacity);
         assert_eq!(component.shutdown(Duration::ZERO).await[0].1.lost, 0);
         assert!(
             setup
@@ -259,12 +263,12 @@ async fn full_disk_queue_applies_backpressure() {
 
 #[tokio::test]
 async fn burst_is_stopped_before_it_exceeds_the_disk_queue() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let (component, to, _) =
-        write(folder.path(), "http://127.0.0.1:1/push", "disk_queue {\nmax_bytes = 2097152\n}");
+        write(dir.path(), "http://127.0.0.1:1/push", "disk_queue {\nmax_bytes = 2097152\n}");
     let (mut seed, mut sent) = (1, 0);
     // Do not yield, so that nothing is written in the meantime.
-    while to.room(()) == Room::Free {
+    while to.capacity(()) == Capacity::Available {
         assert!(sent < 32, "the queue accepted more than the disk can hold");
         send(&to, &[("app", "web")], &[&noise(&mut seed, 64 << 10)], &Receipt::default());
         sent += 1;
@@ -284,8 +288,8 @@ fn value(setup: &Setup, name: &str, label: &str) -> u64 {
 async fn tenant_lines_survive_rate_limits_and_denials() {
     for status in [403, 429] {
         let (_server, _, url) = receiver(&[status; 25]);
-        let folder = tempfile::tempdir().unwrap();
-        let (component, to, setup) = write(folder.path(), &url, "max_backoff_period = \"10ms\"");
+        let dir = tempfile::tempdir().unwrap();
+        let (component, to, setup) = write(dir.path(), &url, "max_backoff_period = \"10ms\"");
         send(&to, &[("app", "web"), ("__tenant_id__", "a")], &["first", "next"], &Receipt::default());
         component.flush();
         let sent = || value(&setup, "loki_write_sent_entries_total", "tenant=\"a\"");
@@ -299,15 +303,16 @@ async fn a_request_above_the_burst_size_is_split() {
         let bytes = snap::raw::decompress_len(request.body()).unwrap();
         let text =
             format!("(limit: 20000 bytes/sec) while attempting to ingest '9' lines totaling '{bytes}' bytes");
-        testkit::server::answer(if bytes > 40_000 { 429 } else { 204 }, text)
+        testkit::server::build_response(if bytes > 40_000 { 429 } else { 204 }, text)
     })
     .await;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     // With this backoff, only the response text can lead to a split in time.
     let endpoint = format!("endpoint {{\nurl = {:?}\nmin_backoff_period = \"5m\"\n}}", server.url("/"));
-    let setup = setup("loki.write.x", folder.path());
+    let setup = setup("loki.write.x", dir.path());
     let (component, exports) =
-        Writing::<Write>::build(syntax::decode_str(&endpoint, &Scope::new()).unwrap(), &setup).unwrap();
+        WriterComponent::<Write>::build(syntax::decode_str(&endpoint, &Scope::new()).unwrap(), &setup)
+            .unwrap();
     send(&exports.receiver, &[("app", "web")], &[&*"x".repeat(1000); 300], &Receipt::default());
     component.flush();
     testkit::until("all lines are sent", || value(&setup, "loki_write_sent_entries_total", "") == 300).await;
@@ -315,9 +320,9 @@ async fn a_request_above_the_burst_size_is_split() {
 
 #[tokio::test]
 async fn a_metadata_name_without_ascii_letters_gets_a_prefix() {
-    let server = testkit::server::Server::start(|_| testkit::server::answer(204, "")).await;
-    let folder = tempfile::tempdir().unwrap();
-    let (component, to, _) = write(folder.path(), &server.url("/"), "");
+    let server = testkit::server::Server::start(|_| testkit::server::build_response(204, "")).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (component, to, _) = write(dir.path(), &server.url("/"), "");
     let metadata: [Pairs<'_>; 1] = [&[("用户", "a"), ("größe", "b")]];
     let entries = [Entry { time: 1, line: "x", stream: 0, metadata: 1 }];
     let streams = [[("app", "web")].into_iter().collect()];
@@ -327,7 +332,7 @@ async fn a_metadata_name_without_ascii_letters_gets_a_prefix() {
         metadata: &metadata,
         receipt: &Receipt::default(),
     });
-    assert_eq!(end(component).await, (0, 0));
+    assert_eq!(shut_down(component).await, (0, 0));
     let body = snap::raw::Decoder::new().decompress_vec(server.take()[0].body()).unwrap();
     let body = String::from_utf8_lossy(&body);
     assert!(body.contains("key_用户") && body.contains("größe") && !body.contains("key_g"), "{body}");
@@ -336,12 +341,12 @@ async fn a_metadata_name_without_ascii_letters_gets_a_prefix() {
 #[tokio::test]
 async fn lines_are_retried_while_the_tenant_is_unauthorized() {
     let (_server, receiver, url) = receiver(&[401; 15]);
-    let folder = tempfile::tempdir().unwrap();
-    let (component, to, _) = write(folder.path(), &url, "max_backoff_period = \"10ms\"");
+    let dir = tempfile::tempdir().unwrap();
+    let (component, to, _) = write(dir.path(), &url, "max_backoff_period = \"10ms\"");
     send(&to, &[("app", "web")], &["x"], &Receipt::default());
-    assert_eq!(end(component).await, (0, 0));
+    assert_eq!(shut_down(component).await, (0, 0));
     assert_eq!(
-        receiver.answered.load(Ordering::SeqCst),
+        receiver.request_count.load(Ordering::SeqCst),
         16,
         "the request must be retried until it is accepted"
     );
@@ -350,13 +355,16 @@ async fn lines_are_retried_while_the_tenant_is_unauthorized() {
 #[tokio::test]
 async fn endpoint_keeps_running_if_new_client_cannot_be_built() {
     let (_server, receiver, url) = receiver(&[]);
-    let decode = |more: &str| {
-        syntax::decode_str::<Arguments>(&format!("endpoint {{\nurl = {url:?}\n{more}\n}}"), &Scope::new())
+    let decode = |extra_arguments: &str| {
+        syntax::decode_str::<Arguments>(
+            &format!("endpoint {{\nurl = {url:?}\n{extra_arguments}\n}}"),
+            &Scope::new(),
+        )
     };
     let error = decode("tls_config {\nca_pem = \"x\"\n}").unwrap_err().to_string();
     assert!(error.contains("tls_config.ca_pem: contains no PEM certificate"), "{error}");
-    let folder = tempfile::tempdir().unwrap();
-    let (mut component, to, setup) = write(folder.path(), &url, "");
+    let dir = tempfile::tempdir().unwrap();
+    let (mut component, to, setup) = write(dir.path(), &url, "");
     // Simulates a host-specific error that decoding cannot detect.
     let mut arguments = decode("").unwrap();
     arguments.endpoint[0].http_client.tls_config.ca_pem = "x".to_owned();
@@ -364,6 +372,6 @@ async fn endpoint_keeps_running_if_new_client_cannot_be_built() {
     let message = setup.health().get().message;
     assert!(message.starts_with("keeping the last valid arguments: endpoint "), "{message}");
     send(&to, &[("app", "a")], &["line"], &Receipt::default());
-    assert_eq!(end(component).await, (0, 0));
-    assert_eq!(receiver.answered.load(Ordering::SeqCst), 1);
+    assert_eq!(shut_down(component).await, (0, 0));
+    assert_eq!(receiver.request_count.load(Ordering::SeqCst), 1);
 }

@@ -12,7 +12,7 @@ use syntax::{Block, ByteSize};
 
 use super::release::Release;
 use super::row::{Origin, Row, Text};
-use super::stage::{Edit, Stage, Tools};
+use super::stage::{BuildContext, Edit, Stage};
 use super::timestamp::rfc3339;
 use super::warning::Warning;
 
@@ -47,25 +47,26 @@ impl Cri {
         }
     }
 
-    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<CriStage, BuildError> {
+    pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<CriStage, BuildError> {
         let max = usize::try_from(self.max_partial_line_size.0).unwrap_or(usize::MAX);
-        let flushed = tools.counter(
+        let flushed = context.counter(
             "loki_process_cri_partial_lines_flushed_total",
             "A count of partial lines that were flushed prematurely due to the max_partial_lines limit being exceeded",
         )?;
-        let cut = tools.counter(
+        let truncated = context.counter(
             "loki_process_cri_lines_truncated_total",
             "A count of lines that were truncated due to the max_partial_line_size limit",
         )?;
         Ok(CriStage {
             max_lines: self.max_partial_lines,
             max_size: self.max_partial_line_size_truncate.then_some(max),
-            extracts: tools.has_readers,
-            parts: Mutex::default(),
-            flushed: tools.warning(flushed, "stage.cri forwarded incomplete lines; raise max_partial_lines"),
-            cut: tools.warning(cut, "stage.cri truncated a line to max_partial_line_size"),
-            too_long: tools.limit("cri_line_size", "stage.cri split a line that is longer than 1 MiB")?,
-            timed_out: tools
+            extracts: context.has_readers,
+            partials: Mutex::default(),
+            flushed: context
+                .warning(flushed, "stage.cri forwarded incomplete lines; raise max_partial_lines"),
+            truncated: context.warning(truncated, "stage.cri truncated a line to max_partial_line_size"),
+            too_long: context.limit("cri_line_size", "stage.cri split a line that is longer than 1 MiB")?,
+            timed_out: context
                 .limit("cri_wait_time", "stage.cri forwarded a line that was still incomplete after 10s")?,
         })
     }
@@ -77,9 +78,9 @@ pub(super) struct CriStage {
     /// Whether a later stage may read the extracted values.
     extracts: bool,
     /// Partial lines, keyed by the hash of their labels.
-    parts: Mutex<HashMap<u64, Partial>>,
+    partials: Mutex<HashMap<u64, Partial>>,
     flushed: Warning,
-    cut: Warning,
+    truncated: Warning,
     too_long: Warning,
     timed_out: Warning,
 }
@@ -92,15 +93,15 @@ struct Partial {
 }
 
 /// The positions of the fields in a CRI line.
-struct Parsed {
+struct CriFields {
     time: Range<usize>,
     stream: &'static str,
-    is_part: bool,
+    is_partial: bool,
     text: Range<usize>,
 }
 
 /// Parses `TIME STREAM FLAG TEXT`. As in Alloy, the time is not validated and the flag is optional.
-fn parse(line: &str) -> Option<Parsed> {
+fn parse(line: &str) -> Option<CriFields> {
     let (time, rest) = line.split_at(memchr::memchr(b' ', line.as_bytes())?);
     let rest = &rest[1..];
     let (stream, rest) = match (rest.strip_prefix("stdout"), rest.strip_prefix("stderr")) {
@@ -109,65 +110,68 @@ fn parse(line: &str) -> Option<Parsed> {
         _ => return None,
     };
     let rest = rest.strip_prefix(' ')?;
-    let (is_part, rest) = match rest.as_bytes().first() {
+    let (is_partial, rest) = match rest.as_bytes().first() {
         Some(b'P') => (true, &rest[1..]),
         Some(b'F') => (false, &rest[1..]),
         _ => (false, rest),
     };
     let text = rest.strip_prefix(' ').unwrap_or(rest);
-    Some(Parsed { time: 0..time.len(), stream, is_part, text: line.len() - text.len()..line.len() })
+    Some(CriFields { time: 0..time.len(), stream, is_partial, text: line.len() - text.len()..line.len() })
 }
 
 impl Stage for CriStage {
     fn run<'a>(&'a self, mut row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
-        let Some(Parsed { time, stream, is_part, text }) = parse(&row.line) else { return next(row) };
-        let [time, text] = [time, text].map(|range| part(&row.line, range));
+        let Some(CriFields { time, stream, is_partial, text }) = parse(&row.line) else { return next(row) };
+        let [time, text] = [time, text].map(|range| substring(&row.line, range));
         row.time = rfc3339(&time).unwrap_or(row.time);
         row.labels.set("stream", stream);
         if self.extracts {
             row.extract("stream", stream);
-            row.extract("flags", if is_part { "P" } else { "F" });
+            row.extract("flags", if is_partial { "P" } else { "F" });
             row.extract("time", time);
             row.extract("content", text.clone());
         }
         row.line = text;
-        let mut parts = self.parts.lock();
-        if !is_part && parts.is_empty() {
-            drop(parts);
+        let mut partials = self.partials.lock();
+        if !is_partial && partials.is_empty() {
+            drop(partials);
             return next(row);
         }
-        let key = key(&row);
-        if is_part && parts.len() >= self.max_lines && !parts.contains_key(&key) {
-            self.flushed.add(parts.len() as u64);
-            let all = std::mem::take(&mut *parts);
-            drop(parts);
+        let key = stream_key(&row);
+        if is_partial && partials.len() >= self.max_lines && !partials.contains_key(&key) {
+            self.flushed.add(partials.len() as u64);
+            let all = std::mem::take(&mut *partials);
+            drop(partials);
             all.into_values().for_each(|partial| next(partial.row));
-            parts = self.parts.lock();
+            partials = self.partials.lock();
         }
-        let mut began = None;
-        if let Some(Partial { row: before, since }) = parts.remove(&key) {
-            began = Some(since);
+        let mut started_at = None;
+        if let Some(Partial { row: before, since }) = partials.remove(&key) {
+            started_at = Some(since);
             row.line = (before.line.into_owned() + &row.line).into();
             let mut held = before.origin.into_held();
             held.add(row.origin.into_held());
             row.origin = Origin::Held(held);
             self.truncate(&mut row);
         }
-        if is_part && row.line.len() < MAX_LINE {
-            parts.insert(key, Partial { row: row.into_owned(), since: began.unwrap_or_else(Instant::now) });
+        if is_partial && row.line.len() < MAX_LINE {
+            partials.insert(
+                key,
+                Partial { row: row.into_owned(), since: started_at.unwrap_or_else(Instant::now) },
+            );
             return;
         }
-        drop(parts);
-        self.too_long.add(u64::from(is_part));
+        drop(partials);
+        self.too_long.add(u64::from(is_partial));
         next(row);
     }
 
-    fn release<'a>(&'a self, which: Release, next: &mut dyn FnMut(Row<'a>)) {
+    fn release<'a>(&'a self, scope: Release, next: &mut dyn FnMut(Row<'a>)) {
         let is_due = |_: &u64, Partial { row, since }: &mut Partial| {
-            which.includes(since, MAX_WAIT, row.origin.receipts())
+            scope.includes(since, MAX_WAIT, row.origin.receipts())
         };
-        let due: Vec<_> = self.parts.lock().extract_if(is_due).collect();
-        if matches!(which, Release::Due(_)) {
+        let due: Vec<_> = self.partials.lock().extract_if(is_due).collect();
+        if matches!(scope, Release::Due(_)) {
             self.timed_out.add(due.len() as u64);
         }
         due.into_iter().for_each(|(_, partial)| next(partial.row));
@@ -177,8 +181,8 @@ impl Stage for CriStage {
         true
     }
 
-    fn keeps(&self) -> bool {
-        !self.parts.lock().is_empty()
+    fn has_buffered(&self) -> bool {
+        !self.partials.lock().is_empty()
     }
 }
 
@@ -187,13 +191,13 @@ impl CriStage {
         if let Some(max) = self.max_size.filter(|max| row.line.len() > *max) {
             let end = row.line.floor_char_boundary(max);
             row.line.to_mut().truncate(end);
-            self.cut.add(1);
+            self.truncated.add(1);
         }
     }
 }
 
 /// Returns a substring, borrowed if `text` is borrowed.
-pub(super) fn part<'a>(text: &Text<'a>, range: Range<usize>) -> Text<'a> {
+pub(super) fn substring<'a>(text: &Text<'a>, range: Range<usize>) -> Text<'a> {
     match text {
         Text::Borrowed(text) => Text::Borrowed(&text[range]),
         Text::Owned(text) => Text::Owned(text[range].to_owned()),
@@ -201,7 +205,7 @@ pub(super) fn part<'a>(text: &Text<'a>, range: Range<usize>) -> Text<'a> {
 }
 
 /// Hashes the row's current labels.
-pub(super) fn key(row: &Row<'_>) -> u64 {
+pub(super) fn stream_key(row: &Row<'_>) -> u64 {
     let mut hasher = DefaultHasher::new();
     (&*row.labels.base, &row.labels.changes).hash(&mut hasher);
     hasher.finish()
@@ -230,13 +234,16 @@ impl Edit for DockerStage {
         match &line {
             Text::Borrowed(line) => {
                 if let Ok(parsed) = serde_json::from_str::<DockerLine<'a>>(line) {
-                    take(parsed, row);
+                    apply_docker_line(parsed, row);
                 }
             }
             Text::Owned(line) => {
                 if let Ok(DockerLine { log, time, stream }) = serde_json::from_str(line) {
                     let owned = |text: Text<'_>| Text::Owned(text.into_owned());
-                    take(DockerLine { log: owned(log), time: owned(time), stream: owned(stream) }, row);
+                    apply_docker_line(
+                        DockerLine { log: owned(log), time: owned(time), stream: owned(stream) },
+                        row,
+                    );
                 }
             }
         }
@@ -244,7 +251,7 @@ impl Edit for DockerStage {
     }
 }
 
-fn take<'a>(parsed: DockerLine<'a>, row: &mut Row<'a>) {
+fn apply_docker_line<'a>(parsed: DockerLine<'a>, row: &mut Row<'a>) {
     if parsed.log.is_empty() {
         return; // JSON, but not a Docker record
     }
@@ -273,15 +280,15 @@ mod tests {
         assert_eq!(out.lines(), ["another", "i'm a log with two parts", "no such line", "without a flag"]);
         assert_eq!(out.labels(0), r#"{app="a", stream="stdout"}"#);
         assert_eq!(out.times()[..2], [1_546_304_400_000_000_002, 1_546_304_400_000_000_003]);
-        assert!(out.is_settled());
+        assert!(out.is_acknowledged());
     }
 
     #[test]
     fn partial_lines_are_truncated_and_limited() {
-        let part = |stream: &str| format!("2019-01-01T01:00:00Z {stream} P 12345");
+        let substring = |stream: &str| format!("2019-01-01T01:00:00Z {stream} P 12345");
         let out = run(
             "stage.cri {\nmax_partial_lines = 1\nmax_partial_line_size = 7\nmax_partial_line_size_truncate = true\n}",
-            &[&part("stdout"), &part("stdout"), &part("stderr")],
+            &[&substring("stdout"), &substring("stdout"), &substring("stderr")],
         );
         assert_eq!(out.lines(), ["1234512", "12345"]);
         assert!(out.metrics().contains("loki_process_cri_partial_lines_flushed_total 1"));

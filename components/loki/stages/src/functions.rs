@@ -25,24 +25,25 @@ pub(super) fn functions() -> FuncMap {
 }
 
 /// Go's built-in template functions (<https://pkg.go.dev/text/template#hdr-Functions>).
-const OWN: &str = " and call eq ge gt html index js le len lt ne not or print printf println slice urlquery ";
+const BUILTINS: &str =
+    " and call eq ge gt html index js le len lt ne not or print printf println slice urlquery ";
 
 /// Returns whether a function with this name exists.
 pub(super) fn is_function(name: &str) -> bool {
-    OWN.contains(&format!(" {name} "))
-        || TEXTS.iter().any(|(known, _)| *known == name)
-        || OTHERS.iter().any(|(known, _)| *known == name)
+    BUILTINS.contains(&format!(" {name} "))
+        || STRING_FUNCTIONS.iter().any(|(candidate, _)| *candidate == name)
+        || OTHER_FUNCTIONS.iter().any(|(candidate, _)| *candidate == name)
 }
 
 fn all() -> FuncMap {
     let mut all = FuncMap::new();
-    for (name, function) in TEXTS {
+    for (name, function) in STRING_FUNCTIONS {
         all.insert(
             (*name).into(),
             Arc::new(|arguments: &[Value]| Ok(function(&Arguments(arguments)).into_value())),
         );
     }
-    for (name, function) in OTHERS {
+    for (name, function) in OTHER_FUNCTIONS {
         all.insert((*name).into(), Arc::new(|arguments: &[Value]| function(&Arguments(arguments))));
     }
     all
@@ -62,13 +63,13 @@ impl IntoValue for String {
 struct Arguments<'a>(&'a [Value]);
 
 impl Arguments<'_> {
-    fn value(&self, at: usize) -> Value {
-        self.0.get(at).cloned().unwrap_or(Value::Nil)
+    fn value(&self, index: usize) -> Value {
+        self.0.get(index).cloned().unwrap_or(Value::Nil)
     }
 
     /// Returns an argument as a string, or an empty string if it is missing.
-    fn text(&self, at: usize) -> String {
-        match self.0.get(at) {
+    fn text(&self, index: usize) -> String {
+        match self.0.get(index) {
             None | Some(Value::Nil) => String::new(),
             Some(value) => value.to_string(),
         }
@@ -78,8 +79,8 @@ impl Arguments<'_> {
         self.0.last().cloned().unwrap_or(Value::Nil)
     }
 
-    fn number(&self, at: usize) -> i64 {
-        number(&self.value(at))
+    fn number(&self, index: usize) -> i64 {
+        number(&self.value(index))
     }
 
     fn numbers(&self) -> impl Iterator<Item = i64> {
@@ -107,7 +108,7 @@ fn float(value: &Value) -> f64 {
     }
 }
 
-fn failed(error: impl ToString) -> TemplateError {
+fn exec_error(error: impl ToString) -> TemplateError {
     TemplateError::Exec(error.to_string())
 }
 
@@ -115,7 +116,7 @@ fn trimmed(text: &str, characters: &str) -> String {
     text.trim_matches(|char| characters.contains(char)).to_owned()
 }
 
-fn hash(digest: &[u8]) -> String {
+fn to_hex(digest: &[u8]) -> String {
     digest.iter().fold(String::new(), |mut text, byte| {
         let _ = write!(text, "{byte:02x}"); // writing to a `String` cannot fail
         text
@@ -123,7 +124,7 @@ fn hash(digest: &[u8]) -> String {
 }
 
 /// Returns the characters in `from..to`. A negative `to` means the end of the string.
-fn part(text: &str, from: i64, to: i64) -> String {
+fn substring(text: &str, from: i64, to: i64) -> String {
     let from = from.max(0) as usize;
     let length = if to < 0 { usize::MAX } else { (to as usize).saturating_sub(from) };
     text.chars().skip(from).take(length).collect()
@@ -131,7 +132,7 @@ fn part(text: &str, from: i64, to: i64) -> String {
 
 fn truncated(text: &str, length: i64) -> String {
     let count = text.chars().count() as i64;
-    if length >= 0 { part(text, 0, length) } else { part(text, (count + length).max(0), -1) }
+    if length >= 0 { substring(text, 0, length) } else { substring(text, (count + length).max(0), -1) }
 }
 
 fn indented(text: &str, spaces: i64) -> String {
@@ -139,7 +140,7 @@ fn indented(text: &str, spaces: i64) -> String {
     text.split('\n').map(|line| format!("{space}{line}")).collect::<Vec<_>>().join("\n")
 }
 
-fn titled(text: &str) -> String {
+fn title_case(text: &str) -> String {
     let mut is_start = true;
     let letter = |char: char| {
         let upper = if is_start { char.to_uppercase().to_string() } else { char.to_string() };
@@ -156,7 +157,7 @@ fn replaced(text: &str, old: &str, new: &str, count: i64) -> String {
 type TextFunction = fn(&Arguments<'_>) -> String;
 
 /// Infallible functions that return a string.
-const TEXTS: &[(&str, TextFunction)] = &[
+const STRING_FUNCTIONS: &[(&str, TextFunction)] = &[
     // Promtail's functions take the string as the first argument.
     ("ToLower", |a| a.text(0).to_lowercase()),
     ("ToUpper", |a| a.text(0).to_uppercase()),
@@ -167,24 +168,24 @@ const TEXTS: &[(&str, TextFunction)] = &[
     ("TrimPrefix", |a| a.text(0).strip_prefix(&*a.text(1)).map_or_else(|| a.text(0), str::to_owned)),
     ("TrimSuffix", |a| a.text(0).strip_suffix(&*a.text(1)).map_or_else(|| a.text(0), str::to_owned)),
     ("TrimSpace", |a| a.text(0).trim().to_owned()),
-    ("Hash", |a| hash(&Sha3_256::digest(a.text(0) + &a.text(1)))),
-    ("Sha2Hash", |a| hash(&Sha256::digest(a.text(0) + &a.text(1)))),
+    ("Hash", |a| to_hex(&Sha3_256::digest(a.text(0) + &a.text(1)))),
+    ("Sha2Hash", |a| to_hex(&Sha256::digest(a.text(0) + &a.text(1)))),
     // Sprig's functions take the string as the last argument.
     ("lower", |a| a.text(0).to_lowercase()),
     ("upper", |a| a.text(0).to_uppercase()),
-    ("title", |a| titled(&a.text(0))),
+    ("title", |a| title_case(&a.text(0))),
     ("trim", |a| a.text(0).trim().to_owned()),
     ("trimAll", |a| trimmed(&a.text(1), &a.text(0))),
     ("trimPrefix", |a| a.text(1).strip_prefix(&*a.text(0)).map_or_else(|| a.text(1), str::to_owned)),
     ("trimSuffix", |a| a.text(1).strip_suffix(&*a.text(0)).map_or_else(|| a.text(1), str::to_owned)),
     ("replace", |a| a.text(2).replace(&*a.text(0), &a.text(1))),
     ("nospace", |a| a.text(0).split_whitespace().collect()),
-    ("substr", |a| part(&a.text(2), a.number(0), a.number(1))),
+    ("substr", |a| substring(&a.text(2), a.number(0), a.number(1))),
     ("trunc", |a| truncated(&a.text(1), a.number(0))),
     ("repeat", |a| {
         let text = a.text(1);
-        let most = (MAX_TEXT / text.len().max(1)) as i64;
-        text.repeat(a.number(0).clamp(0, most) as usize)
+        let count_limit = (MAX_TEXT / text.len().max(1)) as i64;
+        text.repeat(a.number(0).clamp(0, count_limit) as usize)
     }),
     ("indent", |a| indented(&a.text(1), a.number(0))),
     ("nindent", |a| format!("\n{}", indented(&a.text(1), a.number(0)))),
@@ -198,7 +199,7 @@ const TEXTS: &[(&str, TextFunction)] = &[
     ("initials", |a| words::initials(&a.text(0))),
     ("abbrev", |a| words::abbreviated(&a.text(1), a.number(0))),
     ("toString", |a| a.text(0)),
-    ("sha256sum", |a| hash(&Sha256::digest(a.text(0)))),
+    ("sha256sum", |a| to_hex(&Sha256::digest(a.text(0)))),
     ("b64enc", |a| base64::Engine::encode(&base64::engine::general_purpose::STANDARD, a.text(0))),
     ("b64dec", |a| {
         let decoded = base64::Engine::decode(&base64::engine::general_purpose::STANDARD, a.text(0));
@@ -213,30 +214,31 @@ const TEXTS: &[(&str, TextFunction)] = &[
 type Function = fn(&Arguments<'_>) -> Result;
 
 /// The remaining functions.
-const OTHERS: &[(&str, Function)] = &[
+const OTHER_FUNCTIONS: &[(&str, Function)] = &[
     ("regexReplaceAll", |a| {
-        let regex = compile(&a.text(0)).map_err(failed)?;
+        let regex = compile(&a.text(0)).map_err(exec_error)?;
         Ok(regex.replace_all(&a.text(1), &*a.text(2)).into_owned().into_value())
     }),
     ("regexReplaceAllLiteral", |a| {
-        let regex = compile(&a.text(0)).map_err(failed)?;
+        let regex = compile(&a.text(0)).map_err(exec_error)?;
         Ok(regex.replace_all(&a.text(1), ::regex::NoExpand(&a.text(2))).into_owned().into_value())
     }),
-    ("regexMatch", |a| Ok(Value::Bool(compile(&a.text(0)).map_err(failed)?.is_match(&a.text(1))))),
+    ("regexMatch", |a| Ok(Value::Bool(compile(&a.text(0)).map_err(exec_error)?.is_match(&a.text(1))))),
     ("regexFind", |a| {
-        let regex = compile(&a.text(0)).map_err(failed)?;
-        Ok(regex.find(&a.text(1)).map_or(String::new(), |found| found.as_str().to_owned()).into_value())
+        let regex = compile(&a.text(0)).map_err(exec_error)?;
+        Ok(regex.find(&a.text(1)).map_or(String::new(), |matched| matched.as_str().to_owned()).into_value())
     }),
     ("regexFindAll", |a| {
-        let regex = compile(&a.text(0)).map_err(failed)?;
+        let regex = compile(&a.text(0)).map_err(exec_error)?;
         let text = a.text(1);
-        let found = regex.find_iter(&text).map(|found| found.as_str().to_owned().into_value());
-        Ok(Value::List(found.take(most(a.number(2))).collect()))
+        let matched = regex.find_iter(&text).map(|matched| matched.as_str().to_owned().into_value());
+        Ok(Value::List(matched.take(count_limit(a.number(2))).collect()))
     }),
     ("regexSplit", |a| {
-        let regex = compile(&a.text(0)).map_err(failed)?;
+        let regex = compile(&a.text(0)).map_err(exec_error)?;
         let text = a.text(1);
-        let parts = regex.splitn(&text, most(a.number(2))).map(|part| part.to_owned().into_value());
+        let parts =
+            regex.splitn(&text, count_limit(a.number(2))).map(|substring| substring.to_owned().into_value());
         Ok(Value::List(parts.collect()))
     }),
     ("contains", |a| Ok(Value::Bool(a.text(1).contains(&*a.text(0))))),
@@ -255,10 +257,10 @@ const OTHERS: &[(&str, Function)] = &[
     ("sub", |a| Ok(Value::Int(a.number(0).wrapping_sub(a.number(1))))),
     ("mul", |a| Ok(Value::Int(a.numbers().fold(1, i64::wrapping_mul)))),
     ("div", |a| {
-        a.number(0).checked_div(a.number(1)).map(Value::Int).ok_or_else(|| failed("division by zero"))
+        a.number(0).checked_div(a.number(1)).map(Value::Int).ok_or_else(|| exec_error("division by zero"))
     }),
     ("mod", |a| {
-        a.number(0).checked_rem(a.number(1)).map(Value::Int).ok_or_else(|| failed("division by zero"))
+        a.number(0).checked_rem(a.number(1)).map(Value::Int).ok_or_else(|| exec_error("division by zero"))
     }),
     ("max", |a| Ok(Value::Int(a.numbers().max().unwrap_or_default()))),
     ("min", |a| Ok(Value::Int(a.numbers().min().unwrap_or_default()))),
@@ -284,13 +286,15 @@ const OTHERS: &[(&str, Function)] = &[
     ("last", |a| Ok(items(&a.last()).last().cloned().unwrap_or(Value::Nil))),
     ("has", |a| Ok(Value::Bool(items(&a.value(1)).iter().any(|item| item.to_string() == a.text(0))))),
     ("splitList", |a| {
-        Ok(Value::List(a.text(1).split(&*a.text(0)).map(|part| part.to_owned().into_value()).collect()))
+        Ok(Value::List(
+            a.text(1).split(&*a.text(0)).map(|substring| substring.to_owned().into_value()).collect(),
+        ))
     }),
     ("split", |a| {
         let parts = a.text(1).split(&*a.text(0)).map(str::to_owned).collect::<Vec<_>>();
         let parts = parts.into_iter().enumerate();
         Ok(Value::Map(Arc::new(
-            parts.map(|(at, part)| (format!("_{at}").into(), part.into_value())).collect(),
+            parts.map(|(index, substring)| (format!("_{index}").into(), substring.into_value())).collect(),
         )))
     }),
     ("dict", |a| {
@@ -309,7 +313,7 @@ const OTHERS: &[(&str, Function)] = &[
 ];
 
 /// Converts a count argument to a limit. A negative count means no limit.
-fn most(number: i64) -> usize {
+fn count_limit(number: i64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 

@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use syntax::Block;
 
 use super::row::{Row, Value};
-use super::stage::{Edit, Tools};
+use super::stage::{BuildContext, Edit};
 
 syntax::text_enum! {
     /// The type of a MaxMind database.
@@ -86,10 +86,10 @@ impl GeoIp {
         self.custom_lookups.iter().map(lookup).collect()
     }
 
-    pub(super) fn build(&self, _: &Tools<'_>) -> Result<Locating, BuildError> {
+    pub(super) fn build(&self, _: &BuildContext<'_>) -> Result<GeoIpStage, BuildError> {
         let reader = Reader::open_readfile(&self.db)
             .map_err(|error| BuildError::new(format!("failed to read db {}: {error}", self.db)))?;
-        Ok(Locating {
+        Ok(GeoIpStage {
             reader,
             source: self.source.clone(),
             database: self.db_type,
@@ -98,43 +98,43 @@ impl GeoIp {
     }
 }
 
-pub(super) struct Locating {
+pub(super) struct GeoIpStage {
     reader: Reader<Vec<u8>>,
     source: String,
     database: Option<Database>,
     lookups: Vec<(String, Expression<'static>)>,
 }
 
-impl Edit for Locating {
+impl Edit for GeoIpStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let address = row.text(&self.source).and_then(|text| text.trim().parse::<IpAddr>().ok());
-        let found = address.and_then(|address| self.reader.lookup(address).ok()?.decode::<Json>().ok()?);
-        let Some(record) = found else { return true };
+        let result = address.and_then(|address| self.reader.lookup(address).ok()?.decode::<Json>().ok()?);
+        let Some(record) = result else { return true };
         let fields = match self.database {
             Some(Database::City) => CITY,
             Some(Database::Country) => COUNTRY,
             Some(Database::Asn) => ASN,
             None => &[],
         };
-        for (name, place) in fields {
-            if let Some(value) = record.pointer(place).and_then(simple) {
+        for (name, pointer) in fields {
+            if let Some(value) = record.pointer(pointer).and_then(to_value) {
                 row.extract(*name, value);
             }
         }
         if self.database == Some(Database::City)
             && let Some(last) = record["subdivisions"].as_array().and_then(|parts| parts.last())
         {
-            for (name, place) in
+            for (name, pointer) in
                 [("geoip_subdivision_name", "/names/en"), ("geoip_subdivision_code", "/iso_code")]
             {
-                if let Some(value) = last.pointer(place).and_then(simple) {
+                if let Some(value) = last.pointer(pointer).and_then(to_value) {
                     row.extract(name, value);
                 }
             }
         }
         for (name, lookup) in &self.lookups {
             let result = lookup.search(&record).ok().and_then(|result| serde_json::to_value(&*result).ok());
-            if let Some(value) = result.as_ref().and_then(simple) {
+            if let Some(value) = result.as_ref().and_then(to_value) {
                 row.extract(name, value);
             }
         }
@@ -142,7 +142,7 @@ impl Edit for Locating {
     }
 }
 
-fn simple(value: &Json) -> Option<Value<'static>> {
+fn to_value(value: &Json) -> Option<Value<'static>> {
     Some(match value {
         Json::Null => return None,
         Json::String(text) if text.is_empty() => return None,

@@ -15,17 +15,17 @@ use syntax::Block;
 
 use super::regex::compile;
 use super::row::{Row, Text, Value};
-use super::stage::{Edit, Stage, Tools};
+use super::stage::{BuildContext, Edit, Stage};
 use super::warning::Warning;
 
 /// Returns whether the expression consists of identifiers joined by hyphens.
-fn is_difference(expression: &str) -> bool {
+fn is_subtraction(expression: &str) -> bool {
     expression.contains('-') && expression.split('-').all(is_name)
 }
 
 /// The limit up to which an `f64` represents every integer. Larger integers, such as IDs, are kept as strings
 /// so that they lose no digits.
-const EXACT: u64 = 1 << 53;
+const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
 /// Parses the line as JSON and extracts values from it.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -48,16 +48,16 @@ impl Json {
     }
 
     /// Returns a warning if an expression looks like an unquoted field name with a hyphen.
-    pub(super) fn remark(&self) -> Option<String> {
-        let wrong = self.expressions.values().flatten().find(|expression| is_difference(expression))?;
+    pub(super) fn lint(&self) -> Option<String> {
+        let suspicious = self.expressions.values().flatten().find(|expression| is_subtraction(expression))?;
         Some(format!(
-            "stage.json: {wrong} is parsed as a subtraction and extracts nothing; write \
-             \"\\\"{wrong}\\\"\" to select the field"
+            "stage.json: {suspicious} is parsed as a subtraction and extracts nothing; write \
+             \"\\\"{suspicious}\\\"\" to select the field"
         ))
     }
 
-    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<JsonStage, BuildError> {
-        let malformed = self.drop_malformed.then(|| tools.dropped("malformed_json")).transpose()?;
+    pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<JsonStage, BuildError> {
+        let malformed = self.drop_malformed.then(|| context.dropped("malformed_json")).transpose()?;
         Ok(JsonStage { malformed, ..self.compile().map_err(BuildError::new)? })
     }
 
@@ -75,8 +75,8 @@ impl Json {
                 fields.push((name.clone(), expression.to_owned()));
             } else {
                 // Alloy's JMESPath treats the hyphen as a subtraction, which yields null for strings.
-                let meant = if is_difference(expression) { "`null`" } else { expression };
-                let search = jmespath::compile(meant).map_err(|error| {
+                let effective = if is_subtraction(expression) { "`null`" } else { expression };
+                let search = jmespath::compile(effective).map_err(|error| {
                     format!("invalid JMESPath expression {expression:?}: {}", first_line(&error))
                 })?;
                 searches.push((name.clone(), search));
@@ -115,22 +115,22 @@ pub(super) struct JsonStage {
 impl Edit for JsonStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let Some(input) = row.input(self.source.as_deref()) else { return true };
-        let found = match &input {
+        let extracted = match &input {
             Text::Borrowed(text) => self.read(text),
             Text::Owned(text) => self.read(text).map(owned),
         };
-        let found = found.or_else(|error| {
+        let extracted = extracted.or_else(|error| {
             if !input.contains("\\ud") {
                 return Err(error);
             }
-            let mended = model::mended_json(input.as_bytes());
-            let mended = String::from_utf8_lossy(&mended);
-            self.read(&mended).map(owned)
+            let repaired = model::repair_json(input.as_bytes());
+            let repaired = String::from_utf8_lossy(&repaired);
+            self.read(&repaired).map(owned)
         });
-        let Ok(found) = found else {
+        let Ok(extracted) = extracted else {
             return self.malformed.as_ref().inspect(|dropped| dropped.inc()).is_none();
         };
-        for (name, value) in found {
+        for (name, value) in extracted {
             row.extract(name, value);
         }
         true
@@ -138,46 +138,46 @@ impl Edit for JsonStage {
 }
 
 /// Extracted names and values. Strings borrow from the input where possible.
-type Found<'s, 'd> = Vec<(Text<'s>, Value<'d>)>;
+type Extracted<'s, 'd> = Vec<(Text<'s>, Value<'d>)>;
 
-fn owned<'s>(found: Found<'s, '_>) -> Found<'s, 's> {
-    let own = |value| match value {
+fn owned<'s>(extracted: Extracted<'s, '_>) -> Extracted<'s, 's> {
+    let into_owned = |value| match value {
         Value::Text(text) => Value::Text(Text::Owned(Text::into_owned(text))),
         Value::Number(number) => Value::Number(number),
         Value::Bool(is_true) => Value::Bool(is_true),
         Value::Null => Value::Null,
     };
-    found.into_iter().map(|(name, value)| (name, own(value))).collect()
+    extracted.into_iter().map(|(name, value)| (name, into_owned(value))).collect()
 }
 
 impl JsonStage {
-    fn read<'s, 'd>(&'s self, text: &'d str) -> Result<Found<'s, 'd>, serde_json::Error> {
-        let mut found = Vec::with_capacity(self.fields.len());
+    fn read<'s, 'd>(&'s self, text: &'d str) -> Result<Extracted<'s, 'd>, serde_json::Error> {
+        let mut extracted = Vec::with_capacity(self.fields.len());
         // A missing field is extracted as null, which shadows a label of the same name.
-        found.extend(self.fields.iter().map(|(name, _)| (Text::from(name), Value::Null)));
+        extracted.extend(self.fields.iter().map(|(name, _)| (Text::from(name), Value::Null)));
         let mut json = serde_json::Deserializer::from_str(text);
-        json.deserialize_map(Fields { stage: self, found: &mut found })?;
+        json.deserialize_map(FieldsVisitor { stage: self, extracted: &mut extracted })?;
         json.end()?;
         if !self.searches.is_empty() {
-            let whole: Json_ = serde_json::from_str(text)?;
+            let document: Json_ = serde_json::from_str(text)?;
             for (name, search) in &self.searches {
-                if let Ok(result) = search.search(&whole) {
+                if let Ok(result) = search.search(&document) {
                     let result = serde_json::to_value(&*result).unwrap_or_default();
-                    found.push((name.into(), simple(result)));
+                    extracted.push((name.into(), to_value(result)));
                 }
             }
         }
-        Ok(found)
+        Ok(extracted)
     }
 }
 
 /// A visitor that collects the configured fields of an object.
-struct Fields<'s, 'f, 'd> {
+struct FieldsVisitor<'s, 'f, 'd> {
     stage: &'s JsonStage,
-    found: &'f mut Found<'s, 'd>,
+    extracted: &'f mut Extracted<'s, 'd>,
 }
 
-impl<'d> Visitor<'d> for Fields<'_, '_, 'd> {
+impl<'d> Visitor<'d> for FieldsVisitor<'_, '_, 'd> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -192,14 +192,14 @@ impl<'d> Visitor<'d> for Fields<'_, '_, 'd> {
                 map.next_value::<IgnoredAny>()?;
                 continue;
             }
-            let value = map.next_value_seed(Simple)?;
-            for (place, (_, field)) in self.stage.fields.iter().enumerate() {
+            let value = map.next_value_seed(ValueVisitor)?;
+            for (index, (_, field)) in self.stage.fields.iter().enumerate() {
                 if *field == name {
-                    self.found[place].1 = value.clone();
+                    self.extracted[index].1 = value.clone();
                 }
             }
             if is_matched {
-                self.found.push((Text::Owned(name.into_owned()), value));
+                self.extracted.push((Text::Owned(name.into_owned()), value));
             }
         }
         Ok(())
@@ -211,9 +211,9 @@ impl<'d> Visitor<'d> for Fields<'_, '_, 'd> {
 struct Name<'d>(#[serde(borrow)] Text<'d>);
 
 /// Deserializes a value. Scalars keep their type; arrays and objects become JSON strings.
-struct Simple;
+struct ValueVisitor;
 
-impl<'d> DeserializeSeed<'d> for Simple {
+impl<'d> DeserializeSeed<'d> for ValueVisitor {
     type Value = Value<'d>;
 
     fn deserialize<D: serde::Deserializer<'d>>(self, deserializer: D) -> Result<Value<'d>, D::Error> {
@@ -221,7 +221,7 @@ impl<'d> DeserializeSeed<'d> for Simple {
     }
 }
 
-impl<'d> Visitor<'d> for Simple {
+impl<'d> Visitor<'d> for ValueVisitor {
     type Value = Value<'d>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -241,12 +241,12 @@ impl<'d> Visitor<'d> for Simple {
     }
 
     fn visit_i64<E>(self, number: i64) -> Result<Value<'d>, E> {
-        let is_exact = number.unsigned_abs() <= EXACT;
+        let is_exact = number.unsigned_abs() <= MAX_EXACT_INTEGER;
         Ok(if is_exact { Value::Number(number as f64) } else { number.to_string().into() })
     }
 
     fn visit_u64<E>(self, number: u64) -> Result<Value<'d>, E> {
-        Ok(if number <= EXACT { Value::Number(number as f64) } else { number.to_string().into() })
+        Ok(if number <= MAX_EXACT_INTEGER { Value::Number(number as f64) } else { number.to_string().into() })
     }
 
     fn visit_f64<E>(self, number: f64) -> Result<Value<'d>, E> {
@@ -268,7 +268,7 @@ impl<'d> Visitor<'d> for Simple {
     }
 }
 
-fn simple(value: Json_) -> Value<'static> {
+fn to_value(value: Json_) -> Value<'static> {
     match value {
         Json_::Null => Value::Null,
         Json_::Bool(is_true) => Value::Bool(is_true),
@@ -297,12 +297,12 @@ impl SplitJson {
         if self.source.as_deref() == Some("") { Err("source must not be empty".to_owned()) } else { Ok(()) }
     }
 
-    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Splitter, BuildError> {
+    pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<Splitter, BuildError> {
         let message = "stage.split_json forwarded an array unsplit because its elements would be too large";
         Ok(Splitter {
             source: self.source.clone(),
-            empty: tools.dropped("empty_json_array")?,
-            too_large: tools.limit("split_json_size", message)?,
+            empty: context.dropped("empty_json_array")?,
+            too_large: context.limit("split_json_size", message)?,
         })
     }
 }
@@ -340,7 +340,7 @@ impl Stage for Splitter {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{refused, run};
+    use crate::testing::{config_error, run};
 
     #[test]
     fn json_values_are_extracted() {
@@ -364,7 +364,7 @@ mod tests {
             &lines,
         );
         assert_eq!((out.lines().len(), out.labels(0)), (1, r#"{app="a", level="in\"fo"}"#.into()));
-        assert!(out.is_settled());
+        assert!(out.is_acknowledged());
     }
 
     #[test]
@@ -376,9 +376,11 @@ mod tests {
     #[test]
     fn invalid_arguments_are_rejected() {
         assert_eq!(run("stage.json { expressions = {a = \"b-c\"} }", &["{\"b-c\": 1}"]).lines().len(), 1);
-        assert!(refused("stage.json {}").contains("expressions or regex is required"));
-        assert!(refused("stage.json { expressions = {a = \"b[\"} }").contains("invalid JMESPath expression"));
-        assert!(refused("stage.json { regex = \"(\" }").contains("missing closing )"));
+        assert!(config_error("stage.json {}").contains("expressions or regex is required"));
+        assert!(
+            config_error("stage.json { expressions = {a = \"b[\"} }").contains("invalid JMESPath expression")
+        );
+        assert!(config_error("stage.json { regex = \"(\" }").contains("missing closing )"));
     }
 
     #[test]

@@ -43,7 +43,7 @@ impl Edit for Labels {
             let value = match self.source_type {
                 ValueSource::Extracted => row.text(from),
                 ValueSource::StructuredMetadata => {
-                    row.metadata.iter().find(|(known, _)| known == from).map(|(_, value)| value.clone())
+                    row.metadata.iter().find(|(key, _)| key == from).map(|(_, value)| value.clone())
                 }
             };
             if let Some(value) = value {
@@ -180,7 +180,7 @@ impl Edit for Tenant {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{refused, run};
+    use crate::testing::{config_error, run};
 
     #[test]
     fn labels_are_added_and_removed() {
@@ -200,10 +200,10 @@ mod tests {
             r#"{b="1"}"#
         );
         assert!(
-            refused("stage.static_labels { values = {\"\" = \"1\"} }")
+            config_error("stage.static_labels { values = {\"\" = \"1\"} }")
                 .contains("label name must not be empty")
         );
-        assert!(refused("stage.label_drop { values = [] }").contains("must not be empty"));
+        assert!(config_error("stage.label_drop { values = [] }").contains("must not be empty"));
     }
 
     #[test]
@@ -212,6 +212,6 @@ mod tests {
             let out = run(&format!("stage.tenant {{ {block} }}"), &["x"]);
             assert_eq!(out.labels(0), r#"{__tenant_id__="a", app="a"}"#, "{block}");
         }
-        assert!(refused("stage.tenant {}").contains("is required"));
+        assert!(config_error("stage.tenant {}").contains("is required"));
     }
 }

@@ -24,7 +24,7 @@ const WEEKDAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursd
 
 /// A civil date and time, without a time zone.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Clock {
+pub(super) struct CivilTime {
     pub year: i64,
     pub month: i64,
     pub day: i64,
@@ -35,8 +35,8 @@ pub(super) struct Clock {
 }
 
 /// Returns the number of days since the epoch, or `None` if the date or time is invalid.
-pub(super) fn days(clock: &Clock) -> Option<i64> {
-    let Clock { year, month, day, hour, minute, second, .. } = *clock;
+pub(super) fn days(civil: &CivilTime) -> Option<i64> {
+    let CivilTime { year, month, day, hour, minute, second, .. } = *civil;
     let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
     let length = match month {
         2 => 28 + i64::from(is_leap),
@@ -50,14 +50,14 @@ pub(super) fn days(clock: &Clock) -> Option<i64> {
     // Starting the year in March puts the leap day at its end
     // (<https://howardhinnant.github.io/date_algorithms.html#days_from_civil>).
     let year = if month <= 2 { year - 1 } else { year };
-    let (era, of_era) = (year.div_euclid(400), year.rem_euclid(400));
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    Some(era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468)
+    let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
+    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
+    Some(era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468)
 }
 
 /// An element of a layout.
 #[derive(Clone, Debug, PartialEq)]
-enum Part {
+enum Element {
     Text(String),
     LongYear,
     Year,
@@ -79,55 +79,55 @@ enum Part {
     Fraction(usize),
     /// `.999`: any number of digits, or none.
     AnyFraction,
-    Noon,
+    AmPm,
     Zone,
     Offset {
-        takes_z: bool,
+        allows_z: bool,
         colon: bool,
         length: usize,
     },
 }
 
 /// The layout elements. If one is a prefix of another, the longer one comes first.
-const KNOWN: [(&str, Part); 33] = [
-    ("January", Part::LongMonth),
-    ("Jan", Part::Month),
-    ("Monday", Part::LongWeekday),
-    ("MST", Part::Zone),
-    ("Mon", Part::Weekday),
-    ("002", Part::DayOfYear),
-    ("01", Part::MonthNumber(true)),
-    ("02", Part::Day(true)),
-    ("03", Part::Hour12(true)),
-    ("04", Part::Minute(true)),
-    ("05", Part::Second(true)),
-    ("06", Part::Year),
-    ("15", Part::Hour),
-    ("1", Part::MonthNumber(false)),
-    ("2006", Part::LongYear),
-    ("2", Part::Day(false)),
-    ("__2", Part::DayOfYear),
-    ("_2", Part::SpacedDay),
-    ("3", Part::Hour12(false)),
-    ("4", Part::Minute(false)),
-    ("5", Part::Second(false)),
-    ("PM", Part::Noon),
-    ("pm", Part::Noon),
-    ("-07:00:00", Part::Offset { takes_z: false, colon: true, length: 3 }),
-    ("-070000", Part::Offset { takes_z: false, colon: false, length: 3 }),
-    ("-07:00", Part::Offset { takes_z: false, colon: true, length: 2 }),
-    ("-0700", Part::Offset { takes_z: false, colon: false, length: 2 }),
-    ("-07", Part::Offset { takes_z: false, colon: false, length: 1 }),
-    ("Z07:00:00", Part::Offset { takes_z: true, colon: true, length: 3 }),
-    ("Z070000", Part::Offset { takes_z: true, colon: false, length: 3 }),
-    ("Z07:00", Part::Offset { takes_z: true, colon: true, length: 2 }),
-    ("Z0700", Part::Offset { takes_z: true, colon: false, length: 2 }),
-    ("Z07", Part::Offset { takes_z: true, colon: false, length: 1 }),
+const ELEMENTS: [(&str, Element); 33] = [
+    ("January", Element::LongMonth),
+    ("Jan", Element::Month),
+    ("Monday", Element::LongWeekday),
+    ("MST", Element::Zone),
+    ("Mon", Element::Weekday),
+    ("002", Element::DayOfYear),
+    ("01", Element::MonthNumber(true)),
+    ("02", Element::Day(true)),
+    ("03", Element::Hour12(true)),
+    ("04", Element::Minute(true)),
+    ("05", Element::Second(true)),
+    ("06", Element::Year),
+    ("15", Element::Hour),
+    ("1", Element::MonthNumber(false)),
+    ("2006", Element::LongYear),
+    ("2", Element::Day(false)),
+    ("__2", Element::DayOfYear),
+    ("_2", Element::SpacedDay),
+    ("3", Element::Hour12(false)),
+    ("4", Element::Minute(false)),
+    ("5", Element::Second(false)),
+    ("PM", Element::AmPm),
+    ("pm", Element::AmPm),
+    ("-07:00:00", Element::Offset { allows_z: false, colon: true, length: 3 }),
+    ("-070000", Element::Offset { allows_z: false, colon: false, length: 3 }),
+    ("-07:00", Element::Offset { allows_z: false, colon: true, length: 2 }),
+    ("-0700", Element::Offset { allows_z: false, colon: false, length: 2 }),
+    ("-07", Element::Offset { allows_z: false, colon: false, length: 1 }),
+    ("Z07:00:00", Element::Offset { allows_z: true, colon: true, length: 3 }),
+    ("Z070000", Element::Offset { allows_z: true, colon: false, length: 3 }),
+    ("Z07:00", Element::Offset { allows_z: true, colon: true, length: 2 }),
+    ("Z0700", Element::Offset { allows_z: true, colon: false, length: 2 }),
+    ("Z07", Element::Offset { allows_z: true, colon: false, length: 1 }),
 ];
 
 /// A compiled layout.
 pub(super) struct Layout {
-    parts: Vec<Part>,
+    parts: Vec<Element>,
     has_year: bool,
 }
 
@@ -137,11 +137,11 @@ impl Layout {
         let mut rest = layout;
         while let Some(first) = rest.chars().next() {
             let (part, length) = match next(rest) {
-                Some(found) => found,
-                None => (Part::Text(first.into()), first.len_utf8()),
+                Some(element) => element,
+                None => (Element::Text(first.into()), first.len_utf8()),
             };
             match (parts.last_mut(), &part) {
-                (Some(Part::Text(text)), Part::Text(more)) => text.push_str(more),
+                (Some(Element::Text(text)), Element::Text(more)) => text.push_str(more),
                 _ => parts.push(part),
             }
             rest = &rest[length..];
@@ -151,13 +151,16 @@ impl Layout {
 
     /// Returns whether the layout contains only literal text.
     pub fn is_text(&self) -> bool {
-        self.parts.iter().all(|part| matches!(part, Part::Text(_)))
+        self.parts.iter().all(|part| matches!(part, Element::Text(_)))
     }
 
     /// Parses `text` into nanoseconds since the epoch. If the layout has no year, it is inferred from `now`.
     pub fn parse(&self, text: &str, zone: &TimeZone, now: i64) -> Option<i64> {
-        let mut read =
-            Read { rest: text, clock: Clock { day: 1, month: 1, ..Clock::default() }, ..Read::default() };
+        let mut read = Parser {
+            rest: text,
+            civil: CivilTime { day: 1, month: 1, ..CivilTime::default() },
+            ..Parser::default()
+        };
         for (number, part) in self.parts.iter().enumerate() {
             read.part(part, self.parts.get(number + 1))?;
         }
@@ -169,30 +172,33 @@ impl Layout {
 }
 
 /// Returns the element at the start of `layout`, and its length.
-fn next(layout: &str) -> Option<(Part, usize)> {
+fn next(layout: &str) -> Option<(Element, usize)> {
     if let Some(digits) = layout.strip_prefix(['.', ',']) {
         let digit = digits.chars().next().filter(|digit| "09".contains(*digit))?;
         let length = digits.find(|char| char != digit).unwrap_or(digits.len());
         if digits[length..].starts_with(|char: char| char.is_ascii_digit()) {
             return None;
         }
-        return Some((if digit == '0' { Part::Fraction(length) } else { Part::AnyFraction }, length + 1));
+        return Some((
+            if digit == '0' { Element::Fraction(length) } else { Element::AnyFraction },
+            length + 1,
+        ));
     }
     if layout.starts_with("_2006") {
         return None; // an underscore followed by a year
     }
-    let (text, part) = KNOWN.iter().find(|(text, _)| layout.starts_with(text))?;
+    let (text, part) = ELEMENTS.iter().find(|(text, _)| layout.starts_with(text))?;
     // The `Mon` in `Monitor` is not a weekday.
-    let is_word = matches!(part, Part::Month | Part::Weekday)
+    let is_word = matches!(part, Element::Month | Element::Weekday)
         && layout[text.len()..].starts_with(|char: char| char.is_ascii_lowercase());
     (!is_word).then(|| (part.clone(), text.len()))
 }
 
 /// The parser state: the remaining input and the fields parsed so far.
 #[derive(Default)]
-struct Read<'t> {
+struct Parser<'t> {
     rest: &'t str,
-    clock: Clock,
+    civil: CivilTime,
     day_of_year: Option<i64>,
     is_afternoon: Option<bool>,
     /// The UTC offset in seconds.
@@ -200,55 +206,57 @@ struct Read<'t> {
     zone: &'t str,
 }
 
-impl<'t> Read<'t> {
-    fn part(&mut self, part: &Part, next: Option<&Part>) -> Option<()> {
+impl<'t> Parser<'t> {
+    fn part(&mut self, part: &Element, next: Option<&Element>) -> Option<()> {
         match part {
-            Part::Text(text) => self.text(text)?,
-            Part::LongYear => self.clock.year = self.digits(4, 4)?,
-            Part::Year => {
+            Element::Text(text) => self.text(text)?,
+            Element::LongYear => self.civil.year = self.digits(4, 4)?,
+            Element::Year => {
                 let year = self.digits(2, 2)?;
-                self.clock.year = if year >= 69 { 1900 + year } else { 2000 + year };
+                self.civil.year = if year >= 69 { 1900 + year } else { 2000 + year };
             }
-            Part::LongMonth => self.clock.month = self.word(&MONTHS, usize::MAX)? + 1,
-            Part::Month => self.clock.month = self.word(&MONTHS, 3)? + 1,
-            Part::LongWeekday => drop(self.word(&WEEKDAYS, usize::MAX)?),
-            Part::Weekday => drop(self.word(&WEEKDAYS, 3)?),
-            Part::MonthNumber(is_fixed) => self.clock.month = self.number(*is_fixed)?,
-            Part::Day(is_fixed) => self.clock.day = self.number(*is_fixed)?,
-            Part::SpacedDay => {
+            Element::LongMonth => self.civil.month = self.word(&MONTHS, usize::MAX)? + 1,
+            Element::Month => self.civil.month = self.word(&MONTHS, 3)? + 1,
+            Element::LongWeekday => drop(self.word(&WEEKDAYS, usize::MAX)?),
+            Element::Weekday => drop(self.word(&WEEKDAYS, 3)?),
+            Element::MonthNumber(is_fixed) => self.civil.month = self.number(*is_fixed)?,
+            Element::Day(is_fixed) => self.civil.day = self.number(*is_fixed)?,
+            Element::SpacedDay => {
                 self.rest = self.rest.strip_prefix(' ').unwrap_or(self.rest);
-                self.clock.day = self.number(false)?;
+                self.civil.day = self.number(false)?;
             }
-            Part::DayOfYear => {
+            Element::DayOfYear => {
                 let spaces = self.rest.len() - self.rest.trim_start_matches(' ').len();
                 self.rest = &self.rest[spaces.min(2)..];
                 self.day_of_year = Some(self.digits(3 - spaces.min(2), 3 - spaces.min(2))?);
             }
-            Part::Hour => self.clock.hour = self.number(false)?,
-            Part::Hour12(is_fixed) => self.clock.hour = self.number(*is_fixed).filter(|hour| *hour <= 12)?,
-            Part::Minute(is_fixed) => self.clock.minute = self.number(*is_fixed)?,
-            Part::Second(is_fixed) => {
-                self.clock.second = self.number(*is_fixed)?;
+            Element::Hour => self.civil.hour = self.number(false)?,
+            Element::Hour12(is_fixed) => {
+                self.civil.hour = self.number(*is_fixed).filter(|hour| *hour <= 12)?
+            }
+            Element::Minute(is_fixed) => self.civil.minute = self.number(*is_fixed)?,
+            Element::Second(is_fixed) => {
+                self.civil.second = self.number(*is_fixed)?;
                 // The input may have fractional seconds even if the layout does not.
-                if !matches!(next, Some(Part::Fraction(_) | Part::AnyFraction)) {
+                if !matches!(next, Some(Element::Fraction(_) | Element::AnyFraction)) {
                     self.fraction(None)?;
                 }
             }
-            Part::Fraction(length) => self.fraction(Some(*length))?,
-            Part::AnyFraction => self.fraction(None)?,
-            Part::Noon => {
-                let noon = self.take(2)?;
-                let is = |text: &str| noon.eq_ignore_ascii_case(text);
-                self.is_afternoon = Some(if is("pm") {
+            Element::Fraction(length) => self.fraction(Some(*length))?,
+            Element::AnyFraction => self.fraction(None)?,
+            Element::AmPm => {
+                let meridiem = self.take(2)?;
+                let equals = |text: &str| meridiem.eq_ignore_ascii_case(text);
+                self.is_afternoon = Some(if equals("pm") {
                     true
-                } else if is("am") {
+                } else if equals("am") {
                     false
                 } else {
                     return None;
                 });
             }
-            Part::Zone => self.name()?,
-            Part::Offset { takes_z, colon, length } => self.offset(*takes_z, *colon, *length)?,
+            Element::Zone => self.name()?,
+            Element::Offset { allows_z, colon, length } => self.offset(*allows_z, *colon, *length)?,
         }
         Some(())
     }
@@ -277,9 +285,9 @@ impl<'t> Read<'t> {
         Some(taken)
     }
 
-    fn digits(&mut self, least: usize, most: usize) -> Option<i64> {
-        let count = self.rest.bytes().take(most).take_while(u8::is_ascii_digit).count();
-        if count < least { None } else { self.take(count)?.parse().ok() }
+    fn digits(&mut self, min: usize, max: usize) -> Option<i64> {
+        let count = self.rest.bytes().take(max).take_while(u8::is_ascii_digit).count();
+        if count < min { None } else { self.take(count)?.parse().ok() }
     }
 
     fn number(&mut self, is_fixed: bool) -> Option<i64> {
@@ -288,13 +296,13 @@ impl<'t> Read<'t> {
 
     /// Consumes one of `words` and returns its index. Only the first `length` letters are compared.
     fn word(&mut self, words: &[&str], length: usize) -> Option<i64> {
-        let begins = |word: &&str| {
+        let is_prefix = |word: &&str| {
             let word = &word[..word.len().min(length)];
             self.rest.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
         };
-        let place = words.iter().position(begins)?;
-        self.take(words[place].len().min(length))?;
-        Some(place as i64)
+        let index = words.iter().position(is_prefix)?;
+        self.take(words[index].len().min(length))?;
+        Some(index as i64)
     }
 
     /// Consumes fractional seconds. `length` is the required number of digits; `None` allows any number.
@@ -307,7 +315,7 @@ impl<'t> Read<'t> {
             _ => {}
         }
         let count = length.unwrap_or(count);
-        self.clock.nanos = format!("{:0<9.9}", &digits[..count]).parse().ok()?;
+        self.civil.nanos = format!("{:0<9.9}", &digits[..count]).parse().ok()?;
         self.rest = &digits[count..];
         Some(())
     }
@@ -334,8 +342,8 @@ impl<'t> Read<'t> {
         Some(())
     }
 
-    fn offset(&mut self, takes_z: bool, colon: bool, length: usize) -> Option<()> {
-        if takes_z && let Some(rest) = self.rest.strip_prefix('Z') {
+    fn offset(&mut self, allows_z: bool, colon: bool, length: usize) -> Option<()> {
+        if allows_z && let Some(rest) = self.rest.strip_prefix('Z') {
             self.rest = rest;
             self.offset = Some(0);
             return Some(());
@@ -357,35 +365,35 @@ impl<'t> Read<'t> {
     }
 
     fn finish(mut self, has_year: bool, zone: &TimeZone, now: i64) -> Option<i64> {
-        let clock = &mut self.clock;
+        let civil = &mut self.civil;
         match self.is_afternoon {
-            Some(true) if clock.hour < 12 => clock.hour += 12,
-            Some(false) if clock.hour == 12 => clock.hour = 0,
+            Some(true) if civil.hour < 12 => civil.hour += 12,
+            Some(false) if civil.hour == 12 => civil.hour = 0,
             _ => {}
         }
         if !has_year {
-            clock.year = year_near(now, clock.month)?;
-            if (clock.month, clock.day) == (2, 29) && days(clock).is_none() {
-                (clock.month, clock.day) = (3, 1); // matches Go's date normalization
+            civil.year = infer_year(now, civil.month)?;
+            if (civil.month, civil.day) == (2, 29) && days(civil).is_none() {
+                (civil.month, civil.day) = (3, 1); // matches Go's date normalization
             }
         }
         if let Some(day) = self.day_of_year {
-            (clock.month, clock.day) = (1, 1);
-            let first = days(clock)?;
-            return Some(((first + day - 1) * 86_400 + of_day(clock)) * NANOS + clock.nanos);
+            (civil.month, civil.day) = (1, 1);
+            let first = days(civil)?;
+            return Some(((first + day - 1) * 86_400 + seconds_of_day(civil)) * NANOS + civil.nanos);
         }
-        let seconds = days(clock)?.checked_mul(86_400)? + of_day(clock);
-        let offset = self.offset.or_else(|| offset_in(zone, clock, self.zone))?;
-        seconds.checked_sub(offset)?.checked_mul(NANOS)?.checked_add(clock.nanos)
+        let seconds = days(civil)?.checked_mul(86_400)? + seconds_of_day(civil);
+        let offset = self.offset.or_else(|| offset_in(zone, civil, self.zone))?;
+        seconds.checked_sub(offset)?.checked_mul(NANOS)?.checked_add(civil.nanos)
     }
 }
 
-fn of_day(clock: &Clock) -> i64 {
-    clock.hour * 3600 + clock.minute * 60 + clock.second
+fn seconds_of_day(civil: &CivilTime) -> i64 {
+    civil.hour * 3600 + civil.minute * 60 + civil.second
 }
 
 /// Infers the year of a time that has none: the current year, adjusted around the turn of the year.
-fn year_near(now: i64, month: i64) -> Option<i64> {
+fn infer_year(now: i64, month: i64) -> Option<i64> {
     let now = jiff::Timestamp::from_nanosecond(now.into()).ok()?.to_zoned(TimeZone::UTC);
     let year = i64::from(now.year());
     Some(match (month, now.month()) {
@@ -397,14 +405,14 @@ fn year_near(now: i64, month: i64) -> Option<i64> {
 
 /// Returns the UTC offset of `zone` at this time. As in Go, an abbreviation that the zone does not use means
 /// UTC.
-fn offset_in(zone: &TimeZone, clock: &Clock, name: &str) -> Option<i64> {
+fn offset_in(zone: &TimeZone, civil: &CivilTime, name: &str) -> Option<i64> {
     let date = DateTime::new(
-        clock.year.try_into().ok()?,
-        clock.month.try_into().ok()?,
-        clock.day.try_into().ok()?,
-        clock.hour.try_into().ok()?,
-        clock.minute.try_into().ok()?,
-        clock.second.try_into().ok()?,
+        civil.year.try_into().ok()?,
+        civil.month.try_into().ok()?,
+        civil.day.try_into().ok()?,
+        civil.hour.try_into().ok()?,
+        civil.minute.try_into().ok()?,
+        civil.second.try_into().ok()?,
         0,
     );
     let timestamp = zone.to_ambiguous_timestamp(date.ok()?).compatible().ok()?;

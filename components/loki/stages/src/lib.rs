@@ -3,7 +3,7 @@
 //! Each line becomes a [`Row`](row), which stages edit, drop, buffer or split. The rows that leave the last
 //! stage are reassembled into a batch.
 
-mod choose;
+mod filter;
 mod formats;
 mod functions;
 mod geoip;
@@ -11,9 +11,9 @@ mod json;
 mod labels;
 mod layout;
 mod limit;
+mod log_metrics;
 mod logfmt;
 mod luhn;
-mod measure;
 mod metadata;
 mod multiline;
 pub mod names;
@@ -39,7 +39,7 @@ mod words;
 use std::time::{Duration, Instant, SystemTime};
 
 use component::{BuildError, Fanout, Receiver, Setup, Transform};
-use model::flow::{Downstream as _, Room};
+use model::flow::{Capacity, Downstream as _};
 use model::logs::{Lines, Logs};
 use parking_lot::Mutex;
 use syntax::{Block, BlockEnum as _};
@@ -48,8 +48,8 @@ pub use self::regex::compile;
 use release::{Release, Tick};
 use row::Row;
 pub use stage::StageBlock;
-use stage::{Pipeline, Tools};
-use streams::{Batch, Streams};
+use stage::{BuildContext, Pipeline};
+use streams::{Batch, LabelSetCache};
 pub use timestamp::rfc3339;
 pub use warning::Warning;
 
@@ -85,7 +85,7 @@ pub struct Exports {
 fn rows_of<'a>(lines: Lines<'a>) -> impl Iterator<Item = Row<'a>> {
     lines.entries.iter().filter_map(move |entry| {
         let labels = lines.streams.get(entry.stream as usize)?;
-        let receipt = lines.receipt.of_stream(entry.stream);
+        let receipt = lines.receipt.for_stream(entry.stream);
         Some(Row::new(entry.time, entry.line, labels, lines.metadata_of(entry), receipt))
     })
 }
@@ -95,29 +95,29 @@ pub struct Process {
     pipeline: Pipeline,
     /// The block name of each stage.
     names: Vec<&'static str>,
-    streams: Streams,
+    streams: LabelSetCache,
     id: Box<str>,
     /// When the timer last ran.
-    ticked: Mutex<Instant>,
+    last_tick: Mutex<Instant>,
 }
 
 impl Process {
     /// Forwards the buffered lines that are due at `now`.
     fn release_due(&self, now: Instant, next: &Fanout<Logs>) {
-        let before = std::mem::replace(&mut *self.ticked.lock(), now);
+        let previous = std::mem::replace(&mut *self.last_tick.lock(), now);
         let tick = Tick {
             now,
-            elapsed: now.saturating_duration_since(before),
-            has_capacity: next.room(()) == Room::Free,
+            elapsed: now.saturating_duration_since(previous),
+            has_capacity: next.capacity(()) == Capacity::Available,
             is_exhausted: self.pipeline.is_exhausted(),
         };
         self.forward(Release::Due(tick), next);
     }
 
-    fn forward(&self, which: Release, next: &Fanout<Logs>) {
+    fn forward(&self, scope: Release, next: &Fanout<Logs>) {
         let mut rows = Batch::new(&self.streams, 0);
-        self.pipeline.release(which, &mut |row| rows.push(row));
-        rows.hand_on(next);
+        self.pipeline.release(scope, &mut |row| rows.push(row));
+        rows.forward(next);
     }
 }
 
@@ -151,14 +151,14 @@ impl Transform for Process {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let tools = Tools { component_id: setup.id(), metrics: setup.metrics(), has_readers: false };
+        let context = BuildContext { component_id: setup.id(), metrics: setup.metrics(), has_readers: false };
         let names = arguments.stage.iter().map(|stage| stage.to_named_value().0).collect();
         Ok(Self {
-            pipeline: Pipeline::new(&arguments.stage, &tools)?,
+            pipeline: Pipeline::new(&arguments.stage, &context)?,
             names,
-            streams: Streams::default(),
+            streams: LabelSetCache::default(),
             id: setup.id().into(),
-            ticked: Mutex::new(Instant::now()),
+            last_tick: Mutex::new(Instant::now()),
         })
     }
 
@@ -176,15 +176,15 @@ impl Transform for Process {
             row.labels.changes = std::mem::take(&mut rows.spare);
             self.pipeline.run(row, &mut |row| rows.push(row));
         }
-        rows.hand_on(next);
+        rows.forward(next);
     }
 
-    fn follow(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
+    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
         let (mut rows, mut passed) = (Batch::new(&self.streams, 1), 0);
         for row in rows_of(lines) {
-            passed = self.pipeline.follow(row, &mut |row| rows.push(row));
+            passed = self.pipeline.trace(row, &mut |row| rows.push(row));
         }
-        rows.hand_on(next);
+        rows.forward(next);
         self.names.get(passed).map(|name| format!("stage {} ({name})", passed + 1))
     }
 
@@ -196,11 +196,11 @@ impl Transform for Process {
         if all { self.forward(Release::All, next) } else { self.release_due(Instant::now(), next) }
     }
 
-    fn keeps(&self) -> bool {
-        self.pipeline.keeps()
+    fn has_buffered_data(&self) -> bool {
+        self.pipeline.has_buffered()
     }
 
-    fn room(&self) -> Room {
-        if self.pipeline.is_exhausted() { Room::Blocked } else { Room::Free }
+    fn capacity(&self) -> Capacity {
+        if self.pipeline.is_exhausted() { Capacity::Blocked } else { Capacity::Available }
     }
 }

@@ -4,14 +4,14 @@ use std::collections::{HashMap, VecDeque};
 use std::time::Instant;
 
 use component::BuildError;
-use model::{Pause, Receipt};
+use model::{PauseGuard, Receipt};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
 use syntax::Block;
 
 use super::release::Release;
 use super::row::Row;
-use super::stage::{Stage, Tools};
+use super::stage::{BuildContext, Stage};
 use super::warning::Warning;
 
 /// The lower bound of `max_distinct_labels`, as in Alloy.
@@ -20,7 +20,7 @@ const MIN_VALUES: usize = 10_000;
 const MAX_DELAYED_BYTES: usize = 64 << 20;
 /// Seconds of lines, at the configured rate, that may wait before their sources are paused. It covers the
 /// time that the timer and a resumed source need to react, so that the full rate is reached.
-const LEAD: f64 = 1.0;
+const LEAD_SECONDS: f64 = 1.0;
 
 /// Limits the rate of lines. Lines above the rate are delayed or dropped.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -54,29 +54,29 @@ impl Limit {
         Ok(())
     }
 
-    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Box<dyn Stage>, BuildError> {
-        let dropped = tools.dropped("ratelimit_drop_stage")?;
+    pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<Box<dyn Stage>, BuildError> {
+        let dropped = context.dropped("ratelimit_drop_stage")?;
         if !self.drop {
-            return Ok(Box::new(Delayer::new(self, tools)?));
+            return Ok(Box::new(DelayingLimiter::new(self, context)?));
         }
         let help = "A count of all log lines dropped as a result of a pipeline stage";
         let names = &["label_name", "label_value"];
         let by_label = (!self.by_label_name.is_empty())
-            .then(|| tools.metrics.counters("loki_process_dropped_lines_by_label_total", help, names));
+            .then(|| context.metrics.counters("loki_process_dropped_lines_by_label_total", help, names));
         let reset = "stage.limit reset its per-label limits; raise max_distinct_labels";
-        Ok(Box::new(Limiter {
+        Ok(Box::new(DroppingLimiter {
             block: self.clone(),
             bucket: Mutex::new(Bucket::new(self)),
             buckets: Mutex::default(),
             dropped,
             by_label: by_label.transpose().map_err(BuildError::new)?,
-            reset: tools.limit("limit_distinct_labels", reset)?,
+            reset: context.limit("limit_distinct_labels", reset)?,
         }))
     }
 }
 
 /// Drops the lines above the rate.
-struct Limiter {
+struct DroppingLimiter {
     block: Limit,
     bucket: Mutex<Bucket>,
     buckets: Mutex<HashMap<String, Bucket>>,
@@ -87,13 +87,13 @@ struct Limiter {
 
 /// A token bucket.
 struct Bucket {
-    left: f64,
-    at: Instant,
+    tokens: f64,
+    updated_at: Instant,
 }
 
 impl Bucket {
     fn new(limit: &Limit) -> Self {
-        Self { left: f64::from(limit.burst), at: Instant::now() }
+        Self { tokens: f64::from(limit.burst), updated_at: Instant::now() }
     }
 
     fn fill(&mut self, limit: &Limit) -> f64 {
@@ -101,21 +101,21 @@ impl Bucket {
     }
 
     fn fill_to(&mut self, capacity: f64, rate: f64, now: Instant) -> f64 {
-        let more = now.saturating_duration_since(self.at).as_secs_f64() * rate;
-        self.left = (self.left + more).min(capacity);
-        self.at = self.at.max(now);
-        self.left
+        let refill = now.saturating_duration_since(self.updated_at).as_secs_f64() * rate;
+        self.tokens = (self.tokens + refill).min(capacity);
+        self.updated_at = self.updated_at.max(now);
+        self.tokens
     }
 
     /// Takes a token and returns whether one was available.
     fn take(&mut self, limit: &Limit) -> bool {
-        let is_there = self.fill(limit) >= 1.0;
-        self.left -= f64::from(u8::from(is_there));
-        is_there
+        let has_token = self.fill(limit) >= 1.0;
+        self.tokens -= f64::from(u8::from(has_token));
+        has_token
     }
 }
 
-impl Stage for Limiter {
+impl Stage for DroppingLimiter {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let limit = &self.block;
         let Some(by_label) = &self.by_label else {
@@ -152,7 +152,7 @@ impl Stage for Limiter {
 }
 
 /// Delays the lines above the rate.
-struct Delayer {
+struct DelayingLimiter {
     block: Limit,
     queue: Mutex<Queue>,
     delayed: IntCounter,
@@ -167,11 +167,11 @@ struct Queue {
     /// How many rows have left the queue.
     released: u64,
     /// Paused sources, each with the value of `released` at which it resumes.
-    pauses: VecDeque<(u64, Pause)>,
+    pauses: VecDeque<(u64, PauseGuard)>,
 }
 
-impl Delayer {
-    fn new(block: &Limit, tools: &Tools<'_>) -> Result<Self, BuildError> {
+impl DelayingLimiter {
+    fn new(block: &Limit, context: &BuildContext<'_>) -> Result<Self, BuildError> {
         let queue = Queue {
             bucket: Bucket::new(block),
             rows: VecDeque::new(),
@@ -182,9 +182,9 @@ impl Delayer {
         Ok(Self {
             block: block.clone(),
             queue: Mutex::new(queue),
-            delayed: tools
+            delayed: context
                 .counter("collector_process_delayed_lines_total", "Lines that stage.limit has delayed.")?,
-            full: tools.limit(
+            full: context.limit(
                 "limit_buffer_size",
                 "the buffer of stage.limit is full and blocks all sources; raise rate or set drop = true",
             )?,
@@ -192,39 +192,39 @@ impl Delayer {
     }
 }
 
-impl Stage for Delayer {
+impl Stage for DelayingLimiter {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let mut queue = self.queue.lock();
         if queue.rows.is_empty() && queue.bucket.take(&self.block) {
             drop(queue);
             return next(row);
         }
-        let excess = queue.rows.len().saturating_sub((self.block.rate * LEAD) as usize);
+        let excess = queue.rows.len().saturating_sub((self.block.rate * LEAD_SECONDS) as usize);
         if excess > 0 {
             let resume = queue.released + excess as u64;
             let pauses = row.origin.receipts().iter().flat_map(Receipt::pause_sources);
             queue.pauses.extend(pauses.map(|pause| (resume, pause)));
         }
         let bytes = row.bytes();
-        let fills = queue.bytes < MAX_DELAYED_BYTES && queue.bytes + bytes >= MAX_DELAYED_BYTES;
+        let becomes_full = queue.bytes < MAX_DELAYED_BYTES && queue.bytes + bytes >= MAX_DELAYED_BYTES;
         queue.bytes += bytes;
         queue.rows.push_back((row.into_owned(), bytes));
         drop(queue);
         self.delayed.inc();
-        self.full.add(u64::from(fills));
+        self.full.add(u64::from(becomes_full));
     }
 
-    fn release<'a>(&'a self, which: Release, next: &mut dyn FnMut(Row<'a>)) {
+    fn release<'a>(&'a self, scope: Release, next: &mut dyn FnMut(Row<'a>)) {
         let Limit { rate, burst, .. } = self.block;
         let mut queue = self.queue.lock();
-        let count = match which {
+        let count = match scope {
             Release::All => queue.rows.len(),
             Release::Due(tick) if !tick.has_capacity || queue.rows.is_empty() => return,
             Release::Due(tick) => {
                 // Tokens that accrue between two ticks count even if they exceed `burst`.
-                let tokens = queue.bucket.fill_to(f64::from(burst) + rate * LEAD, rate, tick.now);
+                let tokens = queue.bucket.fill_to(f64::from(burst) + rate * LEAD_SECONDS, rate, tick.now);
                 let count = queue.rows.len().min(tokens as usize);
-                queue.bucket.left -= count as f64;
+                queue.bucket.tokens -= count as f64;
                 count
             }
         };
@@ -245,7 +245,7 @@ impl Stage for Delayer {
         true
     }
 
-    fn keeps(&self) -> bool {
+    fn has_buffered(&self) -> bool {
         !self.queue.lock().rows.is_empty()
     }
 
@@ -256,7 +256,7 @@ impl Stage for Delayer {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{refused, run};
+    use crate::testing::{config_error, run};
 
     #[test]
     fn lines_above_the_rate_are_dropped_or_delayed() {
@@ -275,9 +275,10 @@ mod tests {
                 "loki_process_dropped_lines_by_label_total{label_name=\"app\",label_value=\"a\"} 6"
             )
         );
-        assert!(refused("stage.limit {\nrate = 0\nburst = 1\n}").contains("greater than 0"));
+        assert!(config_error("stage.limit {\nrate = 0\nburst = 1\n}").contains("greater than 0"));
         assert!(
-            refused("stage.limit {\nrate = 1\nburst = 1\nby_label_name = \"a\"\n}").contains("requires drop")
+            config_error("stage.limit {\nrate = 1\nburst = 1\nby_label_name = \"a\"\n}")
+                .contains("requires drop")
         );
     }
 }

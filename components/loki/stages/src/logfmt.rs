@@ -29,7 +29,7 @@ impl Logfmt {
         self.build().map(drop)
     }
 
-    pub(super) fn build(&self) -> Result<Reading, String> {
+    pub(super) fn build(&self) -> Result<LogfmtStage, String> {
         if self.mapping.is_empty() && self.regex.is_empty() {
             return Err("mapping or regex is required".to_owned());
         }
@@ -37,7 +37,7 @@ impl Logfmt {
             .mapping
             .iter()
             .map(|(name, key)| (name.clone(), super::labels::source(name, key).to_owned()));
-        Ok(Reading {
+        Ok(LogfmtStage {
             names: names.collect(),
             regex: (!self.regex.is_empty()).then(|| compile(&self.regex)).transpose()?,
             source: Some(self.source.clone()).filter(|source| !source.is_empty()),
@@ -45,23 +45,23 @@ impl Logfmt {
     }
 }
 
-pub(super) struct Reading {
+pub(super) struct LogfmtStage {
     names: Vec<(String, String)>,
     regex: Option<Regex>,
     source: Option<String>,
 }
 
-impl Edit for Reading {
+impl Edit for LogfmtStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         match row.input(self.source.as_deref()) {
             Some(Text::Borrowed(text)) => {
                 for (key, value) in pairs(text) {
-                    self.take(key.into(), value, row);
+                    self.extract_pair(key.into(), value, row);
                 }
             }
             Some(Text::Owned(text)) => {
                 for (key, value) in pairs(&text) {
-                    self.take(Text::Owned(key.to_owned()), value.into_owned().into(), row);
+                    self.extract_pair(Text::Owned(key.to_owned()), value.into_owned().into(), row);
                 }
             }
             None => {}
@@ -70,8 +70,8 @@ impl Edit for Reading {
     }
 }
 
-impl Reading {
-    fn take<'a>(&'a self, key: Text<'a>, value: Text<'a>, row: &mut Row<'a>) {
+impl LogfmtStage {
+    fn extract_pair<'a>(&'a self, key: Text<'a>, value: Text<'a>, row: &mut Row<'a>) {
         for (name, _) in self.names.iter().filter(|(_, wanted)| *wanted == key) {
             row.extract(name, value.clone());
         }
@@ -96,9 +96,9 @@ fn pairs(text: &str) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
             rest = after;
             return Some((key, Cow::Borrowed("")));
         };
-        let found = if value.starts_with('"') { quoted(value) } else { plain(value) };
-        rest = found.as_ref().map_or("", |(_, after)| after);
-        found.map(|(value, _)| (key, value))
+        let parsed = if value.starts_with('"') { quoted(value) } else { plain(value) };
+        rest = parsed.as_ref().map_or("", |(_, after)| after);
+        parsed.map(|(value, _)| (key, value))
     })
 }
 
@@ -127,7 +127,7 @@ fn quoted(text: &str) -> Option<(Cow<'_, str>, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{refused, run};
+    use crate::testing::{config_error, run};
     use proptest::prelude::*;
 
     #[test]
@@ -144,7 +144,7 @@ mod tests {
         let stages = "stage.logfmt {\nmapping = {lvl = \"level\", id = \"\"}\nregex = \"^z\"\n}\nstage.labels { values = {lvl = \"\", id = \"\", zone = \"\"} }";
         let out = run(stages, &["level=info id=7 zone=b other=1"]);
         assert_eq!(out.labels(0), r#"{app="a", id="7", lvl="info", zone="b"}"#);
-        assert!(refused("stage.logfmt {}").contains("mapping or regex"));
+        assert!(config_error("stage.logfmt {}").contains("mapping or regex"));
     }
 
     proptest! {

@@ -30,7 +30,7 @@ impl Luhn {
         self.build().map(drop)
     }
 
-    pub(super) fn build(&self) -> Result<Hiding, String> {
+    pub(super) fn build(&self) -> Result<LuhnStage, String> {
         if self.source.as_deref() == Some("") {
             return Err("source must not be empty".to_owned());
         }
@@ -42,31 +42,31 @@ impl Luhn {
         if block.min_length < 1 {
             block.min_length = 13;
         }
-        Ok(Hiding { block, skipped })
+        Ok(LuhnStage { block, skipped })
     }
 }
 
-pub(super) struct Hiding {
+pub(super) struct LuhnStage {
     block: Luhn,
     skipped: Option<Regex>,
 }
 
-impl Edit for Hiding {
+impl Edit for LuhnStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         if let Some(input) = row.input(self.block.source.as_deref()) {
-            let hidden = self.hide(&input);
-            if self.block.source.is_some() || hidden.is_some() {
-                row.line = hidden.map_or(input, Into::into);
+            let redacted = self.redact(&input);
+            if self.block.source.is_some() || redacted.is_some() {
+                row.line = redacted.map_or(input, Into::into);
             }
         }
         true
     }
 }
 
-impl Hiding {
+impl LuhnStage {
     /// Returns the redacted text, or `None` if there is nothing to redact.
-    fn hide(&self, text: &str) -> Option<String> {
-        let mut hidden = String::new();
+    fn redact(&self, text: &str) -> Option<String> {
+        let mut redacted = String::new();
         let mut copied = 0;
         let mut rest = text.char_indices().peekable();
         while let Some((start, first)) = rest.next() {
@@ -86,12 +86,12 @@ impl Hiding {
                 && is_valid(&digits)
                 && !self.is_skipped(text, start, end)
             {
-                hidden.push_str(&text[copied..start]);
-                hidden.push_str(&self.block.replacement);
+                redacted.push_str(&text[copied..start]);
+                redacted.push_str(&self.block.replacement);
                 copied = end;
             }
         }
-        (copied > 0).then(|| hidden + &text[copied..])
+        (copied > 0).then(|| redacted + &text[copied..])
     }
 
     fn is_skipped(&self, text: &str, start: usize, end: usize) -> bool {
@@ -102,8 +102,8 @@ impl Hiding {
 
 /// Verifies the check digit. As in Alloy, numbers that do not fit in an `i64` are invalid.
 fn is_valid(digits: &str) -> bool {
-    let digit = |(place, digit): (usize, u8)| {
-        let digit = u32::from(digit - b'0') * (1 + place as u32 % 2);
+    let digit = |(position, digit): (usize, u8)| {
+        let digit = u32::from(digit - b'0') * (1 + position as u32 % 2);
         digit / 10 + digit % 10
     };
     digits.parse::<i64>().is_ok() && digits.bytes().rev().enumerate().map(digit).sum::<u32>() % 10 == 0

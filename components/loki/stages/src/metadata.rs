@@ -27,23 +27,23 @@ impl StructuredMetadata {
         self.build().map(drop)
     }
 
-    pub(super) fn build(&self) -> Result<Setting, String> {
+    pub(super) fn build(&self) -> Result<MetadataStage, String> {
         // Loki normalizes other names itself (`pkg/distributor/distributor.go`, structured metadata).
         if self.values.contains_key("") {
             return Err("a name must not be empty".to_owned());
         }
         let values = self.values.iter().map(|(name, from)| (name.clone(), source(name, from).to_owned()));
         let regex = (!self.regex.is_empty()).then(|| compile(&self.regex)).transpose()?;
-        Ok(Setting { values: values.collect(), regex })
+        Ok(MetadataStage { values: values.collect(), regex })
     }
 }
 
-pub(super) struct Setting {
+pub(super) struct MetadataStage {
     values: Vec<(String, String)>,
     regex: Option<Regex>,
 }
 
-impl Edit for Setting {
+impl Edit for MetadataStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         for (name, from) in &self.values {
             if let Some(value) = row.text(from) {
@@ -77,8 +77,8 @@ impl Edit for Setting {
 }
 
 fn set<'a>(row: &mut Row<'a>, name: Text<'a>, value: Text<'a>) {
-    match row.metadata.iter_mut().find(|(known, _)| *known == name) {
-        Some((_, known)) => *known = value,
+    match row.metadata.iter_mut().find(|(existing, _)| *existing == name) {
+        Some((_, existing)) => *existing = value,
         None => row.metadata.push((name, value)),
     }
 }

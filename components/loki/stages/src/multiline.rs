@@ -8,11 +8,11 @@ use component::BuildError;
 use parking_lot::Mutex;
 use syntax::Block;
 
-use super::formats::key;
+use super::formats::stream_key;
 use super::regex::compile;
 use super::release::Release;
-use super::row::{Held, Origin, Row};
-use super::stage::{Stage, Tools};
+use super::row::{HeldReceipts, Origin, Row};
+use super::stage::{BuildContext, Stage};
 use super::warning::Warning;
 
 /// The size at which a record is forwarded, regardless of `max_lines`.
@@ -47,37 +47,38 @@ impl Multiline {
         compile(&self.firstline).map(drop)
     }
 
-    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Joining, BuildError> {
-        Ok(Joining {
+    pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<MultilineStage, BuildError> {
+        Ok(MultilineStage {
             block: self.clone(),
             first: compile(&self.firstline).map_err(BuildError::new)?,
-            open: Mutex::default(),
-            too_many_lines: tools.limit("multiline_lines", "stage.multiline ended a record at max_lines")?,
-            too_long: tools.limit("multiline_size", "stage.multiline ended a record at 1 MiB")?,
+            pending: Mutex::default(),
+            too_many_lines: context
+                .limit("multiline_lines", "stage.multiline ended a record at max_lines")?,
+            too_long: context.limit("multiline_size", "stage.multiline ended a record at 1 MiB")?,
         })
     }
 }
 
-pub(super) struct Joining {
+pub(super) struct MultilineStage {
     block: Multiline,
     first: Regex,
     /// Incomplete records, keyed by the hash of their labels.
-    open: Mutex<HashMap<u64, Open>>,
+    pending: Mutex<HashMap<u64, PendingRecord>>,
     too_many_lines: Warning,
     too_long: Warning,
 }
 
 /// An incomplete record.
-struct Open {
+struct PendingRecord {
     /// The first line, which provides the record's timestamp, labels and extracted values.
     start: Row<'static>,
     text: String,
     lines: u64,
-    held: Held,
-    seen: Instant,
+    held: HeldReceipts,
+    last_line_at: Instant,
 }
 
-impl Open {
+impl PendingRecord {
     /// Takes the lines merged so far, or returns `None` if there are none.
     fn take(&mut self) -> Option<Row<'static>> {
         if self.lines == 0 {
@@ -90,48 +91,49 @@ impl Open {
     }
 }
 
-impl Stage for Joining {
+impl Stage for MultilineStage {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let is_first = self.first.is_match(&row.line);
         let mut done = Vec::new();
-        let mut reached = None;
+        let mut reached_limit = None;
         {
-            let mut all = self.open.lock();
-            let key = key(&row);
-            let Some(open) = all.get_mut(&key) else {
+            let mut records = self.pending.lock();
+            let key = stream_key(&row);
+            let Some(pending) = records.get_mut(&key) else {
                 if !is_first {
-                    drop(all);
+                    drop(records);
                     return next(row);
                 }
-                all.insert(key, self.begin(row));
+                records.insert(key, self.begin(row));
                 return;
             };
-            if is_first || open.seen.elapsed() >= self.block.max_wait_time {
-                done.extend(open.take());
+            if is_first || pending.last_line_at.elapsed() >= self.block.max_wait_time {
+                done.extend(pending.take());
             }
             if is_first {
-                *open = self.begin(row);
+                *pending = self.begin(row);
             } else {
-                self.join(open, row);
+                self.join(pending, row);
             }
-            if open.lines >= self.block.max_lines.max(1) || open.text.len() >= MAX_BYTES {
-                reached =
-                    Some(if open.text.len() >= MAX_BYTES { &self.too_long } else { &self.too_many_lines });
-                done.extend(open.take());
+            if pending.lines >= self.block.max_lines.max(1) || pending.text.len() >= MAX_BYTES {
+                reached_limit =
+                    Some(if pending.text.len() >= MAX_BYTES { &self.too_long } else { &self.too_many_lines });
+                done.extend(pending.take());
             }
         }
-        reached.inspect(|limit| limit.add(1));
+        reached_limit.inspect(|limit| limit.add(1));
         done.into_iter().for_each(next);
     }
 
-    fn release<'a>(&'a self, which: Release, next: &mut dyn FnMut(Row<'a>)) {
+    fn release<'a>(&'a self, scope: Release, next: &mut dyn FnMut(Row<'a>)) {
         let mut done = Vec::new();
-        self.open.lock().retain(|_, open| {
-            let stays = !which.includes(&mut open.seen, self.block.max_wait_time, open.held.receipts());
-            if !stays {
-                done.extend(open.take());
+        self.pending.lock().retain(|_, pending| {
+            let is_retained =
+                !scope.includes(&mut pending.last_line_at, self.block.max_wait_time, pending.held.receipts());
+            if !is_retained {
+                done.extend(pending.take());
             }
-            stays
+            is_retained
         });
         done.into_iter().for_each(next);
     }
@@ -140,27 +142,27 @@ impl Stage for Joining {
         true
     }
 
-    fn keeps(&self) -> bool {
-        self.open.lock().values().any(|open| open.lines > 0)
+    fn has_buffered(&self) -> bool {
+        self.pending.lock().values().any(|pending| pending.lines > 0)
     }
 }
 
-impl Joining {
-    fn begin(&self, row: Row<'_>) -> Open {
+impl MultilineStage {
+    fn begin(&self, row: Row<'_>) -> PendingRecord {
         let mut start = row.into_owned();
-        let origin = std::mem::replace(&mut start.origin, Origin::Held(Held::default()));
+        let origin = std::mem::replace(&mut start.origin, Origin::Held(HeldReceipts::default()));
         let text = self.trimmed(&std::mem::take(&mut start.line)).to_owned();
-        Open { start, text, lines: 1, held: origin.into_held(), seen: Instant::now() }
+        PendingRecord { start, text, lines: 1, held: origin.into_held(), last_line_at: Instant::now() }
     }
 
-    fn join(&self, open: &mut Open, row: Row<'_>) {
-        if !open.text.is_empty() {
-            open.text.push('\n');
+    fn join(&self, pending: &mut PendingRecord, row: Row<'_>) {
+        if !pending.text.is_empty() {
+            pending.text.push('\n');
         }
-        open.text.push_str(self.trimmed(&row.line));
-        open.lines += 1;
-        open.held.add(row.origin.into_held());
-        open.seen = Instant::now();
+        pending.text.push_str(self.trimmed(&row.line));
+        pending.lines += 1;
+        pending.held.add(row.origin.into_held());
+        pending.last_line_at = Instant::now();
     }
 
     fn trimmed<'l>(&self, line: &'l str) -> &'l str {
@@ -172,7 +174,7 @@ impl Joining {
 mod tests {
     use component::Transform as _;
 
-    use crate::testing::{process, refused, run, setup};
+    use crate::testing::{config_error, process, run, setup};
 
     #[test]
     fn timer_runs_only_for_stages_that_buffer() {
@@ -187,9 +189,9 @@ mod tests {
         let lines = ["no start", "START 1", " a\n", " b", "START 2", " c"];
         let out = run("stage.multiline { firstline = \"^START\" }", &lines);
         assert_eq!(out.lines(), ["no start", "START 1\n a\n b", "START 2\n c"]);
-        assert!(out.is_settled());
+        assert!(out.is_acknowledged());
         let out = run("stage.multiline {\nfirstline = \"^START\"\nmax_lines = 2\n}", &lines);
         assert_eq!(out.lines(), ["no start", "START 1\n a", " b", "START 2\n c"]);
-        assert!(refused("stage.multiline { firstline = \"\" }").contains("must not be empty"));
+        assert!(config_error("stage.multiline { firstline = \"\" }").contains("must not be empty"));
     }
 }

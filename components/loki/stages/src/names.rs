@@ -4,8 +4,8 @@
 /// one (<https://grafana.com/docs/loki/latest/get-started/labels/#label-format>).
 #[must_use]
 pub fn is_name(text: &str) -> bool {
-    let belongs = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
-    text.bytes().all(belongs) && text.bytes().next().is_some_and(|first| !first.is_ascii_digit())
+    let is_valid_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
+    text.bytes().all(is_valid_byte) && text.bytes().next().is_some_and(|first| !first.is_ascii_digit())
 }
 
 /// Validates label names.
@@ -16,7 +16,7 @@ pub fn check_names<'a>(mut names: impl Iterator<Item = &'a str>) -> Result<(), S
     match names.find(|name| !is_name(name)) {
         Some(name) => Err(format!(
             "invalid label name {name:.100?}: Loki allows only letters, digits and _",
-            name = model::Short(&name)
+            name = model::Truncated(&name)
         )),
         None => Ok(()),
     }

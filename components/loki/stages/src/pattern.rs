@@ -3,7 +3,7 @@
 
 use syntax::Block;
 
-use super::formats::part;
+use super::formats::substring;
 use super::row::Row;
 use super::stage::Edit;
 
@@ -26,12 +26,17 @@ impl PatternStage {
         self.build().map(drop)
     }
 
-    pub(super) fn build(&self) -> Result<Matching, String> {
+    pub(super) fn build(&self) -> Result<PatternExtractor, String> {
         if self.source.as_deref() == Some("") {
             return Err("source must not be empty".to_owned());
         }
         let (start, captures) = parse(&self.pattern)?;
-        Ok(Matching { start, captures, source: self.source.clone(), sets_labels: self.labels_from_groups })
+        Ok(PatternExtractor {
+            start,
+            captures,
+            source: self.source.clone(),
+            sets_labels: self.labels_from_groups,
+        })
     }
 }
 
@@ -53,7 +58,7 @@ fn parse(pattern: &str) -> Result<(String, Vec<Capture>), String> {
                 ));
             }
             let name = if name == "_" { "" } else { name };
-            if !name.is_empty() && captures.iter().any(|(known, _)| known == name) {
+            if !name.is_empty() && captures.iter().any(|(existing, _)| existing == name) {
                 return Err(format!("pattern {pattern:?}: <{name}> appears twice"));
             }
             captures.push((name.to_owned(), String::new()));
@@ -69,33 +74,33 @@ fn parse(pattern: &str) -> Result<(String, Vec<Capture>), String> {
     Ok((start, captures))
 }
 
-pub(super) struct Matching {
+pub(super) struct PatternExtractor {
     start: String,
     captures: Vec<Capture>,
     source: Option<String>,
     sets_labels: bool,
 }
 
-impl Edit for Matching {
+impl Edit for PatternExtractor {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let Some(input) = row.input(self.source.as_deref()) else { return true };
         if !input.starts_with(&self.start) {
             return true;
         }
-        let mut at = self.start.len();
+        let mut offset = self.start.len();
         for (name, text) in &self.captures {
             // A capture extends to the end of the input if no literal follows it or the literal is not found.
-            let found = if text.is_empty() { None } else { input[at..].find(text) };
-            let end = found.map_or(input.len(), |found| at + found);
+            let found = if text.is_empty() { None } else { input[offset..].find(text) };
+            let end = found.map_or(input.len(), |found| offset + found);
             if !name.is_empty() {
-                let value = part(&input, at..end);
+                let value = substring(&input, offset..end);
                 if self.sets_labels {
                     row.labels.set(name, value.clone());
                 }
                 row.extract(name, value);
             }
             match found {
-                Some(_) => at = end + text.len(),
+                Some(_) => offset = end + text.len(),
                 None => break,
             }
         }
@@ -126,7 +131,7 @@ mod tests {
         #[test]
         fn arbitrary_patterns_do_not_panic(pattern in "[<>_a ü]{0,12}", line in "[a ü]{0,12}") {
             if let Ok((start, captures)) = parse(&pattern) {
-                let matching = Matching { start, captures, source: None, sets_labels: false };
+                let matching = PatternExtractor { start, captures, source: None, sets_labels: false };
                 let (labels, receipt) = Default::default();
                 matching.edit(&mut Row::new(0, &line, &labels, &[], &receipt));
             }

@@ -12,14 +12,14 @@ use super::stage::Edit;
 /// # Errors
 /// Returns an error if the expression is invalid in Go.
 pub fn compile(expression: &str) -> Result<Regex, String> {
-    groups(expression).map(|(regex, _)| regex)
+    compile_with_groups(expression).map(|(regex, _)| regex)
 }
 
 /// Capture group names, indexed by group number.
 pub(super) type GroupNames = Vec<Option<Box<str>>>;
 
 /// Compiles a regular expression and also returns its group names.
-pub(super) fn groups(expression: &str) -> Result<(Regex, GroupNames), String> {
+pub(super) fn compile_with_groups(expression: &str) -> Result<(Regex, GroupNames), String> {
     let translation = re2::translate(expression).map_err(|error| error.to_string())?;
     Ok((translation.compile().map_err(|error| error.to_string())?, translation.group_names))
 }
@@ -42,8 +42,8 @@ impl RegexStage {
         self.build().map(drop)
     }
 
-    pub(super) fn remark(&self) -> Option<String> {
-        let (_, names) = groups(&self.expression).ok()?;
+    pub(super) fn lint(&self) -> Option<String> {
+        let (_, names) = compile_with_groups(&self.expression).ok()?;
         names.iter().all(Option::is_none).then(|| {
             let expression = &self.expression;
             format!(
@@ -53,17 +53,17 @@ impl RegexStage {
         })
     }
 
-    pub(super) fn build(&self) -> Result<Matching, String> {
+    pub(super) fn build(&self) -> Result<RegexExtractor, String> {
         if self.expression.is_empty() {
             return Err("expression must not be empty".to_owned());
         }
         if self.source.as_deref() == Some("") {
             return Err("source must not be empty".to_owned());
         }
-        let (regex, names) = groups(&self.expression)?;
+        let (regex, names) = compile_with_groups(&self.expression)?;
         let named =
             names.into_iter().enumerate().filter_map(|(number, name)| Some((number, name?.into_string())));
-        Ok(Matching {
+        Ok(RegexExtractor {
             regex,
             names: named.collect(),
             source: self.source.clone(),
@@ -72,23 +72,23 @@ impl RegexStage {
     }
 }
 
-pub(super) struct Matching {
+pub(super) struct RegexExtractor {
     regex: Regex,
     names: Vec<(usize, String)>,
     source: Option<String>,
     sets_labels: bool,
 }
 
-impl Edit for Matching {
+impl Edit for RegexExtractor {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let Some(input) = row.input(self.source.as_deref()) else { return true };
-        let mut places: CaptureLocations = self.regex.capture_locations();
-        if self.regex.captures_read(&mut places, &input).is_none() {
+        let mut locations: CaptureLocations = self.regex.capture_locations();
+        if self.regex.captures_read(&mut locations, &input).is_none() {
             return true;
         }
         for (number, name) in &self.names {
-            let place = places.get(*number).unwrap_or_default();
-            let value: Text<'a> = super::formats::part(&input, place.0..place.1);
+            let span = locations.get(*number).unwrap_or_default();
+            let value: Text<'a> = super::formats::substring(&input, span.0..span.1);
             if self.sets_labels && crate::names::is_name(name) {
                 row.labels.set(name, value.clone());
             }
@@ -100,7 +100,7 @@ impl Edit for Matching {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{refused, run};
+    use crate::testing::{config_error, run};
 
     #[test]
     fn named_groups_are_extracted() {
@@ -120,7 +120,7 @@ mod tests {
             (out.labels(0), out.labels(1)),
             (r#"{app="a", ip="10.0.0.7", net="7"}"#.into(), r#"{app="a"}"#.into())
         );
-        assert!(refused("stage.regex { expression = \"(?<\" }").contains("error parsing regexp"));
-        assert!(refused("stage.regex { expression = \"\" }").contains("must not be empty"));
+        assert!(config_error("stage.regex { expression = \"(?<\" }").contains("error parsing regexp"));
+        assert!(config_error("stage.regex { expression = \"\" }").contains("must not be empty"));
     }
 }

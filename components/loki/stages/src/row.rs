@@ -79,7 +79,7 @@ impl<'a> Row<'a> {
 
     /// Returns an extracted value, falling back to the line's original label of that name.
     pub fn value(&self, name: &str) -> Option<Value<'a>> {
-        match self.values.iter().find(|(known, _)| known == name) {
+        match self.values.iter().find(|(existing, _)| existing == name) {
             Some((_, value)) => value.clone(),
             None => self.labels.original(name).map(Value::Text),
         }
@@ -101,33 +101,33 @@ impl<'a> Row<'a> {
     }
 
     /// Removes an extracted value.
-    pub fn forget(&mut self, name: &'a str) {
+    pub fn remove_value(&mut self, name: &'a str) {
         self.set(name.into(), None);
     }
 
     fn set(&mut self, name: Text<'a>, value: Option<Value<'a>>) {
-        match self.values.iter_mut().find(|(known, _)| *known == name) {
-            Some((_, known)) => *known = value,
+        match self.values.iter_mut().find(|(existing, _)| *existing == name) {
+            Some((_, existing)) => *existing = value,
             None => self.values.push((name, value)),
         }
     }
 
     /// Returns all extracted values, including the original labels that they do not shadow.
     pub fn values(&self) -> Vec<(Text<'a>, Value<'a>)> {
-        let own = self.values.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
-        let is_hidden = |name: &str| self.values.iter().any(|(known, _)| known == name);
-        let labels = self.labels.originals().into_iter().filter(|(name, _)| !is_hidden(name));
-        own.chain(labels.map(|(name, value)| (name, Value::Text(value)))).collect()
+        let extracted = self.values.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
+        let is_shadowed = |name: &str| self.values.iter().any(|(existing, _)| existing == name);
+        let labels = self.labels.originals().into_iter().filter(|(name, _)| !is_shadowed(name));
+        extracted.chain(labels.map(|(name, value)| (name, Value::Text(value)))).collect()
     }
 
     /// Copies the current labels into the extracted values. Every pipeline starts with this step.
-    pub fn enter(&mut self) {
+    pub fn copy_labels_to_values(&mut self) {
         if self.labels.changes.is_empty() && self.values.is_empty() {
             return;
         }
         for (name, value) in self.labels.all() {
             if self.labels.original(&name).as_ref() != Some(&value)
-                || self.values.iter().any(|(known, _)| *known == name)
+                || self.values.iter().any(|(existing, _)| *existing == name)
             {
                 self.set(name, Some(Value::Text(value)));
             }
@@ -192,7 +192,7 @@ impl<'a> Row<'a> {
             metadata: self.metadata.clone(),
             origin: match &self.origin {
                 Origin::Batch(receipt) => Origin::Batch(receipt),
-                Origin::Held(Held(receipts)) => Origin::Held(Held(receipts.clone())),
+                Origin::Held(HeldReceipts(receipts)) => Origin::Held(HeldReceipts(receipts.clone())),
             },
         }
     }
@@ -212,7 +212,7 @@ pub(super) struct RowLabels<'a> {
 
 impl<'a> RowLabels<'a> {
     /// A cheap equality check, which may return false for equal label sets.
-    pub fn is(&self, other: &Self) -> bool {
+    pub fn is_identical(&self, other: &Self) -> bool {
         std::ptr::eq(&*self.base, &*other.base) && self.changes == other.changes
     }
 
@@ -234,7 +234,7 @@ impl<'a> RowLabels<'a> {
 
     /// Returns the current value of a label.
     pub fn get(&self, name: &str) -> Option<Text<'a>> {
-        match self.changes.iter().find(|(known, _)| known == name) {
+        match self.changes.iter().find(|(existing, _)| existing == name) {
             Some((_, value)) => Some(value.clone()).filter(|value| !value.is_empty()),
             None => self.original(name),
         }
@@ -242,8 +242,8 @@ impl<'a> RowLabels<'a> {
 
     pub fn set(&mut self, name: impl Into<Text<'a>>, value: impl Into<Text<'a>>) {
         let (name, value) = (name.into(), value.into());
-        match self.changes.iter_mut().find(|(known, _)| *known == name) {
-            Some((_, known)) => *known = value,
+        match self.changes.iter_mut().find(|(existing, _)| *existing == name) {
+            Some((_, existing)) => *existing = value,
             None => self.changes.push((name, value)),
         }
     }
@@ -257,7 +257,7 @@ impl<'a> RowLabels<'a> {
 
     /// Returns all current labels.
     pub fn all(&self) -> Vec<(Text<'a>, Text<'a>)> {
-        let is_changed = |name: &str| self.changes.iter().any(|(known, _)| known == name);
+        let is_changed = |name: &str| self.changes.iter().any(|(existing, _)| existing == name);
         let mut all = self.originals();
         all.retain(|(name, _)| !is_changed(name));
         all.extend(self.changes.iter().filter(|(_, value)| !value.is_empty()).cloned());
@@ -279,7 +279,7 @@ pub(super) enum Origin<'a> {
     /// The receipt of the batch that is being processed.
     Batch(&'a Receipt),
     /// Owned receipts, which may include those of earlier batches.
-    Held(Held),
+    Held(HeldReceipts),
 }
 
 impl Origin<'_> {
@@ -290,9 +290,9 @@ impl Origin<'_> {
         }
     }
 
-    pub fn into_held(self) -> Held {
+    pub fn into_held(self) -> HeldReceipts {
         match self {
-            Self::Batch(receipt) => Held(vec![receipt.clone()]),
+            Self::Batch(receipt) => HeldReceipts(vec![receipt.clone()]),
             Self::Held(held) => held,
         }
     }
@@ -300,9 +300,9 @@ impl Origin<'_> {
 
 /// The receipts of buffered lines. Dropping them acknowledges them, because a dropped line needs no delivery.
 #[derive(Default)]
-pub(super) struct Held(Vec<Receipt>);
+pub(super) struct HeldReceipts(Vec<Receipt>);
 
-impl Held {
+impl HeldReceipts {
     pub fn receipts(&self) -> &[Receipt] {
         &self.0
     }
@@ -316,10 +316,10 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for HeldReceipts {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            self.0.drain(..).for_each(Receipt::settle);
+            self.0.drain(..).for_each(Receipt::acknowledge);
         }
     }
 }

@@ -5,7 +5,7 @@ use prometheus::IntCounter;
 use syntax::Block;
 
 use super::row::Row;
-use super::stage::{Edit, Tools};
+use super::stage::{BuildContext, Edit};
 
 /// Forwards a random sample of the lines and drops the rest.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -24,8 +24,8 @@ impl Sampling {
         if (0.0..=1.0).contains(&self.rate) { Ok(()) } else { Err("rate must be between 0 and 1".to_owned()) }
     }
 
-    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Sampler, BuildError> {
-        Ok(Sampler { rate: self.rate, dropped: tools.dropped(&self.drop_counter_reason)? })
+    pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<Sampler, BuildError> {
+        Ok(Sampler { rate: self.rate, dropped: context.dropped(&self.drop_counter_reason)? })
     }
 }
 
@@ -44,13 +44,13 @@ impl Edit for Sampler {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{refused, run};
+    use crate::testing::{config_error, run};
 
     #[test]
     fn only_the_sampled_fraction_passes() {
         assert_eq!(run("stage.sampling { rate = 1 }", &["x"; 9]).lines().len(), 9);
         let out = run("stage.sampling { rate = 0 }", &["x"; 9]);
         assert!(out.lines().is_empty() && out.metrics().contains("{reason=\"sampling_stage\"} 9"));
-        assert!(refused("stage.sampling { rate = 2 }").contains("between 0 and 1"));
+        assert!(config_error("stage.sampling { rate = 2 }").contains("between 0 and 1"));
     }
 }

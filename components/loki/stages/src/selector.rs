@@ -10,86 +10,86 @@ use super::row::Row;
 
 /// A parsed selector.
 pub(super) struct Selector {
-    labels: Vec<(String, Test)>,
-    line: Vec<Test>,
+    labels: Vec<(String, Matcher)>,
+    line: Vec<Matcher>,
 }
 
-struct Test {
-    kind: Kind,
+struct Matcher {
+    kind: MatchKind,
     /// Whether the test is negated.
-    is_not: bool,
+    is_negated: bool,
 }
 
-enum Kind {
+enum MatchKind {
     Equals(String),
     Contains(Box<Finder<'static>>),
     Matches(Regex),
 }
 
-impl Test {
-    fn passes(&self, text: &str) -> bool {
-        let is_so = match &self.kind {
-            Kind::Equals(expected) => expected == text,
-            Kind::Contains(part) => part.find(text.as_bytes()).is_some(),
-            Kind::Matches(regex) => regex.is_match(text),
+impl Matcher {
+    fn matches(&self, text: &str) -> bool {
+        let is_match = match &self.kind {
+            MatchKind::Equals(expected) => expected == text,
+            MatchKind::Contains(part) => part.find(text.as_bytes()).is_some(),
+            MatchKind::Matches(regex) => regex.is_match(text),
         };
-        is_so != self.is_not
+        is_match != self.is_negated
     }
 }
 
 impl Selector {
     pub fn parse(text: &str) -> Result<Self, String> {
-        let wrong = |rest: &str, expected: &str| {
+        let syntax_error = |rest: &str, expected: &str| {
             format!("selector {text:?}: expected {expected} at position {}", text.len() - rest.len() + 1)
         };
         let mut rest = text.trim_start();
-        rest = rest.strip_prefix('{').ok_or_else(|| wrong(rest, "{"))?.trim_start();
+        rest = rest.strip_prefix('{').ok_or_else(|| syntax_error(rest, "{"))?.trim_start();
         let mut labels = Vec::new();
         loop {
             let end = rest.find(|char: char| !(char.is_ascii_alphanumeric() || "_:.".contains(char)));
             let (name, after) = rest.split_at(end.unwrap_or(rest.len()));
             if name.is_empty() {
-                return Err(wrong(rest, "a label name"));
+                return Err(syntax_error(rest, "a label name"));
             }
             let after = after.trim_start();
-            let sign = ["=~", "!~", "!=", "="].into_iter().find(|sign| after.starts_with(sign));
-            let sign = sign.ok_or_else(|| wrong(after, "=, !=, =~ or !~"))?;
-            let value = after[sign.len()..].trim_start();
-            let (value, after) = quoted(value).ok_or_else(|| wrong(value, "a quoted string"))?;
-            let kind = if sign.ends_with('~') {
+            let operator = ["=~", "!~", "!=", "="].into_iter().find(|operator| after.starts_with(operator));
+            let operator = operator.ok_or_else(|| syntax_error(after, "=, !=, =~ or !~"))?;
+            let value = after[operator.len()..].trim_start();
+            let (value, after) = quoted(value).ok_or_else(|| syntax_error(value, "a quoted string"))?;
+            let kind = if operator.ends_with('~') {
                 let regex = re2::translate_anchored(&value).and_then(|translation| translation.compile());
-                Kind::Matches(regex.map_err(|error| format!("selector {text:?}: {error}"))?)
+                MatchKind::Matches(regex.map_err(|error| format!("selector {text:?}: {error}"))?)
             } else {
-                Kind::Equals(value)
+                MatchKind::Equals(value)
             };
-            labels.push((name.to_owned(), Test { kind, is_not: sign.starts_with('!') }));
+            labels.push((name.to_owned(), Matcher { kind, is_negated: operator.starts_with('!') }));
             rest = after.trim_start();
             if let Some(after) = rest.strip_prefix('}') {
                 rest = after.trim_start();
                 break;
             }
-            rest = rest.strip_prefix(',').ok_or_else(|| wrong(rest, ", or }"))?.trim_start();
+            rest = rest.strip_prefix(',').ok_or_else(|| syntax_error(rest, ", or }"))?.trim_start();
         }
         let mut line = Vec::new();
         while !rest.is_empty() {
-            let sign = ["|=", "|~", "!=", "!~"].into_iter().find(|sign| rest.starts_with(sign));
-            let sign = sign.ok_or_else(|| wrong(rest, "|=, |~, !=, !~ or the end"))?;
-            let value = rest[sign.len()..].trim_start();
-            let (value, after) = quoted(value).ok_or_else(|| wrong(value, "a quoted string"))?;
-            let kind = if sign.ends_with('~') {
-                Kind::Matches(compile(&value).map_err(|error| format!("selector {text:?}: {error}"))?)
+            let operator = ["|=", "|~", "!=", "!~"].into_iter().find(|operator| rest.starts_with(operator));
+            let operator = operator.ok_or_else(|| syntax_error(rest, "|=, |~, !=, !~ or the end"))?;
+            let value = rest[operator.len()..].trim_start();
+            let (value, after) = quoted(value).ok_or_else(|| syntax_error(value, "a quoted string"))?;
+            let kind = if operator.ends_with('~') {
+                MatchKind::Matches(compile(&value).map_err(|error| format!("selector {text:?}: {error}"))?)
             } else {
-                Kind::Contains(Box::new(Finder::new(&value).into_owned()))
+                MatchKind::Contains(Box::new(Finder::new(&value).into_owned()))
             };
-            line.push(Test { kind, is_not: sign.starts_with('!') });
+            line.push(Matcher { kind, is_negated: operator.starts_with('!') });
             rest = after.trim_start();
         }
         Ok(Self { labels, line })
     }
 
     pub fn selects(&self, row: &Row<'_>) -> bool {
-        self.labels.iter().all(|(name, test)| test.passes(&row.labels.get(name).unwrap_or_default()))
-            && self.line.iter().all(|test| test.passes(&row.line))
+        self.labels.iter().all(|(name, matcher)| matcher.matches(&row.labels.get(name).unwrap_or_default()))
+            && self.line.iter().all(|matcher| matcher.matches(&row.line))
     }
 }
 

@@ -11,7 +11,8 @@ use super::release::Release;
 use super::row::Row;
 use super::warning::Warning;
 use super::{
-    choose, formats, geoip, json, labels, limit, logfmt, luhn, measure, metadata, multiline, pattern, regex,
+    filter, formats, geoip, json, labels, limit, log_metrics, logfmt, luhn, metadata, multiline, pattern,
+    regex,
 };
 use super::{sampling, template, text, timestamp, windows};
 
@@ -20,7 +21,7 @@ pub(super) trait Stage: Send + Sync {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>));
 
     /// Emits buffered rows: those that are due, or all of them.
-    fn release<'a>(&'a self, _which: Release, _next: &mut dyn FnMut(Row<'a>)) {}
+    fn release<'a>(&'a self, _scope: Release, _next: &mut dyn FnMut(Row<'a>)) {}
 
     /// Returns whether the stage needs the timer to release rows.
     fn is_timed(&self) -> bool {
@@ -28,7 +29,7 @@ pub(super) trait Stage: Send + Sync {
     }
 
     /// Returns whether the stage has buffered rows.
-    fn keeps(&self) -> bool {
+    fn has_buffered(&self) -> bool {
         false
     }
 
@@ -56,48 +57,48 @@ impl<E: Edit> Stage for E {
 pub(super) struct Pipeline(Vec<Box<dyn Stage>>);
 
 impl Pipeline {
-    pub fn new(blocks: &[StageBlock], tools: &Tools<'_>) -> Result<Self, BuildError> {
-        for remark in blocks.iter().filter_map(StageBlock::remark) {
-            tracing::warn!("{remark}");
+    pub fn new(blocks: &[StageBlock], context: &BuildContext<'_>) -> Result<Self, BuildError> {
+        for warning in blocks.iter().filter_map(StageBlock::lint) {
+            tracing::warn!("{warning}");
         }
         let last = blocks.len().saturating_sub(1);
-        let tools = |at| Tools { has_readers: tools.has_readers || at < last, ..*tools };
-        let stages = blocks.iter().enumerate().map(|(at, block)| block.build(&tools(at)));
+        let context = |index| BuildContext { has_readers: context.has_readers || index < last, ..*context };
+        let stages = blocks.iter().enumerate().map(|(index, block)| block.build(&context(index)));
         stages.collect::<Result<_, _>>().map(Self)
     }
 
     /// Runs a row through all stages.
     pub fn run<'a>(&'a self, mut row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) {
-        row.enter();
-        go(&self.0, row, out);
+        row.copy_labels_to_values();
+        run_stages(&self.0, row, out);
     }
 
     /// Runs a row through all stages and returns the number of stages that it passed.
-    pub fn follow<'a>(&'a self, mut row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) -> usize {
-        row.enter();
+    pub fn trace<'a>(&'a self, mut row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) -> usize {
+        row.copy_labels_to_values();
         let passed = Cell::new(0);
-        self.follow_from(0, row, &passed, out);
+        self.trace_from(0, row, &passed, out);
         passed.get()
     }
 
-    fn follow_from<'a>(
+    fn trace_from<'a>(
         &'a self,
-        at: usize,
+        index: usize,
         row: Row<'a>,
         passed: &Cell<usize>,
         out: &mut dyn FnMut(Row<'a>),
     ) {
-        passed.set(passed.get().max(at));
-        match self.0.get(at) {
+        passed.set(passed.get().max(index));
+        match self.0.get(index) {
             None => out(row),
-            Some(stage) => stage.run(row, &mut |row| self.follow_from(at + 1, row, passed, out)),
+            Some(stage) => stage.run(row, &mut |row| self.trace_from(index + 1, row, passed, out)),
         }
     }
 
     /// See [`Stage::release`].
-    pub fn release<'a>(&'a self, which: Release, out: &mut dyn FnMut(Row<'a>)) {
+    pub fn release<'a>(&'a self, scope: Release, out: &mut dyn FnMut(Row<'a>)) {
         for (number, stage) in self.0.iter().enumerate() {
-            stage.release(which, &mut |row| go(&self.0[number + 1..], row, out));
+            stage.release(scope, &mut |row| run_stages(&self.0[number + 1..], row, out));
         }
     }
 
@@ -106,9 +107,9 @@ impl Pipeline {
         self.0.iter().any(|stage| stage.is_timed())
     }
 
-    /// See [`Stage::keeps`].
-    pub fn keeps(&self) -> bool {
-        self.0.iter().any(|stage| stage.keeps())
+    /// See [`Stage::has_buffered`].
+    pub fn has_buffered(&self) -> bool {
+        self.0.iter().any(|stage| stage.has_buffered())
     }
 
     /// See [`Stage::is_exhausted`].
@@ -117,34 +118,34 @@ impl Pipeline {
     }
 }
 
-fn go<'a>(stages: &'a [Box<dyn Stage>], row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) {
+fn run_stages<'a>(stages: &'a [Box<dyn Stage>], row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) {
     match stages.split_first() {
         None => out(row),
-        Some((first, rest)) => first.run(row, &mut |row| go(rest, row, out)),
+        Some((first, rest)) => first.run(row, &mut |row| run_stages(rest, row, out)),
     }
 }
 
 impl StageBlock {
     /// Returns a warning for a configuration that is valid but probably a mistake.
-    fn remark(&self) -> Option<String> {
+    fn lint(&self) -> Option<String> {
         match self {
-            Self::Timestamp(stage) => stage.remark(),
-            Self::Regex(stage) => stage.remark(),
-            Self::Json(stage) => stage.remark(),
+            Self::Timestamp(stage) => stage.lint(),
+            Self::Regex(stage) => stage.lint(),
+            Self::Json(stage) => stage.lint(),
             _ => None,
         }
     }
 }
 
 /// The context for building stages.
-pub(super) struct Tools<'a> {
+pub(super) struct BuildContext<'a> {
     pub component_id: &'a str,
     pub metrics: &'a Metrics,
     /// Whether later stages may read what this one extracts.
     pub has_readers: bool,
 }
 
-impl Tools<'_> {
+impl BuildContext<'_> {
     /// Returns the counter of lines dropped for `reason`.
     pub fn dropped(&self, reason: &str) -> Result<IntCounter, BuildError> {
         let help = "A count of all log lines dropped as a result of a pipeline stage";
@@ -186,7 +187,7 @@ pub enum StageBlock {
     /// Parses Docker's JSON log format.
     Docker(formats::Docker),
     /// Drops lines that meet the configured conditions.
-    Drop(choose::Drop),
+    Drop(filter::Drop),
     /// Extracts the `name: value` fields of a Windows event message.
     Eventlogmessage(windows::EventLogMessage),
     /// Looks up an IP address in a MaxMind database.
@@ -206,9 +207,9 @@ pub enum StageBlock {
     /// Redacts numbers that pass the Luhn check, such as credit card numbers.
     Luhn(luhn::Luhn),
     /// Runs nested stages on matching lines, or drops them.
-    Match(choose::Match),
+    Match(filter::Match),
     /// Derives metrics from lines.
-    Metrics(measure::Measure),
+    Metrics(log_metrics::MetricsBlock),
     /// Merges consecutive lines into one record.
     Multiline(multiline::Multiline),
     /// Replaces the line with an extracted value.
@@ -244,38 +245,38 @@ pub enum StageBlock {
 }
 
 impl StageBlock {
-    fn build(&self, tools: &Tools<'_>) -> Result<Box<dyn Stage>, BuildError> {
+    fn build(&self, context: &BuildContext<'_>) -> Result<Box<dyn Stage>, BuildError> {
         Ok(match self {
-            Self::Cri(block) => Box::new(block.build(tools)?),
+            Self::Cri(block) => Box::new(block.build(context)?),
             Self::Decolorize(_) => Box::new(text::Decolorizer::new()),
             Self::Docker(_) => Box::new(formats::DockerStage),
-            Self::Drop(block) => Box::new(block.build(tools)?),
+            Self::Drop(block) => Box::new(block.build(context)?),
             Self::Eventlogmessage(block) => Box::new(block.clone()),
-            Self::Geoip(block) => Box::new(block.build(tools)?),
-            Self::Json(block) => Box::new(block.build(tools)?),
+            Self::Geoip(block) => Box::new(block.build(context)?),
+            Self::Json(block) => Box::new(block.build(context)?),
             Self::LabelDrop(block) => Box::new(block.clone()),
             Self::LabelKeep(block) => Box::new(block.clone()),
             Self::Labels(block) => Box::new(block.clone()),
-            Self::Limit(block) => block.build(tools)?,
+            Self::Limit(block) => block.build(context)?,
             Self::Logfmt(block) => Box::new(block.build().map_err(BuildError::new)?),
             Self::Luhn(block) => Box::new(block.build().map_err(BuildError::new)?),
-            Self::Match(block) => block.build(tools)?,
-            Self::Metrics(block) => Box::new(block.build(tools)?),
-            Self::Multiline(block) => Box::new(block.build(tools)?),
+            Self::Match(block) => block.build(context)?,
+            Self::Metrics(block) => Box::new(block.build(context)?),
+            Self::Multiline(block) => Box::new(block.build(context)?),
             Self::Output(block) => Box::new(block.clone()),
             Self::Pack(block) => Box::new(block.clone()),
             Self::Pattern(block) => Box::new(block.build().map_err(BuildError::new)?),
             Self::Regex(block) => Box::new(block.build().map_err(BuildError::new)?),
-            Self::Replace(block) => Box::new(block.build(tools)?),
-            Self::Sampling(block) => Box::new(block.build(tools)?),
-            Self::SplitJson(block) => Box::new(block.build(tools)?),
+            Self::Replace(block) => Box::new(block.build(context)?),
+            Self::Sampling(block) => Box::new(block.build(context)?),
+            Self::SplitJson(block) => Box::new(block.build(context)?),
             Self::StaticLabels(block) => Box::new(block.clone()),
             Self::StructuredMetadata(block) => Box::new(block.build().map_err(BuildError::new)?),
             Self::StructuredMetadataDrop(block) => Box::new(block.clone()),
-            Self::Template(block) => Box::new(block.build(tools)?),
+            Self::Template(block) => Box::new(block.build(context)?),
             Self::Tenant(block) => Box::new(block.clone()),
             Self::Timestamp(block) => Box::new(block.build().map_err(BuildError::new)?),
-            Self::Truncate(block) => Box::new(block.build(tools)?),
+            Self::Truncate(block) => Box::new(block.build(context)?),
             Self::Windowsevent(block) => Box::new(block.clone()),
         })
     }

@@ -14,28 +14,28 @@ use parking_lot::Mutex;
 use super::row::{Origin, Row, RowLabels, Text};
 
 /// The maximum number of cached label sets. A label that differs on every line would fill any cache.
-const MAX_KNOWN: usize = 10_000;
+const MAX_CACHED: usize = 10_000;
 /// The number of slots for the hashes of label sets that have been seen once.
-const SEEN: usize = 4096;
+const ADMISSION_SLOTS: usize = 4096;
 /// The number of recent label sets that a row is compared with before the cache lookup.
-const RECENT: usize = 4;
+const RECENT_LABEL_SETS: usize = 4;
 
 /// A cache of label sets, keyed by the original labels and the changes to them.
 #[derive(Default)]
-pub(super) struct Streams {
+pub(super) struct LabelSetCache {
     cache: Mutex<Cache>,
     hasher: DefaultHashBuilder,
 }
 
 #[derive(Default)]
 struct Cache {
-    known: HashTable<Known>,
+    cached: HashTable<CachedLabelSet>,
     /// The admission filter. A set is cached the second time it is seen, so that those of quiet files do not
     /// displace others.
     seen: Vec<u32>,
 }
 
-struct Known {
+struct CachedLabelSet {
     hash: u64,
     base: Labels,
     changes: Box<[(Box<str>, Box<str>)]>,
@@ -45,10 +45,10 @@ struct Known {
 /// The rows that have passed all stages. Only the output fields are kept, so that the next row reuses the
 /// remaining memory while it is still in the CPU cache.
 pub(super) struct Batch<'a> {
-    known: &'a Streams,
+    label_cache: &'a LabelSetCache,
     lines: Vec<Line<'a>>,
     streams: Vec<Labels>,
-    places: HashMap<Labels, u32>,
+    stream_indexes: HashMap<Labels, u32>,
     /// The most recent label sets with their stream indexes. Most batches have few streams.
     recent: VecDeque<(RowLabels<'a>, u32)>,
     metadata: Vec<Vec<(Text<'a>, Text<'a>)>>,
@@ -73,7 +73,7 @@ impl<'a> Receipts<'a> {
             Origin::Batch(receipt) => {
                 if !self.last.is_some_and(|last| std::ptr::eq(last, receipt)) {
                     self.last = Some(receipt);
-                    self.all.extend(receipt.is_wanted().then(|| receipt.clone()));
+                    self.all.extend(receipt.is_tracked().then(|| receipt.clone()));
                 }
             }
         }
@@ -90,12 +90,12 @@ struct Line<'a> {
 
 impl<'a> Batch<'a> {
     /// Creates a batch with capacity for `rows` rows.
-    pub fn new(known: &'a Streams, rows: usize) -> Self {
+    pub fn new(label_cache: &'a LabelSetCache, rows: usize) -> Self {
         Self {
-            known,
+            label_cache,
             lines: Vec::with_capacity(rows),
             streams: Vec::new(),
-            places: HashMap::new(),
+            stream_indexes: HashMap::new(),
             recent: VecDeque::new(),
             metadata: Vec::new(),
             receipts: Vec::new(),
@@ -109,34 +109,34 @@ impl<'a> Batch<'a> {
             self.metadata.push(row.metadata);
             metadata = self.metadata.len() as u32;
         }
-        let stream = self.place(row.labels);
+        let stream = self.stream_index(row.labels);
         self.receipts[stream as usize].add(row.origin);
         self.lines.push(Line { time: row.time, text: row.line, stream, metadata });
     }
 
-    fn place(&mut self, of_row: RowLabels<'a>) -> u32 {
-        if let Some((_, place)) = self.recent.iter().find(|(recent, _)| recent.is(&of_row)) {
-            self.spare = of_row.changes;
+    fn stream_index(&mut self, row_labels: RowLabels<'a>) -> u32 {
+        if let Some((_, index)) = self.recent.iter().find(|(recent, _)| recent.is_identical(&row_labels)) {
+            self.spare = row_labels.changes;
             self.spare.clear();
-            return *place;
+            return *index;
         }
-        let labels = self.known.labels(&of_row);
-        let place = *self.places.entry_ref(&*labels).or_insert_with(|| {
+        let labels = self.label_cache.labels(&row_labels);
+        let index = *self.stream_indexes.entry_ref(&*labels).or_insert_with(|| {
             self.streams.push(labels.clone().into_owned());
             self.receipts.push(Receipts::default());
             self.streams.len() as u32 - 1
         });
-        self.recent.truncate(RECENT - 1);
-        self.recent.push_front((of_row, place));
-        place
+        self.recent.truncate(RECENT_LABEL_SETS - 1);
+        self.recent.push_front((row_labels, index));
+        index
     }
 
     /// Forwards the rows.
-    pub fn hand_on(self, next: &Fanout<Logs>) {
+    pub fn forward(self, next: &Fanout<Logs>) {
         if self.lines.is_empty() {
             return;
         }
-        let receipts = self.receipts.into_iter().map(|receipts| Receipt::of_all(receipts.all));
+        let receipts = self.receipts.into_iter().map(|receipts| Receipt::combine(receipts.all));
         let receipt = Receipt::by_stream(receipts.collect());
         let metadata: Vec<Vec<(&str, &str)>> = self
             .metadata
@@ -160,41 +160,42 @@ impl<'a> Batch<'a> {
             metadata: &metadata,
             receipt: &receipt,
         });
-        receipt.settle();
+        receipt.acknowledge();
     }
 }
 
-impl Streams {
+impl LabelSetCache {
     fn labels<'a>(&self, row: &'a RowLabels<'_>) -> Cow<'a, Labels> {
         if row.changes.is_empty() {
             return Cow::Borrowed(&row.base);
         }
         let hash = self.hasher.hash_one((&*row.base, &row.changes));
-        let Cache { known, seen } = &mut *self.cache.lock();
-        let is_same = |known: &Known| {
-            let changes = known.changes.iter().map(|(name, value)| (&**name, &**value));
-            known.base == *row.base && changes.eq(row.changes.iter().map(|(name, value)| (&**name, &**value)))
+        let Cache { cached, seen } = &mut *self.cache.lock();
+        let is_same = |cached: &CachedLabelSet| {
+            let changes = cached.changes.iter().map(|(name, value)| (&**name, &**value));
+            cached.base == *row.base
+                && changes.eq(row.changes.iter().map(|(name, value)| (&**name, &**value)))
         };
-        if let Some(known) = known.find(hash, is_same) {
-            return Cow::Owned(known.labels.clone());
+        if let Some(cached) = cached.find(hash, is_same) {
+            return Cow::Owned(cached.labels.clone());
         }
         let labels = row.build();
-        seen.resize(SEEN, 0);
+        seen.resize(ADMISSION_SLOTS, 0);
         let high = (hash >> 32) as u32;
-        if std::mem::replace(&mut seen[hash as usize % SEEN], high) != high {
+        if std::mem::replace(&mut seen[hash as usize % ADMISSION_SLOTS], high) != high {
             return Cow::Owned(labels);
         }
-        if known.len() >= MAX_KNOWN {
-            known.clear();
+        if cached.len() >= MAX_CACHED {
+            cached.clear();
         }
         let changes = row.changes.iter().map(|(name, value)| (&**name, &**value));
-        let entry = Known {
+        let entry = CachedLabelSet {
             hash,
             base: row.base.clone().into_owned(),
             changes: changes.map(|(name, value)| (name.into(), value.into())).collect(),
             labels: labels.clone(),
         };
-        known.insert_unique(hash, entry, |known| known.hash);
+        cached.insert_unique(hash, entry, |cached| cached.hash);
         Cow::Owned(labels)
     }
 }

@@ -10,42 +10,42 @@ use gotmpl::{MissingKey, Value as Data};
 use syntax::Block;
 
 use super::functions::{functions, is_function};
-use super::regex::groups;
+use super::regex::compile_with_groups;
 use super::row::Row;
-use super::stage::{Edit, Tools};
+use super::stage::{BuildContext, Edit};
 use super::warning::Warning;
 
 /// The maximum number of `range` iterations, so that a template cannot stall the pipeline.
-const MAX_STEPS: u64 = 10_000;
+const MAX_RANGE_ITERATIONS: u64 = 10_000;
 
 fn parse(text: &str, missing: MissingKey) -> Result<gotmpl::Template, String> {
     let template = gotmpl::Template::new("template").funcs(functions()).missing_key(missing);
-    let template = template.max_range_iters(MAX_STEPS).parse(text);
+    let template = template.max_range_iters(MAX_RANGE_ITERATIONS).parse(text);
     let template = template.map_err(|error| format!("template {text:?}: {error}"))?;
-    match template.lookup("template").and_then(unknown) {
+    match template.lookup("template").and_then(undefined_function) {
         Some(name) => Err(format!("template {text:?}: function {name:?} not defined")),
         None => Ok(template),
     }
 }
 
 /// Returns the first undefined function. Go's parser rejects undefined functions, but `gotmpl` does not.
-fn unknown(list: &ListNode) -> Option<&str> {
+fn undefined_function(list: &ListNode) -> Option<&str> {
     list.nodes.iter().find_map(|node| match node {
-        Node::Action(action) => unknown_in(&action.pipe),
+        Node::Action(action) => undefined_function_in(&action.pipe),
         Node::If(branch) | Node::Range(branch) | Node::With(branch) => {
             let bodies = std::iter::once(&branch.body).chain(&branch.else_body);
-            unknown_in(&branch.pipe).or_else(|| bodies.into_iter().find_map(unknown))
+            undefined_function_in(&branch.pipe).or_else(|| bodies.into_iter().find_map(undefined_function))
         }
-        Node::List(list) => unknown(list),
-        Node::Define(define) => unknown(&define.body),
+        Node::List(list) => undefined_function(list),
+        Node::Define(define) => undefined_function(&define.body),
         _ => None,
     })
 }
 
-fn unknown_in(pipe: &PipeNode) -> Option<&str> {
+fn undefined_function_in(pipe: &PipeNode) -> Option<&str> {
     pipe.commands.iter().flat_map(|command| &command.args).find_map(|expression| match expression {
         Expr::Identifier(_, name) => (!is_function(name)).then_some(&**name),
-        Expr::Pipe(_, pipe) => unknown_in(pipe),
+        Expr::Pipe(_, pipe) => undefined_function_in(pipe),
         _ => None,
     })
 }
@@ -72,20 +72,20 @@ impl Template {
         parse(&self.template, MissingKey::default()).map(drop)
     }
 
-    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Making, BuildError> {
+    pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<TemplateStage, BuildError> {
         let message = "stage.template failed and left its value unchanged; the debug log has the error";
-        Ok(Making {
+        Ok(TemplateStage {
             source: self.source.clone(),
             template: parse(&self.template, MissingKey::default()).map_err(BuildError::new)?,
-            failed: tools.template_errors("template", message)?,
+            errors: context.template_errors("template", message)?,
         })
     }
 }
 
-pub(super) struct Making {
+pub(super) struct TemplateStage {
     source: String,
     template: gotmpl::Template,
-    failed: Warning,
+    errors: Warning,
 }
 
 /// Converts the extracted values to template data.
@@ -97,12 +97,12 @@ fn data(row: &Row<'_>) -> BTreeMap<Arc<str>, Data> {
 }
 
 /// The error can quote the line, which may contain a secret, so only the debug log has it.
-fn report(failed: &Warning, error: &dyn std::fmt::Display) {
-    failed.add(1);
+fn report(errors: &Warning, error: &dyn std::fmt::Display) {
+    errors.add(1);
     tracing::debug!(%error, "a template failed");
 }
 
-impl Edit for Making {
+impl Edit for TemplateStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let mut data = data(row);
         if let Some(value) = data.get(&*self.source).cloned() {
@@ -110,9 +110,9 @@ impl Edit for Making {
         }
         data.insert("Entry".into(), Data::String(Arc::from(&*row.line)));
         match self.template.execute_to_string(&Data::Map(Arc::new(data))) {
-            Ok(text) if text.is_empty() => row.forget(&self.source),
+            Ok(text) if text.is_empty() => row.remove_value(&self.source),
             Ok(text) => row.extract(&self.source, text),
-            Err(error) => report(&self.failed, &error),
+            Err(error) => report(&self.errors, &error),
         }
         true
     }
@@ -136,26 +136,26 @@ impl Replace {
         if self.expression.is_empty() {
             return Err("expression must not be empty".to_owned());
         }
-        groups(&self.expression)?;
+        compile_with_groups(&self.expression)?;
         parse(&self.replace, MissingKey::ZeroValue).map(drop)
     }
 
-    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Replacing, BuildError> {
+    pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<ReplaceStage, BuildError> {
         let message = "stage.replace failed and left the text unchanged; the debug log has the error";
-        let (regex, names) = groups(&self.expression).map_err(BuildError::new)?;
-        Ok(Replacing {
+        let (regex, names) = compile_with_groups(&self.expression).map_err(BuildError::new)?;
+        Ok(ReplaceStage {
             regex,
             names: names.into_iter().map(|name| name.map(Into::into)).collect(),
             source: Some(self.source.clone()).filter(|source| !source.is_empty()),
             is_plain: !self.replace.contains("{{"),
             text: self.replace.clone(),
             template: parse(&self.replace, MissingKey::ZeroValue).map_err(BuildError::new)?,
-            failed: tools.template_errors("replace", message)?,
+            errors: context.template_errors("replace", message)?,
         })
     }
 }
 
-pub(super) struct Replacing {
+pub(super) struct ReplaceStage {
     regex: Regex,
     names: Vec<Option<String>>,
     source: Option<String>,
@@ -163,10 +163,10 @@ pub(super) struct Replacing {
     is_plain: bool,
     text: String,
     template: gotmpl::Template,
-    failed: Warning,
+    errors: Warning,
 }
 
-impl Edit for Replacing {
+impl Edit for ReplaceStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let Some(input) = row.input(self.source.as_deref()) else { return true };
         if !self.regex.is_match(&input) {
@@ -187,32 +187,32 @@ impl Edit for Replacing {
 /// The new text, and the replacements of the named groups in the first match.
 type Replaced<'s> = (String, Vec<(&'s String, String)>);
 
-impl Replacing {
+impl ReplaceStage {
     fn replaced(&self, input: &str, row: &Row<'_>) -> Option<Replaced<'_>> {
         let mut data = if self.is_plain { BTreeMap::new() } else { data(row) };
         let (mut text, mut copied) = (String::with_capacity(input.len()), 0);
         let mut first = Vec::new();
         for (number, captures) in self.regex.captures_iter(input).enumerate() {
-            for (group, found) in captures.iter().enumerate().skip(1) {
-                let Some(found) = found else { continue };
+            for (group, matched) in captures.iter().enumerate().skip(1) {
+                let Some(matched) = matched else { continue };
                 let new = if self.is_plain {
                     self.text.clone()
                 } else {
-                    data.insert("Value".into(), Data::String(found.as_str().into()));
+                    data.insert("Value".into(), Data::String(matched.as_str().into()));
                     let new = self.template.execute_to_string(&Data::Map(Arc::new(data.clone())));
-                    new.inspect_err(|error| report(&self.failed, error)).ok()?
+                    new.inspect_err(|error| report(&self.errors, error)).ok()?
                 };
                 if let Some(name) = self.names.get(group).and_then(Option::as_ref).filter(|_| number == 0) {
                     first.push((name, new.clone()));
                 }
                 // Skip groups that were replaced as part of an enclosing group, including an empty one at its
                 // end.
-                let begun = captures.get(0).map_or(0, |whole| whole.start());
-                let is_at_end = found.is_empty() && found.start() == copied && copied > begun;
-                if copied <= found.start() && !is_at_end {
-                    text.push_str(&input[copied..found.start()]);
+                let match_start = captures.get(0).map_or(0, |whole| whole.start());
+                let is_at_end = matched.is_empty() && matched.start() == copied && copied > match_start;
+                if copied <= matched.start() && !is_at_end {
+                    text.push_str(&input[copied..matched.start()]);
                     text.push_str(&new);
-                    copied = found.end();
+                    copied = matched.end();
                 }
             }
         }
@@ -223,9 +223,9 @@ impl Replacing {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{refused, run};
+    use crate::testing::{config_error, run};
 
-    fn made(template: &str, line: &str) -> String {
+    fn render(template: &str, line: &str) -> String {
         let stages = format!(
             "stage.regex {{ expression = \"^(?P<v>\\\\S+)\" }}\nstage.template {{\nsource = \"v\"\ntemplate = {}\n}}\nstage.output {{ source = \"v\" }}",
             syntax::quoted(template)
@@ -261,11 +261,16 @@ mod tests {
             ("{{ fromJson \"[200,1.5]\" | toJson }}", "[200,1.5]"),
             ("{{ title \"a-b c_d\" }}", "A-B C_d"),
         ] {
-            assert_eq!(made(template, "Warn x"), expected, "{template}");
+            assert_eq!(render(template, "Warn x"), expected, "{template}");
         }
-        assert_eq!(made("{{ if false }}x{{ end }}", "Warn x"), "Warn x", "an empty result removes the value");
+        assert_eq!(
+            render("{{ if false }}x{{ end }}", "Warn x"),
+            "Warn x",
+            "an empty result removes the value"
+        );
         assert!(
-            refused("stage.template {\nsource = \"a\"\ntemplate = \"{{ nothing }}\"\n}").contains("nothing")
+            config_error("stage.template {\nsource = \"a\"\ntemplate = \"{{ nothing }}\"\n}")
+                .contains("nothing")
         );
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use component::{Fanout, Receiver, Services, Setup, Transform};
-use model::flow::{Consume, QueueControl, Room};
+use model::flow::{Capacity, Consume, QueueControl};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 use parking_lot::Mutex;
@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 use super::{Arguments, Process};
 
 /// The output of a run.
-pub(super) struct Out {
+pub(super) struct RunOutput {
     rows: Vec<Row>,
     setup: Setup,
-    is_settled: bool,
+    is_acknowledged: bool,
     is_full: bool,
     /// Keeps the stages' metrics alive.
     _process: Process,
@@ -52,11 +52,11 @@ impl Consume<Logs> for Sink {
 }
 
 /// Runs one batch of lines with the label `app="a"` through `stages`, then flushes them.
-pub(super) fn run(stages: &str, lines: &[&str]) -> Out {
+pub(super) fn run(stages: &str, lines: &[&str]) -> RunOutput {
     let setup = setup();
     let process = process(stages, &setup);
-    let (rows, is_settled, is_full) = give(&process, &setup, lines);
-    Out { rows, setup, is_settled, is_full, _process: process }
+    let (rows, is_acknowledged, is_full) = send_lines(&process, &setup, lines);
+    RunOutput { rows, setup, is_acknowledged, is_full, _process: process }
 }
 
 pub(super) fn process(stages: &str, setup: &Setup) -> Process {
@@ -71,33 +71,33 @@ pub(super) fn setup() -> Setup {
 
 /// Sends lines to a component. Returns the output, whether the receipt was acknowledged, and whether the
 /// component applied backpressure.
-pub(super) fn give(process: &Process, setup: &Setup, lines: &[&str]) -> (Vec<Row>, bool, bool) {
+pub(super) fn send_lines(process: &Process, setup: &Setup, lines: &[&str]) -> (Vec<Row>, bool, bool) {
     let (sink, receiver) = (Sink::default(), Receiver::new("sink"));
     receiver.fill(sink.clone());
     let next = Fanout::new(vec![receiver], setup).unwrap();
-    let is_settled = Arc::new(AtomicBool::new(false));
-    let settled = is_settled.clone();
-    let receipt = Receipt::new(move |is_safe| settled.store(is_safe, Ordering::Relaxed));
+    let is_acknowledged = Arc::new(AtomicBool::new(false));
+    let acknowledged = is_acknowledged.clone();
+    let receipt = Receipt::new(move |is_acked| acknowledged.store(is_acked, Ordering::Relaxed));
     let now = crate::now();
     let entry = |line| Entry { time: now, line, stream: 0, metadata: 0 };
     let entries: Vec<Entry<'_>> = lines.iter().copied().map(entry).collect();
     let streams = [[("app", "a")].into_iter().collect::<Labels>()];
     process.apply(Lines { entries: &entries, streams: &streams, metadata: &[], receipt: &receipt }, &next);
-    receipt.settle();
-    let is_full = process.room() != Room::Free;
+    receipt.acknowledge();
+    let is_full = process.capacity() != Capacity::Available;
     process.release(true, &next);
     let rows = sink.0.lock().clone();
-    (rows, is_settled.load(Ordering::Relaxed), is_full)
+    (rows, is_acknowledged.load(Ordering::Relaxed), is_full)
 }
 
 /// Returns the error message for invalid `stages`.
-pub(super) fn refused(stages: &str) -> String {
+pub(super) fn config_error(stages: &str) -> String {
     let arguments = format!("forward_to = []\n{stages}");
     let error = syntax::decode_str::<Arguments>(&arguments, &syntax::Scope::new()).unwrap_err();
     error.iter().map(|diagnostic| diagnostic.message.clone()).collect::<Vec<_>>().join("; ")
 }
 
-impl Out {
+impl RunOutput {
     pub fn lines(&self) -> Vec<String> {
         self.rows.iter().map(|row| row.line.clone()).collect()
     }
@@ -124,8 +124,8 @@ impl Out {
     }
 
     /// Returns whether the receipt of the input was acknowledged.
-    pub fn is_settled(&self) -> bool {
-        self.is_settled
+    pub fn is_acknowledged(&self) -> bool {
+        self.is_acknowledged
     }
 
     /// Returns whether the component applied backpressure.

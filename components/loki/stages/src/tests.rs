@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{Component as _, Fanout, Receiver, Setup, Transform as _, Transformer};
-use model::flow::Room;
+use component::{Component as _, Fanout, Receiver, Setup, Transform as _, TransformComponent};
+use model::flow::Capacity;
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt, Throttle};
 use parking_lot::Mutex;
@@ -38,7 +38,7 @@ impl Source {
 
     fn receipt(&self) -> Receipt {
         let outcome = self.outcome.clone();
-        Receipt::kept(move |is_safe| *outcome.lock() = Some(is_safe)).throttled_by(&self.throttle)
+        Receipt::replayable(move |is_acked| *outcome.lock() = Some(is_acked)).throttled_by(&self.throttle)
     }
 
     fn outcome(&self) -> Option<bool> {
@@ -73,7 +73,7 @@ impl Fixture {
         let receipt = Receipt::by_stream(parts.iter().map(|(source, _)| source.receipt()).collect());
         let lines = Lines { entries: &entries, streams: &streams, metadata: &[], receipt: &receipt };
         self.process.apply(lines, &self.next);
-        receipt.settle();
+        receipt.acknowledge();
     }
 
     fn advance(&mut self, seconds: u32) {
@@ -100,8 +100,8 @@ fn reached(limit: &str, count: u64) -> String {
 
 #[track_caller]
 fn assert_metric(metrics: &str, expected: &str) {
-    let own: Vec<&str> = metrics.lines().filter(|line| !line.contains("_custom_")).collect();
-    assert!(own.contains(&expected), "{expected} in {own:#?}");
+    let builtin: Vec<&str> = metrics.lines().filter(|line| !line.contains("_custom_")).collect();
+    assert!(builtin.contains(&expected), "{expected} in {builtin:#?}");
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn files_stay_independent_in_a_second_component() {
     let mut fixture = Fixture::new("stage.drop { expression = \"debug\" }");
     let arguments =
         syntax::decode_str(&format!("forward_to = []\n{}", limit(0.001, 1)), &Scope::new()).unwrap();
-    let (_second, exports) = Transformer::<Process>::build(arguments, &setup()).unwrap();
+    let (_second, exports) = TransformComponent::<Process>::build(arguments, &setup()).unwrap();
     fixture.next = Fanout::new(vec![exports.receiver], &fixture.setup).unwrap();
     // The first stream disappears, so the others are renumbered.
     let [noise, web, job] = ["noise", "web", "job"].map(Source::new);
@@ -169,9 +169,9 @@ fn backpressure_does_not_split_records() {
     {
         let (mut fixture, job) = (Fixture::new(stages), Source::new("job"));
         fixture.send(&[(&job, &[first])]);
-        fixture.sink.queue().set_room(Room::Full);
+        fixture.sink.queue().set_capacity(Capacity::Full);
         fixture.advance(60);
-        fixture.sink.queue().set_room(Room::Free);
+        fixture.sink.queue().set_capacity(Capacity::Available);
         let pauses: Vec<_> = Receipt::new(drop).throttled_by(&job.throttle).pause_sources().collect();
         fixture.advance(60);
         drop(pauses);
@@ -186,10 +186,10 @@ fn backpressure_does_not_split_records() {
 fn a_backlog_passes_in_order_at_the_configured_rate() {
     let (mut fixture, job) = (Fixture::new(&limit(10.0, 10)), Source::new("job"));
     let backlog: Vec<String> = (0..100).map(|number| number.to_string()).collect();
-    let begun = Instant::now();
+    let start = Instant::now();
     fixture.send(&[(&job, &backlog.iter().map(String::as_str).collect::<Vec<_>>())]);
     fixture.advance(4);
-    let allowed = 10 + ((fixture.now - begun).as_secs_f64() * 10.0) as usize;
+    let allowed = 10 + ((fixture.now - start).as_secs_f64() * 10.0) as usize;
     assert!((49..=allowed).contains(&fixture.sink.len()), "{} of {allowed}", fixture.sink.len());
     fixture.advance(6);
     assert_eq!((fixture.take(), job.outcome()), (backlog, Some(true)));
@@ -209,10 +209,10 @@ fn a_limit_pauses_only_the_source_of_the_delayed_lines() {
     let (mut fixture, job, web) = (Fixture::new(&stages), Source::new("job"), Source::new("web"));
     fixture.send(&[(&job, &["x"; 10]), (&web, &["y"; 10])]);
     assert_eq!((job.throttle.is_paused(), web.throttle.is_paused()), (true, false));
-    assert_eq!((fixture.sink.len(), fixture.process.room()), (11, Room::Free));
+    assert_eq!((fixture.sink.len(), fixture.process.capacity()), (11, Capacity::Available));
     // The source resumes before the buffer is empty, so the rate has no gap.
     while job.throttle.is_paused() {
-        assert!(fixture.process.keeps());
+        assert!(fixture.process.has_buffered_data());
         fixture.advance(1);
     }
     assert_eq!(fixture.sink.len(), 19);
@@ -222,9 +222,9 @@ fn a_limit_pauses_only_the_source_of_the_delayed_lines() {
 fn delayed_lines_wait_for_capacity_downstream() {
     let (mut fixture, job) = (Fixture::new(&limit(1.0, 1)), Source::new("job"));
     fixture.send(&[(&job, &["x"; 20])]);
-    fixture.sink.queue().set_room(Room::Full);
+    fixture.sink.queue().set_capacity(Capacity::Full);
     fixture.advance(60);
-    fixture.sink.queue().set_room(Room::Free);
+    fixture.sink.queue().set_capacity(Capacity::Available);
     fixture.advance(1);
     assert!(fixture.sink.len() < 20, "the outage does not add to the burst");
     fixture.advance(20);
@@ -236,10 +236,10 @@ fn a_full_limit_buffer_blocks_sources_and_drops_nothing() {
     let (mut fixture, job) = (Fixture::new(&limit(0.1, 1)), Source::new("job"));
     let line = "x".repeat(8 << 20);
     fixture.send(&[(&job, &[line.as_str(); 9])]);
-    assert_eq!(fixture.process.room(), Room::Blocked);
+    assert_eq!(fixture.process.capacity(), Capacity::Blocked);
     fixture.assert_reached("limit_buffer_size", 1);
     fixture.advance(90);
-    assert_eq!((fixture.sink.len(), fixture.process.room()), (9, Room::Free));
+    assert_eq!((fixture.sink.len(), fixture.process.capacity()), (9, Capacity::Available));
 }
 
 /// Runs `count` lines through `stages`, each with another value of the label `n`, and returns the metrics.

@@ -8,7 +8,7 @@ use prometheus::IntCounterVec;
 use syntax::{Block, ByteSize};
 
 use super::row::{Row, Text, Value};
-use super::stage::{Edit, Tools};
+use super::stage::{BuildContext, Edit};
 
 /// Replaces the line with an extracted value.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -153,12 +153,12 @@ impl TruncateRule {
         Ok(())
     }
 
-    fn is_meant(&self, name: &str) -> bool {
+    fn applies_to(&self, name: &str) -> bool {
         self.sources.is_empty() || self.sources.iter().any(|source| source == name)
     }
 
     /// Returns the truncated text, or `None` if it is short enough.
-    fn cut<'a>(&self, text: &str) -> Option<Text<'a>> {
+    fn truncate<'a>(&self, text: &str) -> Option<Text<'a>> {
         let limit = usize::try_from(self.limit.0).unwrap_or(usize::MAX) - self.suffix.len();
         (text.len() > limit)
             .then(|| format!("{}{}", &text[..text.floor_char_boundary(limit)], self.suffix).into())
@@ -166,33 +166,37 @@ impl TruncateRule {
 }
 
 impl Truncate {
-    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Cutting, BuildError> {
+    pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<TruncateStage, BuildError> {
         let help = "A count of all log lines, labels, extracted values, or structured_metadata truncated as a result of a pipeline stage";
-        let cut = tools.metrics.counters("loki_process_truncated_fields_total", help, &["field"]);
-        Ok(Cutting { rules: self.rule.clone(), cut: cut.map_err(BuildError::new)? })
+        let truncated_fields =
+            context.metrics.counters("loki_process_truncated_fields_total", help, &["field"]);
+        Ok(TruncateStage {
+            rules: self.rule.clone(),
+            truncated_fields: truncated_fields.map_err(BuildError::new)?,
+        })
     }
 }
 
-pub(super) struct Cutting {
+pub(super) struct TruncateStage {
     rules: Vec<TruncateRule>,
-    cut: IntCounterVec,
+    truncated_fields: IntCounterVec,
 }
 
-impl Edit for Cutting {
+impl Edit for TruncateStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let mut fields: BTreeMap<&str, u64> = BTreeMap::new();
         for rule in &self.rules {
-            let count = cut(rule, row);
+            let count = apply_rule(rule, row);
             if count > 0 {
                 *fields.entry(rule.source_type.as_str()).or_default() += count;
             }
         }
         if !fields.is_empty() {
             for (field, count) in &fields {
-                self.cut.with_label_values(&[field]).inc_by(*count);
+                self.truncated_fields.with_label_values(&[field]).inc_by(*count);
             }
-            let before = row.text("truncated").unwrap_or_default().into_owned();
-            let mut names: BTreeSet<&str> = before.split(',').filter(|name| !name.is_empty()).collect();
+            let previous = row.text("truncated").unwrap_or_default().into_owned();
+            let mut names: BTreeSet<&str> = previous.split(',').filter(|name| !name.is_empty()).collect();
             names.extend(fields.keys());
             row.extract("truncated", names.into_iter().collect::<Vec<_>>().join(","));
         }
@@ -201,35 +205,35 @@ impl Edit for Cutting {
 }
 
 /// Applies a rule and returns the number of truncated fields.
-fn cut<'a>(rule: &'a TruncateRule, row: &mut Row<'a>) -> u64 {
+fn apply_rule<'a>(rule: &'a TruncateRule, row: &mut Row<'a>) -> u64 {
     let mut count = 0;
     match rule.source_type {
         Field::Line => {
-            if let Some(line) = rule.cut(&row.line) {
+            if let Some(line) = rule.truncate(&row.line) {
                 row.line = line;
                 count += 1;
             }
         }
         Field::Label => {
-            for (name, value) in row.labels.all().into_iter().filter(|(name, _)| rule.is_meant(name)) {
-                if let Some(value) = rule.cut(&value) {
+            for (name, value) in row.labels.all().into_iter().filter(|(name, _)| rule.applies_to(name)) {
+                if let Some(value) = rule.truncate(&value) {
                     row.labels.set(name, value);
                     count += 1;
                 }
             }
         }
         Field::StructuredMetadata => {
-            for (_, value) in row.metadata.iter_mut().filter(|(name, _)| rule.is_meant(name)) {
-                if let Some(cut) = rule.cut(value) {
-                    *value = cut;
+            for (_, value) in row.metadata.iter_mut().filter(|(name, _)| rule.applies_to(name)) {
+                if let Some(truncated) = rule.truncate(value) {
+                    *value = truncated;
                     count += 1;
                 }
             }
         }
         Field::Extracted => {
-            for (name, value) in row.values().into_iter().filter(|(name, _)| rule.is_meant(name)) {
+            for (name, value) in row.values().into_iter().filter(|(name, _)| rule.applies_to(name)) {
                 if let Value::Text(text) = value
-                    && let Some(text) = rule.cut(&text)
+                    && let Some(text) = rule.truncate(&text)
                 {
                     row.extract(name, text);
                     count += 1;
@@ -242,7 +246,7 @@ fn cut<'a>(rule: &'a TruncateRule, row: &mut Row<'a>) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{refused, run};
+    use crate::testing::{config_error, run};
 
     #[test]
     fn lines_are_replaced_and_packed() {
@@ -287,6 +291,6 @@ mod tests {
         assert_eq!(out.lines(), ["a…", "a"]);
         assert_eq!(out.labels(0), r#"{app="a", long="x", truncated="label,line"}"#);
         assert!(out.metrics().contains("loki_process_truncated_fields_total{field=\"line\"} 1"));
-        assert!(refused("stage.truncate {\nrule {\nlimit = 0\n}\n}").contains("greater than zero"));
+        assert!(config_error("stage.truncate {\nrule {\nlimit = 0\n}\n}").contains("greater than zero"));
     }
 }

@@ -8,8 +8,8 @@ use jiff::tz::TimeZone;
 use parking_lot::Mutex;
 use syntax::Block;
 
-use super::formats::key;
-use super::layout::{Clock, Layout, days};
+use super::formats::stream_key;
+use super::layout::{CivilTime, Layout, days};
 use super::row::Row;
 use super::stage::Edit;
 use crate::now;
@@ -71,19 +71,19 @@ impl Timestamp {
     }
 
     /// Returns a warning if a format contains no time elements and so cannot parse a timestamp.
-    pub(super) fn remark(&self) -> Option<String> {
+    pub(super) fn lint(&self) -> Option<String> {
         let formats = std::iter::once(&self.format).chain(&self.fallback_formats);
-        let wrong = formats.into_iter().find(|format| match Format::new(format, &TimeZone::UTC) {
+        let suspicious = formats.into_iter().find(|format| match Format::new(format, &TimeZone::UTC) {
             Format::Layout(layout, _) => layout.is_text(),
-            Format::Unix | Format::Parts(_) => false,
+            Format::Unix | Format::EpochUnits(_) => false,
         })?;
         Some(format!(
-            "stage.timestamp: format {wrong:?} contains no time elements, so timestamps are not changed; \
+            "stage.timestamp: format {suspicious:?} contains no time elements, so timestamps are not changed; \
              use a Go layout such as 2006-01-02 15:04:05"
         ))
     }
 
-    pub(super) fn build(&self) -> Result<Setting, String> {
+    pub(super) fn build(&self) -> Result<TimestampStage, String> {
         if self.source.is_empty() || self.format.is_empty() {
             return Err("source and format must not be empty".to_owned());
         }
@@ -95,7 +95,7 @@ impl Timestamp {
             })?,
         };
         let formats = std::iter::once(&self.format).chain(&self.fallback_formats);
-        Ok(Setting {
+        Ok(TimestampStage {
             source: self.source.clone(),
             formats: formats.map(|format| Format::new(format, &zone)).collect(),
             on_failure: self.action_on_failure,
@@ -112,18 +112,18 @@ enum Format {
     /// Seconds since the epoch, with an optional fraction.
     Unix,
     /// An integer since the epoch, in units of this many nanoseconds.
-    Parts(i64),
+    EpochUnits(i64),
     Layout(Layout, TimeZone),
 }
 
 impl Format {
     /// Accepts the layout names of Go's `time` package, Promtail's names for Unix times, or a custom layout.
     fn new(format: &str, zone: &TimeZone) -> Self {
-        let known = match format {
+        let builtin = match format {
             "Unix" => return Self::Unix,
-            "UnixMs" => return Self::Parts(1_000_000),
-            "UnixUs" => return Self::Parts(1_000),
-            "UnixNs" => return Self::Parts(1),
+            "UnixMs" => return Self::EpochUnits(1_000_000),
+            "UnixUs" => return Self::EpochUnits(1_000),
+            "UnixNs" => return Self::EpochUnits(1),
             "ANSIC" => "Mon Jan _2 15:04:05 2006",
             "UnixDate" => "Mon Jan _2 15:04:05 MST 2006",
             "RubyDate" => "Mon Jan 02 15:04:05 -0700 2006",
@@ -133,15 +133,15 @@ impl Format {
             "RFC1123" => "Mon, 02 Jan 2006 15:04:05 MST",
             "RFC1123Z" => "Mon, 02 Jan 2006 15:04:05 -0700",
             "RFC3339" | "RFC3339Nano" => "2006-01-02T15:04:05Z07:00",
-            own => return Self::Layout(Layout::new(own), zone.clone()),
+            custom => return Self::Layout(Layout::new(custom), zone.clone()),
         };
-        Self::Layout(Layout::new(known), TimeZone::UTC)
+        Self::Layout(Layout::new(builtin), TimeZone::UTC)
     }
 
     fn parse(&self, text: &str) -> Option<i64> {
         match self {
             Self::Unix => unix(text),
-            Self::Parts(nanos) => text.parse::<i64>().ok()?.checked_mul(*nanos),
+            Self::EpochUnits(nanos) => text.parse::<i64>().ok()?.checked_mul(*nanos),
             Self::Layout(layout, zone) => layout.parse(text, zone, now()),
         }
     }
@@ -172,7 +172,7 @@ fn whole_seconds(text: &[u8; 19]) -> Option<i64> {
     let [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b't' | b' ', _, _, b':', _, _, b':', _, _] = text else {
         return None;
     };
-    let clock = Clock {
+    let clock = CivilTime {
         year: number(&text[0..4])?,
         month: number(&text[5..7])?,
         day: number(&text[8..10])?,
@@ -190,21 +190,22 @@ fn whole_seconds(text: &[u8; 19]) -> Option<i64> {
 pub fn rfc3339(text: &str) -> Option<i64> {
     let bytes = text.as_bytes();
     let seconds = whole_seconds(bytes.first_chunk()?)?;
-    let mut at = 19;
+    let mut position = 19;
     let mut nanos = 0;
-    if matches!(bytes.get(at), Some(b'.' | b',')) {
-        at += 1;
+    if matches!(bytes.get(position), Some(b'.' | b',')) {
+        position += 1;
         // The weight of each digit in nanoseconds. Digits after the ninth are ignored.
         let mut weights = [100_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1000, 100, 10, 1].iter();
-        while let Some(digit) = bytes.get(at).filter(|byte| byte.is_ascii_digit()) {
+        while let Some(digit) = bytes.get(position).filter(|byte| byte.is_ascii_digit()) {
             nanos += i64::from(digit - b'0') * weights.next().unwrap_or(&0);
-            at += 1;
+            position += 1;
         }
     }
-    let offset = match (bytes.get(at), bytes.len() - at.min(bytes.len())) {
+    let offset = match (bytes.get(position), bytes.len() - position.min(bytes.len())) {
         (Some(b'Z' | b'z'), 1) => 0,
-        (Some(sign @ (b'+' | b'-')), 6) if bytes[at + 3] == b':' => {
-            let seconds = number(&bytes[at + 1..at + 3])? * 3600 + number(&bytes[at + 4..at + 6])? * 60;
+        (Some(sign @ (b'+' | b'-')), 6) if bytes[position + 3] == b':' => {
+            let seconds = number(&bytes[position + 1..position + 3])? * 3600
+                + number(&bytes[position + 4..position + 6])? * 60;
             if *sign == b'-' { -seconds } else { seconds }
         }
         _ => return None,
@@ -212,7 +213,7 @@ pub fn rfc3339(text: &str) -> Option<i64> {
     (seconds - offset).checked_mul(NANOS)?.checked_add(nanos)
 }
 
-pub(super) struct Setting {
+pub(super) struct TimestampStage {
     source: String,
     formats: Vec<Format>,
     on_failure: OnFailure,
@@ -224,7 +225,7 @@ pub(super) struct Setting {
     has_warned: AtomicBool,
 }
 
-impl Setting {
+impl TimestampStage {
     /// Parses a timestamp and logs the first failure, which would otherwise go unnoticed. The log omits the
     /// text, because it may be any part of a line.
     fn parse(&self, text: &str) -> Option<i64> {
@@ -240,30 +241,32 @@ impl Setting {
     }
 }
 
-impl Edit for Setting {
+impl Edit for TimestampStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let text = row.text(&self.source);
         let read = text.and_then(|text| self.parse(&text));
-        let remembers = self.on_failure == OnFailure::Fudge || self.on_duplicate == OnDuplicate::Fudge;
-        if !remembers {
+        let tracks_streams = self.on_failure == OnFailure::Fudge || self.on_duplicate == OnDuplicate::Fudge;
+        if !tracks_streams {
             row.time = read.unwrap_or(row.time);
             return true;
         }
-        let key = key(row);
-        let mut all = self.last.lock();
-        let last = all.get(&key).copied();
+        let key = stream_key(row);
+        let mut streams = self.last.lock();
+        let last = streams.get(&key).copied();
         let entry = match (read, last) {
-            (Some(time), Some((last, given))) if time == last && self.on_duplicate == OnDuplicate::Fudge => {
-                (time, given + 1)
+            (Some(time), Some((last, assigned)))
+                if time == last && self.on_duplicate == OnDuplicate::Fudge =>
+            {
+                (time, assigned + 1)
             }
             (Some(time), _) => (time, time),
-            (None, Some((last, given))) if self.on_failure == OnFailure::Fudge => (last, given + 1),
+            (None, Some((last, assigned))) if self.on_failure == OnFailure::Fudge => (last, assigned + 1),
             (None, _) => return true,
         };
-        if all.len() >= MAX_STREAMS && last.is_none() {
-            all.clear();
+        if streams.len() >= MAX_STREAMS && last.is_none() {
+            streams.clear();
         }
-        all.insert(key, entry);
+        streams.insert(key, entry);
         row.time = entry.1;
         true
     }
@@ -272,7 +275,7 @@ impl Edit for Setting {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{refused, run};
+    use crate::testing::{config_error, run};
     use proptest::prelude::*;
 
     fn times(block: &str, lines: &[&str]) -> Vec<i64> {
@@ -298,7 +301,7 @@ mod tests {
             "format = \"2006-01-02 15:04:05\"\nlocation = \"Europe/Berlin\"\nfallback_formats = [\"Unix\"]";
         assert_eq!(times(berlin, &["2026-07-01 12:00:00", "7"]), [1_782_900_000_000_000_000, 7_000_000_000]);
         assert!(
-            refused("stage.timestamp {\nsource = \"t\"\nformat = \"Unix\"\nlocation = \"Nowhere\"\n}")
+            config_error("stage.timestamp {\nsource = \"t\"\nformat = \"Unix\"\nlocation = \"Nowhere\"\n}")
                 .contains("unknown time zone")
         );
     }
@@ -307,12 +310,12 @@ mod tests {
     fn duplicate_and_invalid_timestamps_gain_a_nanosecond() {
         let lines = ["7", "7", "x", "8"];
         assert_eq!(times("format = \"UnixNs\"", &lines), [7, 8, 9, 8]);
-        let own = times(
+        let custom = times(
             "format = \"UnixNs\"\naction_on_failure = \"skip\"\naction_on_duplicate_timestamp = \"keep\"",
             &lines,
         );
-        assert_eq!((own[0], own[1], own[3]), (7, 7, 8));
-        assert!(own[2] > 1_000_000);
+        assert_eq!((custom[0], custom[1], custom[3]), (7, 7, 8));
+        assert!(custom[2] > 1_000_000);
     }
 
     proptest! {

@@ -29,10 +29,10 @@ impl EventLogMessage {
 
 impl Edit for EventLogMessage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        let names = Names { drops: self.drop_invalid_labels, overwrites: self.overwrite_existing };
+        let names = FieldNamer { drops: self.drop_invalid_labels, overwrites: self.overwrite_existing };
         let Some(message) = row.text(&self.source) else { return row.value(&self.source).is_none() };
         for (name, value) in message.split("\r\n").filter_map(|line| line.split_once(':')) {
-            if let Some(name) = names.of(name, row) {
+            if let Some(name) = names.name_for(name, row) {
                 row.extract(name, value.trim().to_owned());
             }
         }
@@ -63,16 +63,16 @@ impl WindowsEvent {
 
 impl Edit for WindowsEvent {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        let names = Names { drops: self.drop_invalid_labels, overwrites: self.overwrite_existing };
+        let names = FieldNamer { drops: self.drop_invalid_labels, overwrites: self.overwrite_existing };
         let Some(message) = row.text(&self.source) else { return row.value(&self.source).is_none() };
-        let plain = |text: &str| text.replace(['\t', '\r', '\n'], "").trim().to_owned();
+        let strip_whitespace = |text: &str| text.replace(['\t', '\r', '\n'], "").trim().to_owned();
         let mut sections = message.split("\r\n\r\n");
-        if let (Some(first), Some(name)) = (sections.next(), names.of("Description", row)) {
-            row.extract(name, plain(first));
+        if let (Some(first), Some(name)) = (sections.next(), names.name_for("Description", row)) {
+            row.extract(name, strip_whitespace(first));
         }
         for (name, value) in sections.flat_map(fields) {
-            if let Some(name) = names.of(&name.replace(['\t', '\r', '\n', ' '], ""), row) {
-                row.extract(name, plain(&value));
+            if let Some(name) = names.name_for(&name.replace(['\t', '\r', '\n', ' '], ""), row) {
+                row.extract(name, strip_whitespace(&value));
             }
         }
         true
@@ -83,57 +83,59 @@ impl Edit for WindowsEvent {
 /// without a name continue the previous field.
 fn fields(section: &str) -> Vec<(String, String)> {
     let mut fields: Vec<(String, String)> = Vec::new();
-    let (mut title, mut goes_on) = (String::new(), false);
+    let (mut title, mut is_continuation) = (String::new(), false);
     for (number, line) in section.split("\r\n").enumerate() {
         match line.split_once(':') {
             Some((name, "")) => {
                 if number == 0 {
                     title = format!("{name}_");
                 }
-                goes_on = false;
+                is_continuation = false;
             }
             Some((name, value)) => {
                 fields.push((format!("{title}{name}"), value.to_owned()));
-                goes_on = true;
+                is_continuation = true;
             }
-            None if goes_on && !line.is_empty() => {
+            None if is_continuation && !line.is_empty() => {
                 if let Some((_, value)) = fields.last_mut() {
                     value.push(',');
                     value.push_str(line);
                 }
             }
-            None => goes_on = false,
+            None => is_continuation = false,
         }
     }
     fields
 }
 
-struct Names {
+struct FieldNamer {
     drops: bool,
     overwrites: bool,
 }
 
-impl Names {
+impl FieldNamer {
     /// Returns the name to extract a field under, or `None` to skip the field.
-    fn of(&self, name: &str, row: &Row<'_>) -> Option<String> {
-        let mut own = name.to_owned();
+    fn name_for(&self, name: &str, row: &Row<'_>) -> Option<String> {
+        let mut field_name = name.to_owned();
         if !is_name(name) {
             if self.drops {
                 return None;
             }
-            let belongs = |(at, char): (usize, char)| {
+            let is_valid_char = |(at, char): (usize, char)| {
                 char == '_' || char.is_ascii_alphabetic() || (char.is_ascii_digit() && at > 0)
             };
-            own =
-                name.char_indices().map(|(at, char)| if belongs((at, char)) { char } else { '_' }).collect();
-            if own.is_empty() {
-                own.push('_');
+            field_name = name
+                .char_indices()
+                .map(|(at, char)| if is_valid_char((at, char)) { char } else { '_' })
+                .collect();
+            if field_name.is_empty() {
+                field_name.push('_');
             }
         }
-        if !self.overwrites && row.value(&own).is_some() {
-            own.push_str("_extracted");
+        if !self.overwrites && row.value(&field_name).is_some() {
+            field_name.push_str("_extracted");
         }
-        Some(own)
+        Some(field_name)
     }
 }
 

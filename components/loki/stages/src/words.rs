@@ -5,17 +5,18 @@
 fn words(text: &str) -> Vec<String> {
     let chars: Vec<char> = text.chars().collect();
     let mut words = vec![String::new()];
-    for (at, char) in chars.iter().enumerate() {
+    for (index, char) in chars.iter().enumerate() {
         if !char.is_alphanumeric() {
             words.push(String::new());
             continue;
         }
-        let before = at.checked_sub(1).map(|at| chars[at]);
-        let is_after_small = before.is_some_and(|before| before.is_lowercase() || before.is_ascii_digit());
+        let before = index.checked_sub(1).map(|index| chars[index]);
+        let is_after_lowercase =
+            before.is_some_and(|before| before.is_lowercase() || before.is_ascii_digit());
         // In `HTTPServer` the second word begins at the S.
         let ends_capitals = before.is_some_and(char::is_uppercase)
-            && chars.get(at + 1).is_some_and(|next| next.is_lowercase());
-        if char.is_uppercase() && (is_after_small || ends_capitals) {
+            && chars.get(index + 1).is_some_and(|next| next.is_lowercase());
+        if char.is_uppercase() && (is_after_lowercase || ends_capitals) {
             words.push(String::new());
         }
         words.last_mut().into_iter().for_each(|word| word.push(*char));
@@ -24,9 +25,9 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// `FirstName` → `first_name`, with `between` as the separator.
-pub(super) fn joined_by(text: &str, between: &str) -> String {
-    words(text).iter().map(|word| word.to_lowercase()).collect::<Vec<_>>().join(between)
+/// `FirstName` → `first_name`, with `separator` as the separator.
+pub(super) fn joined_by(text: &str, separator: &str) -> String {
+    words(text).iter().map(|word| word.to_lowercase()).collect::<Vec<_>>().join(separator)
 }
 
 /// `http_server` → `HttpServer`

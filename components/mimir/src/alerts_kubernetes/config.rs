@@ -5,13 +5,13 @@ use std::sync::Arc;
 use kubernetes_sync::Failure;
 use serde_json::{Value, json};
 
-use super::held::Held;
-use super::receivers::Turner;
-use super::routes::Home;
-use super::{AlertmanagerConfig, Scope, Strategy, failed};
+use super::receivers::ReceiverConverter;
+use super::references::ReferencedData;
+use super::routes::ConfigOwner;
+use super::{AlertmanagerConfig, Scope, Strategy, object_failure};
 
 /// The contribution of one object to the configuration.
-struct Part {
+struct ConfigFragment {
     route: Option<Value>,
     receivers: Vec<Value>,
     inhibitions: Vec<Value>,
@@ -19,23 +19,23 @@ struct Part {
 }
 
 /// Adds the objects to the global configuration. Also returns the errors of the objects that were skipped.
-pub(super) fn merged(
+pub(super) fn merge(
     mut global: Value,
     objects: &[Arc<AlertmanagerConfig>],
     scope: &Scope,
-    held: &Held,
+    references: &ReferencedData,
 ) -> (Value, Vec<Failure>) {
     let mut failures = Vec::new();
     let mut routes = Vec::new();
     for object in objects {
-        match part(object, scope, held) {
+        match part(object, scope, references) {
             Ok(part) => {
                 routes.extend(part.route);
                 append(&mut global["receivers"], part.receivers);
                 append(&mut global["inhibit_rules"], part.inhibitions);
                 append(&mut global["mute_time_intervals"], part.intervals);
             }
-            Err(error) => failures.push(failed(object, error)),
+            Err(error) => failures.push(object_failure(object, error)),
         }
     }
     // The objects' routes go first, because a global route could otherwise consume their alerts.
@@ -46,38 +46,43 @@ pub(super) fn merged(
     (global, failures)
 }
 
-fn append(list: &mut Value, more: Vec<Value>) {
+fn append(list: &mut Value, items: Vec<Value>) {
     match list {
-        Value::Array(list) => list.extend(more),
-        none => *none = more.into(),
+        Value::Array(list) => list.extend(items),
+        none => *none = items.into(),
     }
 }
 
-fn part(object: &AlertmanagerConfig, scope: &Scope, held: &Held) -> Result<Part, String> {
+fn part(
+    object: &AlertmanagerConfig,
+    scope: &Scope,
+    references: &ReferencedData,
+) -> Result<ConfigFragment, String> {
     let (namespace, spec) = (&*object.metadata.namespace, &object.spec);
     let is_confined = match scope.strategy {
         Strategy::OnNamespace => true,
         Strategy::OnNamespaceExcept => namespace != scope.alertmanager_namespace,
         Strategy::None => false,
     };
-    let home = Home { namespace, name: &object.metadata.name, is_confined };
+    let owner = ConfigOwner { namespace, name: &object.metadata.name, is_confined };
     let list = |field: &str| spec[field].as_array().map_or(&[][..], Vec::as_slice);
-    let inhibitions = list("inhibitRules").iter().map(|rule| home.inhibition(rule)).collect();
+    let inhibitions = list("inhibitRules").iter().map(|rule| owner.inhibition(rule)).collect();
     if !spec["route"].is_object() {
-        return Ok(Part { route: None, receivers: Vec::new(), inhibitions, intervals: Vec::new() });
+        return Ok(ConfigFragment { route: None, receivers: Vec::new(), inhibitions, intervals: Vec::new() });
     }
-    let turner = Turner { held, namespace };
+    let converter = ReceiverConverter { references, namespace };
     let mut names = Vec::new();
     let mut receivers = Vec::new();
     for receiver in list("receivers") {
         let name = receiver["name"].as_str().unwrap_or_default();
-        let turned = turner.turned("", receiver).map_err(|error| format!("receiver {name}, {error}"))?;
-        let mut turned = turned.unwrap_or_else(|| json!({}));
-        turned["name"] = home.own(name).into();
+        let converted =
+            converter.convert("", receiver).map_err(|error| format!("receiver {name}, {error}"))?;
+        let mut converted = converted.unwrap_or_else(|| json!({}));
+        converted["name"] = owner.qualify(name).into();
         names.push(name.to_owned());
-        receivers.push(turned);
+        receivers.push(converted);
     }
-    let route = Some(home.first_route(&spec["route"], &names)?);
-    let intervals = list("muteTimeIntervals").iter().map(|interval| home.interval(interval)).collect();
-    Ok(Part { route, receivers, inhibitions, intervals })
+    let route = Some(owner.top_level_route(&spec["route"], &names)?);
+    let intervals = list("muteTimeIntervals").iter().map(|interval| owner.interval(interval)).collect();
+    Ok(ConfigFragment { route, receivers, inhibitions, intervals })
 }

@@ -1,26 +1,26 @@
 //! `mimir.alerts.kubernetes`: synchronises Kubernetes AlertmanagerConfig objects to Mimir's Alertmanager.
 
 mod config;
-mod held;
 mod receivers;
+mod references;
 mod routes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{Permission, Place};
+use component::{Permission, PermissionScope};
 use http::Method;
 use kubernetes::object::{Meta, Object, Resource, nullable};
 use kubernetes::{ClientArguments, Selector};
-use kubernetes_sync::{Applied, Failure, Mirror, Service, Source};
+use kubernetes_sync::{Failure, Mirror, Service, Source, SyncResult};
 use net::HttpClientConfig;
 use self_metrics::Metrics;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use syntax::{Block, Secret, Stability};
 
-use held::{Held, Trackers};
+use references::{ReferencedData, Trackers};
 
 /// The API path for a tenant's Alertmanager configuration.
 const PATH: &str = "/api/v1/alerts";
@@ -121,13 +121,13 @@ impl Arguments {
         }
         kubernetes_sync::address(&self.address)?;
         let global = self.global()?;
-        let named = |receiver: &Value| {
+        let is_defined = |receiver: &Value| {
             let mut receivers = global["receivers"].as_array().into_iter().flatten();
-            receivers.any(|known| known["name"] == *receiver)
+            receivers.any(|defined| defined["name"] == *receiver)
         };
         match routes(&global["route"])
             .into_iter()
-            .find(|route| !route["receiver"].is_null() && !named(&route["receiver"]))
+            .find(|route| !route["receiver"].is_null() && !is_defined(&route["receiver"]))
         {
             Some(route) => {
                 Err(format!("global_config: a route references the undefined receiver {}", route["receiver"]))
@@ -148,8 +148,8 @@ impl Arguments {
 
 /// Returns a route and all of its descendants.
 fn routes(route: &Value) -> Vec<&Value> {
-    let below = route["routes"].as_array().into_iter().flatten();
-    std::iter::once(route).chain(below.flat_map(routes)).collect()
+    let children = route["routes"].as_array().into_iter().flatten();
+    std::iter::once(route).chain(children.flat_map(routes)).collect()
 }
 
 /// Debug information for the UI.
@@ -189,7 +189,10 @@ impl Mirror for Alerts {
     }
 
     fn permissions() -> Vec<Permission> {
-        let get = |plural| Permission { verbs: &["get"], ..Permission::watch("", plural, Place::Everywhere) };
+        let get = |plural| Permission {
+            verbs: &["get"],
+            ..Permission::watch("", plural, PermissionScope::Cluster)
+        };
         vec![get("secrets"), get("configmaps")]
     }
 
@@ -197,23 +200,31 @@ impl Mirror for Alerts {
         self.trackers.changed().await;
     }
 
-    async fn apply(&self, arguments: &Arguments, objects: &[Arc<AlertmanagerConfig>]) -> Applied<DebugInfo> {
-        let held = match Held::read(&Self::source(arguments).access(), objects, &self.trackers).await {
-            Ok(held) => held,
-            // Uploading without the affected objects would remove their routes, so skip this round.
-            Err(error) => return Applied { failures: vec![Failure::passing(error)], ..Applied::default() },
-        };
+    async fn apply(
+        &self,
+        arguments: &Arguments,
+        objects: &[Arc<AlertmanagerConfig>],
+    ) -> SyncResult<DebugInfo> {
+        let references =
+            match ReferencedData::read(&Self::source(arguments).access(), objects, &self.trackers).await {
+                Ok(references) => references,
+                // Uploading without the affected objects would remove their routes, so skip this round.
+                Err(error) => {
+                    return SyncResult { failures: vec![Failure::transient(error)], ..SyncResult::default() };
+                }
+            };
         let global = arguments.global().unwrap_or_default();
         let (config, mut failures) =
-            config::merged(global, objects, &arguments.alertmanagerconfig_matcher, &held);
+            config::merge(global, objects, &arguments.alertmanagerconfig_matcher, &references);
         let body = json!({
             "template_files": arguments.template_files,
             "alertmanager_config": config.to_string(),
         });
-        let told = self.service.ask(Method::POST, PATH, &[], body.to_string().into()).await;
-        failures.extend(told.and_then(|answer| answer.ok_or_else(|| self.service.unknown(PATH))).err());
+        let result = self.service.request(Method::POST, PATH, &[], body.to_string().into()).await;
+        failures
+            .extend(result.and_then(|response| response.ok_or_else(|| self.service.not_found(PATH))).err());
         let names = objects.iter().map(|object| object.metadata.key().into_string()).collect();
-        Applied {
+        SyncResult {
             failures,
             summary: format!("synced {} AlertmanagerConfigs to Mimir", objects.len()),
             info: DebugInfo { alertmanager_configs: names },
@@ -222,6 +233,6 @@ impl Mirror for Alerts {
 }
 
 /// Builds the failure of one object. The other objects are still applied.
-fn failed(object: &AlertmanagerConfig, error: String) -> Failure {
-    Failure::lasting(error).of(&format!("AlertmanagerConfig {}", object.metadata.key()))
+fn object_failure(object: &AlertmanagerConfig, error: String) -> Failure {
+    Failure::permanent(error).context(&format!("AlertmanagerConfig {}", object.metadata.key()))
 }

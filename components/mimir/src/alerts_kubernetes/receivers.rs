@@ -1,26 +1,26 @@
 //! Converts receivers from the operator's format to Alertmanager's.
 //!
 //! Field names change from camel case to snake case (`apiURL` becomes `api_url`), with the exceptions in
-//! [`renamed`]. Secret references become their values, and lists of key-value pairs become maps.
+//! [`alertmanager_name`]. Secret references become their values, and lists of key-value pairs become maps.
 
 use serde_json::{Map, Value};
 
-use super::held::{Held, Key};
+use super::references::{KeySelector, ReferencedData};
 
 /// Fields whose keys are user-defined and must not be renamed.
-const FREE: [&str; 3] = ["attributes", "endpoint_params", "proxy_connect_header"];
+const USER_KEYED_FIELDS: [&str; 3] = ["attributes", "endpoint_params", "proxy_connect_header"];
 
 /// Converts the receivers of one namespace.
-pub(super) struct Turner<'a> {
-    pub held: &'a Held,
+pub(super) struct ReceiverConverter<'a> {
+    pub references: &'a ReferencedData,
     pub namespace: &'a str,
 }
 
-impl Turner<'_> {
+impl ReceiverConverter<'_> {
     /// Converts the value of a field whose name is already converted. Returns `None` for an empty value.
-    pub fn turned(&self, name: &str, value: &Value) -> Result<Option<Value>, String> {
-        if let Some(key) = Key::of(value) {
-            return Ok(Some(self.held.value(self.namespace, key)?.into()));
+    pub fn convert(&self, name: &str, value: &Value) -> Result<Option<Value>, String> {
+        if let Some(key) = KeySelector::parse(value) {
+            return Ok(Some(self.references.value(self.namespace, key)?.into()));
         }
         Ok(match value {
             Value::Null => None,
@@ -34,30 +34,38 @@ impl Turner<'_> {
             )),
             Value::Array(values) => {
                 let values: Result<Vec<_>, String> =
-                    values.iter().map(|value| self.turned(name, value)).collect();
+                    values.iter().map(|value| self.convert(name, value)).collect();
                 Some(Value::Array(values?.into_iter().flatten().collect()))
             }
-            Value::Object(fields) => Some(self.fields(name, fields)?.into()),
+            Value::Object(convert_fields) => Some(self.convert_fields(name, convert_fields)?.into()),
             other => Some(other.clone()),
         })
     }
 
-    fn fields(&self, parent: &str, fields: &Map<String, Value>) -> Result<Map<String, Value>, String> {
-        let mut turned = Map::new();
-        for (name, value) in fields {
-            let name = if FREE.contains(&parent) { name.clone() } else { renamed(parent, &snake(name)) };
-            let value = self.turned(&name, value).map_err(|error| format!("{name}: {error}"))?;
+    fn convert_fields(
+        &self,
+        parent: &str,
+        convert_fields: &Map<String, Value>,
+    ) -> Result<Map<String, Value>, String> {
+        let mut convert = Map::new();
+        for (name, value) in convert_fields {
+            let name = if USER_KEYED_FIELDS.contains(&parent) {
+                name.clone()
+            } else {
+                alertmanager_name(parent, &to_snake_case(name))
+            };
+            let value = self.convert(&name, value).map_err(|error| format!("{name}: {error}"))?;
             if let Some(value) = value {
-                turned.insert(name, value);
+                convert.insert(name, value);
             }
         }
         if parent == "threading" {
             // Alertmanager needs an explicit `enabled` flag and a lower-case value.
-            let by = fields.get("threadByDate").and_then(Value::as_str).unwrap_or_default();
-            turned.insert("enabled".to_owned(), true.into());
-            turned.insert("thread_by_date".to_owned(), by.to_lowercase().into());
+            let thread_by = convert_fields.get("threadByDate").and_then(Value::as_str).unwrap_or_default();
+            convert.insert("enabled".to_owned(), true.into());
+            convert.insert("thread_by_date".to_owned(), thread_by.to_lowercase().into());
         }
-        Ok(turned)
+        Ok(convert)
     }
 }
 
@@ -68,24 +76,24 @@ fn is_pair(value: &Value) -> bool {
 }
 
 /// Converts a name to snake case: `apiURL` becomes `api_url`.
-fn snake(name: &str) -> String {
+fn to_snake_case(name: &str) -> String {
     let letters: Vec<char> = name.chars().collect();
-    let mut snake = String::with_capacity(name.len() + 4);
+    let mut out = String::with_capacity(name.len() + 4);
     for (at, letter) in letters.iter().enumerate() {
         let begins = letter.is_uppercase()
             && at > 0
             && (!letters[at - 1].is_uppercase()
                 || letters.get(at + 1).is_some_and(|next| next.is_lowercase()));
         if begins {
-            snake.push('_');
+            out.push('_');
         }
-        snake.extend(letter.to_lowercase());
+        out.extend(letter.to_lowercase());
     }
-    snake
+    out
 }
 
 /// Maps the fields that the operator names differently (see its `pkg/alertmanager/amcfg.go`).
-fn renamed(parent: &str, name: &str) -> String {
+fn alertmanager_name(parent: &str, name: &str) -> String {
     match (parent, name) {
         ("webhook_configs", "url_secret") => "url",
         ("discord_configs", "api_url") => "webhook_url",

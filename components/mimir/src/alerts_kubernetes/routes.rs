@@ -3,38 +3,38 @@
 use serde_json::{Map, Value, json};
 
 /// The AlertmanagerConfig that is being converted.
-pub(super) struct Home<'a> {
+pub(super) struct ConfigOwner<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
     /// Whether it applies only to alerts from its own namespace.
     pub is_confined: bool,
 }
 
-impl Home<'_> {
+impl ConfigOwner<'_> {
     /// Prefixes a name with the object's namespace and name, so that it cannot collide with other objects.
-    pub fn own(&self, name: &str) -> String {
+    pub fn qualify(&self, name: &str) -> String {
         format!("{}/{}/{name}", self.namespace, self.name)
     }
 
     /// Converts the object's top-level route. It sets `continue`, so that alerts also reach the routes of
     /// other objects.
-    pub fn first_route(&self, route: &Value, receivers: &[String]) -> Result<Value, String> {
-        let mut turned = self.route(route, receivers)?;
-        turned["continue"] = true.into();
+    pub fn top_level_route(&self, route: &Value, receivers: &[String]) -> Result<Value, String> {
+        let mut converted = self.route(route, receivers)?;
+        converted["continue"] = true.into();
         if self.is_confined {
-            turned["matchers"] = self.confined(&route["matchers"]).into();
+            converted["matchers"] = self.confined_matchers(&route["matchers"]).into();
         }
-        Ok(turned)
+        Ok(converted)
     }
 
     fn route(&self, route: &Value, receivers: &[String]) -> Result<Value, String> {
-        let mut turned = Map::new();
+        let mut converted = Map::new();
         let receiver = route["receiver"].as_str().unwrap_or_default();
         if !receiver.is_empty() {
-            if !receivers.iter().any(|known| known == receiver) {
+            if !receivers.iter().any(|defined| defined == receiver) {
                 return Err(format!("a route references the undefined receiver {receiver:?}"));
             }
-            turned.insert("receiver".to_owned(), self.own(receiver).into());
+            converted.insert("receiver".to_owned(), self.qualify(receiver).into());
         }
         for (from, to) in [
             ("groupBy", "group_by"),
@@ -44,44 +44,44 @@ impl Home<'_> {
             ("continue", "continue"),
         ] {
             if let Some(value) = route.get(from).filter(|value| !value.is_null()) {
-                turned.insert(to.to_owned(), value.clone());
+                converted.insert(to.to_owned(), value.clone());
             }
         }
         for (from, to) in
             [("muteTimeIntervals", "mute_time_intervals"), ("activeTimeIntervals", "active_time_intervals")]
         {
-            let names: Vec<String> = texts(&route[from]).map(|name| self.own(name)).collect();
+            let names: Vec<String> = texts(&route[from]).map(|name| self.qualify(name)).collect();
             if !names.is_empty() {
-                turned.insert(to.to_owned(), names.into());
+                converted.insert(to.to_owned(), names.into());
             }
         }
         let matchers = matchers(&route["matchers"]);
         if !matchers.is_empty() {
-            turned.insert("matchers".to_owned(), matchers.into());
+            converted.insert("matchers".to_owned(), matchers.into());
         }
         let routes: Result<Vec<Value>, String> =
             list(&route["routes"]).iter().map(|route| self.route(route, receivers)).collect();
         let routes = routes?;
         if !routes.is_empty() {
-            turned.insert("routes".to_owned(), routes.into());
+            converted.insert("routes".to_owned(), routes.into());
         }
-        Ok(turned.into())
+        Ok(converted.into())
     }
 
     /// Converts an inhibition rule.
     pub fn inhibition(&self, rule: &Value) -> Value {
         json!({
-            "source_matchers": self.confined(&rule["sourceMatch"]),
-            "target_matchers": self.confined(&rule["targetMatch"]),
+            "source_matchers": self.confined_matchers(&rule["sourceMatch"]),
+            "target_matchers": self.confined_matchers(&rule["targetMatch"]),
             "equal": list(&rule["equal"]),
         })
     }
 
-    fn confined(&self, given: &Value) -> Vec<String> {
-        let mut matchers = matchers(given);
-        let own = format!("namespace={}", quoted(self.namespace));
-        if self.is_confined && !matchers.contains(&own) {
-            matchers.push(own);
+    fn confined_matchers(&self, configured: &Value) -> Vec<String> {
+        let mut matchers = matchers(configured);
+        let namespace_matcher = format!("namespace={}", quoted(self.namespace));
+        if self.is_confined && !matchers.contains(&namespace_matcher) {
+            matchers.push(namespace_matcher);
         }
         matchers
     }
@@ -89,7 +89,7 @@ impl Home<'_> {
     /// Converts a time interval, during which a route is muted or active.
     pub fn interval(&self, interval: &Value) -> Value {
         let times = |interval: &Value| {
-            let mut turned = Map::new();
+            let mut converted = Map::new();
             for (from, to) in [
                 ("times", "times"),
                 ("weekdays", "weekdays"),
@@ -99,13 +99,13 @@ impl Home<'_> {
             ] {
                 let ranges: Vec<Value> = list(&interval[from]).iter().map(range).collect();
                 if !ranges.is_empty() {
-                    turned.insert(to.to_owned(), ranges.into());
+                    converted.insert(to.to_owned(), ranges.into());
                 }
             }
-            Value::from(turned)
+            Value::from(converted)
         };
         let intervals: Vec<Value> = list(&interval["timeIntervals"]).iter().map(times).collect();
-        json!({"name": self.own(interval["name"].as_str().unwrap_or_default()), "time_intervals": intervals})
+        json!({"name": self.qualify(interval["name"].as_str().unwrap_or_default()), "time_intervals": intervals})
     }
 }
 
@@ -119,7 +119,7 @@ fn range(range: &Value) -> Value {
     }
 }
 
-fn matchers(given: &Value) -> Vec<String> {
+fn matchers(configured: &Value) -> Vec<String> {
     let matcher = |matcher: &Value| {
         let text = |field: &str| matcher[field].as_str().unwrap_or_default().to_owned();
         let operator = match &*text("matchType") {
@@ -129,7 +129,7 @@ fn matchers(given: &Value) -> Vec<String> {
         };
         format!("{}{operator}{}", text("name"), quoted(&text("value")))
     };
-    list(given).iter().map(matcher).collect()
+    list(configured).iter().map(matcher).collect()
 }
 
 fn quoted(text: &str) -> String {

@@ -5,7 +5,7 @@
 mod alerts;
 mod ruler;
 
-use conformance::Running;
+use conformance::RunningComponent;
 use ruler::Ruler;
 use serde_json::{Value, json};
 use testkit::kubernetes::ApiServer;
@@ -35,13 +35,13 @@ fn down(for_: &str) -> Value {
     json!([{"name": "g", "interval": "60s", "rules": [{"alert": "Down", "expr": "\n up == 0 # gone", "for": for_}]}])
 }
 
-fn start(api: &ApiServer, ruler: &Ruler, body: &str) -> Running {
+fn start(api: &ApiServer, ruler: &Ruler, body: &str) -> RunningComponent {
     let body = format!(
         "address = \"{}\"\ntenant_id = \"ops\"\nsync_interval = \"1s\"\nclient {{\napi_server = \"{}\"\n}}\n{body}",
         ruler.url,
         api.url()
     );
-    Running::start(mimir_components::COMPONENTS, "mimir.rules.kubernetes", &body).unwrap()
+    RunningComponent::start(mimir_components::COMPONENTS, "mimir.rules.kubernetes", &body).unwrap()
 }
 
 #[tokio::test]
@@ -66,7 +66,7 @@ async fn syncs_rules_and_keeps_unmanaged_groups() {
     assert_eq!(group["rules"][0]["expr"], "up{team=\"x\"} == 0 # gone");
     assert_eq!((&group["interval"], &group["rules"][0]["for"]), (&json!("1m"), &json!("2m")));
     assert_eq!(group["rules"][0]["labels"], json!({"cluster": "eu"}));
-    running.until("healthy", "1 groups").await;
+    running.wait_for_health("healthy", "1 groups").await;
 
     let writes = ruler.writes();
     api.apply(rule("r", &json!({"team": "x"}), &down("120s")));
@@ -94,16 +94,16 @@ async fn rejected_group_is_reported_and_does_not_block_others() {
     ));
     let running = start(&api, &ruler, "");
     until("the valid group", || ruler.names() == ["good"]).await;
-    let told = running.until("unhealthy", "group bad of alloy/shop/r/").await;
+    let message = running.wait_for_health("unhealthy", "group bad of alloy/shop/r/").await;
     assert!(
-        told.contains("returned 400 Bad Request: cannot parse") && told.contains("shop/r, group odd"),
-        "{told}"
+        message.contains("returned 400 Bad Request: cannot parse") && message.contains("shop/r, group odd"),
+        "{message}"
     );
-    ruler.refuse_all(true);
-    running.until("unhealthy", "returned 500").await;
+    ruler.reject_all(true);
+    running.wait_for_health("unhealthy", "returned 500").await;
     assert_eq!(ruler.names(), ["good"]);
-    ruler.refuse_all(false);
-    running.until("unhealthy", "group bad").await;
+    ruler.reject_all(false);
+    running.wait_for_health("unhealthy", "group bad").await;
     running.stop().await;
 }
 
@@ -112,7 +112,7 @@ async fn nothing_is_deleted_without_the_crd() {
     let (api, ruler) = (ApiServer::start().await, Ruler::start().await);
     ruler.put(&format!("alloy/shop/old/{}", ruler::UID), json!({"name": "old", "rules": []}));
     let running = start(&api, &ruler, "");
-    running.until("healthy", "prometheusrules.monitoring.coreos.com are not installed").await;
+    running.wait_for_health("healthy", "prometheusrules.monitoring.coreos.com are not installed").await;
     assert_eq!(ruler.names(), ["old"]);
     running.stop().await;
 }
@@ -121,7 +121,7 @@ async fn nothing_is_deleted_without_the_crd() {
 fn invalid_arguments_are_rejected_with_a_reason() {
     let error = |body: &str| {
         let body = format!("address = \"mimir:9009\"\n{body}");
-        Running::start(mimir_components::COMPONENTS, "mimir.rules.kubernetes", &body).err().unwrap()
+        RunningComponent::start(mimir_components::COMPONENTS, "mimir.rules.kubernetes", &body).err().unwrap()
     };
     for (body, part) in [
         ("sync_interval = \"0s\"", "sync_interval must be greater than 0"),

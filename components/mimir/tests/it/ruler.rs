@@ -16,7 +16,7 @@ pub const UID: &str = "6fa0a6f4-39b5-4f1f-8f3a-0c1d2e3f4a5b";
 struct Rules {
     groups: BTreeMap<(String, String), Value>,
     writes: usize,
-    refuses: bool,
+    rejects: bool,
 }
 
 type Shared = Arc<Mutex<Rules>>;
@@ -70,19 +70,19 @@ impl Ruler {
         self.rules.lock().writes
     }
 
-    pub fn refuse_all(&self, refuses: bool) {
-        self.rules.lock().refuses = refuses;
+    pub fn reject_all(&self, rejects: bool) {
+        self.rules.lock().rejects = rejects;
     }
 }
 
-type Answer = (StatusCode, String);
+type MockResponse = (StatusCode, String);
 
-async fn list(State(rules): State<Shared>, headers: HeaderMap) -> Answer {
+async fn list(State(rules): State<Shared>, headers: HeaderMap) -> MockResponse {
     let rules = rules.lock();
     if headers.get("x-scope-orgid").is_none_or(|tenant| tenant != "ops") {
         return (StatusCode::UNAUTHORIZED, "no org id".to_owned());
     }
-    if rules.refuses {
+    if rules.rejects {
         return (StatusCode::INTERNAL_SERVER_ERROR, "the store is unavailable".to_owned());
     }
     if rules.groups.is_empty() {
@@ -95,7 +95,7 @@ async fn list(State(rules): State<Shared>, headers: HeaderMap) -> Answer {
     (StatusCode::OK, serde_json::to_string(&all).unwrap())
 }
 
-async fn set(State(rules): State<Shared>, Path(namespace): Path<String>, body: String) -> Answer {
+async fn set(State(rules): State<Shared>, Path(namespace): Path<String>, body: String) -> MockResponse {
     let group: Value = serde_json::from_str(&body).unwrap();
     if body.contains("refuse me") {
         return (StatusCode::BAD_REQUEST, "cannot parse the expression".to_owned());
@@ -106,7 +106,7 @@ async fn set(State(rules): State<Shared>, Path(namespace): Path<String>, body: S
     (StatusCode::ACCEPTED, String::new())
 }
 
-async fn delete(State(rules): State<Shared>, Path(key): Path<(String, String)>) -> Answer {
+async fn delete(State(rules): State<Shared>, Path(key): Path<(String, String)>) -> MockResponse {
     match rules.lock().groups.remove(&key) {
         Some(_) => (StatusCode::ACCEPTED, String::new()),
         None => (StatusCode::NOT_FOUND, "group does not exist".to_owned()),

@@ -4,10 +4,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, header};
 use net::{BasicAuth, HttpClientConfig};
-use otlp::Named;
+use otlp::NameValuePairs;
 use syntax::{Block, Secret};
 
-use super::{Authenticate, Check, Client, is_same};
+use super::{Authenticate, Client, RequestAuthenticator, secrets_equal};
 use crate::output::DebugMetrics;
 
 /// Provides HTTP Basic authentication. Exporters use it to send a username and password, and receivers use it
@@ -80,7 +80,7 @@ impl Authenticate for Basic {
     fn client(arguments: &Arguments) -> Result<Client, String> {
         let basic = match &arguments.client_auth {
             Some(client) if !client.username_file.is_empty() => {
-                let username = net::secret_in(&client.username_file)?;
+                let username = net::secret_from_file(&client.username_file)?;
                 (username.expose().to_owned(), client.password.clone(), client.password_file.clone())
             }
             Some(client) => (client.username.clone(), client.password.clone(), client.password_file.clone()),
@@ -95,12 +95,12 @@ impl Authenticate for Basic {
         })
     }
 
-    fn server(arguments: &Arguments) -> Result<Box<dyn Check>, String> {
+    fn server(arguments: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
         let mut users = Users(Vec::new());
         if let Some(htpasswd) = &arguments.htpasswd {
             users.add(htpasswd.inline.expose())?;
             if !htpasswd.file.is_empty() {
-                users.add(net::secret_in(&htpasswd.file)?.expose())?;
+                users.add(net::secret_from_file(&htpasswd.file)?.expose())?;
             }
         }
         if !arguments.username.is_empty() {
@@ -117,7 +117,7 @@ impl Authenticate for Basic {
 
 /// Prefixes of unsupported hashes that Alloy accepts (`DefaultSystems` in go-htpasswd). The first is the
 /// default of `htpasswd`. They are rejected because, treated as plain text, the hash would be the password.
-const OTHER_HASHES: [&str; 5] = ["$apr1$", "$1$", "$5$", "$6$", "{SSHA}"];
+const UNSUPPORTED_HASHES: [&str; 5] = ["$apr1$", "$1$", "$5$", "$6$", "{SSHA}"];
 
 /// Usernames with their passwords or hashes. If a name occurs more than once, the first entry applies.
 struct Users(Vec<(String, Secret)>);
@@ -131,7 +131,7 @@ impl Users {
                 tracing::warn!("ignoring an htpasswd line without a colon; the format is USER:PASSWORD");
                 continue;
             };
-            if let Some(kind) = OTHER_HASHES.into_iter().find(|kind| password.starts_with(kind)) {
+            if let Some(kind) = UNSUPPORTED_HASHES.into_iter().find(|kind| password.starts_with(kind)) {
                 return Err(format!(
                     "htpasswd: the password of {name:?} uses the unsupported hash {kind}; regenerate it \
                      with `htpasswd -B`"
@@ -143,10 +143,10 @@ impl Users {
     }
 }
 
-impl Check for Users {
-    fn check(&self, headers: &HeaderMap) -> Result<Named, &'static str> {
+impl RequestAuthenticator for Users {
+    fn check(&self, headers: &HeaderMap) -> Result<NameValuePairs, &'static str> {
         const MISSING: &str = "missing Authorization header with Basic credentials";
-        const WRONG: &str = "invalid username or password";
+        const INVALID: &str = "invalid username or password";
         let header =
             headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).ok_or(MISSING)?;
         let (scheme, credentials) = header.split_once(' ').ok_or(MISSING)?;
@@ -157,24 +157,24 @@ impl Check for Users {
             STANDARD.decode(credentials.trim()).ok().and_then(|bytes| String::from_utf8(bytes).ok());
         let decoded = decoded.ok_or(MISSING)?;
         let (name, password) = decoded.split_once(':').ok_or(MISSING)?;
-        let user = self.0.iter().find(|(known, _)| known == name).ok_or(WRONG)?;
-        if !is_password(user.1.expose(), password) {
-            return Err(WRONG);
+        let user = self.0.iter().find(|(expected, _)| expected == name).ok_or(INVALID)?;
+        if !verify_password(user.1.expose(), password) {
+            return Err(INVALID);
         }
         Ok(vec![("username".into(), name.into()), ("raw".into(), credentials.into())])
     }
 }
 
-fn is_password(known: &str, given: &str) -> bool {
-    if known.starts_with("$2") {
-        return bcrypt::verify(given, known).unwrap_or(false);
+fn verify_password(expected: &str, provided: &str) -> bool {
+    if expected.starts_with("$2") {
+        return bcrypt::verify(provided, expected).unwrap_or(false);
     }
-    let hashed = known.strip_prefix("{SHA}").map(|hash| {
-        let digest = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, given.as_bytes());
+    let hashed = expected.strip_prefix("{SHA}").map(|hash| {
+        let digest = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, provided.as_bytes());
         (hash.to_owned(), STANDARD.encode(digest))
     });
-    let (known, given) = hashed.unwrap_or_else(|| (known.to_owned(), given.to_owned()));
-    is_same(&known, given.as_bytes())
+    let (expected, provided) = hashed.unwrap_or_else(|| (expected.to_owned(), provided.to_owned()));
+    secrets_equal(&expected, provided.as_bytes())
 }
 
 #[cfg(test)]
@@ -185,7 +185,7 @@ mod tests {
         syntax::decode_str(source, &syntax::Scope::new()).unwrap()
     }
 
-    fn asks(check: &dyn Check, credentials: &str) -> Result<(), &'static str> {
+    fn authenticate(check: &dyn RequestAuthenticator, credentials: &str) -> Result<(), &'static str> {
         let mut headers = HeaderMap::new();
         let value = format!("Basic {}", STANDARD.encode(credentials));
         headers.insert(header::AUTHORIZATION, value.parse().unwrap());
@@ -200,18 +200,19 @@ mod tests {
         let source = format!("username = \"d\"\npassword = \"secret\"\nhtpasswd {{ inline = \"{lines}\" }}");
         let check = Basic::server(&arguments(&source)).unwrap();
         for user in ["a", "b", "c", "d"] {
-            assert_eq!(asks(&*check, &format!("{user}:secret")), Ok(()), "{user}");
-            assert!(asks(&*check, &format!("{user}:wrong")).is_err(), "{user}");
+            assert_eq!(authenticate(&*check, &format!("{user}:secret")), Ok(()), "{user}");
+            assert!(authenticate(&*check, &format!("{user}:wrong")).is_err(), "{user}");
         }
-        assert!(asks(&*check, "e:secret").is_err() && check.check(&HeaderMap::new()).is_err());
+        assert!(authenticate(&*check, "e:secret").is_err() && check.check(&HeaderMap::new()).is_err());
     }
 
     #[test]
     fn unsupported_hashes_and_comment_lines_grant_no_access() {
-        let refused = Basic::server(&arguments("htpasswd { inline = \"a:$apr1$salt$hash\" }")).err().unwrap();
-        assert!(refused.contains("htpasswd -B") && !refused.contains("salt"), "{refused}");
+        let rejected =
+            Basic::server(&arguments("htpasswd { inline = \"a:$apr1$salt$hash\" }")).err().unwrap();
+        assert!(rejected.contains("htpasswd -B") && !rejected.contains("salt"), "{rejected}");
         let check = Basic::server(&arguments("htpasswd { inline = \"a:b\\n#c:d\" }")).unwrap();
-        assert!(asks(&*check, "a:b").is_ok() && asks(&*check, "#c:d").is_err());
+        assert!(authenticate(&*check, "a:b").is_ok() && authenticate(&*check, "#c:d").is_err());
     }
 
     #[test]
@@ -230,7 +231,11 @@ mod tests {
         for content in [&b"# users\ra:1\rb:2\r"[..], b"a:1\r\n\r\nb:2", b"\xef\xbb\xbfa:1\nb:2\n", &utf16] {
             std::fs::write(&path, content).unwrap();
             let check = Basic::server(&arguments(&format!("htpasswd {{ file = {path:?} }}"))).unwrap();
-            assert_eq!([asks(&*check, "a:1"), asks(&*check, "b:2")], [Ok(()); 2], "{content:x?}");
+            assert_eq!(
+                [authenticate(&*check, "a:1"), authenticate(&*check, "b:2")],
+                [Ok(()); 2],
+                "{content:x?}"
+            );
         }
     }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use http::HeaderMap;
 use net::Authorization;
-use otlp::Named;
+use otlp::NameValuePairs;
 use syntax::{Block, Secret};
 
-use super::{Authenticate, Check, Client, is_same};
+use super::{Authenticate, Client, RequestAuthenticator, secrets_equal};
 use crate::output::DebugMetrics;
 
 /// Provides bearer token authentication. Exporters use it to send a token, and receivers use it to verify the
@@ -46,32 +46,35 @@ impl Authenticate for Bearer {
                 credentials_file: String::new(),
             });
         } else {
-            let value = Secret::from(&*text(scheme, token));
+            let value = Secret::from(&*header_value(scheme, token));
             client.headers = BTreeMap::from([(header.clone(), value)]);
         }
         Ok(client)
     }
 
-    fn server(arguments: &Arguments) -> Result<Box<dyn Check>, String> {
+    fn server(arguments: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
         let Arguments { scheme, token, header, .. } = arguments;
-        Ok(Box::new(Token { header: header.clone(), value: Secret::from(&*text(scheme, token)) }))
+        Ok(Box::new(TokenAuthenticator {
+            header: header.clone(),
+            value: Secret::from(&*header_value(scheme, token)),
+        }))
     }
 }
 
 /// Returns the header value: the scheme followed by the token.
-fn text(scheme: &str, token: &Secret) -> String {
+fn header_value(scheme: &str, token: &Secret) -> String {
     format!("{scheme} {}", token.expose()).trim().to_owned()
 }
 
-struct Token {
+struct TokenAuthenticator {
     header: String,
     value: Secret,
 }
 
-impl Check for Token {
-    fn check(&self, headers: &HeaderMap) -> Result<Named, &'static str> {
+impl RequestAuthenticator for TokenAuthenticator {
+    fn check(&self, headers: &HeaderMap) -> Result<NameValuePairs, &'static str> {
         let given = headers.get(&self.header).ok_or("missing token header")?;
-        if !is_same(self.value.expose(), given.as_bytes()) {
+        if !secrets_equal(self.value.expose(), given.as_bytes()) {
             return Err("invalid token");
         }
         Ok(Vec::new())

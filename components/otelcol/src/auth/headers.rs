@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use otlp::Origin;
 use syntax::{Block, OptionalSecret, Secret};
 
-use super::{Authenticate, Check, Client};
+use super::{Authenticate, Client, RequestAuthenticator};
 use crate::output::DebugMetrics;
 
 /// Sets or removes headers on the requests of exporters. A value is either static or copied from the request
@@ -100,7 +100,7 @@ fn attribute<'a>(origin: &'a Origin, name: &str) -> Option<&'a str> {
 
 /// A header whose value can depend on the request that the telemetry arrived in.
 #[derive(Clone, Debug, PartialEq)]
-pub struct FromOrigin {
+pub struct OriginHeader {
     /// The header name, in lower case.
     name: Box<str>,
     /// The value in the exporter's `headers`.
@@ -113,7 +113,7 @@ pub struct FromOrigin {
 /// applied. Authentication components never set such attributes.
 const RESOLVED: &str = "resolved header ";
 
-impl FromOrigin {
+impl OriginHeader {
     /// The header's name.
     pub(crate) fn name(&self) -> &str {
         &self.name
@@ -141,7 +141,7 @@ impl FromOrigin {
 
     /// The name and value to store with telemetry of this origin. The fallback is not stored: it may be a
     /// secret, and a corrected one must apply to queued data.
-    pub(super) fn of(&self, origin: &Origin) -> Option<(Box<str>, Box<str>)> {
+    pub(super) fn stored_value(&self, origin: &Origin) -> Option<(Box<str>, Box<str>)> {
         let is_resolved =
             |(name, _): &&(Box<str>, Box<str>)| name.strip_prefix(RESOLVED) == Some(self.name());
         if let Some((_, value)) = origin.attributes.iter().find(is_resolved) {
@@ -158,7 +158,7 @@ impl FromOrigin {
 pub(crate) fn resolve(
     actions: &[Header],
     configured: &BTreeMap<String, Secret>,
-) -> (BTreeMap<String, Secret>, Vec<FromOrigin>) {
+) -> (BTreeMap<String, Secret>, Vec<OriginHeader>) {
     let mut fixed = configured.clone();
     let mut from_origin = Vec::new();
     let mut seen = BTreeSet::new();
@@ -176,7 +176,7 @@ pub(crate) fn resolve(
             matches!(header.action, Action::Upsert | Action::Delete) && !header.depends_on_origin()
         };
         let actions = actions.split_off(actions.iter().rposition(overrides).unwrap_or(0));
-        let header = FromOrigin { name: name.as_str().into(), initial, actions };
+        let header = OriginHeader { name: name.as_str().into(), initial, actions };
         fixed.extend(header.fallback().map(|value| (name, value)));
         if header.actions.iter().any(Header::depends_on_origin) {
             from_origin.push(header);
@@ -186,11 +186,12 @@ pub(crate) fn resolve(
 }
 
 /// Builds an origin whose telemetry is sent with the headers in `lines`, one `name: value` per line.
-pub(crate) fn origin_of(from: &[FromOrigin], lines: &str) -> Origin {
+pub(crate) fn origin_from_lines(from: &[OriginHeader], lines: &str) -> Origin {
     // In reverse, because the last line with a name applies.
     let headers = lines.lines().rev().filter_map(|line| line.split_once(": "));
-    let known = headers.filter(|(name, _)| from.iter().any(|header| header.name() == *name));
-    let attributes = known.map(|(name, value)| (format!("{RESOLVED}{name}").into(), value.into())).collect();
+    let configured_headers = headers.filter(|(name, _)| from.iter().any(|header| header.name() == *name));
+    let attributes =
+        configured_headers.map(|(name, value)| (format!("{RESOLVED}{name}").into(), value.into())).collect();
     Origin { attributes, ..Origin::default() }
 }
 
@@ -206,7 +207,7 @@ impl Authenticate for Headers {
         Ok(Client { headers, from_origin, actions: arguments.header.clone(), ..Client::default() })
     }
 
-    fn server(_: &Arguments) -> Result<Box<dyn Check>, String> {
+    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
         Err("this handler supports only exporters; receivers cannot authenticate requests with it".to_owned())
     }
 }
@@ -222,8 +223,8 @@ mod tests {
         let client = Headers::client(&arguments).unwrap();
         assert_eq!(client.headers["x-b"].expose(), "c");
         let origin = Origin { headers: vec![("Tenant".into(), "a".into())], ..Origin::default() };
-        let found = super::super::of_origin(&client.from_origin, Some(&origin));
-        assert_eq!(found, [("x-scope-orgid".into(), "a".into())]);
+        let resolved = super::super::headers_for_origin(&client.from_origin, Some(&origin));
+        assert_eq!(resolved, [("x-scope-orgid".into(), "a".into())]);
         assert!(Headers::server(&arguments).is_err());
     }
 
@@ -232,9 +233,12 @@ mod tests {
         let source = "header { key = \"A\"\nfrom_context = \"tenant\" }\n\
                       header { key = \"a\"\nvalue = \"secret\"\naction = \"insert\" }";
         let client = Headers::client(&syntax::decode_str(source, &syntax::Scope::new()).unwrap()).unwrap();
-        let stored = |origin: &Origin| super::super::of_origin(&client.from_origin, Some(origin));
+        let stored = |origin: &Origin| super::super::headers_for_origin(&client.from_origin, Some(origin));
         assert_eq!(client.headers["a"].expose(), "secret");
         assert!(stored(&Origin::default()).is_empty());
-        assert_eq!(stored(&origin_of(&client.from_origin, "a: finance\n")), [("a".into(), "finance".into())]);
+        assert_eq!(
+            stored(&origin_from_lines(&client.from_origin, "a: finance\n")),
+            [("a".into(), "finance".into())]
+        );
     }
 }

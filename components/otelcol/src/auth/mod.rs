@@ -16,7 +16,7 @@ use std::sync::Arc;
 use component::{BuildError, Component, Context, Event, RunError, Setup};
 use http::HeaderMap;
 use net::{CloudAuthConfig, HttpClientConfig};
-use otlp::{Named, Origin};
+use otlp::{NameValuePairs, Origin};
 use syntax::{Block, Capsule, FromValue, Secret, ToValue, Value, ValueError};
 
 /// The capsule's type name in error messages.
@@ -26,16 +26,16 @@ const HANDLER: &str = "otelcol.Handler";
 #[derive(Clone)]
 pub struct Handler(Arc<Auth>);
 
-type IsSame = Box<dyn Fn(&dyn Any) -> bool + Send + Sync>;
+type ArgumentsEq = Box<dyn Fn(&dyn Any) -> bool + Send + Sync>;
 
 struct Auth {
     /// The ID of the component that exports the handler.
     owner: String,
     client: Result<Client, String>,
-    server: Result<Box<dyn Check>, String>,
+    server: Result<Box<dyn RequestAuthenticator>, String>,
     arguments: Box<dyn Any + Send + Sync>,
     /// Returns whether the given arguments equal `arguments`.
-    is_same: IsSame,
+    arguments_eq: ArgumentsEq,
 }
 
 /// The client side of a handler, used by exporters.
@@ -48,19 +48,19 @@ pub struct Client {
     /// Headers added to every request.
     pub headers: BTreeMap<String, Secret>,
     /// Headers whose values depend on the request in which the telemetry arrived.
-    pub from_origin: Vec<headers::FromOrigin>,
+    pub from_origin: Vec<headers::OriginHeader>,
     /// The blocks of `otelcol.auth.headers`, which also apply to the exporter's own headers.
     pub actions: Vec<headers::Header>,
 }
 
 /// The server side of a handler, used by receivers.
-pub trait Check: Send + Sync {
+pub trait RequestAuthenticator: Send + Sync {
     /// Authenticates a request by its headers and returns the client's authentication attributes.
     ///
     /// # Errors
     ///
     /// Returns the reason if the credentials are missing or wrong.
-    fn check(&self, headers: &HeaderMap) -> Result<Named, &'static str>;
+    fn check(&self, headers: &HeaderMap) -> Result<NameValuePairs, &'static str>;
 }
 
 /// An authentication component.
@@ -82,19 +82,19 @@ pub trait Authenticate: Send + 'static {
     /// # Errors
     ///
     /// Fails if the component, with these arguments, cannot be used by receivers.
-    fn server(arguments: &Self::Arguments) -> Result<Box<dyn Check>, String>;
+    fn server(arguments: &Self::Arguments) -> Result<Box<dyn RequestAuthenticator>, String>;
 }
 
 impl Handler {
     fn new<A: Authenticate>(owner: &str, arguments: &A::Arguments) -> Self {
         let (client, server) = (A::client(arguments), A::server(arguments));
-        let own = arguments.clone();
+        let owned_arguments = arguments.clone();
         Self(Arc::new(Auth {
             owner: owner.to_owned(),
             client,
             server,
             arguments: Box::new(arguments.clone()),
-            is_same: Box::new(move |other| other.downcast_ref() == Some(&own)),
+            arguments_eq: Box::new(move |other| other.downcast_ref() == Some(&owned_arguments)),
         }))
     }
 
@@ -112,7 +112,7 @@ impl Handler {
     /// # Errors
     ///
     /// Fails if the handler cannot be used by receivers.
-    pub fn server(&self) -> Result<&dyn Check, String> {
+    pub fn server(&self) -> Result<&dyn RequestAuthenticator, String> {
         let server = self.0.server.as_ref();
         server.map(|check| &**check).map_err(|error| format!("auth: {}: {error}", self.0.owner))
     }
@@ -162,7 +162,7 @@ impl fmt::Debug for Handler {
 
 impl PartialEq for Handler {
     fn eq(&self, other: &Self) -> bool {
-        (self.0.is_same)(&*other.0.arguments)
+        (self.0.arguments_eq)(&*other.0.arguments)
     }
 }
 
@@ -189,19 +189,19 @@ impl FromValue for Handler {
         HANDLER.to_owned()
     }
 
-    fn stand_in() -> Option<Self> {
-        struct Nobody;
-        impl Check for Nobody {
-            fn check(&self, _: &HeaderMap) -> Result<Named, &'static str> {
+    fn placeholder() -> Option<Self> {
+        struct AllowAll;
+        impl RequestAuthenticator for AllowAll {
+            fn check(&self, _: &HeaderMap) -> Result<NameValuePairs, &'static str> {
                 Ok(Vec::new())
             }
         }
         Some(Self(Arc::new(Auth {
             owner: String::new(),
             client: Ok(Client::default()),
-            server: Ok(Box::new(Nobody)),
+            server: Ok(Box::new(AllowAll)),
             arguments: Box::new(()),
-            is_same: Box::new(|other| other.is::<()>()),
+            arguments_eq: Box::new(|other| other.is::<()>()),
         })))
     }
 }
@@ -213,13 +213,13 @@ impl ToValue for Handler {
 }
 
 /// Compares two secrets by their digests, so that timing reveals nothing about them.
-pub(crate) fn is_same(known: &str, given: &[u8]) -> bool {
+pub(crate) fn secrets_equal(expected: &str, provided: &[u8]) -> bool {
     let digest = |text: &[u8]| ring::digest::digest(&ring::digest::SHA256, text);
-    digest(known.as_bytes()).as_ref() == digest(given).as_ref()
+    digest(expected.as_bytes()).as_ref() == digest(provided).as_ref()
 }
 
 /// Returns the headers to send with telemetry of this origin, in configuration order.
-pub(crate) fn of_origin(from: &[headers::FromOrigin], origin: Option<&Origin>) -> Named {
+pub(crate) fn headers_for_origin(from: &[headers::OriginHeader], origin: Option<&Origin>) -> NameValuePairs {
     let Some(origin) = origin else { return Vec::new() };
-    from.iter().filter_map(|header| header.of(origin)).collect()
+    from.iter().filter_map(|header| header.stored_value(origin)).collect()
 }

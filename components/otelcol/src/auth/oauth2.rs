@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use net::jwt::Algorithm;
-use net::{Assertion, Grant, JWT_BEARER, OAuth2Config, OptionalUrl};
+use net::{Assertion, GrantOptions, JWT_BEARER, OAuth2Config, OptionalUrl};
 use serde_json::{Map, Value as Json};
 use syntax::{Block, FromValue as _, Number, Secret, Value};
 
-use super::{Authenticate, Check, Client};
+use super::{Authenticate, Client, RequestAuthenticator};
 use crate::client::ClientTls;
 use crate::output::DebugMetrics;
 
@@ -102,22 +102,24 @@ impl Arguments {
         if self.grant_type != JWT_BEARER {
             return Ok(None);
         }
-        let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
+        let non_empty = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
         let token_url = self.token_url.0.as_ref().map(|url| url.as_written().to_owned());
-        let usual = [
-            ("iss", given(&self.iss).or_else(|| given(client_id))),
-            ("sub", given(client_id)),
-            ("aud", given(&self.audience).or(token_url)),
-            ("scope", given(&self.scopes.join(" "))),
+        let default_claims = [
+            ("iss", non_empty(&self.iss).or_else(|| non_empty(client_id))),
+            ("sub", non_empty(client_id)),
+            ("aud", non_empty(&self.audience).or(token_url)),
+            ("scope", non_empty(&self.scopes.join(" "))),
         ];
-        let mut claims: Map<String, Json> =
-            usual.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text?.into()))).collect();
+        let mut claims: Map<String, Json> = default_claims
+            .into_iter()
+            .filter_map(|(name, text)| Some((name.to_owned(), text?.into())))
+            .collect();
         for (name, value) in &self.claims {
             claims.insert(name.clone(), json(value).map_err(|error| format!("claims: {name:?}: {error}"))?);
         }
         Ok(Some(Assertion {
             algorithm: self.signature_algorithm,
-            key_id: given(&self.client_certificate_key_id),
+            key_id: non_empty(&self.client_certificate_key_id),
             claims,
         }))
     }
@@ -150,15 +152,15 @@ impl Authenticate for OAuth2 {
         let file = &arguments.client_id_file;
         let client_id = match file.is_empty() {
             true => arguments.client_id.clone(),
-            false => net::secret_in(file)?.expose().to_owned(),
+            false => net::secret_from_file(file)?.expose().to_owned(),
         };
         let (_, secret, file) = arguments.secret();
         let (http, mut client) = arguments.tls.http_client(None, &BTreeMap::new())?;
-        client.http.further.grant = Grant {
-            system_roots_too: http.further.system_roots_too,
+        client.http.further.grant = GrantOptions {
+            include_system_roots: http.further.include_system_roots,
             parameters: arguments.endpoint_params.clone(),
             timeout: Some(arguments.timeout).filter(|timeout| !timeout.is_zero()),
-            early: arguments.expiry_buffer,
+            renewal_margin: arguments.expiry_buffer,
             assertion: arguments.assertion(&client_id)?,
         };
         client.http.oauth2 = Some(OAuth2Config {
@@ -168,13 +170,13 @@ impl Authenticate for OAuth2 {
             scopes: arguments.scopes.clone(),
             token_url: arguments.token_url.clone(),
             tls_config: http.tls_config,
-            proxy: net::ProxyConfig::of_environment(),
+            proxy: net::ProxyConfig::from_environment(),
             ..OAuth2Config::default()
         });
         Ok(client)
     }
 
-    fn server(_: &Arguments) -> Result<Box<dyn Check>, String> {
+    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
         Err("this handler supports only exporters; receivers can use otelcol.auth.basic or \
              otelcol.auth.bearer"
             .to_owned())

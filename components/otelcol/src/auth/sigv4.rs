@@ -3,7 +3,7 @@
 use net::{CloudAuthConfig, HttpUrl, RoleSession, SigV4Config};
 use syntax::Block;
 
-use super::{Authenticate, Check, Client};
+use super::{Authenticate, Client, RequestAuthenticator};
 use crate::output::DebugMetrics;
 
 /// Signs the requests of exporters with AWS Signature Version 4. Receivers cannot use this component.
@@ -56,7 +56,7 @@ impl Authenticate for SigV4 {
         Ok(client)
     }
 
-    fn server(_: &Arguments) -> Result<Box<dyn Check>, String> {
+    fn server(_: &Arguments) -> Result<Box<dyn RequestAuthenticator>, String> {
         Err("this handler supports only exporters; receivers can use otelcol.auth.basic or \
              otelcol.auth.bearer"
             .to_owned())
@@ -74,15 +74,15 @@ const SERVICES: [(&str, &str); 5] = [
 ];
 
 /// Infers the service and region from the endpoint's hostname, unless they are configured.
-pub(crate) fn for_receiver(cloud: &CloudAuthConfig, url: &HttpUrl) -> CloudAuthConfig {
+pub(crate) fn for_endpoint(cloud: &CloudAuthConfig, url: &HttpUrl) -> CloudAuthConfig {
     let mut cloud = cloud.clone();
     let host = url.parsed().host_str().unwrap_or_default();
-    let service = SERVICES.iter().find(|(beginning, _)| host.starts_with(beginning));
+    let service = SERVICES.iter().find(|(prefix, _)| host.starts_with(prefix));
     if let (Some(signing), Some((_, service))) = (&mut cloud.sigv4, service) {
         let region = host.split('.').nth(1).unwrap_or_default();
-        for (setting, found) in [(&mut signing.service_name, *service), (&mut signing.region, region)] {
+        for (setting, inferred) in [(&mut signing.service_name, *service), (&mut signing.region, region)] {
             if setting.is_empty() {
-                setting.push_str(found);
+                setting.push_str(inferred);
             }
         }
     }
@@ -103,7 +103,7 @@ mod tests {
         ] {
             let client = SigV4::client(&syntax::decode_str(source, &syntax::Scope::new()).unwrap()).unwrap();
             let signing =
-                for_receiver(&client.cloud, &format!("https://{host}").parse().unwrap()).sigv4.unwrap();
+                for_endpoint(&client.cloud, &format!("https://{host}").parse().unwrap()).sigv4.unwrap();
             assert_eq!((&*signing.service_name, &*signing.region), expected);
         }
     }

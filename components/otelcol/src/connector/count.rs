@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
-use otlp::make::{self, Pairs, Span};
-use otlp::{Entry, Kind, Level, Message, Otlp, Shape, Telemetry};
+use otlp::encode::{self, EncodedAttributes, TimeRange};
+use otlp::{Entry, Kind, Level, Message, MetricKind, Otlp, Telemetry};
 use ottl::{Context, Scratch};
 use syntax::{Block, Stability};
 
-use super::{made, now};
+use super::{generated_telemetry, now};
 use crate::output::DebugMetrics;
-use crate::processor::statements::{ErrorMode, Failures};
+use crate::processor::statements::{ErrorMode, StatementFailures};
 use crate::{Consumer, Exports, Output, processor};
 
 /// Counts spans, span events, metrics, data points and log records, and emits the counts as delta sums.
@@ -71,7 +71,7 @@ pub struct Attribute {
 }
 
 /// A count metric with its compiled conditions and attribute defaults.
-struct Counting {
+struct CountMetric {
     metric: Metric,
     conditions: Vec<(String, ottl::Condition)>,
     defaults: Vec<Option<otlp::Value<'static>>>,
@@ -83,11 +83,11 @@ impl Arguments {
     }
 
     /// Compiles the count metrics, grouped by OTTL context.
-    fn counts(&self) -> Result<Vec<(Context, Vec<Counting>)>, String> {
-        let of = |context: Context, block: &str, metrics: &[Metric], name: &str| {
-            let usual = [Metric { name: name.to_owned(), ..Metric::default() }];
-            let metrics = if metrics.is_empty() { &usual } else { metrics };
-            let counting = |metric: &Metric| {
+    fn counts(&self) -> Result<Vec<(Context, Vec<CountMetric>)>, String> {
+        let compile = |context: Context, block: &str, metrics: &[Metric], name: &str| {
+            let default_metric = [Metric { name: name.to_owned(), ..Metric::default() }];
+            let metrics = if metrics.is_empty() { &default_metric } else { metrics };
+            let count_metric = |metric: &Metric| {
                 let conditions = processor::conditions(&metric.conditions, context)
                     .map_err(|error| format!("{block}: {error}"))?;
                 let default = |attribute: &Attribute| match &attribute.default_value {
@@ -96,40 +96,43 @@ impl Arguments {
                 };
                 let defaults = metric.attributes.iter().map(default).collect::<Result<_, String>>()?;
                 let name = if metric.name.is_empty() { name.to_owned() } else { metric.name.clone() };
-                Ok(Counting { metric: Metric { name, ..metric.clone() }, conditions, defaults })
+                Ok(CountMetric { metric: Metric { name, ..metric.clone() }, conditions, defaults })
             };
-            Ok::<_, String>((context, metrics.iter().map(counting).collect::<Result<Vec<_>, String>>()?))
+            Ok::<_, String>((context, metrics.iter().map(count_metric).collect::<Result<Vec<_>, String>>()?))
         };
         Ok(vec![
-            of(Context::Span, "spans", &self.spans, "trace.span.count")?,
-            of(Context::SpanEvent, "spanevents", &self.spanevents, "trace.span.event.count")?,
-            of(Context::Metric, "metrics", &self.metrics, "metric.count")?,
-            of(Context::DataPoint, "datapoints", &self.datapoints, "metric.datapoint.count")?,
-            of(Context::Log, "logs", &self.logs, "log.record.count")?,
+            compile(Context::Span, "spans", &self.spans, "trace.span.count")?,
+            compile(Context::SpanEvent, "spanevents", &self.spanevents, "trace.span.event.count")?,
+            compile(Context::Metric, "metrics", &self.metrics, "metric.count")?,
+            compile(Context::DataPoint, "datapoints", &self.datapoints, "metric.datapoint.count")?,
+            compile(Context::Log, "logs", &self.logs, "log.record.count")?,
         ])
     }
 }
 
 /// The `otelcol.connector.count` component.
 pub struct Count {
-    counts: Vec<(Context, Vec<Counting>)>,
-    failures: Failures,
+    counts: Vec<(Context, Vec<CountMetric>)>,
+    failures: StatementFailures,
 }
 
 /// Counts, keyed by resource, metric index and attributes.
-type Counted = BTreeMap<(Vec<u8>, usize), BTreeMap<Pairs, u64>>;
+type CountTable = BTreeMap<(Vec<u8>, usize), BTreeMap<EncodedAttributes, u64>>;
 
 impl Transform for Count {
     const NAME: &'static str = "otelcol.connector.count";
     const STABILITY: Stability = Stability::Experimental;
     const ACTIVITY: &'static str = "counting";
-    const MAKES: Option<Kind> = Some(Kind::Metrics);
+    const EMITS: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        Ok(Self { counts: arguments.counts().map_err(BuildError::new)?, failures: Failures::new(setup)? })
+        Ok(Self {
+            counts: arguments.counts().map_err(BuildError::new)?,
+            failures: StatementFailures::new(setup)?,
+        })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -142,13 +145,13 @@ impl Transform for Count {
 
     fn apply(&self, mut telemetry: Telemetry, next: &Fanout<Otlp>) {
         let (kind, mut out, mut points) = (telemetry.kind(), Vec::new(), 0);
-        for (context, counts) in self.counts.iter().filter(|(context, _)| context.is_in(kind)) {
-            let (mut counted, mut scratch) = (Counted::new(), Scratch::default());
+        for (context, counts) in self.counts.iter().filter(|(context, _)| context.applies_to(kind)) {
+            let (mut table, mut scratch) = (CountTable::new(), Scratch::default());
             telemetry = telemetry.rewrite(context.level(), &mut |entry| {
                 if *context == Context::SpanEvent {
-                    entry.each_event(|entry, number| {
+                    entry.retain_events(|entry, number| {
                         scratch.next_event(number);
-                        self.count(counts, entry, (&entry.event, 3), &scratch, &mut counted);
+                        self.count(counts, entry, (&entry.event, 3), &scratch, &mut table);
                         true
                     });
                 } else {
@@ -159,16 +162,16 @@ impl Transform for Count {
                     } else {
                         entry.attributes()
                     };
-                    self.count(counts, entry, (&entry.item, field), &scratch, &mut counted);
+                    self.count(counts, entry, (&entry.item, field), &scratch, &mut table);
                 }
                 true
             });
-            points += counted.values().map(BTreeMap::len).sum::<usize>();
-            write(counts, &counted, &mut out);
+            points += table.values().map(BTreeMap::len).sum::<usize>();
+            write(counts, &table, &mut out);
         }
-        Otlp::settle(telemetry);
+        Otlp::acknowledge(telemetry);
         if points > 0 {
-            next.consume(made(Kind::Metrics, out, points));
+            next.consume(generated_telemetry(Kind::Metrics, out, points));
         }
     }
 }
@@ -176,24 +179,29 @@ impl Transform for Count {
 impl Count {
     fn count(
         &self,
-        counts: &[Counting],
+        counts: &[CountMetric],
         entry: &Entry<'_>,
-        own: (&Message<'_>, u32),
+        item: (&Message<'_>, u32),
         scratch: &Scratch,
-        counted: &mut Counted,
+        table: &mut CountTable,
     ) {
-        for (number, counting) in counts.iter().enumerate() {
-            let holds =
-                processor::any(&counting.conditions, entry, scratch, ErrorMode::Ignore, &self.failures);
-            if holds != Some(true) && !counting.conditions.is_empty() {
+        for (number, count_metric) in counts.iter().enumerate() {
+            let is_match = processor::any_matches(
+                &count_metric.conditions,
+                entry,
+                scratch,
+                ErrorMode::Ignore,
+                &self.failures,
+            );
+            if is_match != Some(true) && !count_metric.conditions.is_empty() {
                 continue;
             }
-            let mut pairs = Pairs::default();
-            let places = [own, (&entry.scope, 3), (&entry.resource, 1)];
+            let mut pairs = EncodedAttributes::default();
+            let sources = [item, (&entry.scope, 3), (&entry.resource, 1)];
             let mut is_complete = true;
-            for (attribute, default) in counting.metric.attributes.iter().zip(&counting.defaults) {
+            for (attribute, default) in count_metric.metric.attributes.iter().zip(&count_metric.defaults) {
                 let found =
-                    places.iter().find_map(|(message, field)| message.attribute(*field, &attribute.key));
+                    sources.iter().find_map(|(message, field)| message.attribute(*field, &attribute.key));
                 match found.as_ref().or(default.as_ref()) {
                     Some(value) => pairs.push(&attribute.key, value),
                     None => is_complete = false,
@@ -202,20 +210,20 @@ impl Count {
             if is_complete {
                 let mut resource = Vec::new();
                 entry.resource.write(&mut resource);
-                *counted.entry((resource, number)).or_default().entry(pairs).or_default() += 1;
+                *table.entry((resource, number)).or_default().entry(pairs).or_default() += 1;
             }
         }
     }
 }
 
-fn write(counts: &[Counting], counted: &Counted, out: &mut Vec<u8>) {
+fn write(counts: &[CountMetric], table: &CountTable, out: &mut Vec<u8>) {
     let end = now();
-    for ((resource, number), by_attributes) in counted {
+    for ((resource, number), by_attributes) in table {
         let Metric { name, description, .. } = &counts[*number].metric;
-        make::resource(resource, "countconnector", out, |out| {
-            make::metric(name, [description, ""], (Shape::Sum, true), out, |out| {
+        encode::resource(resource, "countconnector", out, |out| {
+            encode::metric(name, [description, ""], (MetricKind::Sum, true), out, |out| {
                 by_attributes.iter().for_each(|(pairs, count)| {
-                    make::count(pairs, Span { start: end, end }, *count, &[], out)
+                    encode::count(pairs, TimeRange { start: end, end }, *count, &[], out)
                 });
             });
         });

@@ -1,6 +1,6 @@
 //! The `dimension` blocks, which select the span attributes that are added to generated series.
 
-use otlp::make::Pairs;
+use otlp::encode::EncodedAttributes;
 use otlp::{Message, Value};
 use regex::Regex;
 use syntax::Block;
@@ -29,8 +29,8 @@ impl Dimension {
     }
 
     fn glob(&self) -> Result<Option<Regex>, String> {
-        let fits = regex::escape(&self.glob).replace("\\*", ".*").replace("\\?", ".");
-        (!self.glob.is_empty()).then(|| pattern(&format!("^(?s:{fits})$"))).transpose()
+        let expression = regex::escape(&self.glob).replace("\\*", ".*").replace("\\?", ".");
+        (!self.glob.is_empty()).then(|| pattern(&format!("^(?s:{expression})$"))).transpose()
     }
 }
 
@@ -40,12 +40,12 @@ pub(super) struct Dimensions(Vec<(Dimension, Option<Regex>)>);
 
 impl Dimensions {
     pub fn new(blocks: &[Dimension], excluded: &[String]) -> Result<Self, String> {
-        let wanted = blocks.iter().filter(|block| !excluded.contains(&block.name));
-        wanted.map(|block| Ok((block.clone(), block.glob()?))).collect::<Result<_, _>>().map(Self)
+        let included = blocks.iter().filter(|block| !excluded.contains(&block.name));
+        included.map(|block| Ok((block.clone(), block.glob()?))).collect::<Result<_, _>>().map(Self)
     }
 
     /// Appends the dimensions found in `messages` to `pairs`. Earlier messages take precedence.
-    pub fn write(&self, messages: &[(&Message<'_>, u32)], pairs: &mut Pairs) {
+    pub fn write(&self, messages: &[(&Message<'_>, u32)], pairs: &mut EncodedAttributes) {
         for (dimension, glob) in &self.0 {
             if let Some(glob) = glob {
                 let all = messages.iter().rev().flat_map(|(message, field)| message.attributes(*field));
@@ -69,7 +69,7 @@ impl Dimensions {
 }
 
 /// A span with its resource, for [`Dimensions::write`].
-pub(super) fn of_span<'a, 'b>(
+pub(super) fn attribute_sources<'a, 'b>(
     span: &'a Message<'b>,
     resource: &'a Message<'b>,
 ) -> [(&'a Message<'b>, u32); 2] {

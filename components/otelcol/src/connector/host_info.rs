@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Signal as _;
-use otlp::make::{self, Pairs, Span};
-use otlp::{Kind, Otlp, Shape, Telemetry};
+use otlp::encode::{self, EncodedAttributes, TimeRange};
+use otlp::{Kind, MetricKind, Otlp, Telemetry};
 use parking_lot::Mutex;
 use syntax::Block;
 
-use super::{made, now};
+use super::{generated_telemetry, now};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output, flush};
 
@@ -49,7 +49,7 @@ impl Arguments {
 /// The `otelcol.connector.host_info` component.
 pub struct HostInfo {
     identifiers: Vec<String>,
-    every: Duration,
+    flush_interval: Duration,
     state: Mutex<(BTreeSet<Box<str>>, Instant)>,
 }
 
@@ -57,7 +57,7 @@ impl Transform for HostInfo {
     const NAME: &'static str = "otelcol.connector.host_info";
     const ACTIVITY: &'static str = "tracking hosts";
     const TICK: Option<Duration> = Some(Duration::from_secs(1));
-    const MAKES: Option<Kind> = Some(Kind::Metrics);
+    const EMITS: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -66,7 +66,7 @@ impl Transform for HostInfo {
         let state = Mutex::new((BTreeSet::new(), Instant::now()));
         Ok(Self {
             identifiers: arguments.host_identifiers.clone(),
-            every: arguments.metrics_flush_interval,
+            flush_interval: arguments.metrics_flush_interval,
             state,
         })
     }
@@ -82,8 +82,8 @@ impl Transform for HostInfo {
     fn apply(&self, telemetry: Telemetry, _: &Fanout<Otlp>) {
         let mut state = self.state.lock();
         for resource in telemetry.resources() {
-            let about = resource.about();
-            for host in self.identifiers.iter().filter_map(|name| about.attribute(1, name)) {
+            let resource_message = resource.header();
+            for host in self.identifiers.iter().filter_map(|name| resource_message.attribute(1, name)) {
                 let host = host.to_text();
                 if state.0.len() < MAX_HOSTS && !host.is_empty() && !state.0.contains(&*host) {
                     state.0.insert(host.into());
@@ -91,27 +91,27 @@ impl Transform for HostInfo {
             }
         }
         drop(state);
-        Otlp::settle(telemetry);
+        Otlp::acknowledge(telemetry);
     }
 
     fn release(&self, all: bool, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
-        if state.0.is_empty() || !all && state.1.elapsed() < self.every {
+        if state.0.is_empty() || !all && state.1.elapsed() < self.flush_interval {
             return;
         }
         let hosts = std::mem::take(&mut state.0);
         state.1 = Instant::now();
         drop(state);
         let (at, mut out) = (now(), Vec::new());
-        make::resource(&[], "hostinfoconnector", &mut out, |out| {
-            make::metric("traces_host_info", ["", ""], (Shape::Gauge, false), out, |out| {
+        encode::resource(&[], "hostinfoconnector", &mut out, |out| {
+            encode::metric("traces_host_info", ["", ""], (MetricKind::Gauge, false), out, |out| {
                 for host in &hosts {
-                    let mut pairs = Pairs::default();
+                    let mut pairs = EncodedAttributes::default();
                     pairs.push("grafana.host.id", &(&**host).into());
-                    make::count(&pairs, Span { start: at, end: at }, 1, &[], out);
+                    encode::count(&pairs, TimeRange { start: at, end: at }, 1, &[], out);
                 }
             });
         });
-        flush::forward(made(Kind::Metrics, out, hosts.len()), next);
+        flush::forward(generated_telemetry(Kind::Metrics, out, hosts.len()), next);
     }
 }

@@ -30,7 +30,7 @@ const BUCKETS: [u64; 16] = [2, 4, 6, 8, 10, 50, 100, 200, 400, 800, 1000, 1400, 
 
 /// Returns a span's status code: 0 for unset, 1 for OK, 2 for error.
 fn status(span: &Message<'_>) -> u64 {
-    Message::of(span.bytes(field::STATUS)).number(3)
+    Message::from_cow(span.bytes(field::STATUS)).number(3)
 }
 
 /// Returns a span's duration, or zero if the span ends before it starts.
@@ -39,6 +39,6 @@ fn duration(span: &Message<'_>) -> Duration {
 }
 
 /// Wraps telemetry that a connector generated.
-pub(crate) fn made(kind: Kind, bytes: Vec<u8>, items: usize) -> Telemetry {
-    Telemetry::of(kind, Part { bytes: bytes.into(), items, ..Part::default() })
+pub(crate) fn generated_telemetry(kind: Kind, bytes: Vec<u8>, items: usize) -> Telemetry {
+    Telemetry::from_part(kind, Part { bytes: bytes.into(), items, ..Part::default() })
 }

@@ -7,19 +7,19 @@ use std::time::{Duration, Instant};
 use component::{BuildError, Fanout, Setup, Transform};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
-use otlp::make::{self, Histogram, Pairs, Span};
-use otlp::{Kind, Message, Otlp, Shape, Telemetry, Value};
+use otlp::encode::{self, EncodedAttributes, Histogram, TimeRange};
+use otlp::{Kind, Message, MetricKind, Otlp, Telemetry, Value};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
 use syntax::Block;
 
-use super::dimensions::of_span;
-use super::{BUCKETS, duration, field, made, now, status};
+use super::dimensions::attribute_sources;
+use super::{BUCKETS, duration, field, generated_telemetry, now, status};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output, flush};
 
 /// Series expire after this long without requests (`cleanCache` in `servicegraphconnector/connector.go`).
-const SERIES_END_AFTER: Duration = Duration::from_secs(15 * 60);
+const SERIES_TTL: Duration = Duration::from_secs(15 * 60);
 /// The maximum number of series. Edges that would create more are dropped.
 const MAX_SERIES: usize = 100_000;
 
@@ -93,8 +93,8 @@ impl Arguments {
     }
 
     /// Returns the value of the first attribute in `names` that is present.
-    fn first(names: &[String], span: &Message<'_>, resource: &Message<'_>) -> Option<String> {
-        let both = of_span(span, resource);
+    fn first_attribute(names: &[String], span: &Message<'_>, resource: &Message<'_>) -> Option<String> {
+        let both = attribute_sources(span, resource);
         let value =
             |name: &String| both.iter().rev().find_map(|(message, field)| message.attribute(*field, name));
         names.iter().find_map(|name| value(name).map(|value| value.to_text().into_owned()))
@@ -113,7 +113,7 @@ struct Edge {
     /// The peer's name according to the client span.
     peer: Option<String>,
     /// Whether the server span has no parent.
-    is_first: bool,
+    is_root: bool,
 }
 
 struct Series {
@@ -121,14 +121,14 @@ struct Series {
     failed: u64,
     client: Histogram,
     server: Histogram,
-    used: Instant,
+    last_used: Instant,
 }
 
 struct State {
     /// Incomplete edges, keyed by trace ID and client span ID.
-    waiting: HashMap<(Vec<u8>, Vec<u8>), (Edge, Instant)>,
-    series: HashMap<Pairs, Series>,
-    flushed: Instant,
+    pending_edges: HashMap<(Vec<u8>, Vec<u8>), (Edge, Instant)>,
+    series: HashMap<EncodedAttributes, Series>,
+    last_flush: Instant,
 }
 
 /// The `otelcol.connector.servicegraph` component.
@@ -146,7 +146,7 @@ impl Transform for ServiceGraph {
     const NAME: &'static str = "otelcol.connector.servicegraph";
     const ACTIVITY: &'static str = "measuring requests between services";
     const TICK: Option<Duration> = Some(Duration::from_secs(1));
-    const MAKES: Option<Kind> = Some(Kind::Metrics);
+    const EMITS: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -161,7 +161,8 @@ impl Transform for ServiceGraph {
         if !arguments.database_name_attribute.is_empty() {
             arguments.database_name_attributes = vec![arguments.database_name_attribute.clone()];
         }
-        let state = State { waiting: HashMap::new(), series: HashMap::new(), flushed: Instant::now() };
+        let state =
+            State { pending_edges: HashMap::new(), series: HashMap::new(), last_flush: Instant::now() };
         Ok(Self {
             bounds: arguments.latency_histogram_buckets.iter().map(Duration::as_secs_f64).collect(),
             state: Mutex::new(state),
@@ -187,86 +188,98 @@ impl Transform for ServiceGraph {
     fn apply(&self, telemetry: Telemetry, _: &Fanout<Otlp>) {
         let mut state = self.state.lock();
         for resource in telemetry.resources() {
-            let about = resource.about();
-            let Some(service) = about.attribute(1, "service.name") else { continue };
-            for span in resource.scopes().flat_map(|scope| scope.items()) {
-                self.span(&mut state, &service.to_text(), &about, &span);
+            let resource_message = resource.header();
+            let Some(service) = resource_message.attribute(1, "service.name") else { continue };
+            for record_span in resource.scopes().flat_map(|scope| scope.items()) {
+                self.record_span(&mut state, &service.to_text(), &resource_message, &record_span);
             }
         }
         drop(state);
-        Otlp::settle(telemetry);
+        Otlp::acknowledge(telemetry);
     }
 
     fn release(&self, all: bool, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
         self.expire(&mut state);
-        if !all && state.flushed.elapsed() < self.arguments.metrics_flush_interval {
+        if !all && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
             return;
         }
-        state.flushed = Instant::now();
-        state.series.retain(|_, series| series.used.elapsed() < SERIES_END_AFTER);
+        state.last_flush = Instant::now();
+        state.series.retain(|_, series| series.last_used.elapsed() < SERIES_TTL);
         let (mut out, points) = (Vec::new(), 4 * state.series.len());
         self.write(&state.series, &mut out);
         drop(state);
         if points > 0 {
-            flush::forward(made(Kind::Metrics, out, points), next);
+            flush::forward(generated_telemetry(Kind::Metrics, out, points), next);
         }
     }
 }
 
 impl ServiceGraph {
-    fn span(&self, state: &mut State, service: &str, resource: &Message<'_>, span: &Message<'_>) {
+    fn record_span(
+        &self,
+        state: &mut State,
+        service: &str,
+        resource: &Message<'_>,
+        record_span: &Message<'_>,
+    ) {
         // Producers are treated as clients and consumers as servers (`SpanKind` in trace.proto).
-        let (is_client, connection) = match span.number(field::KIND) {
+        let (is_client, connection) = match record_span.number(field::KIND) {
             3 => (true, ""),
             4 => (true, "messaging_system"),
             2 => (false, ""),
             5 => (false, "messaging_system"),
             _ => return,
         };
-        let id = span.bytes(if is_client { field::ID } else { field::PARENT }).into_owned();
-        let key = (span.bytes(field::TRACE).into_owned(), id);
-        if !state.waiting.contains_key(&key) {
-            if state.waiting.len() >= self.arguments.store.max_items {
+        let id = record_span.bytes(if is_client { field::ID } else { field::PARENT }).into_owned();
+        let key = (record_span.bytes(field::TRACE).into_owned(), id);
+        if !state.pending_edges.contains_key(&key) {
+            if state.pending_edges.len() >= self.arguments.store.max_items {
                 return self.dropped.inc();
             }
             self.total.inc();
         }
-        let is_first = !is_client && key.1.iter().all(|byte| *byte == 0);
-        let (edge, _) = state.waiting.entry(key.clone()).or_insert_with(|| (Edge::default(), Instant::now()));
-        let took = duration(span);
-        edge.has_failed |= status(span) == 2;
-        edge.is_first |= is_first;
+        let is_root = !is_client && key.1.iter().all(|byte| *byte == 0);
+        let (edge, _) =
+            state.pending_edges.entry(key.clone()).or_insert_with(|| (Edge::default(), Instant::now()));
+        let elapsed = duration(record_span);
+        edge.has_failed |= status(record_span) == 2;
+        edge.is_root |= is_root;
         edge.connection = if connection.is_empty() { edge.connection } else { connection };
         let side = if is_client { "client" } else { "server" };
         for name in &self.arguments.dimensions {
-            let value = of_span(span, resource)
+            let value = attribute_sources(record_span, resource)
                 .iter()
                 .rev()
                 .find_map(|(message, field)| message.attribute(*field, name));
             edge.dimensions.extend(value.map(|value| (format!("{side}_{name}"), value.into_owned())));
         }
         if is_client {
-            edge.client = Some((service.to_owned(), took));
-            edge.peer = Arguments::first(&self.arguments.virtual_node_peer_attributes, span, resource);
+            edge.client = Some((service.to_owned(), elapsed));
+            edge.peer = Arguments::first_attribute(
+                &self.arguments.virtual_node_peer_attributes,
+                record_span,
+                resource,
+            );
             // Databases emit no spans, so the client span completes the edge.
-            if let Some(database) = Arguments::first(&self.arguments.database_name_attributes, span, resource)
+            if let Some(database) =
+                Arguments::first_attribute(&self.arguments.database_name_attributes, record_span, resource)
             {
-                (edge.connection, edge.server) = ("database", Some((database, took)));
+                (edge.connection, edge.server) = ("database", Some((database, elapsed)));
             }
         } else {
-            edge.server = Some((service.to_owned(), took));
+            edge.server = Some((service.to_owned(), elapsed));
         }
         if edge.client.is_some() && edge.server.is_some() {
-            let edge = state.waiting.remove(&key).map(|(edge, _)| edge).unwrap_or_default();
-            self.measure(&mut state.series, edge, "");
+            let edge = state.pending_edges.remove(&key).map(|(edge, _)| edge).unwrap_or_default();
+            self.record_edge(&mut state.series, edge, "");
         }
     }
 
     /// Expires unpaired spans and records the missing, uninstrumented side as a virtual node.
     fn expire(&self, state: &mut State) {
         let ttl = self.arguments.store.ttl;
-        for (_, (mut edge, _)) in state.waiting.extract_if(|_, (_, since)| since.elapsed() >= ttl) {
+        for (_, (mut edge, _)) in state.pending_edges.extract_if(|_, (_, since)| since.elapsed() >= ttl) {
             self.expired.inc();
             if self.arguments.virtual_node_peer_attributes.is_empty() {
                 continue;
@@ -278,19 +291,21 @@ impl ServiceGraph {
                     edge.server = Some((peer, Duration::ZERO));
                     "server"
                 }
-                (None, Some(_)) if edge.is_first => {
+                (None, Some(_)) if edge.is_root => {
                     edge.client = Some(("user".to_owned(), Duration::ZERO));
                     "client"
                 }
                 _ => continue,
             };
-            self.measure(&mut state.series, edge, missing);
+            self.record_edge(&mut state.series, edge, missing);
         }
     }
 
-    fn measure(&self, series: &mut HashMap<Pairs, Series>, edge: Edge, missing: &str) {
-        let (Some((client, sent)), Some((server, took))) = (edge.client, edge.server) else { return };
-        let mut pairs = Pairs::default();
+    fn record_edge(&self, series: &mut HashMap<EncodedAttributes, Series>, edge: Edge, missing: &str) {
+        let (Some((client, client_duration)), Some((server, elapsed))) = (edge.client, edge.server) else {
+            return;
+        };
+        let mut pairs = EncodedAttributes::default();
         pairs.push("client", &client.into());
         pairs.push("server", &server.into());
         pairs.push("connection_type", &edge.connection.into());
@@ -299,7 +314,7 @@ impl ServiceGraph {
             pairs.push("virtual_node", &missing.into());
         }
         let mut dimensions = edge.dimensions;
-        dimensions.sort_by(|(one, _), (other, _)| one.cmp(other));
+        dimensions.sort_by(|(item, _), (other, _)| item.cmp(other));
         dimensions.iter().for_each(|(name, value)| pairs.push(name, value));
         if series.len() >= MAX_SERIES && !series.contains_key(&pairs) {
             return self.dropped.inc();
@@ -313,37 +328,43 @@ impl ServiceGraph {
             failed: 0,
             client: histogram(),
             server: histogram(),
-            used: Instant::now(),
+            last_used: Instant::now(),
         };
         let series = series.entry(pairs).or_insert_with(new);
         series.requests += 1;
         series.failed += u64::from(edge.has_failed);
-        series.client.observe(sent.as_secs_f64(), &self.bounds);
-        series.server.observe(took.as_secs_f64(), &self.bounds);
-        series.used = Instant::now();
+        series.client.observe(client_duration.as_secs_f64(), &self.bounds);
+        series.server.observe(elapsed.as_secs_f64(), &self.bounds);
+        series.last_used = Instant::now();
     }
 
-    fn write(&self, series: &HashMap<Pairs, Series>, out: &mut Vec<u8>) {
-        let span = Span { start: self.start, end: now() };
-        let named = |name: &str| format!("traces_service_graph_request_{name}");
-        make::resource(&[], "traces_service_graph", out, |out| {
-            for (name, of) in
-                [("total", (|one| one.requests) as fn(&Series) -> u64), ("failed_total", |one| one.failed)]
-            {
-                make::metric(&named(name), ["", ""], (Shape::Sum, false), out, |out| {
-                    series.iter().for_each(|(pairs, one)| make::count(pairs, span, of(one), &[], out));
+    fn write(&self, series: &HashMap<EncodedAttributes, Series>, out: &mut Vec<u8>) {
+        let record_span = TimeRange { start: self.start, end: now() };
+        let metric_name = |name: &str| format!("traces_service_graph_request_{name}");
+        encode::resource(&[], "traces_service_graph", out, |out| {
+            for (name, select) in [
+                ("total", (|item| item.requests) as fn(&Series) -> u64),
+                ("failed_total", |item| item.failed),
+            ] {
+                encode::metric(&metric_name(name), ["", ""], (MetricKind::Sum, false), out, |out| {
+                    series
+                        .iter()
+                        .for_each(|(pairs, item)| encode::count(pairs, record_span, select(item), &[], out));
                 });
             }
             let shape = if self.arguments.exponential_histogram_max_size > 0 {
-                Shape::Exponential
+                MetricKind::Exponential
             } else {
-                Shape::Histogram
+                MetricKind::Histogram
             };
-            for (name, of) in
-                [("client", (|one| &one.client) as fn(&Series) -> &Histogram), ("server", |one| &one.server)]
-            {
-                make::metric(&named(name), ["", "s"], (shape, false), out, |out| {
-                    series.iter().for_each(|(pairs, one)| of(one).write(pairs, span, &[], &self.bounds, out));
+            for (name, select) in [
+                ("client", (|item| &item.client) as fn(&Series) -> &Histogram),
+                ("server", |item| &item.server),
+            ] {
+                encode::metric(&metric_name(name), ["", "s"], (shape, false), out, |out| {
+                    series.iter().for_each(|(pairs, item)| {
+                        select(item).write(pairs, record_span, &[], &self.bounds, out)
+                    });
                 });
             }
         });

@@ -4,11 +4,11 @@ use std::sync::Once;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
-use otlp::{Kind, Message, Otlp, Raw, Telemetry, Value, hex};
+use otlp::{FieldValue, Kind, Message, Otlp, Telemetry, Value, hex};
 use prometheus::IntCounter;
 use syntax::Block;
 
-use super::{duration, field, made, status};
+use super::{duration, field, generated_telemetry, status};
 use crate::{Consumer, Exports, Output, expansion};
 
 /// Generates a logfmt log record for each span, root span, process or span event.
@@ -74,7 +74,7 @@ pub struct SpanLogs {
 impl Transform for SpanLogs {
     const NAME: &'static str = "otelcol.connector.spanlogs";
     const ACTIVITY: &'static str = "generating span logs";
-    const MAKES: Option<Kind> = Some(Kind::Logs);
+    const EMITS: Option<Kind> = Some(Kind::Logs);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -103,14 +103,14 @@ impl Transform for SpanLogs {
         let (mut out, mut lines) = (Vec::new(), 0);
         let (limit, mut dropped) = (expansion::connector_limit(telemetry.len()), 0);
         for resource in telemetry.resources() {
-            let about = resource.about();
+            let resource_message = resource.header();
             let mut records = Vec::new();
             for scope in resource.scopes() {
                 let mut last_trace = Vec::new();
-                for span in scope.items() {
-                    let trace = span.bytes(field::TRACE).into_owned();
+                for lines_for_span in scope.items() {
+                    let trace = lines_for_span.bytes(field::TRACE).into_owned();
                     let is_new = trace != last_trace;
-                    self.span(&about, &span, is_new, &mut |kind, pairs| {
+                    self.lines_for_span(&resource_message, &lines_for_span, is_new, &mut |kind, pairs| {
                         if out.len() + records.len() >= limit {
                             dropped += 1;
                             return;
@@ -138,29 +138,29 @@ impl Transform for SpanLogs {
             });
         }
         if lines > 0 {
-            next.consume(made(Kind::Logs, out, lines));
+            next.consume(generated_telemetry(Kind::Logs, out, lines));
         }
-        Otlp::settle(telemetry);
+        Otlp::acknowledge(telemetry);
     }
 }
 
 impl SpanLogs {
     /// Calls `write` for each log line that a span produces.
-    fn span(
+    fn lines_for_span(
         &self,
         resource: &Message<'_>,
-        span: &Message<'_>,
+        lines_for_span: &Message<'_>,
         is_new: bool,
         write: &mut dyn FnMut(&str, &Pairs<'_>),
     ) {
         let Arguments { spans, roots, processes, events, overrides, .. } = &self.arguments;
-        let is_root = *roots && span.bytes(field::PARENT).iter().all(|byte| *byte == 0);
-        let trace = (&*overrides.trace_id_key, Value::from(hex(&span.bytes(field::TRACE))));
+        let is_root = *roots && lines_for_span.bytes(field::PARENT).iter().all(|byte| *byte == 0);
+        let trace = (&*overrides.trace_id_key, Value::from(hex(&lines_for_span.bytes(field::TRACE))));
         let mut process: Pairs<'_> = vec![(
             &overrides.service_key,
             resource.attribute(1, "service.name").unwrap_or_else(|| "".into()),
         )];
-        take(resource, 1, &self.arguments.process_attributes, &mut process);
+        copy_attributes(resource, 1, &self.arguments.process_attributes, &mut process);
         process.push(trace);
         if *processes && is_new {
             write("process", &process);
@@ -169,12 +169,12 @@ impl SpanLogs {
             return;
         }
         let mut pairs: Pairs<'_> = vec![
-            (&overrides.span_name_key, Value::Text(span.text(field::NAME))),
-            (&overrides.duration_key, format!("{}ns", duration(span).as_nanos()).into()),
+            (&overrides.span_name_key, Value::Text(lines_for_span.text(field::NAME))),
+            (&overrides.duration_key, format!("{}ns", duration(lines_for_span).as_nanos()).into()),
         ];
-        let status = ["", "Ok", "Error"].get(status(span) as usize).copied().unwrap_or_default();
+        let status = ["", "Ok", "Error"].get(status(lines_for_span) as usize).copied().unwrap_or_default();
         pairs.extend((!status.is_empty()).then(|| (&*overrides.status_key, status.into())));
-        take(span, field::ATTRIBUTES, &self.arguments.span_attributes, &mut pairs);
+        copy_attributes(lines_for_span, field::ATTRIBUTES, &self.arguments.span_attributes, &mut pairs);
         pairs.extend(process);
         if *spans {
             write("span", &pairs);
@@ -183,11 +183,11 @@ impl SpanLogs {
             write("root", &pairs);
         }
         if *events {
-            span.each(&mut |number, value| {
-                if let (field::EVENTS, Raw::Bytes(event)) = (number, value) {
-                    let event = Message::of(event.clone());
+            lines_for_span.for_each_field(&mut |number, value| {
+                if let (field::EVENTS, FieldValue::Bytes(event)) = (number, value) {
+                    let event = Message::from_cow(event.clone());
                     let mut pairs = pairs.clone();
-                    take(&event, 3, &self.arguments.event_attributes, &mut pairs);
+                    copy_attributes(&event, 3, &self.arguments.event_attributes, &mut pairs);
                     write("event", &pairs);
                 }
                 true
@@ -208,7 +208,7 @@ impl SpanLogs {
     }
 }
 
-fn take<'a>(from: &Message<'a>, field: u32, names: &'a [String], pairs: &mut Pairs<'a>) {
+fn copy_attributes<'a>(from: &Message<'a>, field: u32, names: &'a [String], pairs: &mut Pairs<'a>) {
     pairs.extend(names.iter().filter_map(|name| Some((&**name, from.attribute(field, name)?))));
 }
 

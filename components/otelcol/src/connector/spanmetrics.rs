@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use component::{BuildError, Fanout, Setup, Transform};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
-use otlp::make::{self, Exemplar, Histogram, Pairs, Span};
-use otlp::{Group, Kind, Message, Otlp, Raw, Shape, Telemetry};
+use otlp::encode::{self, EncodedAttributes, Exemplar, Histogram, TimeRange};
+use otlp::{FieldValue, Group, Kind, Message, MetricKind, Otlp, Telemetry};
 use parking_lot::Mutex;
 use prometheus::IntGauge;
 
-use super::dimensions::{Dimensions, of_span};
-use super::{duration, field, made, now, status};
+use super::dimensions::{Dimensions, attribute_sources};
+use super::{duration, field, generated_telemetry, now, status};
 use crate::{Consumer, Exports, expansion, flush};
 pub use arguments::Arguments;
 use arguments::{Temporality, Unit};
@@ -30,10 +30,10 @@ const STATUSES: [&str; 3] = ["STATUS_CODE_UNSET", "STATUS_CODE_OK", "STATUS_CODE
 /// The `otelcol.connector.spanmetrics` component.
 pub struct SpanMetrics {
     arguments: Arguments,
-    of_all: Dimensions,
-    of_calls: Dimensions,
-    of_durations: Dimensions,
-    of_events: Dimensions,
+    common_dimensions: Dimensions,
+    calls_dimensions: Dimensions,
+    duration_dimensions: Dimensions,
+    event_dimensions: Dimensions,
     bounds: Arc<[f64]>,
     instance: String,
     state: Mutex<State>,
@@ -42,27 +42,27 @@ pub struct SpanMetrics {
 
 struct State {
     /// Series by resource, keyed by the encoded identifying attributes.
-    resources: HashMap<Vec<u8>, OfResource>,
-    flushed: Instant,
+    resources: HashMap<Vec<u8>, ResourceSeries>,
+    last_flush: Instant,
     /// The time of the last flush as a data point timestamp.
     flushed_at: u64,
 }
 
 /// The series of a resource.
-struct OfResource {
-    about: Vec<u8>,
-    used: Instant,
+struct ResourceSeries {
+    resource_message: Vec<u8>,
+    last_used: Instant,
     calls: Table<u64>,
     durations: Table<Histogram>,
     events: Table<u64>,
 }
 
-type Table<T> = HashMap<Pairs, Series<T>>;
+type Table<T> = HashMap<EncodedAttributes, Series<T>>;
 
 struct Series<T> {
     value: T,
     start: u64,
-    used: Instant,
+    last_used: Instant,
     exemplars: Vec<Exemplar>,
     /// Whether the series has not been emitted yet.
     is_new: bool,
@@ -72,7 +72,7 @@ impl Transform for SpanMetrics {
     const NAME: &'static str = "otelcol.connector.spanmetrics";
     const ACTIVITY: &'static str = "measuring spans";
     const TICK: Option<Duration> = Some(Duration::from_secs(1));
-    const MAKES: Option<Kind> = Some(Kind::Metrics);
+    const EMITS: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -84,15 +84,15 @@ impl Transform for SpanMetrics {
             .metrics()
             .gauge("collector_otelcol_spanmetrics_series", "Number of series currently tracked.");
         Ok(Self {
-            of_all: dimensions(&arguments.dimension)?,
-            of_calls: dimensions(&arguments.calls_dimension)?,
-            of_durations: dimensions(&arguments.histogram.dimension)?,
-            of_events: dimensions(&arguments.events.dimension)?,
+            common_dimensions: dimensions(&arguments.dimension)?,
+            calls_dimensions: dimensions(&arguments.calls_dimension)?,
+            duration_dimensions: dimensions(&arguments.histogram.dimension)?,
+            event_dimensions: dimensions(&arguments.events.dimension)?,
             bounds: arguments.histogram.bounds().into(),
             instance: format!("{:032x}", rand::random::<u128>()),
             state: Mutex::new(State {
                 resources: HashMap::new(),
-                flushed: Instant::now(),
+                last_flush: Instant::now(),
                 flushed_at: now(),
             }),
             series: series.map_err(BuildError::new)?,
@@ -110,43 +110,43 @@ impl Transform for SpanMetrics {
 
     fn apply(&self, telemetry: Telemetry, _: &Fanout<Otlp>) {
         let mut state = self.state.lock();
-        let mut pairs = Pairs::default();
+        let mut pairs = EncodedAttributes::default();
         let mut budget = expansion::connector_limit(telemetry.len());
         for resource in telemetry.resources() {
-            let about = resource.about();
+            let resource_message = resource.header();
             // As upstream, skip resources without a service name, because their metrics would be useless.
-            let Some(service) = about.attribute(1, "service.name") else { continue };
-            let of_resource = self.of_resource(&mut state, &about);
+            let Some(service) = resource_message.attribute(1, "service.name") else { continue };
+            let resource_series = self.resource_series(&mut state, &resource_message);
             for scope in resource.scopes() {
                 for span in scope.items() {
-                    self.base(&service.to_text(), &scope, &span, &about, &mut pairs);
-                    self.note(of_resource, &span, &about, &pairs, &mut budget);
+                    self.base_attributes(&service.to_text(), &scope, &span, &resource_message, &mut pairs);
+                    self.record_span(resource_series, &span, &resource_message, &pairs, &mut budget);
                 }
             }
         }
         drop(state);
-        Otlp::settle(telemetry);
+        Otlp::acknowledge(telemetry);
     }
 
     fn release(&self, all: bool, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
-        if !all && state.flushed.elapsed() < self.arguments.metrics_flush_interval {
+        if !all && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
             return;
         }
         self.expire(&mut state);
         let (mut out, mut points) = (Vec::new(), 0);
-        for of_resource in state.resources.values() {
-            points += self.write(of_resource, !all && !self.is_delta(), &mut out);
+        for resource_series in state.resources.values() {
+            points += self.write(resource_series, !all && !self.is_delta(), &mut out);
         }
         self.series.set(points as i64);
         if self.is_delta() {
             state.resources.clear();
         }
-        state.resources.values_mut().for_each(OfResource::told);
-        (state.flushed, state.flushed_at) = (Instant::now(), now());
+        state.resources.values_mut().for_each(ResourceSeries::mark_emitted);
+        (state.last_flush, state.flushed_at) = (Instant::now(), now());
         drop(state);
         if points > 0 {
-            flush::forward(made(Kind::Metrics, out, points), next);
+            flush::forward(generated_telemetry(Kind::Metrics, out, points), next);
         }
     }
 }
@@ -156,12 +156,16 @@ impl SpanMetrics {
         self.arguments.aggregation_temporality == Temporality::Delta
     }
 
-    fn of_resource<'s>(&self, state: &'s mut State, about: &Message<'_>) -> &'s mut OfResource {
-        let mut key = Pairs::default();
-        let mut all = about.attributes(1);
+    fn resource_series<'s>(
+        &self,
+        state: &'s mut State,
+        resource_message: &Message<'_>,
+    ) -> &'s mut ResourceSeries {
+        let mut key = EncodedAttributes::default();
+        let mut all = resource_message.attributes(1);
         let wanted = &self.arguments.resource_metrics_key_attributes;
         all.retain(|(name, _)| wanted.is_empty() || wanted.iter().any(|wanted| wanted == name));
-        all.sort_by(|(one, _), (other, _)| one.cmp(other));
+        all.sort_by(|(entry, _), (other, _)| entry.cmp(other));
         all.iter().for_each(|(name, value)| key.push(name, value));
         let mut bytes = Vec::new();
         key.write(1, &mut bytes);
@@ -170,40 +174,40 @@ impl SpanMetrics {
             && !resources.contains_key(&bytes)
         {
             let oldest =
-                resources.iter().min_by_key(|(_, resource)| resource.used).map(|(key, _)| key.clone());
+                resources.iter().min_by_key(|(_, resource)| resource.last_used).map(|(key, _)| key.clone());
             oldest.map(|oldest| resources.remove(&oldest));
         }
-        let of_resource = resources.entry(bytes).or_insert_with(|| {
+        let resource_series = resources.entry(bytes).or_insert_with(|| {
             let mut content = Vec::new();
-            about.write(&mut content);
-            OfResource {
-                about: content,
-                used: Instant::now(),
+            resource_message.write(&mut content);
+            ResourceSeries {
+                resource_message: content,
+                last_used: Instant::now(),
                 calls: HashMap::new(),
                 durations: HashMap::new(),
                 events: HashMap::new(),
             }
         });
-        of_resource.used = Instant::now();
-        of_resource
+        resource_series.last_used = Instant::now();
+        resource_series
     }
 
     /// Sets `pairs` to the attributes that all series of a span share.
-    fn base(
+    fn base_attributes(
         &self,
         service: &str,
         scope: &Group<'_>,
         span: &Message<'_>,
         resource: &Message<'_>,
-        pairs: &mut Pairs,
+        pairs: &mut EncodedAttributes,
     ) {
         pairs.clear();
         let kind = format!("SPAN_KIND_{}", KINDS.get(span.number(field::KIND) as usize).unwrap_or(&KINDS[0]));
         let name = span.text(field::NAME);
         let status = STATUSES.get(status(span) as usize).unwrap_or(&STATUSES[0]);
-        let usual =
+        let builtin =
             [("service.name", service), ("span.name", &name), ("span.kind", &kind), ("status.code", status)];
-        for (name, value) in usual {
+        for (name, value) in builtin {
             if !self.arguments.exclude_dimensions.iter().any(|excluded| excluded == name) {
                 pairs.push(name, &value.into());
             }
@@ -213,55 +217,56 @@ impl SpanMetrics {
         }
         let wanted = &self.arguments.include_instrumentation_scope;
         if !wanted.is_empty() {
-            let scope = scope.about();
+            let scope = scope.header();
             let (name, version) = (scope.text(1), scope.text(2));
             if wanted.iter().any(|wanted| *wanted == *name) {
                 pairs.push("span.instrumentation.scope.name", &(&*name).into());
                 pairs.push("span.instrumentation.scope.version", &(&*version).into());
             }
         }
-        self.of_all.write(&of_span(span, resource), pairs);
+        self.common_dimensions.write(&attribute_sources(span, resource), pairs);
     }
 
     /// Records a span. `budget` is the number of bytes that the request may still add as new event series.
-    fn note(
+    fn record_span(
         &self,
-        of_resource: &mut OfResource,
+        resource_series: &mut ResourceSeries,
         span: &Message<'_>,
         resource: &Message<'_>,
-        base: &Pairs,
+        base_attributes: &EncodedAttributes,
         budget: &mut usize,
     ) {
-        let with = |dimensions: &Dimensions| {
-            let mut pairs = base.clone();
-            dimensions.write(&of_span(span, resource), &mut pairs);
+        let with_dimensions = |dimensions: &Dimensions| {
+            let mut pairs = base_attributes.clone();
+            dimensions.write(&attribute_sources(span, resource), &mut pairs);
             pairs
         };
-        let took = duration(span).as_secs_f64()
+        let elapsed = duration(span).as_secs_f64()
             * if self.arguments.histogram.unit == Unit::Milliseconds { 1e3 } else { 1.0 };
         let exemplar = || Exemplar {
             time: now(),
-            value: took,
+            value: elapsed,
             trace: span.bytes(field::TRACE).into_owned(),
             span: span.bytes(field::ID).into_owned(),
         };
-        let calls = self.series(&mut of_resource.calls, with(&self.of_calls), || 0);
+        let calls = self.series(&mut resource_series.calls, with_dimensions(&self.calls_dimensions), || 0);
         calls.value += 1;
-        self.keep(&mut calls.exemplars, exemplar);
+        self.add_exemplar(&mut calls.exemplars, exemplar);
         if !self.arguments.histogram.disable {
-            let new = || self.arguments.histogram.new_one(&self.bounds);
-            let durations = self.series(&mut of_resource.durations, with(&self.of_durations), new);
-            durations.value.observe(took, &self.bounds);
-            self.keep(&mut durations.exemplars, exemplar);
+            let new = || self.arguments.histogram.new_histogram(&self.bounds);
+            let durations =
+                self.series(&mut resource_series.durations, with_dimensions(&self.duration_dimensions), new);
+            durations.value.observe(elapsed, &self.bounds);
+            self.add_exemplar(&mut durations.exemplars, exemplar);
         }
         if self.arguments.events.enabled {
-            span.each(&mut |number, value| {
-                if let (field::EVENTS, Raw::Bytes(event)) = (number, value) {
-                    let event = Message::of(event.clone());
-                    let mut pairs = Pairs::default();
+            span.for_each_field(&mut |number, value| {
+                if let (field::EVENTS, FieldValue::Bytes(event)) = (number, value) {
+                    let event = Message::from_cow(event.clone());
+                    let mut pairs = EncodedAttributes::default();
                     if *budget > 0 {
-                        pairs.clone_from(base);
-                        self.of_events
+                        pairs.clone_from(base_attributes);
+                        self.event_dimensions
                             .write(&[(&event, 3), (span, field::ATTRIBUTES), (resource, 1)], &mut pairs);
                     } else {
                         pairs.push(OVERFLOW, &otlp::Value::Bool(true));
@@ -271,14 +276,14 @@ impl SpanMetrics {
                         *budget = budget.saturating_sub(size);
                         0
                     };
-                    self.series(&mut of_resource.events, pairs, new).value += 1;
+                    self.series(&mut resource_series.events, pairs, new).value += 1;
                 }
                 true
             });
         }
     }
 
-    fn keep(&self, exemplars: &mut Vec<Exemplar>, new: impl Fn() -> Exemplar) {
+    fn add_exemplar(&self, exemplars: &mut Vec<Exemplar>, new: impl Fn() -> Exemplar) {
         let settings = &self.arguments.exemplars;
         if settings.enabled
             && (settings.max_per_data_point == 0
@@ -291,7 +296,7 @@ impl SpanMetrics {
     fn series<'t, T>(
         &self,
         table: &'t mut Table<T>,
-        mut pairs: Pairs,
+        mut pairs: EncodedAttributes,
         new: impl FnOnce() -> T,
     ) -> &'t mut Series<T> {
         let limit = Some(self.arguments.aggregation_cardinality_limit)
@@ -304,52 +309,52 @@ impl SpanMetrics {
         let series = table.entry(pairs).or_insert_with(|| Series {
             value: new(),
             start: now(),
-            used: Instant::now(),
+            last_used: Instant::now(),
             exemplars: vec![],
             is_new: true,
         });
-        series.used = Instant::now();
+        series.last_used = Instant::now();
         series
     }
 
     /// Removes the resources and series that have expired.
     fn expire(&self, state: &mut State) {
-        let is_fresh = |used: Instant, after: Duration| after.is_zero() || used.elapsed() < after;
+        let is_fresh = |last_used: Instant, after: Duration| after.is_zero() || last_used.elapsed() < after;
         let (resources, series) = (self.arguments.metrics_expiration, self.arguments.series_expiration);
-        state.resources.retain(|_, resource| is_fresh(resource.used, resources));
+        state.resources.retain(|_, resource| is_fresh(resource.last_used, resources));
         for resource in state.resources.values_mut() {
-            resource.calls.retain(|_, one| is_fresh(one.used, series));
-            resource.durations.retain(|_, one| is_fresh(one.used, series));
-            resource.events.retain(|_, one| is_fresh(one.used, series));
+            resource.calls.retain(|_, entry| is_fresh(entry.last_used, series));
+            resource.durations.retain(|_, entry| is_fresh(entry.last_used, series));
+            resource.events.retain(|_, entry| is_fresh(entry.last_used, series));
         }
     }
 
-    /// Writes the metrics of a resource and returns the number of points. If `begins` is set, new sums are
+    /// Writes the metrics of a resource and returns the number of points. If `start_at_zero` is set, new sums are
     /// written as 0.
-    fn write(&self, resource: &OfResource, begins: bool, out: &mut Vec<u8>) -> usize {
+    fn write(&self, resource: &ResourceSeries, start_at_zero: bool, out: &mut Vec<u8>) -> usize {
         let (end, is_delta) = (now(), self.is_delta());
         let Arguments { namespace, histogram, .. } = &self.arguments;
-        let named =
+        let metric_name =
             |name: &str| if namespace.is_empty() { name.to_owned() } else { format!("{namespace}.{name}") };
         let counts = |name: &str, table: &Table<u64>, out: &mut Vec<u8>| {
             if table.is_empty() {
                 return;
             }
-            make::metric(&named(name), ["", ""], (Shape::Sum, is_delta), out, |out| {
+            encode::metric(&metric_name(name), ["", ""], (MetricKind::Sum, is_delta), out, |out| {
                 for (pairs, Series { value, start, exemplars, is_new, .. }) in table {
                     // A sum starts at 0 because Prometheus could not otherwise detect the first increase.
-                    let value = if *is_new && begins { 0 } else { *value };
-                    make::count(pairs, Span { start: *start, end }, value, exemplars, out);
+                    let value = if *is_new && start_at_zero { 0 } else { *value };
+                    encode::count(pairs, TimeRange { start: *start, end }, value, exemplars, out);
                 }
             });
         };
-        make::resource(&resource.about, "spanmetricsconnector", out, |out| {
+        encode::resource(&resource.resource_message, "spanmetricsconnector", out, |out| {
             counts("calls", &resource.calls, out);
             if let Some(first) = resource.durations.values().next() {
                 let shape = (first.value.shape(), is_delta);
-                make::metric(&named("duration"), ["", histogram.unit.as_str()], shape, out, |out| {
+                encode::metric(&metric_name("duration"), ["", histogram.unit.as_str()], shape, out, |out| {
                     for (pairs, Series { value, start, exemplars, .. }) in &resource.durations {
-                        value.write(pairs, Span { start: *start, end }, exemplars, &self.bounds, out);
+                        value.write(pairs, TimeRange { start: *start, end }, exemplars, &self.bounds, out);
                     }
                 });
             }
@@ -359,9 +364,9 @@ impl SpanMetrics {
     }
 }
 
-impl OfResource {
+impl ResourceSeries {
     /// Marks all series as emitted and clears their exemplars, so that each exemplar is emitted once.
-    fn told(&mut self) {
+    fn mark_emitted(&mut self) {
         self.durations.values_mut().for_each(|series| series.exemplars.clear());
         for series in self.calls.values_mut().chain(self.events.values_mut()) {
             series.exemplars.clear();

@@ -13,7 +13,7 @@ use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
 
 /// The maximum number of bytes of JSON logged per request.
-const LENGTH: usize = 16 << 10;
+const MAX_JSON_BYTES: usize = 16 << 10;
 
 /// Writes the telemetry that it receives to the collector's log, for debugging.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -55,7 +55,7 @@ impl Arguments {
 pub struct Debug {
     arguments: Arguments,
     id: String,
-    second: Mutex<Instant>,
+    window_start: Mutex<Instant>,
     written: AtomicU64,
 }
 
@@ -67,8 +67,8 @@ impl Transform for Debug {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let (second, written) = (Mutex::new(Instant::now()), AtomicU64::new(0));
-        Ok(Self { arguments: arguments.clone(), id: setup.id().to_owned(), second, written })
+        let (window_start, written) = (Mutex::new(Instant::now()), AtomicU64::new(0));
+        Ok(Self { arguments: arguments.clone(), id: setup.id().to_owned(), window_start, written })
     }
 
     fn outputs(_: &Arguments) -> Vec<Consumer> {
@@ -80,16 +80,16 @@ impl Transform for Debug {
     }
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
-        if self.is_due() {
+        if self.should_log() {
             let (component_id, kind, items) = (&*self.id, telemetry.kind(), telemetry.items());
-            let what = kind.items().replace('_', " ");
+            let item_type = kind.items().replace('_', " ");
             if self.arguments.verbosity.eq_ignore_ascii_case("basic") {
-                tracing::info!(component_id, items, item_type = %what, "received telemetry");
+                tracing::info!(component_id, items, item_type = %item_type, "received telemetry");
             } else {
                 for part in telemetry.parts() {
                     let mut json = otlp::to_json(kind, &part.bytes);
-                    json.truncate(json.floor_char_boundary(LENGTH));
-                    tracing::info!(component_id, items = part.items, item_type = %what, %json, "received telemetry");
+                    json.truncate(json.floor_char_boundary(MAX_JSON_BYTES));
+                    tracing::info!(component_id, items = part.items, item_type = %item_type, %json, "received telemetry");
                 }
             }
         }
@@ -99,14 +99,14 @@ impl Transform for Debug {
 
 impl Debug {
     /// Returns whether sampling selects the current batch for logging.
-    fn is_due(&self) -> bool {
-        let mut second = self.second.lock();
-        if second.elapsed().as_secs() >= 1 {
-            *second = Instant::now();
+    fn should_log(&self) -> bool {
+        let mut window_start = self.window_start.lock();
+        if window_start.elapsed().as_secs() >= 1 {
+            *window_start = Instant::now();
             self.written.store(0, Ordering::Relaxed);
         }
-        let Arguments { sampling_initial: first, sampling_thereafter: then, .. } = self.arguments;
+        let Arguments { sampling_initial: first, sampling_thereafter: thereafter, .. } = self.arguments;
         let number = self.written.fetch_add(1, Ordering::Relaxed);
-        number < first || then > 0 && (number - first).is_multiple_of(then)
+        number < first || thereafter > 0 && (number - first).is_multiple_of(thereafter)
     }
 }

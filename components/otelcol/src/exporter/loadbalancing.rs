@@ -11,26 +11,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{
-    BuildError, Component, Context, Event, InstanceControl, Permission, Place, RunError, Setup, Stop,
+    BuildError, Component, Context, Event, InstanceControl, Permission, PermissionScope, RunError, Setup,
+    Stop,
 };
 use kubernetes::object::{Endpoints, Object as _};
 use otlp::Kind;
-use sink::Writing;
+use sink::WriterComponent;
 use syntax::{Block, FromValue as _, Value};
 use tokio::task::JoinHandle;
 
 use super::otlp::{Client, Keepalive};
+use super::payload::QueuedTelemetry;
 use super::route::{RoutingKey, endpoint_name};
-use super::waiting::Waiting;
-use super::{Export, Exporting, Retry, SendingQueue, Target};
+use super::{ExportWriter, OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
-use resolver::{Counted, Resolver, ResolverConfig};
+use resolver::{Resolver, ResolverConfig, ResolverMetrics};
 
 /// The file in the component's data directory that lists the backends that may have a queue, one per line.
-const RECEIVERS: &str = "receivers";
+const BACKENDS_FILE: &str = "receivers";
 /// The name of the inner exporter and of its directory.
 const BACKENDS: &str = "backends";
 
@@ -80,7 +81,7 @@ pub struct OtlpConfig {
     /// gRPC client settings for all backends. They match those of `otelcol.exporter.otlp`, without
     /// `endpoint`.
     #[syntax(block, required)]
-    pub client: Clients,
+    pub client: BackendClientConfig,
     /// Settings of each backend's queue. Takes precedence over `sending_queue`.
     #[syntax(block)]
     pub queue: Option<SendingQueue>,
@@ -91,7 +92,7 @@ pub struct OtlpConfig {
 
 /// gRPC client settings for all backends. They match those of `otelcol.exporter.otlp`, without `endpoint`.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct Clients {
+pub struct BackendClientConfig {
     /// Request compression: `gzip`, `snappy`, `zstd` or `none`. `zstd` is the fastest algorithm.
     #[syntax(default = Compression::Gzip)]
     pub compression: Compression,
@@ -143,11 +144,11 @@ pub struct Backends {
 }
 
 /// The inner exporter.
-pub struct Balanced;
+pub struct BalancedExporter;
 
-impl Exporting for Balanced {
+impl OtlpExporter for BalancedExporter {
     const NAME: &'static str = "otelcol.exporter.loadbalancing";
-    const SHARES_OUT: bool = true;
+    const IS_LOAD_BALANCED: bool = true;
     type Arguments = Backends;
 
     fn targets(arguments: &Backends) -> Vec<Target> {
@@ -191,50 +192,50 @@ pub struct LoadBalancing {
     arguments: Arguments,
     receiver: Consumer,
     resolver: Resolver,
-    counted: Counted,
-    running: Option<Running>,
+    resolver_metrics: ResolverMetrics,
+    running: Option<RunningExporter>,
 }
 
-struct Running {
+struct RunningExporter {
     control: InstanceControl,
     task: JoinHandle<Result<(), RunError>>,
 }
 
 impl Component for LoadBalancing {
-    const NAME: &'static str = Balanced::NAME;
+    const NAME: &'static str = BalancedExporter::NAME;
     type Arguments = Arguments;
     type Exports = Exports;
 
     fn permissions(arguments: Option<&Arguments>) -> Vec<Permission> {
-        let place = match arguments.map(|arguments| arguments.resolver.namespace()) {
+        let scope = match arguments.map(|arguments| arguments.resolver.namespace()) {
             Some(None) => return Vec::new(),
-            Some(Some(namespace)) if !namespace.is_empty() => Place::Namespace(namespace),
-            Some(Some(_)) => Place::Own,
-            None => Place::Everywhere,
+            Some(Some(namespace)) if !namespace.is_empty() => PermissionScope::Namespace(namespace),
+            Some(Some(_)) => PermissionScope::OwnNamespace,
+            None => PermissionScope::Cluster,
         };
-        vec![Permission::watch(Endpoints::RESOURCE.group, Endpoints::RESOURCE.plural, place)]
+        vec![Permission::watch(Endpoints::RESOURCE.group, Endpoints::RESOURCE.plural, scope)]
     }
 
     /// Incoming telemetry waits until the first backends are resolved.
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let receiver = setup.receiver();
         let exports = Exports { input: receiver.clone() };
-        let counted = Counted::new(setup.metrics()).map_err(BuildError::new)?;
-        let resolver = Resolver::new(&arguments.resolver, counted.clone());
-        Ok((Self { arguments, receiver, resolver, counted, running: None }, exports))
+        let resolver_metrics = ResolverMetrics::new(setup.metrics()).map_err(BuildError::new)?;
+        let resolver = Resolver::new(&arguments.resolver, resolver_metrics.clone());
+        Ok((Self { arguments, receiver, resolver, resolver_metrics, running: None }, exports))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
-        let mut looks = tokio::time::interval(Duration::from_secs(1));
+        let mut health_ticks = tokio::time::interval(Duration::from_secs(1));
         loop {
             tokio::select! {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
                         if arguments.resolver != self.arguments.resolver {
-                            self.resolver = Resolver::new(&arguments.resolver, self.counted.clone());
+                            self.resolver = Resolver::new(&arguments.resolver, self.resolver_metrics.clone());
                         }
                         self.arguments = arguments;
-                        self.follow(context.setup())?;
+                        self.apply_backends(context.setup())?;
                         if let Some(running) = &self.running
                             && let Err(error) = running.control.applied().await
                         {
@@ -245,10 +246,10 @@ impl Component for LoadBalancing {
                         Some(running) => reply.send_body(running.control.debug_info().await),
                         None => drop(reply),
                     },
-                    Event::Stop(stop) => return self.end(stop).await,
+                    Event::Stop(stop) => return self.shut_down(stop).await,
                 },
-                () = self.resolver.changed() => self.follow(context.setup())?,
-                _ = looks.tick() => self.report(context.setup()),
+                () = self.resolver.changed() => self.apply_backends(context.setup())?,
+                _ = health_ticks.tick() => self.report_health(context.setup()),
             }
         }
     }
@@ -256,40 +257,44 @@ impl Component for LoadBalancing {
 
 impl LoadBalancing {
     /// Passes the resolved backends to the inner exporter, and starts it on the first resolution.
-    fn follow(&mut self, setup: &Setup) -> Result<(), RunError> {
+    fn apply_backends(&mut self, setup: &Setup) -> Result<(), RunError> {
         let addresses = self.resolver.addresses().to_vec();
         if addresses.is_empty() {
             return Ok(());
         }
-        let former = note(setup.data_path(), &self.arguments, &addresses);
+        let former = persist_backends(setup.data_path(), &self.arguments, &addresses);
         let backends = Backends { addresses, former: Vec::new(), balancing: self.arguments.clone() };
         if let Some(running) = &self.running {
             running.control.update(Arc::new(backends));
             return Ok(());
         }
         let first = Backends { former, ..backends.clone() };
-        let instance = setup.part::<Writing<Export<Balanced>>>(BACKENDS, first, setup.services().clone());
+        let instance = setup.subcomponent::<WriterComponent<ExportWriter<BalancedExporter>>>(
+            BACKENDS,
+            first,
+            setup.services().clone(),
+        );
         let instance = instance.map_err(RunError::new)?;
         instance.control.update(Arc::new(backends));
         let input = input(instance.exports.as_ref());
         self.receiver.fill(input.ok_or_else(|| RunError::new("the inner exporter has no `input` export"))?);
-        self.running = Some(Running { control: instance.control, task: tokio::spawn(instance.run) });
+        self.running = Some(RunningExporter { control: instance.control, task: tokio::spawn(instance.run) });
         Ok(())
     }
 
-    fn report(&self, setup: &Setup) {
+    fn report_health(&self, setup: &Setup) {
         if self.running.as_ref().is_some_and(|running| !running.control.has_rejected_update()) {
             setup.health().clear_update_failure();
         }
         let health = self.running.as_ref().map(|running| running.control.health());
-        match (self.resolver.trouble(), health) {
-            (Some(trouble), None) => setup.health().unhealthy(trouble),
+        match (self.resolver.last_error(), health) {
+            (Some(error), None) => setup.health().unhealthy(error),
             (_, None) => {}
             (_, Some(health)) if health.state == component::HealthState::Unhealthy => {
                 setup.health().unhealthy(health.message);
             }
-            (Some(trouble), Some(_)) => {
-                setup.health().flawed(format!("keeping the last resolved backends: {trouble}"))
+            (Some(error), Some(_)) => {
+                setup.health().degraded(format!("keeping the last resolved backends: {error}"))
             }
             (None, Some(_)) => {
                 setup.health().healthy(format!("delivering to {} backends", self.resolver.addresses().len()));
@@ -297,7 +302,7 @@ impl LoadBalancing {
         }
     }
 
-    async fn end(self, stop: Stop) -> Result<(), RunError> {
+    async fn shut_down(self, stop: Stop) -> Result<(), RunError> {
         self.receiver.close();
         if let Some(running) = self.running {
             running.control.stop(stop);
@@ -311,22 +316,20 @@ impl LoadBalancing {
 
 /// Persists the current backends and the removed ones that still have a queue, because the process may exit
 /// before those queues are redistributed. Returns the removed backends.
-fn note(folder: &Path, arguments: &Arguments, addresses: &[String]) -> Vec<String> {
+fn persist_backends(dir: &Path, arguments: &Arguments, addresses: &[String]) -> Vec<String> {
     let has_queue = |address: &String| {
         Kind::ALL.into_iter().filter_map(|kind| target(arguments, address, kind)).any(|target| {
-            let queue = target.queue.place(&sink::queue_folder(&folder.join(BACKENDS), &target.name));
-            delivery::is_in_use(&queue) || !delivery::is_drained::<Waiting>(&queue)
+            let queue = target.queue.queue_path(&sink::queue_folder(&dir.join(BACKENDS), &target.name));
+            delivery::is_in_use(&queue) || !delivery::is_drained::<QueuedTelemetry>(&queue)
         })
     };
-    let file = folder.join(RECEIVERS);
-    let known = fs::read_to_string(&file).unwrap_or_default();
-    let gone = known.lines().map(str::to_owned).filter(|address| !addresses.contains(address));
-    let former: Vec<String> = gone.filter(has_queue).collect();
+    let file = dir.join(BACKENDS_FILE);
+    let persisted = fs::read_to_string(&file).unwrap_or_default();
+    let removed = persisted.lines().map(str::to_owned).filter(|address| !addresses.contains(address));
+    let former: Vec<String> = removed.filter(has_queue).collect();
     let (new, all) = (file.with_extension("new"), [addresses, &former].concat().join("\n"));
     // Errors are ignored: the queues are on the same disk and report its failures.
-    drop(
-        fs::create_dir_all(folder).and_then(|()| fs::write(&new, all)).and_then(|()| fs::rename(&new, file)),
-    );
+    drop(fs::create_dir_all(dir).and_then(|()| fs::write(&new, all)).and_then(|()| fs::rename(&new, file)));
     former
 }
 

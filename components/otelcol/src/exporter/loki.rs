@@ -86,53 +86,53 @@ impl Bridge for Loki {
         Exports { input }
     }
 
-    fn becomes(kind: Kind) -> Option<()> {
+    fn output_kind(kind: Kind) -> Option<()> {
         (kind == Kind::Logs).then_some(())
     }
 
     fn convert(&self, telemetry: Telemetry, next: &Fanout<Logs>) {
         for part in telemetry.into_parts() {
             self.entries.inc_by(part.items as u64);
-            Made::each(part.content(), &mut |made| {
-                self.processed.inc_by(made.lines.len() as u64);
-                made.send(&part.receipt, next);
+            EntryBatch::for_each_batch(part.content(), &mut |batch| {
+                self.processed.inc_by(batch.lines.len() as u64);
+                batch.send(&part.receipt, next);
             });
-            part.receipt.settle();
+            part.receipt.acknowledge();
         }
     }
 }
 
 /// Entries are forwarded in batches of this many bytes. Each line repeats its resource, so the lines of a
 /// request can be much larger than the request.
-const AT_ONCE: usize = 4 << 20;
+const BATCH_BYTES: usize = 4 << 20;
 
 /// The entries converted from one part.
 #[derive(Default)]
-struct Made {
+struct EntryBatch {
     lines: Vec<(i64, String, u32)>,
     bytes: usize,
     streams: Vec<Labels>,
-    known: HashMap<Labels, u32>,
+    stream_ids: HashMap<Labels, u32>,
 }
 
-impl Made {
-    fn each(part: Part, take: &mut dyn FnMut(Self)) {
-        let mut made = Self::default();
-        let telemetry = Telemetry::of(Kind::Logs, part);
+impl EntryBatch {
+    fn for_each_batch(part: Part, emit: &mut dyn FnMut(Self)) {
+        let mut batch = Self::default();
+        let telemetry = Telemetry::from_part(Kind::Logs, part);
         for group in telemetry.resources() {
-            let resource = Resource::new(group.about().attributes(1));
+            let resource = Resource::new(group.header().attributes(1));
             for scope in group.scopes() {
-                let about = scope.about();
-                let scope_name = (about.text(1), about.text(2));
+                let scope_message = scope.header();
+                let scope_name = (scope_message.text(1), scope_message.text(2));
                 for record in scope.items() {
-                    made.add(&record, &resource, &scope_name);
-                    if made.bytes >= AT_ONCE {
-                        take(std::mem::take(&mut made));
+                    batch.add(&record, &resource, &scope_name);
+                    if batch.bytes >= BATCH_BYTES {
+                        emit(std::mem::take(&mut batch));
                     }
                 }
             }
         }
-        take(made);
+        emit(batch);
     }
 
     fn add(&mut self, record: &Message<'_>, resource: &Resource<'_>, scope: &(Cow<'_, str>, Cow<'_, str>)) {
@@ -154,11 +154,11 @@ impl Made {
             .into_iter()
             .find_map(|attributes| find(attributes, FORMAT))
             .is_some_and(|format| format.to_text() == "logfmt");
-        let is_left = |(key, _): &(Cow<'_, str>, Value<'_>)| {
+        let stays_in_line = |(key, _): &(Cow<'_, str>, Value<'_>)| {
             !HINTS.contains(&&**key) && !promoted.iter().any(|(name, _)| name == key)
         };
-        attributes.retain(is_left);
-        let rest = resource.attributes.iter().filter(|pair| is_left(pair)).cloned().collect::<Vec<_>>();
+        attributes.retain(stays_in_line);
+        let rest = resource.attributes.iter().filter(|pair| stays_in_line(pair)).cloned().collect::<Vec<_>>();
         let line = if is_logfmt {
             logfmt(record, &attributes, &rest, scope)
         } else {
@@ -175,7 +175,7 @@ impl Made {
 
     fn stream(&mut self, labels: Labels) -> u32 {
         let next = self.streams.len() as u32;
-        let stream = *self.known.entry(labels.clone()).or_insert(next);
+        let stream = *self.stream_ids.entry(labels.clone()).or_insert(next);
         if stream == next {
             self.streams.push(labels);
         }
@@ -207,8 +207,12 @@ impl<'a> Resource<'a> {
         let mut promoted = vec![("exporter".to_owned(), "OTLP".to_owned())];
         let text = |key: &str| find(&attributes, key).map(|value| value.to_text().into_owned());
         if let Some(name) = text("service.name") {
-            let space = text("service.namespace");
-            set(&mut promoted, "job", space.map_or(name.clone(), |space| format!("{space}/{name}")));
+            let namespace = text("service.namespace");
+            set(
+                &mut promoted,
+                "job",
+                namespace.map_or(name.clone(), |namespace| format!("{namespace}/{name}")),
+            );
         }
         if let Some(instance) = text("service.instance.id") {
             set(&mut promoted, "instance", instance);
@@ -246,8 +250,8 @@ fn nested<'a>(name: &str, attributes: &Attributes<'a>) -> Option<Value<'a>> {
 }
 
 fn set(labels: &mut Vec<(String, String)>, name: &str, value: String) {
-    match labels.iter_mut().find(|(known, _)| known == name) {
-        Some((_, known)) => *known = value,
+    match labels.iter_mut().find(|(existing, _)| existing == name) {
+        Some((_, existing)) => *existing = value,
         None => labels.push((name.to_owned(), value)),
     }
 }
@@ -317,10 +321,10 @@ fn logfmt(
             out.push_str(&text)
         }
         Value::Text(text) => pair("msg", &text, &mut out),
-        Value::Map(map) => map.iter().for_each(|(key, value)| flat(key, value, &mut out)),
+        Value::Map(map) => map.iter().for_each(|(key, value)| flatten(key, value, &mut out)),
         Value::Empty => {}
-        list @ Value::List(_) => flat("body", &list, &mut out),
-        other => flat("msg", &other, &mut out),
+        list @ Value::List(_) => flatten("body", &list, &mut out),
+        other => flatten("msg", &other, &mut out),
     }
     let flags = record.number(FLAGS);
     for (name, text) in [
@@ -333,8 +337,8 @@ fn logfmt(
             pair(name, &text, &mut out);
         }
     }
-    attributes.iter().for_each(|(key, value)| flat(&format!("attribute_{key}"), value, &mut out));
-    resource.iter().for_each(|(key, value)| flat(&format!("resource_{key}"), value, &mut out));
+    attributes.iter().for_each(|(key, value)| flatten(&format!("attribute_{key}"), value, &mut out));
+    resource.iter().for_each(|(key, value)| flatten(&format!("resource_{key}"), value, &mut out));
     for (key, text) in [("instrumentation_scope_name", name), ("instrumentation_scope_version", version)] {
         if !name.is_empty() && !text.is_empty() {
             pair(key, text, &mut out);
@@ -344,12 +348,14 @@ fn logfmt(
 }
 
 /// Flattens maps and lists into several pairs.
-fn flat(key: &str, value: &Value<'_>, out: &mut String) {
+fn flatten(key: &str, value: &Value<'_>, out: &mut String) {
     match value {
         Value::Empty => {}
-        Value::Map(map) => map.iter().for_each(|(inner, value)| flat(&format!("{key}_{inner}"), value, out)),
+        Value::Map(map) => {
+            map.iter().for_each(|(inner, value)| flatten(&format!("{key}_{inner}"), value, out))
+        }
         Value::List(list) => {
-            list.iter().enumerate().for_each(|(at, value)| flat(&format!("{key}_{at}"), value, out));
+            list.iter().enumerate().for_each(|(at, value)| flatten(&format!("{key}_{at}"), value, out));
         }
         value => pair(key, &value.to_text(), out),
     }
@@ -396,9 +402,9 @@ mod tests {
         let logs =
             types::ResourceLogs { resource: Some(resource), scope_logs: vec![scope], ..Default::default() };
         let bytes = types::Logs { resource_logs: vec![logs] }.encode_to_vec().into();
-        let mut made = Made::default();
-        Made::each(Part { bytes, items: 1, ..Part::default() }, &mut |all| made = all);
-        (made.streams[0].to_string(), made.lines[0].1.clone())
+        let mut batch = EntryBatch::default();
+        EntryBatch::for_each_batch(Part { bytes, items: 1, ..Part::default() }, &mut |all| batch = all);
+        (batch.streams[0].to_string(), batch.lines[0].1.clone())
     }
 
     #[test]
@@ -419,14 +425,14 @@ mod tests {
             Setup::detached("otelcol.exporter.loki.x", std::path::Path::new("/"), Services::default());
         let bridge = Loki::new(&Arguments { forward_to: Vec::new() }, &setup).unwrap();
         let json = br#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"a"}}]}]}]}"#;
-        let telemetry = Telemetry::received(Kind::Logs, otlp::from_json(Kind::Logs, json).unwrap().into());
-        let safe = Arc::new(AtomicBool::new(false));
-        let told = safe.clone();
-        let receipt = Receipt::new(move |all| told.store(all, Ordering::Relaxed));
-        let telemetry = telemetry.unwrap().with(None, &receipt);
-        receipt.settle();
+        let telemetry = Telemetry::validate(Kind::Logs, otlp::from_json(Kind::Logs, json).unwrap().into());
+        let acknowledged = Arc::new(AtomicBool::new(false));
+        let notify = acknowledged.clone();
+        let receipt = Receipt::new(move |all| notify.store(all, Ordering::Relaxed));
+        let telemetry = telemetry.unwrap().with_origin_and_receipt(None, &receipt);
+        receipt.acknowledge();
         bridge.convert(telemetry, &Fanout::new(vec![to], &setup).unwrap());
-        assert!(safe.load(Ordering::Relaxed));
+        assert!(acknowledged.load(Ordering::Relaxed));
     }
 
     #[test]

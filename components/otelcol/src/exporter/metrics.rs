@@ -6,14 +6,14 @@ use delivery::{Counters, Status};
 use otlp::Kind;
 use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
 
-use crate::rpc::Calls;
+use crate::rpc::RpcMetrics;
 
 /// The metrics of one signal.
 #[derive(Clone)]
 pub(super) struct Metrics {
     pub sent: IntCounter,
     pub failed: IntCounter,
-    pub calls: Calls,
+    pub calls: RpcMetrics,
     size: IntGauge,
     capacity: IntGauge,
 }
@@ -25,24 +25,24 @@ impl Metrics {
         queue: &Counters<usize>,
     ) -> Result<Self, self_metrics::Error> {
         let items = kind.items();
-        let words = items.replace('_', " ");
-        let counter = |what: &str, help: &str| {
+        let item_name = items.replace('_', " ");
+        let counter = |outcome: &str, help: &str| {
             metrics.counter(
-                &format!("otelcol_exporter_{what}_{items}_total"),
-                &format!("Number of {words} {help}"),
+                &format!("otelcol_exporter_{outcome}_{items}_total"),
+                &format!("Number of {item_name} {help}"),
             )
         };
         // Items evicted from a full disk queue are lost too, so they count as enqueue failures.
-        let (refused, pushed_out) = (queue.refused.clone(), queue.disk_full.clone());
+        let (rejected, evicted) = (queue.rejected.clone(), queue.disk_full.clone());
         metrics.read_counter(
             &format!("otelcol_exporter_enqueue_failed_{items}_total"),
-            &format!("Number of {words} failed to be added to the sending queue."),
-            move || refused.get() + pushed_out.get(),
+            &format!("Number of {item_name} failed to be added to the sending queue."),
+            move || rejected.get() + evicted.get(),
         )?;
         Ok(Self {
             sent: counter("sent", "successfully sent to destination.")?,
             failed: counter("send_failed", "that could not be delivered to the destination.")?,
-            calls: Calls::new(metrics, "client")?,
+            calls: RpcMetrics::new(metrics, "client")?,
             size: metrics
                 .gauge("otelcol_exporter_queue_size", "Current size of the sending queue in bytes.")?,
             capacity: metrics
@@ -51,7 +51,7 @@ impl Metrics {
     }
 
     /// Updates the queue gauges. `capacity` is the sum of the memory and disk limits.
-    pub fn show(&self, status: &Status, capacity: u64) {
+    pub fn update_queue_gauges(&self, status: &Status, capacity: u64) {
         // Data on disk may also be in memory, so the sizes are not added.
         self.size.set((status.queue_bytes as u64).max(status.disk_bytes) as i64);
         self.capacity.set(capacity as i64);
@@ -59,12 +59,12 @@ impl Metrics {
 }
 
 /// Per-backend request metrics of `loadbalancing` (`exporter/loadbalancingexporter/metadata.yaml`).
-pub(super) struct Backend {
+pub(super) struct BackendMetrics {
     latency: HistogramVec,
     outcomes: IntCounterVec,
 }
 
-impl Backend {
+impl BackendMetrics {
     pub fn new(metrics: &self_metrics::Metrics) -> Result<Self, self_metrics::Error> {
         const BOUNDS: [f64; 10] = [5.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1000.0, 2000.0, 5000.0];
         let name = "otelcol_loadbalancer_backend_latency_milliseconds";
@@ -77,8 +77,8 @@ impl Backend {
         })
     }
 
-    pub fn observe(&self, took: Duration, is_delivered: bool) {
-        self.latency.with_label_values::<&str>(&[]).observe(took.as_secs_f64() * 1000.0);
+    pub fn observe(&self, elapsed: Duration, is_delivered: bool) {
+        self.latency.with_label_values::<&str>(&[]).observe(elapsed.as_secs_f64() * 1000.0);
         self.outcomes.with_label_values(&[if is_delivered { "true" } else { "false" }]).inc();
     }
 }
@@ -92,7 +92,7 @@ mod tests {
         let metrics = self_metrics::Metrics::detached();
         let queue = sink::queue_counters(&metrics, "spans").unwrap();
         Metrics::new(&metrics, Kind::Traces, &queue).unwrap();
-        queue.refused.inc_by(2);
+        queue.rejected.inc_by(2);
         queue.disk_full.inc_by(3);
         assert!(metrics.text().contains("otelcol_exporter_enqueue_failed_spans_total 5\n"));
     }

@@ -8,8 +8,8 @@ use net::HttpUrl;
 use otlp::Kind;
 use syntax::{Block, ByteSize, Secret};
 
-use super::protocol::Form;
-use super::{Exporting, Retry, SendingQueue, Target};
+use super::protocol::WireFormat;
+use super::{OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
@@ -87,21 +87,21 @@ impl Client {
     /// grpc-go's `internal/resolver/dns`).
     pub(crate) fn server(&self) -> Result<HttpUrl, String> {
         let endpoint = self.endpoint.trim();
-        let own_scheme = ["http://", "https://"].into_iter().find(|scheme| endpoint.starts_with(scheme));
-        let place = match own_scheme {
+        let explicit_scheme = ["http://", "https://"].into_iter().find(|scheme| endpoint.starts_with(scheme));
+        let host_port = match explicit_scheme {
             Some(scheme) => endpoint[scheme.len()..].split('/').next(),
             // Any other scheme is a gRPC resolver name, as in `dns:///host:4317`.
             None => endpoint.rsplit('/').next(),
         };
-        let place = place.unwrap_or_default();
-        let behind_host = place.rsplit_once(']').map_or(place, |(_, rest)| rest);
-        let port = behind_host.rsplit_once(':').map(|(_, port)| port);
-        if place.is_empty() || port.is_some_and(|port| port.parse::<u16>().is_err()) {
+        let host_port = host_port.unwrap_or_default();
+        let after_host = host_port.rsplit_once(']').map_or(host_port, |(_, rest)| rest);
+        let port = after_host.rsplit_once(':').map(|(_, port)| port);
+        if host_port.is_empty() || port.is_some_and(|port| port.parse::<u16>().is_err()) {
             return Err(format!("endpoint {:?} must be HOST:PORT, such as \"tempo:4317\"", self.endpoint));
         }
-        let scheme = own_scheme.unwrap_or(if self.tls.insecure { "http://" } else { "https://" });
+        let scheme = explicit_scheme.unwrap_or(if self.tls.insecure { "http://" } else { "https://" });
         let port = if port.is_none() { ":443" } else { "" };
-        format!("{scheme}{place}{port}").parse().map_err(|error| format!("endpoint: {error}"))
+        format!("{scheme}{host_port}{port}").parse().map_err(|error| format!("endpoint: {error}"))
     }
 }
 
@@ -121,21 +121,22 @@ impl Client {
 }
 
 pub(super) fn check_authority(authority: &str) -> Result<(), String> {
-    let is_right = authority.is_empty() || authority.parse::<Authority>().is_ok();
-    if is_right { Ok(()) } else { Err(format!("authority {authority:?} must be HOST or HOST:PORT")) }
+    let is_valid = authority.is_empty() || authority.parse::<Authority>().is_ok();
+    if is_valid { Ok(()) } else { Err(format!("authority {authority:?} must be HOST or HOST:PORT")) }
 }
 
 /// The `otelcol.exporter.otlp` component.
 pub struct Grpc;
 
-impl Exporting for Grpc {
+impl OtlpExporter for Grpc {
     const NAME: &'static str = "otelcol.exporter.otlp";
     type Arguments = Arguments;
 
     fn targets(arguments: &Arguments) -> Vec<Target> {
         let Arguments { client, timeout, sending_queue, retry_on_failure, .. } = arguments;
-        let of = |kind| target(client, kind, *timeout, sending_queue.clone(), retry_on_failure.clone());
-        Kind::ALL.into_iter().filter_map(of).collect()
+        let target_for =
+            |kind| target(client, kind, *timeout, sending_queue.clone(), retry_on_failure.clone());
+        Kind::ALL.into_iter().filter_map(target_for).collect()
     }
 }
 
@@ -162,7 +163,7 @@ pub(super) fn target(
         name: kind.name().to_owned(),
         address: String::new(),
         url: url.parse().ok()?,
-        form: Form::Grpc,
+        wire_format: WireFormat::Grpc,
         compression: client.compression,
         level: None,
         timeout,

@@ -7,8 +7,8 @@ use net::{HttpUrl, OptionalUrl, ProxyConfig};
 use otlp::Kind;
 use syntax::{Block, ByteSize, Secret};
 
-use super::protocol::Form;
-use super::{Exporting, Retry, SendingQueue, Target};
+use super::protocol::WireFormat;
+use super::{OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
@@ -157,7 +157,7 @@ impl Arguments {
     }
 
     fn url(&self, kind: Kind) -> Option<HttpUrl> {
-        let own = match kind {
+        let signal_url = match kind {
             Kind::Traces => &self.traces_endpoint,
             Kind::Metrics => &self.metrics_endpoint,
             Kind::Logs => &self.logs_endpoint,
@@ -166,14 +166,14 @@ impl Arguments {
             let base = self.client.endpoint.0.as_ref()?;
             format!("{}/v1/{}", base.as_written().trim_end_matches('/'), kind.name()).parse().ok()
         };
-        own.0.clone().or_else(base)
+        signal_url.0.clone().or_else(base)
     }
 }
 
 /// The `otelcol.exporter.otlphttp` component.
 pub struct Http;
 
-impl Exporting for Http {
+impl OtlpExporter for Http {
     const NAME: &'static str = "otelcol.exporter.otlphttp";
     type Arguments = Arguments;
 
@@ -193,7 +193,11 @@ fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
         name: kind.name().to_owned(),
         address: String::new(),
         url: arguments.url(kind)?,
-        form: if arguments.encoding == Writing::Json { Form::Json } else { Form::Protobuf },
+        wire_format: if arguments.encoding == Writing::Json {
+            WireFormat::Json
+        } else {
+            WireFormat::Protobuf
+        },
         compression: client.compression,
         level: client.level().ok()?,
         timeout: client.timeout,
@@ -230,11 +234,11 @@ mod tests {
 
     #[test]
     fn environment_proxy_is_used_unless_proxy_url_is_set() {
-        for (more, expected) in [("", true), ("proxy_url = \"http://p:3128\"", false)] {
-            let source = format!("client {{\nendpoint = \"https://a\"\n{more}\n}}");
+        for (extra, expected) in [("", true), ("proxy_url = \"http://p:3128\"", false)] {
+            let source = format!("client {{\nendpoint = \"https://a\"\n{extra}\n}}");
             let arguments: Arguments = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
             let proxy = target(&arguments, Kind::Logs).unwrap().http.proxy;
-            assert_eq!(proxy.proxy_from_environment, expected, "{more}");
+            assert_eq!(proxy.proxy_from_environment, expected, "{extra}");
         }
     }
 }

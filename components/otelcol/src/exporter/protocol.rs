@@ -6,16 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use delivery::{Built, Endpoint, Outcome, Payload as _, Protocol, Response};
+use delivery::{BuiltRequest, Endpoint, Outcome, Payload as _, Protocol, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use net::{BodyEncoding, Encoding, grpc};
 use otlp::Kind;
 use sink::Poster;
 use tokio::time::{Instant, timeout};
 
-use super::answer;
-use super::metrics::{Backend, Metrics};
-use super::waiting::Waiting;
+use super::metrics::{BackendMetrics, Metrics};
+use super::payload::QueuedTelemetry;
+use super::response;
 use crate::rpc::Call;
 
 /// The status codes that gRPC clients assign to calls without a response
@@ -25,7 +25,7 @@ const UNAVAILABLE: u16 = 14;
 
 /// The transport and encoding of requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
+pub enum WireFormat {
     /// Protobuf over gRPC.
     Grpc,
     /// Protobuf over HTTP.
@@ -38,14 +38,14 @@ pub enum Form {
 #[derive(Clone, Debug)]
 pub(super) struct Options {
     pub kind: Kind,
-    pub form: Form,
+    pub wire_format: WireFormat,
     pub encoding: BodyEncoding,
     pub level: Option<i32>,
     pub timeout: Duration,
     /// The `Host` header, if it differs from the endpoint's address.
     pub host: Option<HeaderValue>,
     /// The maximum number of items and bytes per request.
-    pub largest: (usize, usize),
+    pub request_limits: (usize, usize),
     /// The queue capacity in bytes.
     pub capacity: u64,
 }
@@ -53,10 +53,10 @@ pub(super) struct Options {
 /// The state that all shards of an endpoint share.
 pub(super) struct Sender {
     pub poster: Poster,
-    pub endpoint: Arc<Endpoint<Waiting>>,
+    pub endpoint: Arc<Endpoint<QueuedTelemetry>>,
     pub metrics: Metrics,
     /// Per-backend metrics, present when load balancing.
-    pub backend: Option<Backend>,
+    pub backend: Option<BackendMetrics>,
     pub options: Options,
 }
 
@@ -66,51 +66,56 @@ pub(super) struct Request {
     body: Result<Bytes, String>,
     items: usize,
     /// The body size before compression.
-    plain: usize,
+    uncompressed_len: usize,
 }
 
 impl Protocol for Sender {
-    type Payload = Waiting;
+    type Payload = QueuedTelemetry;
     type Request = Request;
     type Shard = ();
 
     fn build(
         &self,
-        payloads: &mut dyn Iterator<Item = (Waiting, usize)>,
+        payloads: &mut dyn Iterator<Item = (QueuedTelemetry, usize)>,
         max_bytes: usize,
         (): &mut (),
-    ) -> Built<Request> {
-        let (max_items, limit) = (self.options.largest.0, self.options.largest.1.min(max_bytes));
+    ) -> BuiltRequest<Request> {
+        let (max_items, limit) =
+            (self.options.request_limits.0, self.options.request_limits.1.min(max_bytes));
         let (mut parts, mut len, mut items) = (Vec::new(), 0, 0);
         let mut headers: Option<Box<str>> = None;
-        for (waiting, from) in payloads {
-            let waiting = if from > 0 { self.slice(&waiting, from..waiting.rows()) } else { waiting };
-            let fits = len + waiting.len() <= limit && items + waiting.rows() <= max_items;
+        for (payload, from) in payloads {
+            let payload = if from > 0 { self.slice(&payload, from..payload.rows()) } else { payload };
+            let fits = len + payload.len() <= limit && items + payload.rows() <= max_items;
             if !fits && headers.is_some() {
                 break;
             }
-            headers.get_or_insert_with(|| waiting.content.headers.clone());
+            headers.get_or_insert_with(|| payload.content.headers.clone());
             if !fits {
                 // The first payload alone exceeds a limit.
-                let pieces = waiting.telemetry(self.options.kind).split(max_items, limit);
+                let pieces = payload.telemetry(self.options.kind).split(max_items, limit);
                 if let Some(piece) = pieces.first() {
                     parts.extend(piece.parts().iter().map(|part| part.bytes.clone()));
                     items = piece.items();
                 }
                 break;
             }
-            parts.extend_from_slice(&waiting.content.parts);
-            (items, len) = (items + waiting.rows(), len + waiting.len());
+            parts.extend_from_slice(&payload.content.parts);
+            (items, len) = (items + payload.rows(), len + payload.len());
         }
-        let plain = if let [only] = &*parts { only.clone() } else { parts.concat().into() };
-        let bytes = plain.len();
-        let request =
-            Request { headers: headers.unwrap_or_default(), body: self.pack(plain), items, plain: bytes };
-        Built { request, rows: items, kept: items, is_empty: items == 0, bytes }
+        let uncompressed = if let [only] = &*parts { only.clone() } else { parts.concat().into() };
+        let bytes = uncompressed.len();
+        let request = Request {
+            headers: headers.unwrap_or_default(),
+            body: self.encode_body(uncompressed),
+            items,
+            uncompressed_len: bytes,
+        };
+        BuiltRequest { request, rows: items, kept_rows: items, is_empty: items == 0, bytes }
     }
 
-    fn slice(&self, waiting: &Waiting, rows: Range<usize>) -> Waiting {
-        waiting.slice(self.options.kind, rows)
+    fn slice(&self, payload: &QueuedTelemetry, rows: Range<usize>) -> QueuedTelemetry {
+        payload.slice(self.options.kind, rows)
     }
 
     async fn send(&self, request: &Request, _: u32) -> Response {
@@ -118,7 +123,7 @@ impl Protocol for Sender {
         let response = self.post(request).await;
         let stored = match response.outcome {
             Outcome::Accepted => Some((0, 0)),
-            Outcome::Partial(rejected) => Some(rejected.of(request.items)),
+            Outcome::Partial(rejected) => Some(rejected.split_counts(request.items)),
             _ => None,
         };
         if let Some((lost, unconfirmed)) = stored {
@@ -139,24 +144,30 @@ impl Protocol for Sender {
     }
 
     fn tick(&self) {
-        self.metrics.show(&self.endpoint.status(), self.options.capacity);
+        self.metrics.update_queue_gauges(&self.endpoint.status(), self.options.capacity);
     }
 }
 
 impl Sender {
     /// Encodes and compresses a request body.
-    fn pack(&self, plain: Bytes) -> Result<Bytes, String> {
-        let Options { form, encoding, level, kind, .. } = &self.options;
-        let plain = if *form == Form::Json { otlp::to_json(*kind, &plain).into() } else { plain };
-        if *form != Form::Grpc && *encoding == BodyEncoding::Http(Encoding::Identity) {
-            return Ok(plain);
+    fn encode_body(&self, uncompressed: Bytes) -> Result<Bytes, String> {
+        let Options { wire_format, encoding, level, kind, .. } = &self.options;
+        let uncompressed = if *wire_format == WireFormat::Json {
+            otlp::to_json(*kind, &uncompressed).into()
+        } else {
+            uncompressed
+        };
+        if *wire_format != WireFormat::Grpc && *encoding == BodyEncoding::Http(Encoding::Identity) {
+            return Ok(uncompressed);
         }
         // Reserve the gRPC frame header: the compression flag and the message length.
-        let frame = if *form == Form::Grpc { grpc::HEADER_SIZE } else { 0 };
-        let mut body = Vec::with_capacity(frame + plain.len());
+        let frame = if *wire_format == WireFormat::Grpc { grpc::HEADER_SIZE } else { 0 };
+        let mut body = Vec::with_capacity(frame + uncompressed.len());
         body.resize(frame, 0);
-        encoding.pack(&plain, *level, &mut body).map_err(|error| format!("compression failed: {error}"))?;
-        if *form == Form::Grpc {
+        encoding
+            .compress(&uncompressed, *level, &mut body)
+            .map_err(|error| format!("compression failed: {error}"))?;
+        if *wire_format == WireFormat::Grpc {
             let header = grpc::frame_header(encoding.header().is_some(), body.len() - frame);
             body[..frame].copy_from_slice(&header);
         }
@@ -168,60 +179,70 @@ impl Sender {
             (Ok(headers), Ok(body)) => (headers, body),
             (Err(error), _) | (_, Err(error)) => return Response::unsendable(error),
         };
-        let within = self.options.timeout;
-        let begun = Instant::now();
-        let sent = timeout(within, self.poster.post(headers, body)).await;
-        if self.options.form == Form::Grpc {
+        let request_timeout = self.options.timeout;
+        let started = Instant::now();
+        let sent = timeout(request_timeout, self.poster.post(headers, body)).await;
+        if self.options.wire_format == WireFormat::Grpc {
             let (code, response) = match &sent {
                 // Exclude the gRPC frame header from the size.
-                Ok(Ok(answer)) => (
-                    answer::code(answer).unwrap_or(UNAVAILABLE),
-                    answer.body.len().checked_sub(grpc::HEADER_SIZE),
+                Ok(Ok(raw_response)) => (
+                    response::code(raw_response).unwrap_or(UNAVAILABLE),
+                    raw_response.body.len().checked_sub(grpc::HEADER_SIZE),
                 ),
                 Ok(Err(_)) => (UNAVAILABLE, None),
                 Err(_) => (DEADLINE_EXCEEDED, None),
             };
-            let sizes = [Some(request.plain), response];
-            self.metrics.calls.observe(&Call { kind: self.options.kind, code, took: begun.elapsed(), sizes });
+            let sizes = [Some(request.uncompressed_len), response];
+            self.metrics.calls.observe(&Call {
+                kind: self.options.kind,
+                code,
+                duration: started.elapsed(),
+                sizes,
+            });
         }
         match sent {
-            Ok(Ok(answer)) if self.options.form == Form::Grpc => answer::grpc(&answer),
-            Ok(Ok(answer)) => answer::http(&answer),
-            Ok(Err(error)) => Response::missing(format!("{error}{}", self.other_protocol(&error))),
-            Err(_) => Response::missing(format!("no response within {} s", within.as_secs_f64())),
+            Ok(Ok(raw_response)) if self.options.wire_format == WireFormat::Grpc => {
+                response::grpc(&raw_response)
+            }
+            Ok(Ok(raw_response)) => response::http(&raw_response),
+            Ok(Err(error)) => Response::missing(format!("{error}{}", self.protocol_mismatch_hint(&error))),
+            Err(_) => Response::missing(format!("no response within {} s", request_timeout.as_secs_f64())),
         }
     }
 
     /// Returns a hint if the error suggests a protocol mismatch. Ports 4317 and 4318 are often confused.
-    fn other_protocol(&self, error: &str) -> &'static str {
-        let signs = ["invalid size", "invalid HTTP version", "unexpected message from connection"];
-        match self.options.form {
-            _ if !signs.iter().any(|sign| error.contains(sign)) => "",
-            Form::Grpc => " (this port does not serve gRPC: use otelcol.exporter.otlphttp, or port 4317)",
+    fn protocol_mismatch_hint(&self, error: &str) -> &'static str {
+        let symptoms = ["invalid size", "invalid HTTP version", "unexpected message from connection"];
+        match self.options.wire_format {
+            _ if !symptoms.iter().any(|symptom| error.contains(symptom)) => "",
+            WireFormat::Grpc => {
+                " (this port does not serve gRPC: use otelcol.exporter.otlphttp, or port 4317)"
+            }
             _ => " (this port does not serve HTTP/1.1: use otelcol.exporter.otlp, or port 4318)",
         }
     }
 
-    fn headers(&self, own: &str) -> Result<HeaderMap, String> {
+    fn headers(&self, forwarded: &str) -> Result<HeaderMap, String> {
         let mut headers = HeaderMap::new();
-        let (media, encoding) = match self.options.form {
-            Form::Grpc => ("application/grpc", HeaderName::from_static("grpc-encoding")),
-            Form::Protobuf => ("application/x-protobuf", header::CONTENT_ENCODING),
-            Form::Json => ("application/json", header::CONTENT_ENCODING),
+        let (media, encoding) = match self.options.wire_format {
+            WireFormat::Grpc => ("application/grpc", HeaderName::from_static("grpc-encoding")),
+            WireFormat::Protobuf => ("application/x-protobuf", header::CONTENT_ENCODING),
+            WireFormat::Json => ("application/json", header::CONTENT_ENCODING),
         };
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media));
         headers.extend(self.options.host.clone().map(|host| (header::HOST, host)));
         if let Some(name) = self.options.encoding.header() {
             headers.insert(encoding, HeaderValue::from_static(name));
         }
-        if self.options.form == Form::Grpc {
+        if self.options.wire_format == WireFormat::Grpc {
             headers.insert(header::TE, HeaderValue::from_static("trailers"));
-            let within = format!("{}m", self.options.timeout.as_millis().min(99_999_999));
+            let request_timeout = format!("{}m", self.options.timeout.as_millis().min(99_999_999));
             headers.extend(
-                HeaderValue::from_str(&within).map(|value| (HeaderName::from_static("grpc-timeout"), value)),
+                HeaderValue::from_str(&request_timeout)
+                    .map(|value| (HeaderName::from_static("grpc-timeout"), value)),
             );
         }
-        for (name, value) in own.lines().filter_map(|line| line.split_once(": ")) {
+        for (name, value) in forwarded.lines().filter_map(|line| line.split_once(": ")) {
             // Without the header, the data could be stored under another tenant.
             let (Ok(parsed), Ok(value)) = (name.parse::<HeaderName>(), HeaderValue::from_str(value)) else {
                 return Err(format!("the forwarded header {name:?} is not a valid HTTP header"));

@@ -8,7 +8,7 @@ use otlp::Kind;
 use sink::DiskQueue;
 use syntax::Block;
 
-use super::waiting::Acknowledge;
+use super::payload::AckMode;
 use crate::storage::Storage;
 
 /// Settings of the queue that buffers telemetry until it is sent.
@@ -91,9 +91,9 @@ pub struct Retry {
 
 /// The maximum size of an uncompressed request: the default limit of gRPC servers, less a margin for framing
 /// (<https://pkg.go.dev/google.golang.org/grpc#MaxRecvMsgSize>).
-pub const MAX_REQUEST: usize = (4 << 20) - (64 << 10);
+pub const MAX_REQUEST_BYTES: usize = (4 << 20) - (64 << 10);
 /// The assumed size in bytes of a span, data point or log record, for sizes that are configured in items.
-pub const ITEM: usize = 300;
+pub const ITEM_BYTES: usize = 300;
 
 impl SendingQueue {
     fn validate(&self) -> Result<(), String> {
@@ -107,45 +107,45 @@ impl SendingQueue {
     }
 
     /// Returns whether clients must wait for more than the data being queued.
-    pub fn makes_wait(&self) -> bool {
+    pub fn requires_ack(&self) -> bool {
         !self.enabled || self.wait_for_result || self.storage.is_some()
     }
 
     /// Returns when senders are acknowledged.
-    pub(super) fn acknowledge(&self, retry: &Retry) -> Acknowledge {
+    pub(super) fn acknowledge(&self, retry: &Retry) -> AckMode {
         if !retry.enabled && (!self.enabled || self.wait_for_result) {
-            Acknowledge::Sent
-        } else if self.makes_wait() {
-            Acknowledge::Stored
+            AckMode::Sent
+        } else if self.requires_ack() {
+            AckMode::Stored
         } else {
-            Acknowledge::Queued
+            AckMode::Queued
         }
     }
 
     /// Returns the maximum number of items and bytes per request.
-    pub fn largest(&self) -> (usize, usize) {
+    pub fn request_limits(&self) -> (usize, usize) {
         match &self.batch {
-            Some(Batch { max_size: size @ 1.., sizer, .. }) if sizer == "items" => (*size, MAX_REQUEST),
+            Some(Batch { max_size: size @ 1.., sizer, .. }) if sizer == "items" => (*size, MAX_REQUEST_BYTES),
             Some(Batch { max_size: size @ 1.., .. }) => (usize::MAX, *size),
-            _ => (usize::MAX, MAX_REQUEST),
+            _ => (usize::MAX, MAX_REQUEST_BYTES),
         }
     }
 
-    /// Returns the queue directory for an endpoint whose default directory is `folder`.
-    pub(super) fn place(&self, folder: &Path) -> PathBuf {
-        self.storage.as_ref().map_or_else(|| folder.to_owned(), |storage| storage.place(folder))
+    /// Returns the queue directory for an endpoint whose default directory is `dir`.
+    pub(super) fn queue_path(&self, dir: &Path) -> PathBuf {
+        self.storage.as_ref().map_or_else(|| dir.to_owned(), |storage| storage.path_for(dir))
     }
 
     /// Builds the queue configuration for one signal.
-    pub fn config(&self, kind: Kind, url: &str, folder: &Path, retry: &Retry) -> Config {
+    pub fn config(&self, kind: Kind, url: &str, dir: &Path, retry: &Retry) -> Config {
         let (min, wait) = match &self.batch {
             Some(batch) if batch.sizer == "items" => {
-                (batch.min_size.saturating_mul(ITEM), batch.flush_timeout)
+                (batch.min_size.saturating_mul(ITEM_BYTES), batch.flush_timeout)
             }
             Some(batch) => (batch.min_size, batch.flush_timeout),
             None => (1, Duration::ZERO),
         };
-        let mut disk = self.disk_queue.config(&self.place(folder));
+        let mut disk = self.disk_queue.config(&self.queue_path(dir));
         disk.fsync |= self.storage.as_ref().is_some_and(|storage| storage.fsync);
         let memory = if self.sizer == "bytes" { self.queue_size as usize } else { 0 };
         Config {
@@ -156,7 +156,7 @@ impl SendingQueue {
                 min_shards: 1,
                 // Data points must arrive in order.
                 max_shards: if kind == Kind::Metrics { 1 } else { self.num_consumers.max(1) },
-                max_samples_per_send: min.clamp(1, MAX_REQUEST),
+                max_samples_per_send: min.clamp(1, MAX_REQUEST_BYTES),
                 batch_send_deadline: wait.max(Duration::from_millis(1)),
                 min_backoff: retry.initial_interval.max(Duration::from_millis(1)),
                 max_backoff: retry.max_interval.max(retry.initial_interval).max(Duration::from_millis(1)),
@@ -168,7 +168,7 @@ impl SendingQueue {
                 },
             },
             buffer: BufferConfig { memory_bytes: DEFAULT_MEMORY_BYTES.max(memory), disk: Some(disk) },
-            when_full: if self.block_on_overflow { WhenFull::StopAll } else { WhenFull::Refuse },
+            when_full: if self.block_on_overflow { WhenFull::StopAll } else { WhenFull::Reject },
         }
     }
 }

@@ -7,7 +7,7 @@ use otlp::{Entry, Level, Origin, Otlp, Telemetry, Value};
 use regex::Regex;
 use syntax::Block;
 
-use super::select::{Extract, Properties, Select};
+use super::select::{ExtractPattern, Properties, Selector};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -61,13 +61,13 @@ pub struct Action {
 
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
-        Select::new(self.include.as_ref(), self.exclude.as_ref()).map(drop)
+        Selector::new(self.include.as_ref(), self.exclude.as_ref()).map(drop)
     }
 }
 
 impl Action {
     fn validate(&self) -> Result<(), String> {
-        Does::new(self).map(drop)
+        CompiledAction::new(self).map(drop)
     }
 }
 
@@ -80,7 +80,7 @@ enum Source {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Type {
+enum TargetType {
     Text,
     Int,
     Double,
@@ -88,22 +88,22 @@ enum Type {
 
 /// A compiled action.
 #[derive(Debug)]
-enum Does {
-    /// Sets an attribute. `there` allows overwriting an existing one, and `missing` allows inserting a new
+enum CompiledAction {
+    /// Sets an attribute. `overwrite` allows overwriting an existing one, and `missing` allows inserting a new
     /// one.
     Set {
-        there: bool,
-        missing: bool,
+        overwrite: bool,
+        insert: bool,
         key: String,
         source: Source,
     },
     Delete(String, Option<Regex>),
     Hash(String, Option<Regex>),
-    Extract(String, Extract),
-    Convert(String, Type),
+    Extract(String, ExtractPattern),
+    Convert(String, TargetType),
 }
 
-impl Does {
+impl CompiledAction {
     fn new(action: &Action) -> Result<Self, String> {
         let Action { key, action: name, value, pattern, from_attribute, from_context, converted_type } =
             action;
@@ -114,7 +114,7 @@ impl Does {
         let compiled = || super::select::pattern(pattern);
         let optional = || has_pattern.then(compiled).transpose();
         let sets = ["insert", "update", "upsert"].contains(&&*name);
-        let is_wrong = match &*name {
+        let problem = match &*name {
             "delete" | "hash" if key.is_empty() && !has_pattern => "key or pattern is required",
             "delete" | "hash" if sources > 0 => "a value is not allowed",
             "delete" | "hash" => "",
@@ -125,21 +125,22 @@ impl Does {
             "extract" if !has_pattern => "pattern is required",
             _ => "",
         };
-        if !is_wrong.is_empty() {
-            return Err(format!("action {name:?}: {is_wrong}"));
+        if !problem.is_empty() {
+            return Err(format!("action {name:?}: {problem}"));
         }
         Ok(match &*name {
             "delete" => Self::Delete(key.clone(), optional()?),
             "hash" => Self::Hash(key.clone(), optional()?),
-            "extract" => {
-                Self::Extract(key.clone(), Extract::new(pattern).map_err(|error| format!("pattern {error}"))?)
-            }
+            "extract" => Self::Extract(
+                key.clone(),
+                ExtractPattern::new(pattern).map_err(|error| format!("pattern {error}"))?,
+            ),
             "convert" => Self::Convert(
                 key.clone(),
                 match &**converted_type {
-                    "string" => Type::Text,
-                    "int" => Type::Int,
-                    "double" => Type::Double,
+                    "string" => TargetType::Text,
+                    "int" => TargetType::Int,
+                    "double" => TargetType::Double,
                     other => {
                         return Err(format!(
                             "converted_type {other:?} must be \"string\", \"int\" or \"double\""
@@ -155,7 +156,7 @@ impl Does {
                 } else {
                     Source::Fixed(super::value(value)?)
                 };
-                Self::Set { there: name != "insert", missing: name != "update", key: key.clone(), source }
+                Self::Set { overwrite: name != "insert", insert: name != "update", key: key.clone(), source }
             }
             _ => {
                 return Err(format!(
@@ -168,31 +169,31 @@ impl Does {
     fn run(&self, entry: &mut Entry<'_>) {
         let field = entry.attributes();
         match self {
-            Self::Set { there, missing, key, source } => {
+            Self::Set { overwrite, insert, key, source } => {
                 let found = match source {
                     Source::Fixed(value) => Some(value.clone()),
                     Source::Attribute(from) => entry.item.attribute(field, from),
-                    Source::Origin(name) => entry.origin.and_then(|origin| of_origin(origin, name)),
+                    Source::Origin(name) => entry.origin.and_then(|origin| origin_value(origin, name)),
                 };
                 let Some(value) = found else { return };
-                if (*there && *missing) || entry.item.attribute(field, key).is_some() == *there {
+                if (*overwrite && *insert) || entry.item.attribute(field, key).is_some() == *overwrite {
                     entry.item.set_attribute(field, key, &value);
                 }
             }
             Self::Delete(key, pattern) => {
-                let goes = |name: &str| {
+                let should_remove = |name: &str| {
                     name == key || pattern.as_ref().is_some_and(|pattern| pattern.is_match(name))
                 };
-                entry.item.retain_attributes(field, |name| !goes(name));
+                entry.item.retain_attributes(field, |name| !should_remove(name));
             }
             Self::Hash(key, pattern) => {
                 for (name, value) in entry.item.attributes(field) {
                     if name == **key || pattern.as_ref().is_some_and(|pattern| pattern.is_match(&name)) {
-                        entry.item.set_attribute(field, &name, &hashed(&value));
+                        entry.item.set_attribute(field, &name, &hash_value(&value));
                     }
                 }
             }
-            Self::Extract(key, Extract { pattern, names }) => {
+            Self::Extract(key, ExtractPattern { pattern, names }) => {
                 let Some(Value::Text(text)) = entry.item.attribute(field, key) else { return };
                 let Some(found) = pattern.captures(&text) else { return };
                 for (group, name) in names.iter().enumerate() {
@@ -202,7 +203,7 @@ impl Does {
             }
             Self::Convert(key, to) => {
                 let Some(value) = entry.item.attribute(field, key) else { return };
-                if let Some(value) = converted(&value, *to) {
+                if let Some(value) = convert_value(&value, *to) {
                     entry.item.set_attribute(field, key, &value);
                 }
             }
@@ -210,7 +211,7 @@ impl Does {
     }
 }
 
-fn of_origin(origin: &Origin, name: &str) -> Option<Value<'static>> {
+fn origin_value(origin: &Origin, name: &str) -> Option<Value<'static>> {
     if name == "client.address" {
         return origin.peer.map(|peer| peer.to_string().into());
     }
@@ -222,7 +223,7 @@ fn of_origin(origin: &Origin, name: &str) -> Option<Value<'static>> {
     (!values.is_empty()).then(|| values.join(";").into())
 }
 
-fn hashed(value: &Value<'_>) -> Value<'static> {
+fn hash_value(value: &Value<'_>) -> Value<'static> {
     let bytes = match value {
         Value::Text(text) => text.as_bytes().to_vec(),
         Value::Bool(flag) => vec![u8::from(*flag)],
@@ -237,23 +238,23 @@ fn hashed(value: &Value<'_>) -> Value<'static> {
 }
 
 /// Converts a value. Returns `None` if that is impossible, in which case the attribute is left unchanged.
-fn converted(value: &Value<'_>, to: Type) -> Option<Value<'static>> {
+fn convert_value(value: &Value<'_>, to: TargetType) -> Option<Value<'static>> {
     Some(match (to, value) {
-        (Type::Text, value) => value.to_text().into_owned().into(),
-        (Type::Int, Value::Double(number)) => Value::Int(*number as i64),
-        (Type::Int, Value::Bool(flag)) => Value::Int((*flag).into()),
-        (Type::Int, Value::Text(text)) => Value::Int(text.parse().ok()?),
-        (Type::Double, Value::Int(number)) => Value::Double(*number as f64),
-        (Type::Double, Value::Bool(flag)) => Value::Double(f64::from(u8::from(*flag))),
-        (Type::Double, Value::Text(text)) => Value::Double(text.parse().ok()?),
+        (TargetType::Text, value) => value.to_text().into_owned().into(),
+        (TargetType::Int, Value::Double(number)) => Value::Int(*number as i64),
+        (TargetType::Int, Value::Bool(flag)) => Value::Int((*flag).into()),
+        (TargetType::Int, Value::Text(text)) => Value::Int(text.parse().ok()?),
+        (TargetType::Double, Value::Int(number)) => Value::Double(*number as f64),
+        (TargetType::Double, Value::Bool(flag)) => Value::Double(f64::from(u8::from(*flag))),
+        (TargetType::Double, Value::Text(text)) => Value::Double(text.parse().ok()?),
         _ => return None,
     })
 }
 
 /// The `otelcol.processor.attributes` component.
 pub struct Attributes {
-    select: Select,
-    actions: Vec<Does>,
+    select: Selector,
+    actions: Vec<CompiledAction>,
 }
 
 impl Transform for Attributes {
@@ -265,9 +266,13 @@ impl Transform for Attributes {
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let select =
-            Select::new(arguments.include.as_ref(), arguments.exclude.as_ref()).map_err(BuildError::new)?;
-        let actions =
-            arguments.action.iter().map(Does::new).collect::<Result<_, _>>().map_err(BuildError::new)?;
+            Selector::new(arguments.include.as_ref(), arguments.exclude.as_ref()).map_err(BuildError::new)?;
+        let actions = arguments
+            .action
+            .iter()
+            .map(CompiledAction::new)
+            .collect::<Result<_, _>>()
+            .map_err(BuildError::new)?;
         Ok(Self { select, actions })
     }
 
@@ -281,7 +286,7 @@ impl Transform for Attributes {
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
         next.consume(telemetry.rewrite(Level::Item, &mut |entry| {
-            if self.select.takes(entry) {
+            if self.select.selects(entry) {
                 self.actions.iter().for_each(|action| action.run(entry));
             }
             true

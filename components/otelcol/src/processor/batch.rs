@@ -105,13 +105,13 @@ pub struct Batch {
     size: usize,
     max_size: usize,
     keys: Vec<String>,
-    max_piles: usize,
-    piles: Mutex<Vec<Pile>>,
+    max_pending: usize,
+    pending: Mutex<Vec<PendingBatch>>,
     metrics: Metrics,
 }
 
 /// A batch that is being filled.
-struct Pile {
+struct PendingBatch {
     telemetry: Telemetry,
     items: usize,
     /// The values of `metadata_keys` for this batch.
@@ -124,7 +124,7 @@ struct Metrics {
     bytes: Histogram,
     by_size: IntCounter,
     by_time: IntCounter,
-    piles: IntGauge,
+    cardinality: IntGauge,
 }
 
 impl Transform for Batch {
@@ -142,8 +142,8 @@ impl Transform for Batch {
             size: if arguments.timeout.is_zero() { 1 } else { arguments.send_batch_size.max(1) },
             max_size: if max_size == 0 { usize::MAX } else { max_size },
             keys: arguments.metadata_keys.clone(),
-            max_piles: arguments.metadata_cardinality_limit.max(1),
-            piles: Mutex::default(),
+            max_pending: arguments.metadata_cardinality_limit.max(1),
+            pending: Mutex::default(),
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
         })
     }
@@ -159,78 +159,84 @@ impl Transform for Batch {
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
         let kind = telemetry.kind();
         // Without a durable queue downstream, an acknowledgement only means that the data is in memory.
-        let waits = next.is_durable(kind);
+        let is_durable = next.is_durable(kind);
         let mut full = Vec::new();
-        let mut piles = self.piles.lock();
+        let mut pending = self.pending.lock();
         for part in telemetry.into_parts() {
-            self.add(&mut piles, kind, if waits { part } else { settled(part) }, &mut full);
+            self.add(&mut pending, kind, if is_durable { part } else { acknowledge_now(part) }, &mut full);
         }
         if kind == Kind::Metrics {
             // Send while holding the lock, so that data points stay in order.
             return full.into_iter().for_each(|batch| self.send(batch, next));
         }
-        drop(piles);
+        drop(pending);
         full.into_iter().for_each(|batch| self.send(batch, next));
     }
 
     fn release(&self, all: bool, next: &Fanout<Otlp>) {
-        let mut piles = self.piles.lock();
-        let is_due = |pile: &mut Pile| all || pile.since.elapsed() >= self.timeout;
-        let due: Vec<Pile> = piles.extract_if(.., is_due).collect();
-        for pile in due.into_iter().filter(|pile| pile.items > 0) {
+        let mut pending = self.pending.lock();
+        let is_due = |pending_batch: &mut PendingBatch| all || pending_batch.since.elapsed() >= self.timeout;
+        let due: Vec<PendingBatch> = pending.extract_if(.., is_due).collect();
+        for pending_batch in due.into_iter().filter(|pending_batch| pending_batch.items > 0) {
             self.metrics.by_time.inc();
-            pile.telemetry
+            pending_batch
+                .telemetry
                 .split(self.max_size, usize::MAX)
                 .into_iter()
                 .for_each(|batch| self.send(batch, next));
         }
     }
 
-    fn keeps(&self) -> bool {
-        self.piles.lock().iter().any(|pile| pile.items > 0)
+    fn has_buffered_data(&self) -> bool {
+        self.pending.lock().iter().any(|pending_batch| pending_batch.items > 0)
     }
 }
 
-fn settled(part: Part) -> Part {
-    part.receipt.settle();
+fn acknowledge_now(part: Part) -> Part {
+    part.receipt.acknowledge();
     Part { receipt: Receipt::default(), ..part }
 }
 
 impl Batch {
     /// Adds a part to its pending batch, and moves completed batches to `full`.
-    fn add(&self, piles: &mut Vec<Pile>, kind: Kind, part: Part, full: &mut Vec<Telemetry>) {
+    fn add(&self, pending: &mut Vec<PendingBatch>, kind: Kind, part: Part, full: &mut Vec<Telemetry>) {
         let values = self.values(part.origin.as_deref());
-        let is_it = |pile: &Pile| pile.telemetry.kind() == kind && pile.values == values;
-        let at = piles.iter().position(is_it).unwrap_or_else(|| {
-            if piles.len() >= 3 * self.max_piles {
-                return piles.iter().position(|pile| pile.telemetry.kind() == kind).unwrap_or(0);
+        let is_match = |pending_batch: &PendingBatch| {
+            pending_batch.telemetry.kind() == kind && pending_batch.values == values
+        };
+        let at = pending.iter().position(is_match).unwrap_or_else(|| {
+            if pending.len() >= 3 * self.max_pending {
+                return pending
+                    .iter()
+                    .position(|pending_batch| pending_batch.telemetry.kind() == kind)
+                    .unwrap_or(0);
             }
             let (telemetry, since) = (Telemetry::empty(kind), Instant::now());
-            piles.push(Pile { telemetry, items: 0, values, since });
-            self.metrics.piles.set(piles.len() as i64);
-            piles.len() - 1
+            pending.push(PendingBatch { telemetry, items: 0, values, since });
+            self.metrics.cardinality.set(pending.len() as i64);
+            pending.len() - 1
         });
-        let pile = &mut piles[at];
-        if pile.telemetry.kind() != kind {
+        let pending_batch = &mut pending[at];
+        if pending_batch.telemetry.kind() != kind {
             self.metrics.by_size.inc();
-            return full.push(Telemetry::of(kind, part));
+            return full.push(Telemetry::from_part(kind, part));
         }
         // A client that waits for its response sends no more data, so the batch would only time out.
-        let sender_waits = part.receipt.is_wanted() && !part.receipt.is_kept();
-        pile.items += part.items;
-        pile.telemetry.push(part);
-        let is_full = pile.items >= self.size;
+        let sender_waits = part.receipt.is_tracked() && !part.receipt.is_replayable();
+        pending_batch.items += part.items;
+        pending_batch.telemetry.push(part);
+        let is_full = pending_batch.items >= self.size;
         if !is_full && !sender_waits {
             return;
         }
-        let taken = std::mem::replace(&mut pile.telemetry, Telemetry::empty(kind));
-        let mut batches = taken.split(self.max_size, usize::MAX);
+        let completed = std::mem::replace(&mut pending_batch.telemetry, Telemetry::empty(kind));
+        let mut batches = completed.split(self.max_size, usize::MAX);
         // The remainder of a large request starts the next batch.
-        pile.items = 0;
-        pile.since = Instant::now();
+        pending_batch.items = 0;
+        pending_batch.since = Instant::now();
         if let Some(last) = batches.pop_if(|last| !sender_waits && last.items() < self.size) {
-            pile.items = last.items();
-            pile.telemetry = last;
+            pending_batch.items = last.items();
+            pending_batch.telemetry = last;
         }
         let trigger = if is_full { &self.metrics.by_size } else { &self.metrics.by_time };
         trigger.inc_by(batches.len() as u64);
@@ -252,9 +258,9 @@ impl Batch {
 impl Metrics {
     fn new(metrics: &component::Metrics) -> Result<Self, prometheus::Error> {
         let name = |name: &str| format!("otelcol_processor_batch_{name}");
-        let sizes = |of: &str, help: &str, buckets: &[f64]| {
+        let sizes = |suffix: &str, help: &str, buckets: &[f64]| {
             metrics
-                .histograms(&name(of), help, &[], buckets)
+                .histograms(&name(suffix), help, &[], buckets)
                 .map(|sizes| sizes.with_label_values::<&str>(&[]))
         };
         Ok(Self {
@@ -268,7 +274,7 @@ impl Metrics {
                 &name("timeout_trigger_send_total"),
                 "Number of times the batch was sent due to a timeout trigger",
             )?,
-            piles: metrics.gauge(
+            cardinality: metrics.gauge(
                 &name("metadata_cardinality"),
                 "Number of distinct metadata value combinations being processed",
             )?,

@@ -11,27 +11,27 @@ const STATE_LEN: usize = 512;
 
 /// The sampling state that a span or log record carries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Known {
+pub struct SamplingState {
     /// The explicit randomness value.
     pub randomness: Option<u64>,
     /// The threshold that an earlier sampler applied.
     pub threshold: Option<u64>,
 }
 
-impl Known {
+impl SamplingState {
     /// Parses both values from their hexadecimal encoding.
     pub fn read(randomness: Option<&str>, threshold: Option<&str>) -> Self {
         let hex = |text: &str| {
-            let is_right = (1..=DIGITS as usize).contains(&text.len())
+            let is_valid = (1..=DIGITS as usize).contains(&text.len())
                 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
-            is_right.then(|| u64::from_str_radix(&format!("{text:0<14}"), 16).ok()).flatten()
+            is_valid.then(|| u64::from_str_radix(&format!("{text:0<14}"), 16).ok()).flatten()
         };
         let randomness = randomness.filter(|text| text.len() == DIGITS as usize).and_then(hex);
         Self { randomness, threshold: threshold.and_then(hex) }
     }
 
     /// Parses the `ot` member of a `tracestate`.
-    pub fn of_state(state: &str) -> Self {
+    pub fn from_trace_state(state: &str) -> Self {
         let member = state.split(',').find_map(|member| member.trim().strip_prefix("ot="));
         let field =
             |name: &str| member?.split(';').find_map(|field| field.strip_prefix(name)?.strip_prefix(':'));
@@ -39,7 +39,7 @@ impl Known {
     }
 
     /// Writes these values into a `tracestate`. Returns it unchanged if the result would be too long.
-    pub fn into_state(self, state: &str) -> String {
+    pub fn into_trace_state(self, state: &str) -> String {
         let (mut fields, mut others) = (Vec::new(), Vec::new());
         for member in state.split(',').map(str::trim).filter(|member| !member.is_empty()) {
             match member.strip_prefix("ot=") {
@@ -51,7 +51,7 @@ impl Known {
             }
         }
         let randomness = self.randomness.map(|number| format!("rv:{number:014x}"));
-        let threshold = self.threshold.map(|number| format!("th:{}", short(number)));
+        let threshold = self.threshold.map(|number| format!("th:{}", encode_threshold(number)));
         let member = randomness.into_iter().chain(threshold).chain(fields).collect::<Vec<_>>().join(";");
         if !member.is_empty() {
             others.insert(0, format!("ot={member}"));
@@ -62,7 +62,7 @@ impl Known {
 }
 
 /// Encodes a threshold in hexadecimal without trailing zeros.
-pub fn short(threshold: u64) -> String {
+pub fn encode_threshold(threshold: u64) -> String {
     let digits = format!("{threshold:014x}");
     let digits = digits.trim_end_matches('0');
     if digits.is_empty() { "0".to_owned() } else { digits.to_owned() }
@@ -80,7 +80,7 @@ pub fn threshold(probability: f64, digits: u32) -> u64 {
     }
     let rejected = NEVER - ((probability * NEVER as f64).round() as u64).clamp(1, NEVER);
     // Leading `0` and `f` digits are not significant, so probabilities near 0 or 1 get extra digits.
-    let leading = |share: f64| (-(share.log2().floor() as i32 + 1)).max(0) / 4;
+    let leading = |fraction: f64| (-(fraction.log2().floor() as i32 + 1)).max(0) / 4;
     let digits = digits as i32 + leading(probability).max(leading(1.0 - probability));
     let shift = 4 * (DIGITS - digits.min(DIGITS));
     if shift == 0 { rejected } else { ((rejected + (1 << (shift - 1))) >> shift) << shift }
@@ -88,7 +88,7 @@ pub fn threshold(probability: f64, digits: u32) -> u64 {
 
 /// Derives a randomness value from arbitrary bytes for the `hash_seed` mode, in which 14 bits of an FNV-1a
 /// hash decide (`sampler_mode.go` and `fnvhasher.go` in OpenTelemetry's `probabilisticsamplerprocessor`).
-pub fn hashed(bytes: &[u8], seed: u32) -> u64 {
+pub fn hashed_randomness(bytes: &[u8], seed: u32) -> u64 {
     let step = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(16_777_619);
     let hash = seed.to_le_bytes().iter().chain(bytes).fold(2_166_136_261, step);
     let (low, high) = (u64::from(hash & 0x3fff), u64::from(hash >> 18));
@@ -96,7 +96,7 @@ pub fn hashed(bytes: &[u8], seed: u32) -> u64 {
 }
 
 /// Returns the last seven bytes of a trace ID as a randomness value, unless the ID is all zeros.
-pub fn of_trace(id: &[u8]) -> Option<u64> {
+pub fn trace_randomness(id: &[u8]) -> Option<u64> {
     let last: [u8; 8] = id.last_chunk().copied()?;
     id.iter().any(|byte| *byte != 0).then(|| u64::from_be_bytes(last) & (NEVER - 1))
 }
@@ -109,7 +109,7 @@ mod tests {
     fn thresholds_match_specification() {
         // Cases from the table "Converting sampling probability to threshold" and the tests of
         // `pkg/sampling`.
-        for (share, digits, written) in [
+        for (fraction, digits, written) in [
             (1.0, 4, "0"),
             (0.5, 4, "8"),
             (0.25, 4, "c"),
@@ -118,21 +118,21 @@ mod tests {
             (0.01, 4, "fd70a"),
             (0.99, 4, "028f6"),
         ] {
-            assert_eq!(short(threshold(share, digits)), written, "{share}");
+            assert_eq!(encode_threshold(threshold(fraction, digits)), written, "{fraction}");
         }
         assert!((probability(threshold(0.1, 14)) - 0.1).abs() < 1e-12);
     }
 
     #[test]
     fn trace_state_preserves_other_members() {
-        let known = Known::of_state("a=1, ot=th:c;x:y;rv:abcdefabcdefab ,b=2");
+        let sampling = SamplingState::from_trace_state("a=1, ot=th:c;x:y;rv:abcdefabcdefab ,b=2");
         assert_eq!(
-            known,
-            Known { randomness: Some(0xab_cdef_abcd_efab), threshold: Some(0xc0_0000_0000_0000) }
+            sampling,
+            SamplingState { randomness: Some(0xab_cdef_abcd_efab), threshold: Some(0xc0_0000_0000_0000) }
         );
-        let raised = Known { threshold: Some(0xe0_0000_0000_0000), ..known };
-        assert_eq!(raised.into_state("a=1, ot=th:c;x:y,b=2"), "ot=rv:abcdefabcdefab;th:e;x:y,a=1,b=2");
-        assert_eq!(Known::of_state("ot=th:zz;rv:12"), Known::default());
-        assert_eq!(Known::default().into_state(""), "");
+        let raised = SamplingState { threshold: Some(0xe0_0000_0000_0000), ..sampling };
+        assert_eq!(raised.into_trace_state("a=1, ot=th:c;x:y,b=2"), "ot=rv:abcdefabcdefab;th:e;x:y,a=1,b=2");
+        assert_eq!(SamplingState::from_trace_state("ot=th:zz;rv:12"), SamplingState::default());
+        assert_eq!(SamplingState::default().into_trace_state(""), "");
     }
 }

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{Entry, Kind, Level, Otlp, Raw, Shape, Telemetry};
+use otlp::{Entry, FieldValue, Kind, Level, MetricKind, Otlp, Telemetry};
 use parking_lot::Mutex;
 use regex::Regex;
 use syntax::Block;
 
-use super::amount::Amount;
+use super::point_value::PointValue;
 use super::select::pattern;
-use super::streams::{CUMULATIVE, DELTA, START, Streams, TIME, has_no_value, is_aggregated, only_rises};
+use super::streams::{CUMULATIVE, DELTA, START, Streams, TIME, has_no_value, has_temporality, is_monotonic};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -66,42 +66,42 @@ pub struct Metrics {
 
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
-        Names::new(&self.include)?;
-        Names::new(&self.exclude).map(drop)
+        MetricSelector::new(&self.include)?;
+        MetricSelector::new(&self.exclude).map(drop)
     }
 }
 
 /// A compiled metric selector.
-struct Names {
-    given: Metrics,
+struct MetricSelector {
+    config: Metrics,
     patterns: Vec<Regex>,
 }
 
-impl Names {
-    fn new(given: &Metrics) -> Result<Self, String> {
-        let patterns = match &*given.match_type {
-            "regexp" => given.metrics.iter().map(|text| pattern(text)).collect::<Result<_, _>>()?,
+impl MetricSelector {
+    fn new(config: &Metrics) -> Result<Self, String> {
+        let patterns = match &*config.match_type {
+            "regexp" => config.metrics.iter().map(|text| pattern(text)).collect::<Result<_, _>>()?,
             "strict" => Vec::new(),
-            "" if given.metrics.is_empty() => Vec::new(),
+            "" if config.metrics.is_empty() => Vec::new(),
             other => return Err(format!("match_type {other:?} must be \"strict\" or \"regexp\"")),
         };
-        let known = ["sum", "histogram", "exponentialhistogram"];
+        let valid_types = ["sum", "histogram", "exponentialhistogram"];
         if let Some(other) =
-            given.metric_types.iter().find(|kind| !known.contains(&kind.to_lowercase().as_str()))
+            config.metric_types.iter().find(|kind| !valid_types.contains(&kind.to_lowercase().as_str()))
         {
-            return Err(format!("metric_types: {other:?} must be one of {}", known.join(", ")));
+            return Err(format!("metric_types: {other:?} must be one of {}", valid_types.join(", ")));
         }
-        Ok(Self { given: given.clone(), patterns })
+        Ok(Self { config: config.clone(), patterns })
     }
 
     /// Returns whether a metric matches. An empty selector returns `otherwise`.
-    fn fits(&self, name: &str, shape: Shape, otherwise: bool) -> bool {
+    fn matches(&self, name: &str, shape: MetricKind, otherwise: bool) -> bool {
         let kind = match shape {
-            Shape::Histogram => "histogram",
-            Shape::Exponential => "exponentialhistogram",
+            MetricKind::Histogram => "histogram",
+            MetricKind::Exponential => "exponentialhistogram",
             _ => "sum",
         };
-        let Metrics { metrics, metric_types, .. } = &self.given;
+        let Metrics { metrics, metric_types, .. } = &self.config;
         if metrics.is_empty() && metric_types.is_empty() {
             return otherwise;
         }
@@ -114,12 +114,12 @@ impl Names {
 
 /// The `otelcol.processor.cumulativetodelta` component.
 pub struct CumulativeToDelta {
-    include: Names,
-    exclude: Names,
+    include: MetricSelector,
+    exclude: MetricSelector,
     initial_value: InitialValue,
     max_staleness: Duration,
-    began: u64,
-    streams: Mutex<Streams<(Amount, u64)>>,
+    started_at: u64,
+    streams: Mutex<Streams<(PointValue, u64)>>,
 }
 
 impl Transform for CumulativeToDelta {
@@ -133,11 +133,11 @@ impl Transform for CumulativeToDelta {
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let stale = arguments.max_staleness;
         Ok(Self {
-            include: Names::new(&arguments.include).map_err(BuildError::new)?,
-            exclude: Names::new(&arguments.exclude).map_err(BuildError::new)?,
+            include: MetricSelector::new(&arguments.include).map_err(BuildError::new)?,
+            exclude: MetricSelector::new(&arguments.exclude).map_err(BuildError::new)?,
             initial_value: arguments.initial_value,
             max_staleness: if stale.is_zero() { Duration::from_secs(3600) } else { stale },
-            began: otlp::now(),
+            started_at: otlp::now(),
             streams: Mutex::default(),
         })
     }
@@ -156,12 +156,13 @@ impl Transform for CumulativeToDelta {
         }
         let mut streams = self.streams.lock();
         let deltas = telemetry.rewrite(Level::Item, &mut |entry| {
-            let is_ours = !matches!(entry.shape, Shape::Gauge | Shape::Summary) && only_rises(entry);
+            let is_convertible =
+                !matches!(entry.shape, MetricKind::Gauge | MetricKind::Summary) && is_monotonic(entry);
             let name = entry.metric.text(1);
-            let is_wanted = is_ours
-                && self.include.fits(&name, entry.shape, true)
-                && !self.exclude.fits(&name, entry.shape, false);
-            !is_wanted || self.tell(entry, &mut streams)
+            let is_selected = is_convertible
+                && self.include.matches(&name, entry.shape, true)
+                && !self.exclude.matches(&name, entry.shape, false);
+            !is_selected || self.convert_point(entry, &mut streams)
         });
         drop(streams);
         if !deltas.is_empty() {
@@ -170,41 +171,41 @@ impl Transform for CumulativeToDelta {
     }
 
     fn release(&self, _: bool, _: &Fanout<Otlp>) {
-        self.streams.lock().forget(self.max_staleness);
+        self.streams.lock().remove_stale(self.max_staleness);
     }
 }
 
 impl CumulativeToDelta {
     /// Converts a point to a delta in place. Returns whether the point should be forwarded.
-    fn tell(&self, entry: &mut Entry<'_>, streams: &mut Streams<(Amount, u64)>) -> bool {
-        if !is_aggregated(entry, CUMULATIVE) {
+    fn convert_point(&self, entry: &mut Entry<'_>, streams: &mut Streams<(PointValue, u64)>) -> bool {
+        if !has_temporality(entry, CUMULATIVE) {
             return true;
         }
         if has_no_value(entry) {
             return false;
         }
-        let Some(now) = Amount::of(entry) else { return true };
+        let Some(current) = PointValue::from_entry(entry) else { return true };
         let (start, time) = (entry.item.number(START), entry.item.number(TIME));
         let mut is_new = false;
-        let known = streams.of(entry, usize::MAX, || {
+        let previous = streams.get_or_insert(entry, usize::MAX, || {
             is_new = true;
-            (now.clone(), time)
+            (current.clone(), time)
         });
-        entry.data.set(2, Some(Raw::Number(DELTA)));
-        let Some(known) = known else { return false };
+        entry.data.set(2, Some(FieldValue::Number(DELTA)));
+        let Some(previous) = previous else { return false };
         if is_new {
             return match self.initial_value {
-                InitialValue::Auto => start >= self.began && start != time,
+                InitialValue::Auto => start >= self.started_at && start != time,
                 InitialValue::Keep => true,
                 InitialValue::Drop => false,
             };
         }
-        let delta = now.since(&known.0);
-        let from = std::mem::replace(known, (now, time)).1;
+        let delta = current.delta_since(&previous.0);
+        let from = std::mem::replace(previous, (current, time)).1;
         match delta {
             Some(delta) => {
                 delta.write(&mut entry.item);
-                entry.item.set(START, Some(Raw::Fixed64(from)));
+                entry.item.set(START, Some(FieldValue::Fixed64(from)));
                 true
             }
             // After a reset, the value is a valid delta only if the series restarted since the previous

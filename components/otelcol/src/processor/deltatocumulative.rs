@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{Kind, Level, Otlp, Raw, Telemetry};
+use otlp::{FieldValue, Kind, Level, Otlp, Telemetry};
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 use syntax::Block;
 
-use super::amount::Amount;
-use super::streams::{CUMULATIVE, DELTA, MAX_STREAMS, START, Streams, TIME, is_aggregated};
+use super::point_value::PointValue;
+use super::streams::{CUMULATIVE, DELTA, MAX_STREAMS, START, Streams, TIME, has_temporality};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -44,16 +44,16 @@ impl Arguments {
 }
 
 /// The accumulated state of a series.
-struct Sum {
-    amount: Amount,
+struct AccumulatedSeries {
+    value: PointValue,
     start: u64,
-    until: u64,
+    last_time: u64,
 }
 
 /// The `otelcol.processor.deltatocumulative` component.
 pub struct DeltaToCumulative {
     arguments: Arguments,
-    streams: Mutex<Streams<Sum>>,
+    streams: Mutex<Streams<AccumulatedSeries>>,
     tracked: IntGauge,
     points: IntCounterVec,
 }
@@ -104,31 +104,35 @@ impl Transform for DeltaToCumulative {
         let (mut streams, max) =
             (self.streams.lock(), usize::try_from(self.arguments.max_streams).unwrap_or(usize::MAX));
         let mut add = |entry: &mut otlp::Entry<'_>| {
-            if !is_aggregated(entry, DELTA) {
+            if !has_temporality(entry, DELTA) {
                 return Ok(());
             }
-            entry.data.set(2, Some(Raw::Number(CUMULATIVE)));
-            let Some(delta) = Amount::of(entry) else { return Ok(()) };
+            entry.data.set(2, Some(FieldValue::Number(CUMULATIVE)));
+            let Some(delta) = PointValue::from_entry(entry) else { return Ok(()) };
             let (start, time) = (entry.item.number(START), entry.item.number(TIME));
             let mut is_new = false;
-            let sum = streams.of(entry, max, || {
+            let sum = streams.get_or_insert(entry, max, || {
                 is_new = true;
-                Sum { amount: delta.clone(), start: if start == 0 { time } else { start }, until: time }
+                AccumulatedSeries {
+                    value: delta.clone(),
+                    start: if start == 0 { time } else { start },
+                    last_time: time,
+                }
             });
             let sum = sum.ok_or("limit")?;
             if !is_new {
-                if time <= sum.until {
+                if time <= sum.last_time {
                     return Err("delta.ErrOutOfOrder");
                 }
                 // An incompatible point, such as one with different bucket bounds, resets the series.
-                match sum.amount.plus(&delta) {
-                    Some(both) => sum.amount = both,
-                    None => *sum = Sum { amount: delta, start, until: time },
+                match sum.value.checked_add(&delta) {
+                    Some(total) => sum.value = total,
+                    None => *sum = AccumulatedSeries { value: delta, start, last_time: time },
                 }
-                sum.until = time;
+                sum.last_time = time;
             }
-            sum.amount.write(&mut entry.item);
-            entry.item.set(START, Some(Raw::Fixed64(sum.start)));
+            sum.value.write(&mut entry.item);
+            entry.item.set(START, Some(FieldValue::Fixed64(sum.start)));
             Ok(())
         };
         let summed = telemetry.rewrite(Level::Item, &mut |entry| {
@@ -144,7 +148,7 @@ impl Transform for DeltaToCumulative {
 
     fn release(&self, _: bool, _: &Fanout<Otlp>) {
         let mut streams = self.streams.lock();
-        streams.forget(self.arguments.max_stale);
+        streams.remove_stale(self.arguments.max_stale);
         self.tracked.set(streams.len() as i64);
     }
 }

@@ -7,7 +7,7 @@ use ottl::{Condition, Context, Scratch};
 use prometheus::IntCounter;
 use syntax::Block;
 
-use super::statements::{ErrorMode, Failures};
+use super::statements::{ErrorMode, StatementFailures};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -82,7 +82,7 @@ pub struct InContext {
 }
 
 /// Compiled conditions that are evaluated in one pass.
-struct Group {
+struct ConditionGroup {
     context: Context,
     conditions: Vec<(String, Condition)>,
 }
@@ -93,38 +93,44 @@ impl Arguments {
     }
 
     /// Compiles the conditions, indexed by signal.
-    fn groups(&self) -> Result<[Vec<Group>; 3], String> {
-        let short = |name: &str, context: Context, conditions: &[String]| {
+    fn groups(&self) -> Result<[Vec<ConditionGroup>; 3], String> {
+        let compile_list = |name: &str, context: Context, conditions: &[String]| {
             let conditions =
                 super::conditions(conditions, context).map_err(|error| format!("{name}: {error}"))?;
-            Ok::<_, String>(Some(Group { context, conditions }).filter(|group| !group.conditions.is_empty()))
+            Ok::<_, String>(
+                Some(ConditionGroup { context, conditions }).filter(|group| !group.conditions.is_empty()),
+            )
         };
-        let long = |name: &str, kind: Kind, blocks: &[InContext]| {
+        let compile_blocks = |name: &str, kind: Kind, blocks: &[InContext]| {
             let group = |(at, block): (usize, &InContext)| {
-                Group::new(block, kind).map_err(|error| format!("{name} {}: {error}", at + 1))
+                ConditionGroup::new(block, kind).map_err(|error| format!("{name} {}: {error}", at + 1))
             };
-            blocks.iter().enumerate().map(group).collect::<Result<Vec<Group>, String>>()
+            blocks.iter().enumerate().map(group).collect::<Result<Vec<ConditionGroup>, String>>()
         };
         let traces = [
-            short("traces > span", Context::Span, &self.traces.span)?,
-            short("traces > spanevent", Context::SpanEvent, &self.traces.spanevent)?,
+            compile_list("traces > span", Context::Span, &self.traces.span)?,
+            compile_list("traces > spanevent", Context::SpanEvent, &self.traces.spanevent)?,
         ];
         let metrics = [
-            short("metrics > metric", Context::Metric, &self.metrics.metric)?,
-            short("metrics > datapoint", Context::DataPoint, &self.metrics.datapoint)?,
+            compile_list("metrics > metric", Context::Metric, &self.metrics.metric)?,
+            compile_list("metrics > datapoint", Context::DataPoint, &self.metrics.datapoint)?,
         ];
-        let logs = [short("logs > log_record", Context::Log, &self.logs.log_record)?];
-        let joined =
-            |short: Vec<Option<Group>>, long: Vec<Group>| short.into_iter().flatten().chain(long).collect();
+        let logs = [compile_list("logs > log_record", Context::Log, &self.logs.log_record)?];
+        let joined = |compile_list: Vec<Option<ConditionGroup>>, compile_blocks: Vec<ConditionGroup>| {
+            compile_list.into_iter().flatten().chain(compile_blocks).collect()
+        };
         Ok([
-            joined(traces.into(), long("trace_conditions", Kind::Traces, &self.trace_conditions)?),
-            joined(metrics.into(), long("metric_conditions", Kind::Metrics, &self.metric_conditions)?),
-            joined(logs.into(), long("log_conditions", Kind::Logs, &self.log_conditions)?),
+            joined(traces.into(), compile_blocks("trace_conditions", Kind::Traces, &self.trace_conditions)?),
+            joined(
+                metrics.into(),
+                compile_blocks("metric_conditions", Kind::Metrics, &self.metric_conditions)?,
+            ),
+            joined(logs.into(), compile_blocks("log_conditions", Kind::Logs, &self.log_conditions)?),
         ])
     }
 }
 
-impl Group {
+impl ConditionGroup {
     fn new(block: &InContext, kind: Kind) -> Result<Self, String> {
         let context = if block.context.is_empty() {
             ottl::infer([], block.conditions.iter().map(String::as_str), kind)
@@ -138,9 +144,9 @@ impl Group {
 
 /// The `otelcol.processor.filter` component.
 pub struct Filter {
-    groups: [Vec<Group>; 3],
+    groups: [Vec<ConditionGroup>; 3],
     mode: ErrorMode,
-    failures: Failures,
+    failures: StatementFailures,
     /// Counters of dropped items, indexed by signal.
     filtered: Vec<IntCounter>,
 }
@@ -153,8 +159,8 @@ impl Transform for Filter {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let counter = |(name, what): &(&str, &str)| {
-            let help = format!("Number of {what} dropped by the filter processor");
+        let counter = |(name, item_name): &(&str, &str)| {
+            let help = format!("Number of {item_name} dropped by the filter processor");
             setup.metrics().counter(&format!("otelcol_processor_filter_{name}_filtered_total"), &help)
         };
         // The names match the OpenTelemetry Collector's (`processor/filterprocessor/metadata.yaml`).
@@ -162,7 +168,7 @@ impl Transform for Filter {
         Ok(Self {
             groups: arguments.groups().map_err(BuildError::new)?,
             mode: arguments.error_mode,
-            failures: Failures::new(setup)?,
+            failures: StatementFailures::new(setup)?,
             filtered: names.iter().map(counter).collect::<Result<_, _>>().map_err(BuildError::new)?,
         })
     }
@@ -178,26 +184,27 @@ impl Transform for Filter {
     fn apply(&self, mut telemetry: Telemetry, next: &Fanout<Otlp>) {
         let (kind, before) = (telemetry.kind(), telemetry.items());
         let mut scratch = Scratch::default();
-        let mut goes_on = true;
+        let mut is_ok = true;
         for group in &self.groups[kind as usize] {
-            let mut stays = |entry: &Entry<'_>, scratch: &Scratch| {
-                let holds = super::any(&group.conditions, entry, scratch, self.mode, &self.failures);
-                goes_on &= holds.is_some();
-                holds != Some(true)
+            let mut keep = |entry: &Entry<'_>, scratch: &Scratch| {
+                let is_match =
+                    super::any_matches(&group.conditions, entry, scratch, self.mode, &self.failures);
+                is_ok &= is_match.is_some();
+                is_match != Some(true)
             };
             telemetry = telemetry.rewrite(group.context.level(), &mut |entry| {
                 if group.context != Context::SpanEvent {
-                    return stays(entry, &scratch);
+                    return keep(entry, &scratch);
                 }
-                entry.each_event(|entry, number| {
+                entry.retain_events(|entry, number| {
                     scratch.next_event(number);
-                    stays(entry, &scratch)
+                    keep(entry, &scratch)
                 });
                 true
             });
         }
-        if !goes_on {
-            return Otlp::settle(telemetry); // A retry would fail again.
+        if !is_ok {
+            return Otlp::acknowledge(telemetry); // A retry would fail again.
         }
         self.filtered[kind as usize].inc_by((before - telemetry.items()) as u64);
         if !telemetry.is_empty() {

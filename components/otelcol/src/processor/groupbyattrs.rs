@@ -4,7 +4,7 @@
 use component::{BuildError, Fanout, Setup, Transform};
 use model::Receipt;
 use model::flow::Consume as _;
-use otlp::{Gather, Kind, Level, Otlp, Part, Telemetry};
+use otlp::{ExportBuilder, Kind, Level, Otlp, Part, Telemetry};
 use syntax::Block;
 
 use crate::output::DebugMetrics;
@@ -33,25 +33,25 @@ pub struct GroupByAttrs {
 impl GroupByAttrs {
     /// Regroups parts that have the same origin into one part.
     fn group(&self, kind: Kind, parts: Vec<Part>) -> Part {
-        let mut gathered = Gather::new(kind);
+        let mut builder = ExportBuilder::new(kind);
         let mut copy = Telemetry::empty(kind);
         parts.iter().for_each(|part| copy.push(part.content()));
         let _unchanged = copy.rewrite(Level::Item, &mut |entry| {
-            let (field, mut own) = (entry.attributes(), entry.clone());
+            let (field, mut regrouped) = (entry.attributes(), entry.clone());
             for key in &self.keys {
-                if let Some(value) = own.item.attribute(field, key) {
-                    own.resource.set_attribute(1, key, &value);
-                    own.item.remove_attribute(field, key);
+                if let Some(value) = regrouped.item.attribute(field, key) {
+                    regrouped.resource.set_attribute(1, key, &value);
+                    regrouped.item.remove_attribute(field, key);
                 }
             }
-            gathered.add(&own);
+            builder.add(&regrouped);
             true
         });
         Part {
-            bytes: gathered.finish(),
+            bytes: builder.finish(),
             items: parts.iter().map(|part| part.items).sum(),
             origin: parts.first().and_then(|part| part.origin.clone()),
-            receipt: Receipt::of_all(parts.into_iter().map(|part| part.receipt)),
+            receipt: Receipt::combine(parts.into_iter().map(|part| part.receipt)),
         }
     }
 }

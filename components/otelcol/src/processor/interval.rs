@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
-use otlp::{Entry, Gather, Kind, Level, Message, Otlp, Part, Shape, Telemetry};
+use otlp::{Entry, ExportBuilder, Kind, Level, Message, MetricKind, Otlp, Part, Telemetry};
 use parking_lot::Mutex;
 use syntax::Block;
 
-use super::streams::{CUMULATIVE, Streams, TIME, is_aggregated, only_rises};
+use super::streams::{CUMULATIVE, Streams, TIME, has_temporality, is_monotonic};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output, flush};
 
@@ -46,17 +46,17 @@ impl Arguments {
 }
 
 /// The latest point of a series, with its enclosing messages.
-struct Last {
+struct LatestPoint {
     /// The encoded resource, scope, metric, data message (such as `Sum`) and point.
     messages: [Vec<u8>; 5],
-    shape: Shape,
+    shape: MetricKind,
     time: u64,
 }
 
 /// The `otelcol.processor.interval` component.
 pub struct Interval {
     arguments: Arguments,
-    state: Mutex<(Streams<Last>, Instant)>,
+    state: Mutex<(Streams<LatestPoint>, Instant)>,
 }
 
 impl Transform for Interval {
@@ -84,10 +84,11 @@ impl Transform for Interval {
             return next.consume(telemetry);
         }
         let mut state = self.state.lock();
-        let passing =
-            telemetry.rewrite(Level::Item, &mut |entry| self.passes(entry) || !keep(&mut state.0, entry));
+        let passing = telemetry.rewrite(Level::Item, &mut |entry| {
+            self.is_passthrough(entry) || !store_latest(&mut state.0, entry)
+        });
         drop(state);
-        if passing.is_empty() { Otlp::settle(passing) } else { next.consume(passing) }
+        if passing.is_empty() { Otlp::acknowledge(passing) } else { next.consume(passing) }
     }
 
     fn release(&self, all: bool, next: &Fanout<Otlp>) {
@@ -96,14 +97,14 @@ impl Transform for Interval {
             return;
         }
         state.1 = Instant::now();
-        let last: Vec<Last> = state.0.take().collect();
+        let last: Vec<LatestPoint> = state.0.take().collect();
         drop(state);
-        let mut gathered = Gather::new(Kind::Metrics);
-        for Last { messages, shape, .. } in &last {
+        let mut builder = ExportBuilder::new(Kind::Metrics);
+        for LatestPoint { messages, shape, .. } in &last {
             let [resource, scope, metric, data, item] =
                 messages.each_ref().map(|message| Message::new(message));
             let (kind, event) = (Kind::Metrics, Message::default());
-            gathered.add(&Entry {
+            builder.add(&Entry {
                 kind,
                 resource,
                 scope,
@@ -115,40 +116,40 @@ impl Transform for Interval {
                 origin: None,
             });
         }
-        let part = Part { bytes: gathered.finish(), items: last.len(), ..Part::default() };
-        flush::forward(Telemetry::of(Kind::Metrics, part), next);
+        let part = Part { bytes: builder.finish(), items: last.len(), ..Part::default() };
+        flush::forward(Telemetry::from_part(Kind::Metrics, part), next);
     }
 
-    fn keeps(&self) -> bool {
+    fn has_buffered_data(&self) -> bool {
         self.state.lock().0.len() > 0
     }
 }
 
 impl Interval {
-    fn passes(&self, entry: &Entry<'_>) -> bool {
+    fn is_passthrough(&self, entry: &Entry<'_>) -> bool {
         match entry.shape {
-            Shape::Gauge => self.arguments.passthrough.gauge,
-            Shape::Summary => self.arguments.passthrough.summary,
-            _ => !is_aggregated(entry, CUMULATIVE) || !only_rises(entry),
+            MetricKind::Gauge => self.arguments.passthrough.gauge,
+            MetricKind::Summary => self.arguments.passthrough.summary,
+            _ => !has_temporality(entry, CUMULATIVE) || !is_monotonic(entry),
         }
     }
 }
 
 /// Stores the point unless a newer one is already stored. Returns `false` if the series limit is reached.
-fn keep(streams: &mut Streams<Last>, entry: &Entry<'_>) -> bool {
+fn store_latest(streams: &mut Streams<LatestPoint>, entry: &Entry<'_>) -> bool {
     let time = entry.item.number(TIME);
     let last = || {
-        let written = |message: &Message<'_>| {
+        let encode = |message: &Message<'_>| {
             let mut out = Vec::new();
             message.write(&mut out);
             out
         };
-        let messages = [&entry.resource, &entry.scope, &entry.metric, &entry.data, &entry.item].map(written);
-        Last { messages, shape: entry.shape, time }
+        let messages = [&entry.resource, &entry.scope, &entry.metric, &entry.data, &entry.item].map(encode);
+        LatestPoint { messages, shape: entry.shape, time }
     };
-    let Some(known) = streams.of(entry, usize::MAX, last) else { return false };
-    if time > known.time {
-        *known = last();
+    let Some(stored) = streams.get_or_insert(entry, usize::MAX, last) else { return false };
+    if time > stored.time {
+        *stored = last();
     }
     true
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use component::{BuildError, Fanout, Setup, Transform};
-use model::flow::{Consume as _, Room, Signal as _};
+use model::flow::{Capacity, Consume as _, Signal as _};
 use otlp::{Otlp, Telemetry};
 use prometheus::IntCounter;
 use syntax::{Block, ByteSize};
@@ -15,7 +15,7 @@ use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
 /// The default spike limit is the limit divided by this value.
-const SPIKE: u64 = 5;
+const DEFAULT_SPIKE_DIVISOR: u64 = 5;
 
 /// Limits the resident memory of the process. Above the soft limit (the hard limit minus the spike limit), it
 /// applies backpressure to clients. Above the hard limit, it drops telemetry.
@@ -63,12 +63,14 @@ impl Arguments {
 
     /// Returns the soft limit, which triggers backpressure, and the hard limit, above which telemetry is
     /// dropped.
-    fn limits(&self, total: u64) -> (u64, u64) {
+    fn limits(&self, total_memory: u64) -> (u64, u64) {
         let (limit, spike) = match self.limit.0 {
-            0 => (total / 100 * self.limit_percentage, total / 100 * self.spike_limit_percentage),
+            0 => {
+                (total_memory / 100 * self.limit_percentage, total_memory / 100 * self.spike_limit_percentage)
+            }
             limit => (limit, self.spike_limit.0),
         };
-        let spike = if spike == 0 { limit / SPIKE } else { spike };
+        let spike = if spike == 0 { limit / DEFAULT_SPIKE_DIVISOR } else { spike };
         (limit.saturating_sub(spike), limit)
     }
 }
@@ -78,7 +80,7 @@ pub struct MemoryLimiter {
     limits: (u64, u64),
     /// 0 below the soft limit, 1 between the limits, 2 at or above the hard limit.
     state: AtomicU8,
-    refused: [IntCounter; 3],
+    rejected: [IntCounter; 3],
 }
 
 impl Transform for MemoryLimiter {
@@ -90,18 +92,18 @@ impl Transform for MemoryLimiter {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let refused = otlp::Kind::ALL.map(|kind| {
+        let rejected = otlp::Kind::ALL.map(|kind| {
             let items = kind.items();
             let help = format!("Number of {} rejected at the memory limit.", items.replace('_', " "));
             setup.metrics().counter(&format!("otelcol_processor_refused_{items}_total"), &help)
         });
-        let [traces, metrics, logs] = refused;
-        let refused = [
+        let [traces, metrics, logs] = rejected;
+        let rejected = [
             traces.map_err(BuildError::new)?,
             metrics.map_err(BuildError::new)?,
             logs.map_err(BuildError::new)?,
         ];
-        Ok(Self { limits: arguments.limits(total()), state: AtomicU8::new(0), refused })
+        Ok(Self { limits: arguments.limits(total_memory()), state: AtomicU8::new(0), rejected })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -116,8 +118,8 @@ impl Transform for MemoryLimiter {
         if self.state.load(Ordering::Relaxed) < 2 {
             return next.consume(telemetry);
         }
-        self.refused[telemetry.kind() as usize].inc_by(telemetry.items() as u64);
-        Otlp::lose(telemetry);
+        self.rejected[telemetry.kind() as usize].inc_by(telemetry.items() as u64);
+        Otlp::discard_as_lost(telemetry);
     }
 
     fn release(&self, _: bool, _: &Fanout<Otlp>) {
@@ -132,12 +134,12 @@ impl Transform for MemoryLimiter {
         }
     }
 
-    fn room(&self) -> Room {
-        if self.state.load(Ordering::Relaxed) == 0 { Room::Free } else { Room::Blocked }
+    fn capacity(&self) -> Capacity {
+        if self.state.load(Ordering::Relaxed) == 0 { Capacity::Available } else { Capacity::Blocked }
     }
 
     fn count_rejected(&self, kind: otlp::Kind, items: usize) {
-        self.refused[kind as usize].inc_by(items as u64);
+        self.rejected[kind as usize].inc_by(items as u64);
     }
 }
 
@@ -149,11 +151,15 @@ fn used() -> u64 {
 }
 
 /// Returns the available memory: the cgroup limit or the machine's memory, whichever is lower.
-fn total() -> u64 {
+fn total_memory() -> u64 {
     let limit = |path: &str| std::fs::read_to_string(path).ok()?.trim().parse::<u64>().ok();
     let machine = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let machine =
-        machine.split_whitespace().nth(1).and_then(|total| total.parse::<u64>().ok()).unwrap_or(0) << 10;
+    let machine = machine
+        .split_whitespace()
+        .nth(1)
+        .and_then(|total_memory| total_memory.parse::<u64>().ok())
+        .unwrap_or(0)
+        << 10;
     let groups = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
     groups.into_iter().filter_map(limit).fold(machine, u64::min)
 }
@@ -176,6 +182,6 @@ mod tests {
 
     #[test]
     fn reads_resident_and_total_memory() {
-        assert!(used() > 1 << 20 && total() > used());
+        assert!(used() > 1 << 20 && total_memory() > used());
     }
 }

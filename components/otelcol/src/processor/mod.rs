@@ -1,6 +1,5 @@
 //! `otelcol.processor.*`: components that modify, filter or batch telemetry.
 
-mod amount;
 pub mod attributes;
 pub mod batch;
 mod consistent;
@@ -11,6 +10,7 @@ pub mod groupbyattrs;
 pub mod interval;
 pub mod k8sattributes;
 pub mod memory_limiter;
+mod point_value;
 pub mod probabilistic_sampler;
 pub mod resourcedetection;
 pub(crate) mod select;
@@ -24,16 +24,16 @@ use std::sync::Arc;
 
 use otlp::{Entry, Kind};
 use ottl::{Condition, Context, Scratch};
-use statements::{ErrorMode, Failures};
+use statements::{ErrorMode, StatementFailures};
 use syntax::Number;
 
 /// Parses a context name and checks that it is valid for the signal.
 fn context(name: &str, kind: Kind) -> Result<Context, String> {
     let lower = name.to_ascii_lowercase();
-    Context::named(&lower).filter(|context| context.is_in(kind)).ok_or_else(|| {
-        let known: Vec<&str> =
-            Context::ALL.iter().filter(|c| c.is_in(kind)).map(|context| context.name()).collect();
-        format!("context {name:?} must be one of {}", known.join(", "))
+    Context::from_name(&lower).filter(|context| context.applies_to(kind)).ok_or_else(|| {
+        let valid_names: Vec<&str> =
+            Context::ALL.iter().filter(|c| c.applies_to(kind)).map(|context| context.name()).collect();
+        format!("context {name:?} must be one of {}", valid_names.join(", "))
     })
 }
 
@@ -48,18 +48,18 @@ pub(crate) fn conditions(texts: &[String], context: Context) -> Result<Vec<(Stri
 }
 
 /// Returns whether any condition is true, or `None` if an error requires dropping the whole batch.
-pub(crate) fn any(
+pub(crate) fn any_matches(
     conditions: &[(String, Condition)],
     entry: &Entry<'_>,
     scratch: &Scratch,
     mode: ErrorMode,
-    failures: &Failures,
+    failures: &StatementFailures,
 ) -> Option<bool> {
     for (text, condition) in conditions {
-        match condition.holds(entry, scratch) {
+        match condition.evaluate(entry, scratch) {
             Ok(true) => return Some(true),
             Ok(false) => {}
-            Err(error) if failures.note(mode, text, &error) => return None,
+            Err(error) if failures.record(mode, text, &error) => return None,
             Err(_) => {}
         }
     }
@@ -74,7 +74,7 @@ pub(crate) fn value(value: &syntax::Value) -> Result<otlp::Value<'static>, Strin
         Given::Bool(flag) => otlp::Value::Bool(*flag),
         Given::Number(Number::Int(number)) => otlp::Value::Int(*number),
         Given::Number(Number::Uint(number)) => match i64::try_from(*number) {
-            Ok(whole) => otlp::Value::Int(whole),
+            Ok(int) => otlp::Value::Int(int),
             Err(_) => otlp::Value::Double(*number as f64),
         },
         Given::Number(Number::Float(number)) => otlp::Value::Double(*number),

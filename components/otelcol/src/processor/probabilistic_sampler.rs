@@ -3,11 +3,11 @@
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{Kind, Level, Message, Otlp, Raw, Telemetry, Value};
+use otlp::{FieldValue, Kind, Level, Message, Otlp, Telemetry, Value};
 use prometheus::IntCounter;
 use syntax::Block;
 
-use super::consistent::{self, Known, NEVER};
+use super::consistent::{self, NEVER, SamplingState};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -96,86 +96,89 @@ impl Arguments {
 pub struct Sampler {
     arguments: Arguments,
     /// The mode and the configured threshold, for traces and for logs.
-    ways: [(Mode, u64); 2],
+    settings_by_kind: [(Mode, u64); 2],
     /// Counters of dropped and kept items, for traces and for logs.
     counts: [[IntCounter; 2]; 2],
 }
 
 impl Sampler {
     /// Returns the randomness value of a span or log record.
-    fn randomness(&self, kind: Kind, item: &Message<'_>, known: Known) -> Option<u64> {
+    fn randomness(&self, kind: Kind, item: &Message<'_>, sampling_state: SamplingState) -> Option<u64> {
         let Arguments { hash_seed, attribute_source, from_attribute, .. } = &self.arguments;
         let id = item.bytes(if kind == Kind::Traces { 1 } else { LOG_TRACE_ID });
-        let by_hash = self.way(kind).0 == Mode::HashSeed;
+        let by_hash = self.settings_for(kind).0 == Mode::HashSeed;
         let by_trace = kind == Kind::Traces || *attribute_source == AttributeSource::TraceId || !by_hash;
-        let of_trace = match by_hash {
+        let from_trace_id = match by_hash {
             // As upstream, a missing trace ID is hashed as all zeros.
-            true => Some(consistent::hashed(if id.is_empty() { &[0; 16] } else { &id }, *hash_seed)),
-            false => known.randomness.or_else(|| consistent::of_trace(&id)),
+            true => {
+                Some(consistent::hashed_randomness(if id.is_empty() { &[0; 16] } else { &id }, *hash_seed))
+            }
+            false => sampling_state.randomness.or_else(|| consistent::trace_randomness(&id)),
         };
-        if let Some(randomness) = of_trace.filter(|_| by_trace) {
+        if let Some(randomness) = from_trace_id.filter(|_| by_trace) {
             return Some(randomness);
         }
         let value = (kind == Kind::Logs).then(|| item.attribute(LOG_ATTRIBUTES, from_attribute)).flatten()?;
         Some(match &value {
-            Value::Bytes(bytes) => consistent::hashed(bytes, *hash_seed),
-            value => consistent::hashed(value.to_text().as_bytes(), *hash_seed),
+            Value::Bytes(bytes) => consistent::hashed_randomness(bytes, *hash_seed),
+            value => consistent::hashed_randomness(value.to_text().as_bytes(), *hash_seed),
         })
     }
 
     /// Returns the threshold that an item's randomness must reach.
-    fn threshold(&self, kind: Kind, known: Known) -> u64 {
+    fn threshold(&self, kind: Kind, sampling_state: SamplingState) -> u64 {
         let Arguments { sampling_percentage, sampling_precision, .. } = &self.arguments;
-        let (mode, threshold) = self.way(kind);
-        match (mode, known.threshold) {
-            (Mode::Proportional, Some(passed)) if threshold < NEVER => {
-                let share = consistent::probability(passed) * (sampling_percentage / 100.0).min(1.0);
-                consistent::threshold(share, *sampling_precision)
+        let (mode, threshold) = self.settings_for(kind);
+        match (mode, sampling_state.threshold) {
+            (Mode::Proportional, Some(previous)) if threshold < NEVER => {
+                let fraction = consistent::probability(previous) * (sampling_percentage / 100.0).min(1.0);
+                consistent::threshold(fraction, *sampling_precision)
             }
             _ => threshold,
         }
     }
 
-    fn way(&self, kind: Kind) -> (Mode, u64) {
-        self.ways[usize::from(kind == Kind::Logs)]
+    fn settings_for(&self, kind: Kind) -> (Mode, u64) {
+        self.settings_by_kind[usize::from(kind == Kind::Logs)]
     }
 
     /// Returns whether an item is kept, and updates its sampling state if so.
-    fn keeps(&self, kind: Kind, item: &mut Message<'_>) -> bool {
+    fn should_keep(&self, kind: Kind, item: &mut Message<'_>) -> bool {
         let priority = if kind == Kind::Traces { priority(item) } else { None };
         if priority == Some(false) {
             return false;
         }
-        let known = known(kind, item);
-        let randomness = self.randomness(kind, item, known);
+        let sampling_state = sampling_state(kind, item);
+        let randomness = self.randomness(kind, item, sampling_state);
         // An item whose randomness is below its recorded threshold has an inconsistent state.
-        let is_consistent = |randomness: &u64| known.threshold.is_none_or(|passed| passed <= *randomness);
-        let by_hash = self.way(kind).0 == Mode::HashSeed;
+        let is_consistent =
+            |randomness: &u64| sampling_state.threshold.is_none_or(|previous| previous <= *randomness);
+        let by_hash = self.settings_for(kind).0 == Mode::HashSeed;
         let decided = randomness.filter(|randomness| by_hash || is_consistent(randomness));
         let mut threshold = match decided {
-            Some(_) => self.threshold(kind, known),
+            Some(_) => self.threshold(kind, sampling_state),
             None if self.arguments.fail_closed => NEVER,
             None => 0,
         };
         if priority == Some(true) {
             threshold = 0;
         } else if kind == Kind::Logs {
-            threshold = threshold.min(self.least(item));
+            threshold = threshold.min(self.priority_threshold(item));
         }
-        let stays = threshold <= randomness.unwrap_or(NEVER - 1);
+        let keep = threshold <= randomness.unwrap_or(NEVER - 1);
         // In hash mode, upstream drops items that were sampled consistently before. This implementation only
         // leaves their sampling state unchanged.
-        if stays && decided.is_some() && !(by_hash && known != Known::default()) {
-            let randomness = if by_hash { randomness } else { known.randomness };
+        if keep && decided.is_some() && !(by_hash && sampling_state != SamplingState::default()) {
+            let randomness = if by_hash { randomness } else { sampling_state.randomness };
             // The recorded threshold never decreases.
-            let threshold = known.threshold.unwrap_or(0).max(threshold);
-            tell(kind, item, Known { randomness, threshold: Some(threshold) });
+            let threshold = sampling_state.threshold.unwrap_or(0).max(threshold);
+            write_sampling_state(kind, item, SamplingState { randomness, threshold: Some(threshold) });
         }
-        stays
+        keep
     }
 
     /// Returns the threshold from a log record's `sampling_priority` attribute.
-    fn least(&self, record: &Message<'_>) -> u64 {
+    fn priority_threshold(&self, record: &Message<'_>) -> u64 {
         let name = &self.arguments.sampling_priority;
         let percentage = match record.attribute(LOG_ATTRIBUTES, name).filter(|_| !name.is_empty()) {
             Some(Value::Int(number)) => number as f64,
@@ -202,31 +205,35 @@ fn priority(span: &Message<'_>) -> Option<bool> {
     (number >= 0.0).then_some(number > 0.0)
 }
 
-fn known(kind: Kind, item: &Message<'_>) -> Known {
+fn sampling_state(kind: Kind, item: &Message<'_>) -> SamplingState {
     if kind == Kind::Traces {
-        return Known::of_state(&item.text(TRACE_STATE));
+        return SamplingState::from_trace_state(&item.text(TRACE_STATE));
     }
     let text = |name| item.attribute(LOG_ATTRIBUTES, name);
     let (randomness, threshold) = (text("sampling.randomness"), text("sampling.threshold"));
     let text = |value: &'_ Option<Value<'_>>| value.as_ref().and_then(Value::as_text).map(str::to_owned);
-    Known::read(text(&randomness).as_deref(), text(&threshold).as_deref())
+    SamplingState::read(text(&randomness).as_deref(), text(&threshold).as_deref())
 }
 
 /// Records the sampling state in the item, so that downstream consumers know its sampling probability.
-fn tell(kind: Kind, item: &mut Message<'_>, known: Known) {
+fn write_sampling_state(kind: Kind, item: &mut Message<'_>, sampling_state: SamplingState) {
     if kind == Kind::Traces {
         let state = item.text(TRACE_STATE).into_owned();
-        let told = known.into_state(&state);
-        if told != state {
-            item.set(TRACE_STATE, Some(Raw::Bytes(told.into_bytes().into())));
+        let updated = sampling_state.into_trace_state(&state);
+        if updated != state {
+            item.set(TRACE_STATE, Some(FieldValue::Bytes(updated.into_bytes().into())));
         }
         return;
     }
-    if let Some(randomness) = known.randomness {
+    if let Some(randomness) = sampling_state.randomness {
         item.set_attribute(LOG_ATTRIBUTES, "sampling.randomness", &format!("{randomness:014x}").into());
     }
-    if let Some(threshold) = known.threshold {
-        item.set_attribute(LOG_ATTRIBUTES, "sampling.threshold", &consistent::short(threshold).into());
+    if let Some(threshold) = sampling_state.threshold {
+        item.set_attribute(
+            LOG_ATTRIBUTES,
+            "sampling.threshold",
+            &consistent::encode_threshold(threshold).into(),
+        );
     }
 }
 
@@ -238,18 +245,18 @@ impl Transform for Sampler {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let share = (arguments.sampling_percentage / 100.0).min(1.0);
+        let fraction = (arguments.sampling_percentage / 100.0).min(1.0);
         // Use single precision, as upstream does: the spans of one trace may pass through both
         // implementations.
         let buckets = (arguments.sampling_percentage.min(100.0) as f32 * 163.84) as u64;
-        let way = |kind: Kind| {
+        let settings_for = |kind: Kind| {
             let has_attribute = kind == Kind::Logs && arguments.attribute_source == AttributeSource::Record;
             let by_hash = arguments.hash_seed != 0 || has_attribute;
             let mode = arguments.mode.unwrap_or(if by_hash { Mode::HashSeed } else { Mode::Proportional });
             let threshold = match mode {
-                _ if share == 0.0 => NEVER,
+                _ if fraction == 0.0 => NEVER,
                 Mode::HashSeed => (0x4000 - buckets) << 42,
-                _ => consistent::threshold(share, arguments.sampling_precision),
+                _ => consistent::threshold(fraction, arguments.sampling_precision),
             };
             (mode, threshold)
         };
@@ -263,7 +270,7 @@ impl Transform for Sampler {
         };
         Ok(Self {
             arguments: arguments.clone(),
-            ways: [way(Kind::Traces), way(Kind::Logs)],
+            settings_by_kind: [settings_for(Kind::Traces), settings_for(Kind::Logs)],
             counts: [count("traces")?, count("logs")?],
         })
     }
@@ -282,10 +289,10 @@ impl Transform for Sampler {
             return next.consume(telemetry);
         }
         let before = telemetry.items();
-        let kept = telemetry.rewrite(Level::Item, &mut |entry| self.keeps(kind, &mut entry.item));
-        let [gone, stayed] = &self.counts[usize::from(kind == Kind::Logs)];
-        gone.inc_by((before - kept.items()) as u64);
-        stayed.inc_by(kept.items() as u64);
+        let kept = telemetry.rewrite(Level::Item, &mut |entry| self.should_keep(kind, &mut entry.item));
+        let [dropped, sampled] = &self.counts[usize::from(kind == Kind::Logs)];
+        dropped.inc_by((before - kept.items()) as u64);
+        sampled.inc_by(kept.items() as u64);
         if !kept.is_empty() {
             next.consume(kept);
         }

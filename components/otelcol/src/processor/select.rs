@@ -110,13 +110,13 @@ pub(crate) fn pattern(text: &str) -> Result<Regex, String> {
 
 /// A regular expression whose named groups become attributes.
 #[derive(Debug)]
-pub(super) struct Extract {
+pub(super) struct ExtractPattern {
     pub pattern: Regex,
     /// The names of the capture groups, starting with group 1.
     pub names: Vec<Box<str>>,
 }
 
-impl Extract {
+impl ExtractPattern {
     pub fn new(text: &str) -> Result<Self, String> {
         let translated = re2::translate(text).map_err(|error| format!("{text:?}: {error}"))?;
         let names: Option<Vec<Box<str>>> = translated.group_names.iter().skip(1).cloned().collect();
@@ -133,12 +133,12 @@ impl Extract {
 
 /// Selects the entries that match `include` and do not match `exclude`.
 #[derive(Debug)]
-pub(crate) struct Select {
+pub(crate) struct Selector {
     include: Option<Matcher>,
     exclude: Option<Matcher>,
 }
 
-impl Select {
+impl Selector {
     pub fn new(include: Option<&Properties>, exclude: Option<&Properties>) -> Result<Self, String> {
         Ok(Self {
             include: include.map(Matcher::new).transpose()?,
@@ -147,41 +147,41 @@ impl Select {
     }
 
     /// Returns whether the entry is selected.
-    pub fn takes(&self, entry: &Entry<'_>) -> bool {
-        self.include.as_ref().is_none_or(|include| include.fits(entry))
-            && !self.exclude.as_ref().is_some_and(|exclude| exclude.fits(entry))
+    pub fn selects(&self, entry: &Entry<'_>) -> bool {
+        self.include.as_ref().is_none_or(|include| include.matches(entry))
+            && !self.exclude.as_ref().is_some_and(|exclude| exclude.matches(entry))
     }
 }
 
 #[derive(Debug)]
-enum Text {
-    Same(String),
-    Like(Regex),
+enum TextMatcher {
+    Exact(String),
+    Regex(Regex),
 }
 
-impl Text {
-    fn fits(&self, text: &str) -> bool {
+impl TextMatcher {
+    fn matches(&self, text: &str) -> bool {
         match self {
-            Self::Same(same) => same == text,
-            Self::Like(pattern) => pattern.is_match(text),
+            Self::Exact(expected) => expected == text,
+            Self::Regex(pattern) => pattern.is_match(text),
         }
     }
 }
 
 /// An attribute key and the value that it must match. `None` matches any value.
-type Wanted = (String, Option<Result<Value<'static>, Text>>);
+type AttributeMatcher = (String, Option<Result<Value<'static>, TextMatcher>>);
 
 #[derive(Debug)]
 struct Matcher {
-    services: Vec<Text>,
-    names: [Vec<Text>; 3],
-    span_kinds: Vec<Text>,
-    bodies: Vec<Text>,
-    severity_texts: Vec<Text>,
+    services: Vec<TextMatcher>,
+    names: [Vec<TextMatcher>; 3],
+    span_kinds: Vec<TextMatcher>,
+    bodies: Vec<TextMatcher>,
+    severity_texts: Vec<TextMatcher>,
     severity: Option<(u64, bool)>,
-    attributes: Vec<Wanted>,
-    resource: Vec<Wanted>,
-    libraries: Vec<(Text, Option<Text>)>,
+    attributes: Vec<AttributeMatcher>,
+    resource: Vec<AttributeMatcher>,
+    libraries: Vec<(TextMatcher, Option<TextMatcher>)>,
 }
 
 impl Matcher {
@@ -192,11 +192,13 @@ impl Matcher {
             other => return Err(format!("match_type {other:?} must be \"strict\" or \"regexp\"")),
         };
         let text = |text: &str| match is_pattern {
-            true => pattern(text).map(Text::Like),
-            false => Ok(Text::Same(text.to_owned())),
+            true => pattern(text).map(TextMatcher::Regex),
+            false => Ok(TextMatcher::Exact(text.to_owned())),
         };
-        let texts = |of: &[String]| of.iter().map(|one| text(one)).collect::<Result<Vec<Text>, String>>();
-        let wanted = |of: &[Attribute]| {
+        let texts = |items: &[String]| {
+            items.iter().map(|one| text(one)).collect::<Result<Vec<TextMatcher>, String>>()
+        };
+        let wanted = |items: &[Attribute]| {
             let one = |Attribute { key, value }: &Attribute| {
                 let value = match value {
                     syntax::Value::Null => None,
@@ -205,7 +207,7 @@ impl Matcher {
                 };
                 Ok((key.clone(), value))
             };
-            of.iter().map(one).collect::<Result<Vec<Wanted>, String>>()
+            items.iter().map(one).collect::<Result<Vec<AttributeMatcher>, String>>()
         };
         let library =
             |library: &Library| Ok((text(&library.name)?, library.version.as_deref().map(text).transpose()?));
@@ -225,38 +227,38 @@ impl Matcher {
         })
     }
 
-    fn fits(&self, entry: &Entry<'_>) -> bool {
-        let one = |texts: &[Text], text: &dyn Fn() -> String| {
+    fn matches(&self, entry: &Entry<'_>) -> bool {
+        let any_matches = |texts: &[TextMatcher], text: &dyn Fn() -> String| {
             texts.is_empty() || {
                 let text = text();
-                texts.iter().any(|wanted| wanted.fits(&text))
+                texts.iter().any(|wanted| wanted.matches(&text))
             }
         };
         let service =
             || entry.resource.attribute(1, "service.name").unwrap_or_default().to_text().into_owned();
-        let (named, field) = match entry.kind {
+        let (name_source, field) = match entry.kind {
             Kind::Traces => (&entry.item, 5),
             Kind::Metrics => (&entry.metric, 1),
             Kind::Logs => (&entry.item, 0),
         };
-        one(&self.services, &service)
-            && one(&self.names[entry.kind as usize], &|| named.text(field).into_owned())
-            && (entry.kind != Kind::Traces || one(&self.span_kinds, &|| kind_of(&entry.item)))
-            && (entry.kind != Kind::Logs || self.fits_log(&entry.item))
-            && all(&self.attributes, &entry.item, entry.attributes())
-            && all(&self.resource, &entry.resource, 1)
+        any_matches(&self.services, &service)
+            && any_matches(&self.names[entry.kind as usize], &|| name_source.text(field).into_owned())
+            && (entry.kind != Kind::Traces || any_matches(&self.span_kinds, &|| kind_of(&entry.item)))
+            && (entry.kind != Kind::Logs || self.matches_log(&entry.item))
+            && all_attributes_match(&self.attributes, &entry.item, entry.attributes())
+            && all_attributes_match(&self.resource, &entry.resource, 1)
             && (self.libraries.is_empty()
-                || self.libraries.iter().any(|library| is_of(library, &entry.scope)))
+                || self.libraries.iter().any(|library| matches_scope(library, &entry.scope)))
     }
 
-    fn fits_log(&self, record: &Message<'_>) -> bool {
-        let one = |texts: &[Text], text: Cow<'_, str>| {
-            texts.is_empty() || texts.iter().any(|wanted| wanted.fits(&text))
+    fn matches_log(&self, record: &Message<'_>) -> bool {
+        let any_matches = |texts: &[TextMatcher], text: Cow<'_, str>| {
+            texts.is_empty() || texts.iter().any(|wanted| wanted.matches(&text))
         };
         let body = record.value(5).unwrap_or_default();
         let number = record.number(2);
-        one(&self.bodies, body.to_text())
-            && one(&self.severity_texts, record.text(3))
+        any_matches(&self.bodies, body.to_text())
+            && any_matches(&self.severity_texts, record.text(3))
             && self
                 .severity
                 .is_none_or(|(min, undefined)| if number == 0 { undefined } else { number >= min })
@@ -269,17 +271,17 @@ fn kind_of(span: &Message<'_>) -> String {
     format!("SPAN_KIND_{}", kinds.get(span.number(6) as usize).unwrap_or(&"UNSPECIFIED"))
 }
 
-fn all(wanted: &[Wanted], message: &Message<'_>, field: u32) -> bool {
+fn all_attributes_match(wanted: &[AttributeMatcher], message: &Message<'_>, field: u32) -> bool {
     wanted.iter().all(|(key, value)| {
         let Some(found) = message.attribute(field, key) else { return false };
         match value {
             None => true,
-            Some(Ok(same)) => *same == found,
-            Some(Err(text)) => text.fits(&found.to_text()),
+            Some(Ok(expected)) => *expected == found,
+            Some(Err(text)) => text.matches(&found.to_text()),
         }
     })
 }
 
-fn is_of((name, version): &(Text, Option<Text>), scope: &Message<'_>) -> bool {
-    name.fits(&scope.text(1)) && version.as_ref().is_none_or(|version| version.fits(&scope.text(2)))
+fn matches_scope((name, version): &(TextMatcher, Option<TextMatcher>), scope: &Message<'_>) -> bool {
+    name.matches(&scope.text(1)) && version.as_ref().is_none_or(|version| version.matches(&scope.text(2)))
 }

@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{Entry, Kind, Level, Message, Otlp, Raw, Telemetry, Value};
+use otlp::{Entry, FieldValue, Kind, Level, Message, Otlp, Telemetry, Value};
 use syntax::Block;
 
-use super::select::{Extract, Properties, Select};
+use super::select::{ExtractPattern, Properties, Selector};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -82,7 +82,7 @@ pub struct Status {
 
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
-        Select::new(self.include.as_ref(), self.exclude.as_ref())?;
+        Selector::new(self.include.as_ref(), self.exclude.as_ref())?;
         rules(self.name.to_attributes.as_ref())?;
         self.status.as_ref().map_or(Ok(()), |status| status.number().map(drop))
     }
@@ -102,44 +102,44 @@ impl Status {
     }
 }
 
-fn rules(given: Option<&ToAttributes>) -> Result<Vec<Extract>, String> {
-    let rule = |text: &String| Extract::new(text).map_err(|error| format!("rule {error}"));
-    given.map_or(&[][..], |given| &given.rules).iter().map(rule).collect()
+fn rules(config: Option<&ToAttributes>) -> Result<Vec<ExtractPattern>, String> {
+    let rule = |text: &String| ExtractPattern::new(text).map_err(|error| format!("rule {error}"));
+    config.map_or(&[][..], |config| &config.rules).iter().map(rule).collect()
 }
 
 /// The `otelcol.processor.span` component.
 pub struct Span {
-    select: Select,
+    select: Selector,
     name: Name,
-    rules: Vec<Extract>,
+    rules: Vec<ExtractPattern>,
     status: Option<(u64, String)>,
 }
 
 impl Span {
     fn edit(&self, span: &mut Message<'_>) {
-        if let Some(name) = self.named(span) {
+        if let Some(name) = self.name_from_attributes(span) {
             set_name(span, name);
         }
         if let Some(settings) = &self.name.to_attributes {
             for rule in &self.rules {
-                let fits = take_out(span, rule, settings.keep_original_name);
-                if fits && settings.break_after_match {
+                let is_match = extract_attributes(span, rule, settings.keep_original_name);
+                if is_match && settings.break_after_match {
                     break;
                 }
             }
         }
         if let Some((code, description)) = &self.status {
             let mut status = Message::default();
-            status.set(STATUS_MESSAGE, Some(Raw::Bytes(description.as_bytes().to_vec().into())));
-            status.set(STATUS_CODE, Some(Raw::Number(*code)));
+            status.set(STATUS_MESSAGE, Some(FieldValue::Bytes(description.as_bytes().to_vec().into())));
+            status.set(STATUS_CODE, Some(FieldValue::Number(*code)));
             let mut content = Vec::new();
             status.write(&mut content);
-            span.set(STATUS, Some(Raw::Bytes(content.into())));
+            span.set(STATUS, Some(FieldValue::Bytes(content.into())));
         }
     }
 
     /// Builds a name from `from_attributes`. Returns `None` if the list is empty or an attribute is missing.
-    fn named(&self, span: &Message<'_>) -> Option<String> {
+    fn name_from_attributes(&self, span: &Message<'_>) -> Option<String> {
         let mut name = String::new();
         for (at, key) in self.name.from_attributes.iter().enumerate() {
             name.push_str(if at > 0 { &self.name.separator } else { "" });
@@ -157,27 +157,27 @@ impl Span {
 }
 
 fn set_name(span: &mut Message<'_>, name: String) {
-    span.set(NAME, Some(Raw::Bytes(name.into_bytes().into())));
+    span.set(NAME, Some(FieldValue::Bytes(name.into_bytes().into())));
 }
 
 /// Applies an extraction rule to the span name. Returns whether it matched.
-fn take_out(span: &mut Message<'_>, rule: &Extract, keeps_name: bool) -> bool {
+fn extract_attributes(span: &mut Message<'_>, rule: &ExtractPattern, keeps_name: bool) -> bool {
     let name = span.text(NAME).into_owned();
-    let Some(found) = rule.pattern.captures(&name) else { return false };
-    let (mut left, mut from) = (String::new(), 0);
+    let Some(captures) = rule.pattern.captures(&name) else { return false };
+    let (mut new_name, mut from) = (String::new(), 0);
     for (group, key) in rule.names.iter().enumerate() {
-        let part = found.get(group + 1);
+        let part = captures.get(group + 1);
         span.set_attribute(ATTRIBUTES, key, &part.map_or("", |part| part.as_str()).into());
         // A nested group has already been replaced with its outer group.
         if let Some(part) = part.filter(|part| part.start() >= from) {
-            left.push_str(&name[from..part.start()]);
-            let _infallible = write!(left, "{{{key}}}");
+            new_name.push_str(&name[from..part.start()]);
+            let _infallible = write!(new_name, "{{{key}}}");
             from = part.end();
         }
     }
     if !keeps_name {
-        left.push_str(&name[from..]);
-        set_name(span, left);
+        new_name.push_str(&name[from..]);
+        set_name(span, new_name);
     }
     true
 }
@@ -192,7 +192,7 @@ impl Transform for Span {
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let status = |status: &Status| Ok::<_, String>((status.number()?, status.description.clone()));
         Ok(Self {
-            select: Select::new(arguments.include.as_ref(), arguments.exclude.as_ref())
+            select: Selector::new(arguments.include.as_ref(), arguments.exclude.as_ref())
                 .map_err(BuildError::new)?,
             name: arguments.name.clone(),
             rules: rules(arguments.name.to_attributes.as_ref()).map_err(BuildError::new)?,
@@ -213,7 +213,7 @@ impl Transform for Span {
             return next.consume(telemetry);
         }
         next.consume(telemetry.rewrite(Level::Item, &mut |entry: &mut Entry<'_>| {
-            if self.select.takes(entry) {
+            if self.select.selects(entry) {
                 self.edit(&mut entry.item);
             }
             true

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The minimum number of seconds between log messages for one statement. A faulty statement fails for every
 /// record.
-const SAID_EVERY: u64 = 60;
+const LOG_INTERVAL_SECS: u64 = 60;
 
 syntax::text_enum! {
     /// How a failed statement is handled.
@@ -26,29 +26,29 @@ syntax::text_enum! {
 }
 
 /// Counts failures and logs them at a limited rate.
-pub struct Failures {
+pub struct StatementFailures {
     id: String,
     counter: IntCounter,
     /// When each statement's failure was last logged, in seconds since the epoch.
-    said: Mutex<HashMap<u64, u64>>,
+    last_logged: Mutex<HashMap<u64, u64>>,
 }
 
-impl Failures {
+impl StatementFailures {
     pub fn new(setup: &Setup) -> Result<Self, BuildError> {
         let help = "Total number of statements and conditions that failed for a record.";
         let counter = setup.metrics().counter("collector_otelcol_statement_errors_total", help);
         let counter = counter.map_err(BuildError::new)?;
-        Ok(Self { id: setup.id().to_owned(), counter, said: Mutex::default() })
+        Ok(Self { id: setup.id().to_owned(), counter, last_logged: Mutex::default() })
     }
 
     /// Records a failure. Returns whether the whole batch must be dropped.
-    pub fn note(&self, mode: ErrorMode, text: &str, error: &RunError) -> bool {
+    pub fn record(&self, mode: ErrorMode, text: &str, error: &RunError) -> bool {
         self.counter.inc();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs());
         let is_due = || {
-            let mut said = self.said.lock();
-            let last = said.entry(xxh3_64(text.as_bytes())).or_default();
-            let is_due = now >= *last + SAID_EVERY;
+            let mut last_logged = self.last_logged.lock();
+            let last = last_logged.entry(xxh3_64(text.as_bytes())).or_default();
+            let is_due = now >= *last + LOG_INTERVAL_SECS;
             *last = if is_due { now } else { *last };
             is_due
         };

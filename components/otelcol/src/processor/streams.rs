@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use hashbrown::HashMap;
-use otlp::{Entry, Shape};
+use otlp::{Entry, MetricKind};
 
 use crate::identity::attributes_hash;
 
@@ -26,19 +26,24 @@ impl<T> Streams<T> {
 
     /// Returns the state of a series, creating it if needed. Returns `None` if a new series would exceed the
     /// limit.
-    pub fn of(&mut self, entry: &Entry<'_>, max: usize, new: impl FnOnce() -> T) -> Option<&mut T> {
+    pub fn get_or_insert(
+        &mut self,
+        entry: &Entry<'_>,
+        max: usize,
+        new: impl FnOnce() -> T,
+    ) -> Option<&mut T> {
         let id = id(entry);
         if self.0.len() >= max.min(MAX_STREAMS) && !self.0.contains_key(&id) {
             return None;
         }
-        let (value, used) = self.0.entry(id).or_insert_with(|| (new(), Instant::now()));
-        *used = Instant::now();
+        let (value, last_used) = self.0.entry(id).or_insert_with(|| (new(), Instant::now()));
+        *last_used = Instant::now();
         Some(value)
     }
 
-    /// Removes the series that have not been seen for the duration `after`.
-    pub fn forget(&mut self, after: std::time::Duration) {
-        self.0.retain(|_, (_, used)| used.elapsed() < after);
+    /// Removes the series that have not been seen for the duration `max_idle`.
+    pub fn remove_stale(&mut self, max_idle: std::time::Duration) {
+        self.0.retain(|_, (_, last_used)| last_used.elapsed() < max_idle);
     }
 
     pub fn take(&mut self) -> impl Iterator<Item = T> {
@@ -70,17 +75,17 @@ pub(super) const CUMULATIVE: u64 = 2;
 
 /// Returns whether a point arrived with this temporality. A processor rewrites the metric's temporality at
 /// its first point, so a modified metric also counts as a match.
-pub(super) fn is_aggregated(entry: &Entry<'_>, how: u64) -> bool {
-    entry.data.number(2) == how || entry.data.is_changed()
+pub(super) fn has_temporality(entry: &Entry<'_>, temporality: u64) -> bool {
+    entry.data.number(2) == temporality || entry.data.is_changed()
 }
 
 /// Returns whether a point is flagged as having no recorded value (`DataPointFlags`).
 pub(super) fn has_no_value(entry: &Entry<'_>) -> bool {
-    let field = if matches!(entry.shape, Shape::Histogram | Shape::Exponential) { 10 } else { 8 };
+    let field = if matches!(entry.shape, MetricKind::Histogram | MetricKind::Exponential) { 10 } else { 8 };
     entry.item.number(field) & 1 != 0
 }
 
 /// Returns whether a metric is monotonic. Histograms always are.
-pub(super) fn only_rises(entry: &Entry<'_>) -> bool {
-    entry.shape != Shape::Sum || entry.data.number(3) != 0
+pub(super) fn is_monotonic(entry: &Entry<'_>) -> bool {
+    entry.shape != MetricKind::Sum || entry.data.number(3) != 0
 }

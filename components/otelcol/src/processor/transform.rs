@@ -7,7 +7,7 @@ use otlp::{Entry, Kind, Otlp, Telemetry};
 use ottl::{Condition, Context, Scratch, Statement};
 use syntax::Block;
 
-use super::statements::{ErrorMode, Failures};
+use super::statements::{ErrorMode, StatementFailures};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -74,8 +74,8 @@ impl Arguments {
     }
 
     /// Compiles the statement groups, indexed by signal.
-    fn groups(&self) -> Result<[Vec<Group>; 3], String> {
-        let of = |kind: Kind, blocks: &[InContext], flat: &[String]| {
+    fn groups(&self) -> Result<[Vec<StatementGroup>; 3], String> {
+        let compile_kind = |kind: Kind, blocks: &[InContext], inferred: &[String]| {
             let name = |at: usize| match kind {
                 Kind::Traces => format!("trace_statements {}", at + 1),
                 Kind::Metrics => format!("metric_statements {}", at + 1),
@@ -83,35 +83,35 @@ impl Arguments {
             };
             let mut groups = Vec::new();
             for (at, block) in blocks.iter().enumerate() {
-                let group = Group::new(block, kind, self.error_mode)
+                let group = StatementGroup::new(block, kind, self.error_mode)
                     .map_err(|error| format!("{}: {error}", name(at)))?;
                 groups.push(group);
             }
-            if !flat.is_empty() {
-                let context = ottl::infer(flat.iter().map(String::as_str), [], kind);
+            if !inferred.is_empty() {
+                let context = ottl::infer(inferred.iter().map(String::as_str), [], kind);
                 let context = context.map_err(|error| format!("statements: {error}"))?;
-                let group = Group::compile(context, &[], flat, self.error_mode);
+                let group = StatementGroup::compile(context, &[], inferred, self.error_mode);
                 groups.push(group.map_err(|error| format!("statements: {error}"))?);
             }
             Ok::<_, String>(groups)
         };
         Ok([
-            of(Kind::Traces, &self.trace_statements, &self.statements.trace)?,
-            of(Kind::Metrics, &self.metric_statements, &self.statements.metric)?,
-            of(Kind::Logs, &self.log_statements, &self.statements.log)?,
+            compile_kind(Kind::Traces, &self.trace_statements, &self.statements.trace)?,
+            compile_kind(Kind::Metrics, &self.metric_statements, &self.statements.metric)?,
+            compile_kind(Kind::Logs, &self.log_statements, &self.statements.log)?,
         ])
     }
 }
 
 /// Compiled statements that run in one pass.
-struct Group {
+struct StatementGroup {
     context: Context,
     conditions: Vec<(String, Condition)>,
     statements: Vec<(String, Statement)>,
     mode: ErrorMode,
 }
 
-impl Group {
+impl StatementGroup {
     fn new(block: &InContext, kind: Kind, mode: ErrorMode) -> Result<Self, String> {
         let context = super::context(&block.context, kind)?;
         Self::compile(context, &block.conditions, &block.statements, block.error_mode.unwrap_or(mode))
@@ -134,15 +134,15 @@ impl Group {
     }
 
     /// Runs the statements on one record. Returns `false` if the whole batch must be dropped.
-    fn run(&self, entry: &mut Entry<'_>, scratch: &mut Scratch, failures: &Failures) -> bool {
-        match super::any(&self.conditions, entry, scratch, self.mode, failures) {
+    fn run(&self, entry: &mut Entry<'_>, scratch: &mut Scratch, failures: &StatementFailures) -> bool {
+        match super::any_matches(&self.conditions, entry, scratch, self.mode, failures) {
             Some(true) => {}
             Some(false) if self.conditions.is_empty() => {}
             other => return other.is_some(),
         }
         for (text, statement) in &self.statements {
             if let Err(error) = statement.run(entry, scratch)
-                && failures.note(self.mode, text, &error)
+                && failures.record(self.mode, text, &error)
             {
                 return false;
             }
@@ -152,12 +152,12 @@ impl Group {
 }
 
 /// The `otelcol.processor.transform` component.
-pub struct Transformed {
-    groups: [Vec<Group>; 3],
-    failures: Failures,
+pub struct TransformProcessor {
+    groups: [Vec<StatementGroup>; 3],
+    failures: StatementFailures,
 }
 
-impl Transform for Transformed {
+impl Transform for TransformProcessor {
     const NAME: &'static str = "otelcol.processor.transform";
     const ACTIVITY: &'static str = "transforming";
     type Signal = Otlp;
@@ -165,7 +165,10 @@ impl Transform for Transformed {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        Ok(Self { groups: arguments.groups().map_err(BuildError::new)?, failures: Failures::new(setup)? })
+        Ok(Self {
+            groups: arguments.groups().map_err(BuildError::new)?,
+            failures: StatementFailures::new(setup)?,
+        })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -177,24 +180,24 @@ impl Transform for Transformed {
     }
 
     fn apply(&self, mut telemetry: Telemetry, next: &Fanout<Otlp>) {
-        let mut goes_on = true;
+        let mut is_ok = true;
         for group in &self.groups[telemetry.kind() as usize] {
             let mut scratch = Scratch::default();
             telemetry = telemetry.rewrite(group.context.level(), &mut |entry| {
                 if group.context == Context::SpanEvent {
-                    entry.each_event(|entry, number| {
+                    entry.retain_events(|entry, number| {
                         scratch.next_event(number);
-                        goes_on = goes_on && group.run(entry, &mut scratch, &self.failures);
+                        is_ok = is_ok && group.run(entry, &mut scratch, &self.failures);
                         true
                     });
                 } else {
                     scratch.next();
-                    goes_on = goes_on && group.run(entry, &mut scratch, &self.failures);
+                    is_ok = is_ok && group.run(entry, &mut scratch, &self.failures);
                 }
                 true
             });
-            if !goes_on {
-                return Otlp::settle(telemetry); // A retry would fail again.
+            if !is_ok {
+                return Otlp::acknowledge(telemetry); // A retry would fail again.
             }
             if let Some(added) = scratch.take_added() {
                 telemetry.append(added);

@@ -18,34 +18,34 @@ impl Cors {
         if let Some(origin) = origin.filter(|origin| self.allows(origin)) {
             self.allow(origin, reply.headers_mut());
             let headers = [HEADERS].into_iter().chain(self.allowed_headers.iter().map(String::as_str));
-            let wanted = request.get(header::ACCESS_CONTROL_REQUEST_HEADERS).cloned();
-            let wanted = wanted.filter(|_| self.allowed_headers.iter().any(|header| header == "*"));
+            let requested = request.get(header::ACCESS_CONTROL_REQUEST_HEADERS).cloned();
+            let requested = requested.filter(|_| self.allowed_headers.iter().any(|header| header == "*"));
             let headers =
-                wanted.or_else(|| HeaderValue::from_str(&headers.collect::<Vec<_>>().join(", ")).ok());
-            let answer = reply.headers_mut();
-            answer.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
-            answer.extend(headers.map(|headers| (header::ACCESS_CONTROL_ALLOW_HEADERS, headers)));
+                requested.or_else(|| HeaderValue::from_str(&headers.collect::<Vec<_>>().join(", ")).ok());
+            let response = reply.headers_mut();
+            response.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
+            response.extend(headers.map(|headers| (header::ACCESS_CONTROL_ALLOW_HEADERS, headers)));
             if self.max_age > 0 {
-                answer.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(self.max_age));
+                response.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(self.max_age));
             }
         }
         reply
     }
 
     /// Adds the CORS headers to a response if the origin is allowed.
-    pub(crate) fn allow(&self, origin: &HeaderValue, answer: &mut HeaderMap) {
+    pub(crate) fn allow(&self, origin: &HeaderValue, response: &mut HeaderMap) {
         if !self.allows(origin) {
             return;
         }
-        answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+        response.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
         // Credentials are allowed as in the OpenTelemetry Collector, but not if `*` allows every origin.
         if !self.allowed_origins.iter().any(|allowed| allowed == "*") {
-            answer.insert(header::ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
+            response.insert(header::ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
         }
-        answer.insert(header::VARY, HeaderValue::from_name(HeaderName::from_static("origin")));
+        response.insert(header::VARY, HeaderValue::from_name(HeaderName::from_static("origin")));
         if !self.exposed_headers.is_empty() {
             let exposed = HeaderValue::from_str(&self.exposed_headers.join(", "));
-            answer.extend(exposed.map(|exposed| (header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed)));
+            response.extend(exposed.map(|exposed| (header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed)));
         }
     }
 
@@ -77,12 +77,12 @@ mod tests {
         for (origin, allowed) in
             [("https://a.example.com", true), ("https://example.com", false), ("null", false)]
         {
-            let mut answer = HeaderMap::new();
-            cors.allow(&HeaderValue::from_static(origin), &mut answer);
-            assert_eq!(answer.contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN), allowed, "{origin}");
+            let mut response = HeaderMap::new();
+            cors.allow(&HeaderValue::from_static(origin), &mut response);
+            assert_eq!(response.contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN), allowed, "{origin}");
             let request = HeaderMap::from_iter([(header::ORIGIN, HeaderValue::from_static(origin))]);
-            let answer = cors.preflight(&request);
-            assert_eq!(answer.headers().contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN), allowed);
+            let response = cors.preflight(&request);
+            assert_eq!(response.headers().contains_key(header::ACCESS_CONTROL_ALLOW_ORIGIN), allowed);
         }
     }
 }

@@ -22,7 +22,7 @@ pub(super) enum Code {
 
 impl Code {
     /// Maps the HTTP status of a failure to a code, so that clients retry either both or neither.
-    pub const fn of_status(status: http::StatusCode) -> Self {
+    pub const fn from_http_status(status: http::StatusCode) -> Self {
         match status.as_u16() {
             401 => Self::Unauthenticated,
             403 => Self::PermissionDenied,
@@ -36,17 +36,17 @@ impl Code {
 }
 
 /// The retry delay suggested to clients, in seconds.
-const COME_AGAIN: u64 = 1;
+const RETRY_DELAY_SECS: u64 = 1;
 
 /// Builds a gRPC response: an empty message on success, or the error status.
 pub(super) fn reply(code: Code, message: &str) -> Reply {
     let mut status = HeaderMap::new();
     status.insert("grpc-status", HeaderValue::from(code as u16));
     if !message.is_empty() {
-        status.extend(HeaderValue::from_str(&escaped(message)).map(|text| (GRPC_MESSAGE, text)));
+        status.extend(HeaderValue::from_str(&percent_encode(message)).map(|text| (GRPC_MESSAGE, text)));
     }
     if code == Code::Unavailable {
-        status.extend(HeaderValue::from_str(&come_again(message)).map(|details| (DETAILS, details)));
+        status.extend(HeaderValue::from_str(&retry_details(message)).map(|details| (DETAILS, details)));
     }
     let mut reply = if code == Code::Ok {
         Response::new(ReplyBody::from(net::grpc::frame(&[])).with_trailers(status))
@@ -62,7 +62,7 @@ pub(super) fn reply(code: Code, message: &str) -> Reply {
 const GRPC_MESSAGE: http::HeaderName = http::HeaderName::from_static("grpc-message");
 const DETAILS: http::HeaderName = http::HeaderName::from_static("grpc-status-details-bin");
 
-fn escaped(message: &str) -> String {
+fn percent_encode(message: &str) -> String {
     let escape = |byte: u8| match byte {
         b' '..=b'~' if byte != b'%' => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),
@@ -71,13 +71,13 @@ fn escaped(message: &str) -> String {
 }
 
 /// Encodes a `google.rpc.Status` with a `RetryInfo` for the `grpc-status-details-bin` header.
-fn come_again(message: &str) -> String {
+fn retry_details(message: &str) -> String {
     let mut status = Vec::new();
     write::number(1, Code::Unavailable as u64, &mut status);
     write::bytes(2, message.as_bytes(), &mut status);
     write::message(3, &mut status, |out| {
         write::bytes(1, b"type.googleapis.com/google.rpc.RetryInfo", out);
-        write::message(2, out, |out| write::message(1, out, |out| write::number(1, COME_AGAIN, out)));
+        write::message(2, out, |out| write::message(1, out, |out| write::number(1, RETRY_DELAY_SECS, out)));
     });
     STANDARD_NO_PAD.encode(status)
 }

@@ -14,12 +14,12 @@ use futures_util::future::BoxFuture;
 use http::{Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, RequestBody};
 use otlp::{Kind, Otlp};
-use push_source::{Intake, Push, Refusal, text};
+use push_source::{Push, PushState, Rejection, text_response};
 use syntax::{Block, ByteSize};
 
 use super::grpc::{self, Code};
+use super::handling::{ReceiverState, TelemetryReceiver, TransportOptions, no_output_message};
 use super::otlp::DebugInfo;
-use super::taking::{Door, Takes, Way, nobody_gets};
 use super::thrift::Protocol;
 use crate::auth::Handler;
 use crate::output::DebugMetrics;
@@ -131,14 +131,14 @@ impl Arguments {
 /// The `otelcol.receiver.jaeger` component.
 pub struct Jaeger {
     arguments: ArcSwap<Arguments>,
-    door: Door,
+    state: ReceiverState,
     /// Whether the warning about undecodable datagrams has been logged.
-    told: AtomicBool,
+    has_warned: AtomicBool,
 }
 
-impl Takes for Jaeger {
-    fn door(&self) -> &Door {
-        &self.door
+impl TelemetryReceiver for Jaeger {
+    fn state(&self) -> &ReceiverState {
+        &self.state
     }
 
     fn auth(arguments: &Arguments) -> Vec<Option<Handler>> {
@@ -158,8 +158,8 @@ impl Push for Jaeger {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         Ok(Self {
             arguments: ArcSwap::from_pointee(arguments.clone()),
-            door: Door::new::<Self>(arguments, setup)?,
-            told: AtomicBool::new(false),
+            state: ReceiverState::new::<Self>(arguments, setup)?,
+            has_warned: AtomicBool::new(false),
         })
     }
 
@@ -175,7 +175,7 @@ impl Push for Jaeger {
     }
 
     fn update(&self, arguments: &Arguments) {
-        self.door.update::<Self>(arguments);
+        self.state.update::<Self>(arguments);
         self.arguments.store(Arc::new(arguments.clone()));
     }
 
@@ -193,7 +193,7 @@ impl Push for Jaeger {
         binary.chain(thrift_compact.iter().map(|compact| compact.endpoint.clone())).collect()
     }
 
-    fn take(intake: &Arc<Intake<Self>>, address: &str, _: IpAddr, datagram: &[u8]) {
+    fn handle_datagram(intake: &Arc<PushState<Self>>, address: &str, _: IpAddr, datagram: &[u8]) {
         let arguments = intake.push.arguments.load();
         let binary = arguments.protocols.thrift_binary.as_ref();
         let is_binary = binary.is_some_and(|binary| binary.endpoint == address);
@@ -202,18 +202,18 @@ impl Push for Jaeger {
             false => (Protocol::Compact, "udp_thrift_compact"),
         };
         match thrift::call(protocol, datagram) {
-            Ok(traces) => intake.push.door.pass(intake, transport, traces),
-            Err(error) if !intake.push.told.swap(true, Ordering::Relaxed) => {
-                let others =
+            Ok(traces) => intake.push.state.forward_datagram(intake, transport, traces),
+            Err(error) if !intake.push.has_warned.swap(true, Ordering::Relaxed) => {
+                let likely_protocol =
                     if is_binary { "compact (use thrift_compact)" } else { "binary (use thrift_binary)" };
-                tracing::warn!(component_id = %intake.id, address, %error, likely_protocol = %others, "dropping datagrams that cannot be decoded as spans; the client may use the other \
+                tracing::warn!(component_id = %intake.id, address, %error, likely_protocol = %likely_protocol, "dropping datagrams that cannot be decoded as spans; the client may use the other \
                      Thrift protocol");
             }
             Err(_) => {}
         }
     }
 
-    fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
             let arguments = intake.push.arguments.load_full();
             if net::grpc::is_call(request.headers()) {
@@ -232,48 +232,64 @@ impl Push for Jaeger {
 /// <https://github.com/jaegertracing/jaeger-idl/blob/main/proto/api_v2/collector.proto>
 const POST_SPANS: &str = "/jaeger.api_v2.CollectorService/PostSpans";
 
-async fn call(intake: &Arc<Intake<Jaeger>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
+async fn call(
+    intake: &Arc<PushState<Jaeger>>,
+    arguments: &Arguments,
+    request: Request<RequestBody>,
+) -> Reply {
     let Some(Grpc { server, .. }) = &arguments.protocols.grpc else {
         return grpc::reply(Code::Unimplemented, "gRPC is not enabled on this receiver");
     };
-    if !arguments.output.takes(Kind::Traces) {
-        return grpc::reply(Code::Unimplemented, &nobody_gets(Kind::Traces));
+    if !arguments.output.accepts(Kind::Traces) {
+        return grpc::reply(Code::Unimplemented, &no_output_message(Kind::Traces));
     }
     if request.uri().path() != POST_SPANS {
         return grpc::reply(Code::Unimplemented, &format!("unknown gRPC method {}", request.uri().path()));
     }
-    match Way::grpc(server).take(intake, Kind::Traces, request, |_, body| protobuf::request(&body)).await {
+    match TransportOptions::grpc(server)
+        .handle(intake, Kind::Traces, request, |_, body| protobuf::request(&body))
+        .await
+    {
         Ok(()) => grpc::reply(Code::Ok, ""),
-        Err(fault) => grpc::reply(fault.codes().0, &fault.text()),
+        Err(error) => grpc::reply(error.codes().0, &error.text()),
     }
 }
 
-async fn post(intake: &Arc<Intake<Jaeger>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
+async fn post(
+    intake: &Arc<PushState<Jaeger>>,
+    arguments: &Arguments,
+    request: Request<RequestBody>,
+) -> Reply {
     let Some(ThriftHttp { server, .. }) = &arguments.protocols.thrift_http else {
-        return text(StatusCode::NOT_FOUND, "HTTP is not enabled on this receiver; add a thrift_http block");
+        return text_response(
+            StatusCode::NOT_FOUND,
+            "HTTP is not enabled on this receiver; add a thrift_http block",
+        );
     };
-    if !arguments.output.takes(Kind::Traces) {
-        return text(StatusCode::NOT_FOUND, &nobody_gets(Kind::Traces));
+    if !arguments.output.accepts(Kind::Traces) {
+        return text_response(StatusCode::NOT_FOUND, &no_output_message(Kind::Traces));
     }
     if request.uri().path() != "/api/traces" {
-        return text(StatusCode::NOT_FOUND, "spans are accepted at /api/traces");
+        return text_response(StatusCode::NOT_FOUND, "spans are accepted at /api/traces");
     }
-    let way = Way::http("collector_http", server);
-    let taken = way.take(intake, Kind::Traces, request, |headers, body| {
+    let options = TransportOptions::http("collector_http", server);
+    let result = options.handle(intake, Kind::Traces, request, |headers, body| {
         let media =
             headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let media = media.split(';').next().unwrap_or_default().trim();
         if media != "application/x-thrift" && media != "application/vnd.apache.thrift.binary" {
-            return Err(Refusal::Unsupported(format!("Content-Type {media:?} is not application/x-thrift")));
+            return Err(Rejection::Unsupported(format!(
+                "Content-Type {media:?} is not application/x-thrift"
+            )));
         }
         thrift::batch(&body)
     });
-    match taken.await {
+    match result.await {
         Ok(()) => {
             let mut reply = Response::new(net::server::ReplyBody::default());
             *reply.status_mut() = StatusCode::ACCEPTED;
             reply
         }
-        Err(fault) => text(fault.codes().1, &fault.text()),
+        Err(error) => text_response(error.codes().1, &error.text()),
     }
 }

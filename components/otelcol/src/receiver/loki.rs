@@ -51,7 +51,7 @@ impl Bridge for Loki {
         Exports { receiver }
     }
 
-    fn becomes((): ()) -> Option<Kind> {
+    fn output_kind((): ()) -> Option<Kind> {
         Some(Kind::Logs)
     }
 
@@ -73,7 +73,7 @@ impl Bridge for Loki {
             origin: None,
             receipt: lines.receipt.clone(),
         };
-        next.consume(Telemetry::of(Kind::Logs, part));
+        next.consume(Telemetry::from_part(Kind::Logs, part));
     }
 }
 
@@ -95,12 +95,12 @@ fn attributes(labels: &Labels) -> Vec<u8> {
         attribute("log.file.name", path.rsplit('/').next().unwrap_or_default(), &mut out);
     }
     // Labels that start with `__` are internal.
-    let shown = || labels.iter().filter(|(name, _)| !name.starts_with("__"));
-    let names: Vec<&str> = shown().map(|(name, _)| name).collect();
+    let public_labels = || labels.iter().filter(|(name, _)| !name.starts_with("__"));
+    let names: Vec<&str> = public_labels().map(|(name, _)| name).collect();
     if !names.is_empty() {
         attribute("loki.attribute.labels", &names.join(","), &mut out);
     }
-    shown().for_each(|(name, value)| attribute(name, value, &mut out));
+    public_labels().for_each(|(name, value)| attribute(name, value, &mut out));
     out
 }
 
@@ -134,13 +134,13 @@ mod tests {
             Lines { entries: &entries, streams: &streams, metadata: &[&[("user", "1")]], receipt: &receipt };
         Loki.convert(lines, &next);
         let telemetry = collected.take().remove(0);
-        let checked = Telemetry::received(Kind::Logs, telemetry.parts()[0].bytes.clone()).unwrap();
+        let checked = Telemetry::validate(Kind::Logs, telemetry.parts()[0].bytes.clone()).unwrap();
         let scope = checked.resources().next().unwrap().scopes().next().unwrap();
         let record = scope.items().next().unwrap();
         assert_eq!((record.number(1), record.value(5)), (5, Some("hello".into())));
         let text = |key| record.attribute(6, key).as_ref().and_then(Value::as_text).map(str::to_owned);
-        let found = ["app", "log.file.name", "loki.attribute.labels", "user", "__b"].map(text);
+        let actual = ["app", "log.file.name", "loki.attribute.labels", "user", "__b"].map(text);
         let expected = [Some("web"), Some("a.log"), Some("app,filename"), Some("1"), None];
-        assert_eq!(found, expected.map(|text| text.map(str::to_owned)));
+        assert_eq!(actual, expected.map(|text| text.map(str::to_owned)));
     }
 }

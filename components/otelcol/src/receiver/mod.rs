@@ -1,15 +1,15 @@
 //! `otelcol.receiver.*`: components that bring telemetry into a pipeline.
 
-mod awaited;
 mod cors;
 pub mod faro;
 pub(crate) mod grpc;
+mod handling;
 pub mod jaeger;
 pub mod loki;
 pub mod otlp;
+mod pending;
 pub mod prometheus;
 mod spans;
-mod taking;
 mod thrift;
 pub mod zipkin;
 

@@ -11,14 +11,14 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, RequestBody};
 use otlp::{Kind, Otlp, Telemetry};
 use proto::write;
-use push_source::{Intake, Push, Refusal};
+use push_source::{Push, PushState, Rejection};
 use syntax::Block;
 
 use super::grpc::{self, Code};
-use super::taking::{Door, Takes, Way, nobody_gets};
+use super::handling::{ReceiverState, TelemetryReceiver, TransportOptions, no_output_message};
 use crate::auth::Handler;
 use crate::output::DebugMetrics;
-use crate::rpc::{Call, Calls};
+use crate::rpc::{Call, RpcMetrics};
 use crate::server::{GrpcServer, HttpServer};
 use crate::{Consumer, Output};
 
@@ -94,13 +94,13 @@ impl Arguments {
 /// The `otelcol.receiver.otlp` component.
 pub struct Receiver {
     arguments: ArcSwap<Arguments>,
-    door: Door,
-    calls: Calls,
+    state: ReceiverState,
+    calls: RpcMetrics,
 }
 
-impl Takes for Receiver {
-    fn door(&self) -> &Door {
-        &self.door
+impl TelemetryReceiver for Receiver {
+    fn state(&self) -> &ReceiverState {
+        &self.state
     }
 
     fn auth(arguments: &Arguments) -> Vec<Option<Handler>> {
@@ -117,10 +117,10 @@ impl Push for Receiver {
     type Signal = Otlp;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let calls = Calls::new(setup.metrics(), "server").map_err(BuildError::new)?;
+        let calls = RpcMetrics::new(setup.metrics(), "server").map_err(BuildError::new)?;
         Ok(Self {
             arguments: ArcSwap::from_pointee(arguments.clone()),
-            door: Door::new::<Self>(arguments, setup)?,
+            state: ReceiverState::new::<Self>(arguments, setup)?,
             calls,
         })
     }
@@ -136,7 +136,7 @@ impl Push for Receiver {
     }
 
     fn update(&self, arguments: &Arguments) {
-        self.door.update::<Self>(arguments);
+        self.state.update::<Self>(arguments);
         self.arguments.store(Arc::new(arguments.clone()));
     }
 
@@ -147,7 +147,7 @@ impl Push for Receiver {
         }
     }
 
-    fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
             let arguments = intake.push.arguments.load_full();
             if net::grpc::is_call(request.headers()) {
@@ -174,7 +174,11 @@ pub struct DebugInfo {
 }
 
 /// Handles a gRPC call.
-async fn call(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
+async fn call(
+    intake: &Arc<PushState<Receiver>>,
+    arguments: &Arguments,
+    request: Request<RequestBody>,
+) -> Reply {
     let kind = match request.uri().path() {
         "/opentelemetry.proto.collector.trace.v1.TraceService/Export" => Kind::Traces,
         "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export" => Kind::Metrics,
@@ -184,73 +188,77 @@ async fn call(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
     let Some(grpc) = &arguments.grpc else {
         return grpc::reply(Code::Unimplemented, "gRPC is not enabled on this receiver");
     };
-    if !arguments.output.takes(kind) {
-        return grpc::reply(Code::Unimplemented, &nobody_gets(kind));
+    if !arguments.output.accepts(kind) {
+        return grpc::reply(Code::Unimplemented, &no_output_message(kind));
     }
-    let way = Way::grpc(&grpc.server);
-    let begun = Instant::now();
+    let options = TransportOptions::grpc(&grpc.server);
+    let started = Instant::now();
     let size = Arc::new(OnceLock::new());
     let measured = size.clone();
     let read = move |_: &_, bytes: bytes::Bytes| {
         measured.get_or_init(|| bytes.len());
-        received(kind, bytes, false)
+        decode_request(kind, bytes, false)
     };
-    let taken = way.take(intake, kind, request, read).await;
+    let result = options.handle(intake, kind, request, read).await;
     let (code, text) =
-        taken.map_or_else(|fault| (fault.codes().0, fault.text()), |()| (Code::Ok, String::new()));
+        result.map_or_else(|error| (error.codes().0, error.text()), |()| (Code::Ok, String::new()));
     let sizes = [size.get().copied(), (code == Code::Ok).then_some(0)];
-    intake.push.calls.observe(&Call { kind, code: code as u16, took: begun.elapsed(), sizes });
+    intake.push.calls.observe(&Call { kind, code: code as u16, duration: started.elapsed(), sizes });
     grpc::reply(code, &text)
 }
 
 /// Handles an HTTP request.
-async fn post(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
+async fn post(
+    intake: &Arc<PushState<Receiver>>,
+    arguments: &Arguments,
+    request: Request<RequestBody>,
+) -> Reply {
     let Some(http) = &arguments.http else {
-        return push_source::text(
+        return push_source::text_response(
             StatusCode::NOT_FOUND,
             "only gRPC is enabled on this receiver; add an http block",
         );
     };
-    let same = |path: &str| path.trim_matches('/') == request.uri().path().trim_matches('/');
-    let kind = if same(&http.traces_url_path) {
+    let is_path = |path: &str| path.trim_matches('/') == request.uri().path().trim_matches('/');
+    let kind = if is_path(&http.traces_url_path) {
         Kind::Traces
-    } else if same(&http.metrics_url_path) {
+    } else if is_path(&http.metrics_url_path) {
         Kind::Metrics
-    } else if same(&http.logs_url_path) {
+    } else if is_path(&http.logs_url_path) {
         Kind::Logs
     } else {
         let [traces, metrics, logs] = [&http.traces_url_path, &http.metrics_url_path, &http.logs_url_path];
         let text = format!("telemetry is accepted at {traces}, {metrics} and {logs}");
-        return push_source::text(StatusCode::NOT_FOUND, &text);
+        return push_source::text_response(StatusCode::NOT_FOUND, &text);
     };
     if request.method() == Method::OPTIONS {
         return http.server.cors.preflight(request.headers());
     }
-    if !arguments.output.takes(kind) {
-        return push_source::text(StatusCode::NOT_FOUND, &nobody_gets(kind));
+    if !arguments.output.accepts(kind) {
+        return push_source::text_response(StatusCode::NOT_FOUND, &no_output_message(kind));
     }
     let media =
         request.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let media = media.to_ascii_lowercase();
     let is_json = media.starts_with("application/json");
-    let way = Way::http("http", &http.server);
-    let taken = if request.method() != Method::POST {
-        Err(Refusal::Method.into())
+    let options = TransportOptions::http("http", &http.server);
+    let result = if request.method() != Method::POST {
+        Err(Rejection::Method.into())
     } else if is_json || media.starts_with("application/x-protobuf") {
-        way.take(intake, kind, request, move |_, bytes| received(kind, bytes, is_json)).await
+        options.handle(intake, kind, request, move |_, bytes| decode_request(kind, bytes, is_json)).await
     } else {
         let text = format!("Content-Type {media:?} is not application/x-protobuf or application/json");
-        Err(Refusal::Unsupported(text).into())
+        Err(Rejection::Unsupported(text).into())
     };
-    match taken {
+    match result {
         Ok(()) => body(
             is_json,
             StatusCode::OK,
             if is_json { b"{\"partialSuccess\":{}}".to_vec() } else { Vec::new() },
         ),
-        Err(fault) => {
-            let (code, status) = fault.codes();
-            let mut reply = body(is_json, status, rpc_status(is_json, code, &fault.text()));
+        Err(error) => {
+            let (code, status) = error.codes();
+            let mut reply = body(is_json, status, rpc_status(is_json, code, &error.text()));
             if status == StatusCode::SERVICE_UNAVAILABLE {
                 reply.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
             }
@@ -278,8 +286,8 @@ fn body(is_json: bool, status: StatusCode, body: Vec<u8>) -> Reply {
     reply
 }
 
-fn received(kind: Kind, bytes: bytes::Bytes, is_json: bool) -> Result<Telemetry, Refusal> {
+fn decode_request(kind: Kind, bytes: bytes::Bytes, is_json: bool) -> Result<Telemetry, Rejection> {
     let bytes =
-        if is_json { otlp::from_json(kind, &bytes).map_err(Refusal::Malformed)?.into() } else { bytes };
-    Telemetry::received(kind, bytes).map_err(|error| Refusal::Malformed(error.to_string()))
+        if is_json { otlp::from_json(kind, &bytes).map_err(Rejection::Malformed)?.into() } else { bytes };
+    Telemetry::validate(kind, bytes).map_err(|error| Rejection::Malformed(error.to_string()))
 }

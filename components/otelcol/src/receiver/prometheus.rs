@@ -8,7 +8,7 @@ mod points;
 use component::{Bridge, BuildError, Fanout, MetricsReceiver, Setup};
 use model::flow::{Consume as _, Samples};
 use model::{Batch, CUSTOM_BUCKETS_SCHEMA, MetricType, SeriesRef};
-use otlp::{Kind, Otlp, Part, Shape, Telemetry};
+use otlp::{Kind, MetricKind, Otlp, Part, Telemetry};
 use proto::write;
 use syntax::Block;
 
@@ -19,7 +19,7 @@ use points::{Points, attribute};
 /// The scope of series without scope labels, as in Alloy.
 const SCOPE: [&str; 2] = ["otelcol/prometheusreceiver", env!("CARGO_PKG_VERSION")];
 /// Hosts that do not identify a machine, and therefore are not added to the resource.
-const ANYWHERE: [&str; 5] = ["", "localhost", "127.0.0.1", "0.0.0.0", "::1"];
+const NON_IDENTIFYING_HOSTS: [&str; 5] = ["", "localhost", "127.0.0.1", "0.0.0.0", "::1"];
 
 /// Receives samples from `prometheus.*` components and converts them to OTLP metrics. The labels `job` and
 /// `instance` become the resource attributes `service.name` and `service.instance.id`.
@@ -63,7 +63,7 @@ impl Bridge for Prometheus {
         Exports { receiver }
     }
 
-    fn becomes((): ()) -> Option<Kind> {
+    fn output_kind((): ()) -> Option<Kind> {
         Some(Kind::Metrics)
     }
 
@@ -84,7 +84,10 @@ impl Bridge for Prometheus {
         let mut out = Vec::with_capacity(batch.len() * 128);
         let items = targets.into_iter().map(|target| target.write(&mut out)).sum();
         if items > 0 {
-            next.consume(Telemetry::of(Kind::Metrics, Part { bytes: out.into(), items, ..Part::default() }));
+            next.consume(Telemetry::from_part(
+                Kind::Metrics,
+                Part { bytes: out.into(), items, ..Part::default() },
+            ));
         }
     }
 }
@@ -113,13 +116,13 @@ struct Family<'a> {
     name: &'a str,
     help: &'a str,
     unit: &'a str,
-    shape: Shape,
+    shape: MetricKind,
     is_monotonic: bool,
     points: Points<'a>,
 }
 
 /// Returns whether a label is internal or maps to the resource or scope, rather than to a point attribute.
-fn is_own(name: &str) -> bool {
+fn is_reserved_label(name: &str) -> bool {
     let scope = ["otel_scope_name", "otel_scope_version", "otel_scope_schema_url"];
     name.starts_with("__") || matches!(name, "job" | "instance") || scope.contains(&name)
 }
@@ -132,7 +135,7 @@ impl<'a> Target<'a> {
     fn add(&mut self, series: SeriesRef<'a>, sample: &Sample<'_>) {
         let name = series.metric_name();
         if name == "target_info" {
-            self.info = series.iter().filter(|(name, _)| !is_own(name)).collect();
+            self.info = series.iter().filter(|(name, _)| !is_reserved_label(name)).collect();
             return;
         }
         let scope =
@@ -141,23 +144,27 @@ impl<'a> Target<'a> {
         let kind = metadata.map_or(MetricType::Unknown, |metadata| metadata.kind);
         // Classic histogram series have a suffix, so a series with the bare family name is a native
         // histogram.
-        let has_ended =
+        let has_bare_name =
             kind == MetricType::Histogram && metadata.is_some_and(|metadata| *metadata.family == *name);
         let native = sample.details.and_then(|details| details.histogram(sample.row));
-        let is_native = native.map_or(has_ended, |histogram| histogram.schema != CUSTOM_BUCKETS_SCHEMA);
+        let is_native = native.map_or(has_bare_name, |histogram| histogram.schema != CUSTOM_BUCKETS_SCHEMA);
         let (shape, is_monotonic) = match kind {
-            _ if is_native => (Shape::Exponential, false),
-            _ if native.is_some() => (Shape::Histogram, false),
-            MetricType::Counter => (Shape::Sum, true),
-            MetricType::Info | MetricType::StateSet => (Shape::Sum, false),
-            MetricType::Histogram => (Shape::Histogram, false),
-            MetricType::Summary => (Shape::Summary, false),
-            MetricType::Gauge | MetricType::Unknown | MetricType::GaugeHistogram => (Shape::Gauge, false),
+            _ if is_native => (MetricKind::Exponential, false),
+            _ if native.is_some() => (MetricKind::Histogram, false),
+            MetricType::Counter => (MetricKind::Sum, true),
+            MetricType::Info | MetricType::StateSet => (MetricKind::Sum, false),
+            MetricType::Histogram => (MetricKind::Histogram, false),
+            MetricType::Summary => (MetricKind::Summary, false),
+            MetricType::Gauge | MetricType::Unknown | MetricType::GaugeHistogram => {
+                (MetricKind::Gauge, false)
+            }
         };
-        let is_merged = matches!(shape, Shape::Histogram | Shape::Summary);
+        let is_merged = matches!(shape, MetricKind::Histogram | MetricKind::Summary);
         let family = metadata.filter(|_| is_merged).map_or(name, |metadata| &metadata.family);
         // The series of a family are adjacent, so search from the end.
-        let same = |known: &Family<'_>| known.name == family && known.scope == scope && known.shape == shape;
+        let same = |existing: &Family<'_>| {
+            existing.name == family && existing.scope == scope && existing.shape == shape
+        };
         let at = self.families.iter().rposition(same).unwrap_or_else(|| {
             let (help, unit) = metadata.map_or(("", ""), |metadata| (&*metadata.help, &*metadata.unit));
             let points = Points::new(shape);
@@ -199,7 +206,7 @@ impl<'a> Target<'a> {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         attribute(1, "service.name", job, out);
         attribute(1, "service.instance.id", instance, out);
-        if !ANYWHERE.contains(&host) {
+        if !NON_IDENTIFYING_HOSTS.contains(&host) {
             attribute(1, "net.host.name", host, out);
             attribute(1, "server.address", host, out);
         }
@@ -221,7 +228,7 @@ impl Family<'_> {
             }
             write::message(self.shape as u32, out, |out| {
                 items = self.points.write(out);
-                if !matches!(self.shape, Shape::Gauge | Shape::Summary) {
+                if !matches!(self.shape, MetricKind::Gauge | MetricKind::Summary) {
                     write::number(2, 2, out); // cumulative
                 }
                 if self.is_monotonic {
@@ -244,17 +251,17 @@ mod tests {
     use testkit::CollectedTelemetry;
 
     /// Name, type, labels and value.
-    type Given<'a> = (&'a str, MetricType, &'a [(&'a str, &'a str)], f64);
+    type TestSample<'a> = (&'a str, MetricType, &'a [(&'a str, &'a str)], f64);
 
     /// Converts the samples of one scrape and returns the metrics as JSON.
-    fn metrics(samples: &[Given<'_>]) -> String {
+    fn metrics(samples: &[TestSample<'_>]) -> String {
         let mut layout = LayoutBuilder::default();
         for (name, kind, labels, _) in samples {
             let family = name.trim_end_matches("_bucket").trim_end_matches("_sum").trim_end_matches("_count");
             let metadata = Metadata { family: family.into(), kind: *kind, ..Metadata::default() }.shared();
-            let own = [("__name__", *name), ("instance", "a:80"), ("job", "shop")];
-            let labels: model::Labels = own.into_iter().chain(labels.iter().copied()).collect();
-            layout.push_with(labels.iter(), Some(&metadata)).unwrap();
+            let base_labels = [("__name__", *name), ("instance", "a:80"), ("job", "shop")];
+            let labels: model::Labels = base_labels.into_iter().chain(labels.iter().copied()).collect();
+            layout.push_with_metadata(labels.iter(), Some(&metadata)).unwrap();
         }
         let values: Vec<f64> = samples.iter().map(|(_, _, _, value)| *value).collect();
         let (to, collected) = (Consumer::new("to"), CollectedTelemetry::default());
@@ -264,14 +271,14 @@ mod tests {
         Prometheus.convert(Batch::new(1, layout.finish().into(), 5, values), &next);
         let telemetry = collected.take().remove(0);
         let bytes = telemetry.parts()[0].bytes.clone();
-        assert_eq!(Telemetry::received(Kind::Metrics, bytes.clone()).unwrap().items(), telemetry.items());
+        assert_eq!(Telemetry::validate(Kind::Metrics, bytes.clone()).unwrap().items(), telemetry.items());
         let json = to_json(Kind::Metrics, &bytes);
         json.split_once("\"metrics\":").unwrap().1.to_owned()
     }
 
     #[test]
     fn counters_and_gauges_become_number_points() {
-        let found = metrics(&[
+        let actual = metrics(&[
             ("sent_total", MetricType::Counter, &[("path", "/")], 7.0),
             ("up", MetricType::Unknown, &[], 1.0),
         ]);
@@ -279,18 +286,18 @@ mod tests {
         let sum = format!(
             r#"[{{"name":"sent_total","sum":{{"dataPoints":[{point}],"aggregationTemporality":2,"isMonotonic":true}}}}"#
         );
-        assert!(found.starts_with(&sum), "{found}");
+        assert!(actual.starts_with(&sum), "{actual}");
         assert!(
-            found.contains(
+            actual.contains(
                 r#"{"name":"up","gauge":{"dataPoints":[{"timeUnixNano":"5000000","asDouble":1.0}]}}"#
             ),
-            "{found}"
+            "{actual}"
         );
     }
 
     #[test]
     fn histogram_series_are_merged_into_one_point() {
-        let found = metrics(&[
+        let actual = metrics(&[
             ("d_bucket", MetricType::Histogram, &[("le", "0.5")], 1.0),
             ("d_bucket", MetricType::Histogram, &[("le", "1")], 3.0),
             ("d_bucket", MetricType::Histogram, &[("le", "+Inf")], 6.0),
@@ -302,6 +309,6 @@ mod tests {
         ]);
         let histogram = r#"{"timeUnixNano":"5000000","count":"6","sum":9.5,"bucketCounts":["1","2","3"],"explicitBounds":[0.5,1.0]}"#;
         let summary = r#"{"timeUnixNano":"5000000","count":"3","sum":4.0,"quantileValues":[{"quantile":0.9,"value":2.0}]}"#;
-        assert!(found.contains(histogram) && found.contains(summary), "{found}");
+        assert!(actual.contains(histogram) && actual.contains(summary), "{actual}");
     }
 }

@@ -2,28 +2,28 @@
 //! spans of one trace.
 
 use otlp::{Kind, Telemetry, to_json};
-use push_source::Refusal;
+use push_source::Rejection;
 use serde_json::{Value, json};
 
 use super::{jaeger, thrift::Protocol, zipkin};
 
-fn read(telemetry: Result<Telemetry, Refusal>) -> Value {
+fn read(telemetry: Result<Telemetry, Rejection>) -> Value {
     let telemetry = telemetry.unwrap();
     let bytes = &telemetry.parts()[0].bytes;
-    let items = Telemetry::received(Kind::Traces, bytes.clone()).unwrap().items();
+    let items = Telemetry::validate(Kind::Traces, bytes.clone()).unwrap().items();
     assert_eq!((telemetry.items(), items), (2, 2));
     serde_json::from_str(&to_json(Kind::Traces, bytes)).unwrap()
 }
 
 /// Returns all attributes as sorted `name=value` strings.
-fn attributes(of: &Value) -> Vec<String> {
-    let pairs = of["attributes"].as_array().into_iter().flatten();
+fn attributes(message: &Value) -> Vec<String> {
+    let pairs = message["attributes"].as_array().into_iter().flatten();
     let value = |pair: &Value| pair["value"].as_object().unwrap().values().next().unwrap().to_string();
-    let mut found: Vec<_> = pairs
+    let mut sorted: Vec<_> = pairs
         .map(|pair| format!("{}={}", pair["key"].as_str().unwrap(), value(pair).replace('"', "")))
         .collect();
-    found.sort();
-    found
+    sorted.sort();
+    sorted
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn all_formats_decode_to_the_same_spans() {
         let scope = &resource["scopeSpans"][0];
         assert_eq!(scope["scope"], json!({"name": "lib", "version": "1.2"}), "{name}: {traces}");
         let [child, root] = &scope["spans"].as_array().unwrap()[..] else { panic!("{name}: {traces}") };
-        let of = |span: &Value| {
+        let summarize = |span: &Value| {
             let text = |field: &str| span[field].to_string().replace('"', "");
             // Round, because the gRPC exporter computes times in floating point.
             let micros = |field| (text(field).parse::<u64>().unwrap() + 500) / 1000 % 1_000_000;
@@ -53,12 +53,16 @@ fn all_formats_decode_to_the_same_spans() {
         };
         let trace = "0123456789abcdef0123456789abcdef";
         let (first, second) = ("00000000000000a1", "00000000000000a2");
-        assert_eq!(of(root), ([trace, first, "null", "GET /", "2"].map(str::to_owned), [0, 5000]), "{name}");
+        assert_eq!(
+            summarize(root),
+            ([trace, first, "null", "GET /", "2"].map(str::to_owned), [0, 5000]),
+            "{name}"
+        );
         let expected = [trace, second, first, "query", "3"].map(str::to_owned);
-        assert_eq!(of(child), (expected, [1000, 3000]), "{name}");
-        let known = attributes(root);
+        assert_eq!(summarize(child), (expected, [1000, 3000]), "{name}");
+        let root_attributes = attributes(root);
         for expected in ["http.status_code=200", "ok=true", "share=0.5", "user=é"] {
-            assert!(known.contains(&expected.to_owned()), "{name}: {known:?}");
+            assert!(root_attributes.contains(&expected.to_owned()), "{name}: {root_attributes:?}");
         }
         assert_eq!(child["status"], json!({"code": 2, "message": "gone"}), "{name}");
         assert!(child["events"][0]["timeUnixNano"].as_str().unwrap().starts_with("17000000000"), "{name}");
@@ -84,7 +88,7 @@ fn malformed_requests_are_rejected() {
     assert!(zipkin::json::request(b"[]", false).unwrap().items() == 0);
     let clock_set_back = br#"[{"traceId":"1","id":"2","timestamp":1556604172355737,"duration":-1431}]"#;
     assert!(zipkin::json::request(clock_set_back, false).unwrap().items() == 1);
-    let careless =
+    let lenient =
         br#"[{"traceId":"a1","id":"a1","parentId":"0000000000000000","tags":{"a":null,"b":"\ud83d"}}]"#;
-    assert_eq!(zipkin::json::request(careless, false).unwrap().items(), 1);
+    assert_eq!(zipkin::json::request(lenient, false).unwrap().items(), 1);
 }

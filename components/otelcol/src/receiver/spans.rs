@@ -7,7 +7,7 @@ pub(super) use otlp::span::{Attributes, Event, Link, Span};
 use otlp::{Kind, Part, Telemetry, Value};
 use proto::wire::Reader;
 use proto::write;
-use push_source::Refusal;
+use push_source::Rejection;
 
 use crate::expansion;
 
@@ -16,29 +16,29 @@ use crate::expansion;
 pub(super) const MAX_PER_SPAN: usize = 10_000;
 
 /// The error for a span that exceeds [`MAX_PER_SPAN`].
-pub(super) fn too_many_fields() -> Refusal {
-    Refusal::Malformed(format!("a span has more than {MAX_PER_SPAN} tags, events or references"))
+pub(super) fn too_many_fields() -> Rejection {
+    Rejection::Malformed(format!("a span has more than {MAX_PER_SPAN} tags, events or references"))
 }
 
 /// The maximum size of the converted spans of one request. A span of a few bytes takes at least fifty in
 /// OTLP.
-const LARGEST: usize = 64 << 20;
+const MAX_ENCODED_BYTES: usize = 64 << 20;
 
 /// Checks that the top-level fields of a protobuf message are well-formed.
-pub(super) fn check(content: &[u8]) -> Result<(), Refusal> {
+pub(super) fn check(content: &[u8]) -> Result<(), Rejection> {
     let mut rest = Reader::new(content);
     loop {
         match rest.field() {
             Ok(Some(_)) => {}
             Ok(None) => return Ok(()),
-            Err(error) => return Err(Refusal::Malformed(error.to_string())),
+            Err(error) => return Err(Rejection::Malformed(error.to_string())),
         }
     }
 }
 
 /// Removes an attribute and returns its value.
 pub(super) fn take<'a>(attributes: &mut Attributes<'a>, name: &str) -> Option<Value<'a>> {
-    let at = attributes.iter().position(|(known, _)| known == name)?;
+    let at = attributes.iter().position(|(key, _)| key == name)?;
     Some(attributes.remove(at).1)
 }
 
@@ -48,7 +48,7 @@ pub(super) fn take_text(attributes: &mut Attributes<'_>, name: &str) -> String {
 }
 
 /// Encoded spans, grouped by resource and scope.
-pub(super) struct Spans {
+pub(super) struct SpanCollector {
     resources: BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>>,
     items: usize,
     bytes: usize,
@@ -57,7 +57,7 @@ pub(super) struct Spans {
     max_repeated: usize,
 }
 
-impl Spans {
+impl SpanCollector {
     /// Creates a collection for the spans of a request of `size` bytes.
     pub fn new(size: usize) -> Self {
         let max_repeated = expansion::limit(size);
@@ -70,24 +70,24 @@ impl Spans {
         resource: &Attributes<'_>,
         scope: [&str; 2],
         span: &Span<'_>,
-    ) -> Result<(), Refusal> {
-        let (mut about, mut library) = (Vec::new(), Vec::new());
-        write_attributes(1, resource, &mut about);
-        self.repeated += about.len();
+    ) -> Result<(), Rejection> {
+        let (mut resource_bytes, mut scope_bytes) = (Vec::new(), Vec::new());
+        write_attributes(1, resource, &mut resource_bytes);
+        self.repeated += resource_bytes.len();
         if self.repeated > self.max_repeated {
             return Err(expansion::exceeded(self.max_repeated));
         }
         for (field, text) in (1..).zip(scope).filter(|(_, text)| !text.is_empty()) {
-            write::bytes(field, text.as_bytes(), &mut library);
+            write::bytes(field, text.as_bytes(), &mut scope_bytes);
         }
-        let spans = self.resources.entry(about).or_default().entry(library).or_default();
+        let spans = self.resources.entry(resource_bytes).or_default().entry(scope_bytes).or_default();
         let before = spans.len();
         span.write(spans);
         self.items += 1;
         self.bytes += spans.len() - before;
-        if self.bytes > LARGEST {
-            return Err(Refusal::Malformed(format!(
-                "the converted spans exceed {LARGEST} bytes; send fewer spans per request"
+        if self.bytes > MAX_ENCODED_BYTES {
+            return Err(Rejection::Malformed(format!(
+                "the converted spans exceed {MAX_ENCODED_BYTES} bytes; send fewer spans per request"
             )));
         }
         Ok(())
@@ -95,17 +95,17 @@ impl Spans {
 
     pub fn finish(self) -> Telemetry {
         let mut out = Vec::with_capacity(self.bytes + 1024);
-        for (about, scopes) in self.resources {
+        for (resource_bytes, scopes) in self.resources {
             write::message(1, &mut out, |out| {
-                write::bytes(1, &about, out);
-                for (library, spans) in scopes {
+                write::bytes(1, &resource_bytes, out);
+                for (scope_bytes, spans) in scopes {
                     write::message(2, out, |out| {
-                        write::bytes(1, &library, out);
+                        write::bytes(1, &scope_bytes, out);
                         out.extend(spans);
                     });
                 }
             });
         }
-        Telemetry::of(Kind::Traces, Part { bytes: out.into(), items: self.items, ..Part::default() })
+        Telemetry::from_part(Kind::Traces, Part { bytes: out.into(), items: self.items, ..Part::default() })
     }
 }

@@ -48,9 +48,9 @@ impl<'a> Reader<'a> {
     }
 
     fn take(&mut self, len: usize) -> Result<&'a [u8]> {
-        let (taken, rest) = self.rest.split_at_checked(len).ok_or(Malformed)?;
+        let (bytes, rest) = self.rest.split_at_checked(len).ok_or(Malformed)?;
         self.rest = rest;
-        Ok(taken)
+        Ok(bytes)
     }
 
     fn byte(&mut self) -> Result<u8> {
@@ -108,19 +108,19 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn deeper<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth == MAX_DEPTH {
             return Err(Malformed);
         }
         self.depth += 1;
-        let done = read(self);
+        let result = read(self);
         self.depth -= 1;
-        done
+        result
     }
 
     /// Calls `visit` for each field of a struct. `visit` must read or skip the value.
-    pub fn fields(&mut self, see: &mut dyn FnMut(&mut Self, i64, Type) -> Result<()>) -> Result<()> {
-        self.deeper(|reader| {
+    pub fn fields(&mut self, visit: &mut dyn FnMut(&mut Self, i64, Type) -> Result<()>) -> Result<()> {
+        self.nested(|reader| {
             let mut number = 0;
             loop {
                 let head = reader.byte()?;
@@ -139,13 +139,13 @@ impl<'a> Reader<'a> {
                     }
                 };
                 let kind = reader.type_of(code)?;
-                see(reader, number, kind)?;
+                visit(reader, number, kind)?;
             }
         })
     }
 
     /// Calls `visit` for each element of a list or set.
-    pub fn list(&mut self, see: &mut dyn FnMut(&mut Self, Type) -> Result<()>) -> Result<()> {
+    pub fn list(&mut self, visit: &mut dyn FnMut(&mut Self, Type) -> Result<()>) -> Result<()> {
         let (code, count) = match self.protocol {
             Protocol::Binary => (self.byte()?, self.length()?),
             Protocol::Compact => {
@@ -154,14 +154,14 @@ impl<'a> Reader<'a> {
                 (head & 0xf, if short == 15 { self.length()? } else { short })
             }
         };
-        self.deeper(|reader| {
+        self.nested(|reader| {
             for _ in 0..count {
                 // In a list, each bool has its own byte.
                 let kind = match reader.type_of(code)? {
                     Type::Bool(_) => Type::Bool(None),
                     kind => kind,
                 };
-                see(reader, kind)?;
+                visit(reader, kind)?;
             }
             Ok(())
         })

@@ -12,11 +12,11 @@ use futures_util::future::BoxFuture;
 use http::{HeaderMap, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody};
 use otlp::{Kind, Otlp};
-use push_source::{Intake, Push, text};
+use push_source::{Push, PushState, text_response};
 use syntax::Block;
 
+use super::handling::{ReceiverState, TelemetryReceiver, TransportOptions, no_output_message};
 use super::otlp::DebugInfo;
-use super::taking::{Door, Takes, Way, nobody_gets};
 use crate::auth::Handler;
 use crate::output::DebugMetrics;
 use crate::server::HttpServer;
@@ -52,12 +52,12 @@ impl Arguments {
 /// The `otelcol.receiver.zipkin` component.
 pub struct Zipkin {
     arguments: ArcSwap<Arguments>,
-    door: Door,
+    state: ReceiverState,
 }
 
-impl Takes for Zipkin {
-    fn door(&self) -> &Door {
-        &self.door
+impl TelemetryReceiver for Zipkin {
+    fn state(&self) -> &ReceiverState {
+        &self.state
     }
 
     fn auth(arguments: &Arguments) -> Vec<Option<Handler>> {
@@ -75,7 +75,7 @@ impl Push for Zipkin {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         Ok(Self {
             arguments: ArcSwap::from_pointee(arguments.clone()),
-            door: Door::new::<Self>(arguments, setup)?,
+            state: ReceiverState::new::<Self>(arguments, setup)?,
         })
     }
 
@@ -88,7 +88,7 @@ impl Push for Zipkin {
     }
 
     fn update(&self, arguments: &Arguments) {
-        self.door.update::<Self>(arguments);
+        self.state.update::<Self>(arguments);
         self.arguments.store(Arc::new(arguments.clone()));
     }
 
@@ -96,7 +96,7 @@ impl Push for Zipkin {
         if path.ends_with("/spans") { "spans" } else { "other" }
     }
 
-    fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
             let arguments = intake.push.arguments.load_full();
             let cors = &arguments.server.cors;
@@ -117,37 +117,42 @@ impl Push for Zipkin {
     }
 }
 
-fn is(headers: &HeaderMap, media: &str) -> bool {
-    let given = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    given.is_some_and(|given| given.split(';').next().unwrap_or_default().trim() == media)
+fn has_media_type(headers: &HeaderMap, media: &str) -> bool {
+    let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    content_type
+        .is_some_and(|content_type| content_type.split(';').next().unwrap_or_default().trim() == media)
 }
 
-async fn post(intake: &Arc<Intake<Zipkin>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
+async fn post(
+    intake: &Arc<PushState<Zipkin>>,
+    arguments: &Arguments,
+    request: Request<RequestBody>,
+) -> Reply {
     let (transport, is_protobuf) = match request.uri().path() {
         "/api/v1/spans" => {
-            return text(
+            return text_response(
                 StatusCode::NOT_FOUND,
                 "version 1 of the API is not supported; send to /api/v2/spans",
             );
         }
-        _ if is(request.headers(), "application/x-protobuf") => ("http_v2_proto", true),
+        _ if has_media_type(request.headers(), "application/x-protobuf") => ("http_v2_proto", true),
         _ => ("http_v2_json", false),
     };
-    if !arguments.output.takes(Kind::Traces) {
-        return text(StatusCode::NOT_FOUND, &nobody_gets(Kind::Traces));
+    if !arguments.output.accepts(Kind::Traces) {
+        return text_response(StatusCode::NOT_FOUND, &no_output_message(Kind::Traces));
     }
-    let parses = arguments.parse_string_tags;
-    let way = Way::http(transport, &arguments.server);
-    let taken = way.take(intake, Kind::Traces, request, move |_, body| {
-        if is_protobuf { protobuf::request(&body, parses) } else { json::request(&body, parses) }
+    let parse_tags = arguments.parse_string_tags;
+    let options = TransportOptions::http(transport, &arguments.server);
+    let result = options.handle(intake, Kind::Traces, request, move |_, body| {
+        if is_protobuf { protobuf::request(&body, parse_tags) } else { json::request(&body, parse_tags) }
     });
-    match taken.await {
+    match result.await {
         // The API specifies status 202: <https://zipkin.io/zipkin-api/#/default/post_spans>.
         Ok(()) => {
             let mut reply = Response::new(ReplyBody::default());
             *reply.status_mut() = StatusCode::ACCEPTED;
             reply
         }
-        Err(fault) => text(fault.codes().1, &fault.text()),
+        Err(error) => text_response(error.codes().1, &error.text()),
     }
 }

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use model::Receipt;
 use model::flow::Consume as _;
 use otelcol_components::auth::{Authentication, bearer::Bearer, headers::Headers};
-use otelcol_components::exporter::{Export, otlphttp::Http};
+use otelcol_components::exporter::{ExportWriter, otlphttp::Http};
 use otelcol_components::receiver::{jaeger::Jaeger, otlp::Receiver, zipkin::Zipkin};
 use otlp::{Kind, Origin};
-use sink::Writing;
+use sink::WriterComponent;
 use syntax::Scope;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
 use crate::pipeline::{GRPC_JAEGER, GRPC_TRACES, JSON, MockQueue, PROTOBUF, Running, call, listen, post};
-use crate::stage::{request, scope, telemetry};
+use crate::support::{request, scope, telemetry};
 
 const TOKEN: (&str, &str) = ("authorization", "Bearer secret");
 const UNAUTHENTICATED: u16 = 16;
@@ -88,16 +88,18 @@ async fn sent_tenant(
     };
     let blocks: String = actions.iter().map(block).collect();
     let auth = Running::stateless::<Authentication<Headers>>(&blocks, &Scope::new());
-    let backend = Server::start(|_| answer(200, "")).await;
+    let backend = Server::start(|_| build_response(200, "")).await;
     let headers = configured.map(|value| format!("headers = {{\"x-TENANT\" = \"{value}\"}}"));
     let (url, headers) = (backend.url(""), headers.unwrap_or_default());
     let source = format!("client {{\nendpoint = \"{url}\"\nauth = auth\n{headers}\n}}");
     let (scope, directory) =
         (Scope::new().with("auth", auth.export("handler")), tempfile::tempdir().unwrap());
-    let exporter = Running::start::<Writing<Export<Http>>>(&source, &scope, directory.path());
+    let exporter = Running::start::<WriterComponent<ExportWriter<Http>>>(&source, &scope, directory.path());
     let headers = team.map(|team| ("x-team".into(), team.into())).into_iter().collect();
     let origin = Arc::new(Origin { headers, ..Origin::default() });
-    exporter.input().consume(telemetry(Kind::Logs, 1).with(Some(origin), &Receipt::default()));
+    exporter
+        .input()
+        .consume(telemetry(Kind::Logs, 1).with_origin_and_receipt(Some(origin), &Receipt::default()));
     exporter.stop().await;
     let requests = backend.take();
     let mut values = requests[0].headers().get_all("x-tenant").iter();
@@ -110,7 +112,7 @@ async fn sent_tenant(
 async fn header_actions_apply_in_order_on_top_of_the_client_headers() {
     let (team, fixed) = ("from_context = \"X-Team\"", "value = \"fixed\"");
     let (client, finance) = (Some("client"), Some("finance"));
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for (actions, configured, received, expected) in [
         (&[("upsert", team), ("insert", fixed)][..], None, finance, finance),
         (&[("upsert", team), ("insert", fixed)], None, None, Some("fixed")),
@@ -132,8 +134,8 @@ async fn header_actions_apply_in_order_on_top_of_the_client_headers() {
     ] {
         let sent = sent_tenant(actions, configured, received).await;
         if sent.as_deref() != expected {
-            wrong.push(format!("{actions:?} on {configured:?} with {received:?}: {sent:?}"));
+            mismatches.push(format!("{actions:?} on {configured:?} with {received:?}: {sent:?}"));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(mismatches.is_empty(), "{mismatches:#?}");
 }

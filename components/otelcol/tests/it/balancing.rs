@@ -5,14 +5,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use component::{InstanceControl, RunError, Services, Setup, Stop};
-use model::flow::{Consume as _, Downstream as _, Room};
+use model::flow::{Capacity, Consume as _, Downstream as _};
 use otelcol_components::Consumer;
 use otelcol_components::exporter::loadbalancing::{Arguments, LoadBalancing};
 use otlp::{Kind, Telemetry, from_json};
 use syntax::{FromValue as _, Scope};
 use tokio::task::JoinHandle;
 
-use crate::stage::{BOTH, Taking, until};
+use crate::support::{BOTH, TestReceiver, until};
 
 const TRACES: usize = 64;
 
@@ -23,25 +23,25 @@ struct Balancer {
     setup: Setup,
 }
 
-fn arguments(receivers: &[Taking]) -> Arguments {
-    let addresses: Vec<String> = receivers.iter().map(|taking| taking.addresses()[0].to_string()).collect();
+fn arguments(backends: &[TestReceiver]) -> Arguments {
+    let addresses: Vec<String> = backends.iter().map(|backend| backend.addresses()[0].to_string()).collect();
     let protocol = "protocol { otlp { client { tls { insecure = true } } } }";
     let source = format!("{protocol}\nresolver {{ static {{ hostnames = {addresses:?} }} }}");
     syntax::decode_str(&source, &Scope::new()).unwrap()
 }
 
 impl Balancer {
-    async fn start(folder: &Path, receivers: &[Taking]) -> Self {
-        Self::with(folder, arguments(receivers)).await
+    async fn start(dir: &Path, backends: &[TestReceiver]) -> Self {
+        Self::with_arguments(dir, arguments(backends)).await
     }
 
-    async fn with(folder: &Path, arguments: Arguments) -> Self {
-        let setup = Setup::detached("otelcol.exporter.loadbalancing.x", folder, Services::default());
-        let instance = setup.part::<LoadBalancing>("x", arguments, Services::default()).unwrap();
+    async fn with_arguments(dir: &Path, arguments: Arguments) -> Self {
+        let setup = Setup::detached("otelcol.exporter.loadbalancing.x", dir, Services::default());
+        let instance = setup.subcomponent::<LoadBalancing>("x", arguments, Services::default()).unwrap();
         let Some(syntax::Value::Object(exports)) = instance.exports else { panic!("no exports") };
         let input = Consumer::from_value(exports.get("input").unwrap()).unwrap();
         let running = tokio::spawn(instance.run);
-        until(|| input.room(Kind::Traces) == Room::Free).await;
+        until(|| input.capacity(Kind::Traces) == Capacity::Available).await;
         Self { input, control: instance.control, running, setup }
     }
 
@@ -50,7 +50,7 @@ impl Balancer {
         let spans: Vec<String> = (1..=TRACES).map(|id| format!(r#"{{"traceId":"{id:032x}"}}"#)).collect();
         let json = format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{}]}}]}}]}}"#, spans.join(","));
         let bytes = from_json(Kind::Traces, json.as_bytes()).unwrap();
-        self.input.consume(Telemetry::received(Kind::Traces, bytes.into()).unwrap());
+        self.input.consume(Telemetry::validate(Kind::Traces, bytes.into()).unwrap());
     }
 
     async fn stop(self) {
@@ -60,76 +60,76 @@ impl Balancer {
 }
 
 /// Waits until a span of every trace has arrived, and returns the trace IDs of each backend.
-async fn shares(receivers: &[Taking]) -> Vec<BTreeSet<Vec<u8>>> {
-    until(|| receivers.iter().map(|taking| taking.collected.items()).sum::<usize>() == TRACES).await;
-    receivers.iter().map(share).collect()
+async fn trace_ids_by_backend(backends: &[TestReceiver]) -> Vec<BTreeSet<Vec<u8>>> {
+    until(|| backends.iter().map(|backend| backend.collected.items()).sum::<usize>() == TRACES).await;
+    backends.iter().map(trace_ids).collect()
 }
 
 /// Returns the trace IDs that a backend has received since the previous call.
-fn share(taking: &Taking) -> BTreeSet<Vec<u8>> {
-    let all = taking.collected.take();
+fn trace_ids(backend: &TestReceiver) -> BTreeSet<Vec<u8>> {
+    let all = backend.collected.take();
     let scopes = all.iter().flat_map(Telemetry::resources).flat_map(|resource| resource.scopes());
     scopes.flat_map(|scope| scope.items()).map(|span| span.bytes(1).into_owned()).collect()
 }
 
 /// Returns two backends that reject all data and two that accept it.
-fn old_and_new() -> ([Taking; 2], [Taking; 2]) {
-    let [old, new] = [(); 2].map(|()| [Taking::new(BOTH), Taking::new(BOTH)]);
-    old.iter().for_each(|taking| taking.collected.queue().set_room(Room::Full));
+fn old_and_new() -> ([TestReceiver; 2], [TestReceiver; 2]) {
+    let [old, new] = [(); 2].map(|()| [TestReceiver::new(BOTH), TestReceiver::new(BOTH)]);
+    old.iter().for_each(|backend| backend.collected.queue().set_capacity(Capacity::Full));
     (old, new)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn queued_spans_of_replaced_backends_follow_their_traces() {
     let (old, new) = old_and_new();
-    let folder = tempfile::tempdir().unwrap();
-    let balancer = Balancer::start(folder.path(), &old).await;
+    let dir = tempfile::tempdir().unwrap();
+    let balancer = Balancer::start(dir.path(), &old).await;
     balancer.send();
     balancer.control.update(Arc::new(arguments(&new)));
-    let waited = shares(&new).await;
-    assert!(waited.iter().all(|share| !share.is_empty()), "{waited:?}");
+    let redistributed = trace_ids_by_backend(&new).await;
+    assert!(redistributed.iter().all(|trace_ids| !trace_ids.is_empty()), "{redistributed:?}");
     let is_counted = |line: &str| {
         line.starts_with("otelcol_loadbalancer_backend_outcome_total") && line.contains("success=\"true\"")
     };
     until(|| balancer.setup.metrics().text().lines().filter(|line| is_counted(line)).count() == 2).await;
     balancer.send();
-    assert_eq!(shares(&new).await, waited);
+    assert_eq!(trace_ids_by_backend(&new).await, redistributed);
     balancer.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn queued_spans_follow_traces_after_replacement_while_stopped() {
     let (old, new) = old_and_new();
-    let folder = tempfile::tempdir().unwrap();
-    let balancer = Balancer::start(folder.path(), &old).await;
+    let dir = tempfile::tempdir().unwrap();
+    let balancer = Balancer::start(dir.path(), &old).await;
     balancer.send();
     balancer.stop().await;
-    let balancer = Balancer::start(folder.path(), &new).await;
-    let waited = shares(&new).await;
+    let balancer = Balancer::start(dir.path(), &new).await;
+    let redistributed = trace_ids_by_backend(&new).await;
     balancer.send();
-    assert_eq!(shares(&new).await, waited);
+    assert_eq!(trace_ids_by_backend(&new).await, redistributed);
     balancer.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn crash_during_redistribution_loses_no_traces() {
     let (old, new) = old_and_new();
-    let folder = tempfile::tempdir().unwrap();
-    let balancer = Balancer::start(folder.path(), &old).await;
+    let dir = tempfile::tempdir().unwrap();
+    let balancer = Balancer::start(dir.path(), &old).await;
     balancer.send();
     balancer.stop().await;
-    let (path, mut replaced) = (folder.path().to_owned(), arguments(&new));
+    let (path, mut replaced) = (dir.path().to_owned(), arguments(&new));
     replaced.sending_queue = Some(syntax::decode_str("wait_for_result = true", &Scope::new()).unwrap());
     // Dropping the runtime cancels its tasks without cleanup, which simulates a crash.
     let killed = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        drop(runtime.block_on(Balancer::with(&path, replaced)));
+        drop(runtime.block_on(Balancer::with_arguments(&path, replaced)));
     };
     tokio::task::spawn_blocking(killed).await.unwrap();
-    let balancer = Balancer::start(folder.path(), &new).await;
+    let balancer = Balancer::start(dir.path(), &new).await;
     let mut traces = BTreeSet::new();
     testkit::until("all traces", || {
-        traces.extend(new.iter().flat_map(share));
+        traces.extend(new.iter().flat_map(trace_ids));
         traces.len() == TRACES
     })
     .await;

@@ -1,8 +1,8 @@
 //! Tests of processors and connectors that buffer data: large flushes, waiting clients and rejected requests.
 
-use component::{Transform, Transformer};
+use component::{Transform, TransformComponent};
 use model::Receipt;
-use model::flow::{Consume as _, Downstream as _, Room};
+use model::flow::{Capacity, Consume as _, Downstream as _};
 use otelcol_components::connector::{
     count::Count, host_info::HostInfo, servicegraph::ServiceGraph, spanlogs::SpanLogs,
     spanmetrics::SpanMetrics,
@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use crate::pipeline::{
     GRPC_TRACES, MockQueue, PROTOBUF, Running, attribute, call, export_request, field, listen, metric, post,
 };
-use crate::stage::{BOTH, request, scope, telemetry};
+use crate::support::{BOTH, request, scope, telemetry};
 
 pub const OUTPUT: &str = "output {\ntraces = [to]\nmetrics = [to]\n}";
 pub const SAMPLE_ALL: &str = "decision_wait = \"1h\"\npolicy {\nname = \"all\"\ntype = \"always_sample\"\n}";
@@ -32,24 +32,24 @@ fn large_text(number: usize) -> String {
 
 /// Client spans of different traces, services and hosts.
 fn large_spans() -> Vec<Telemetry> {
-    let one = |number: usize| {
+    let build = |number: usize| {
         let name = large_text(number);
         let resource = [attribute(1, "service.name", &name), attribute(1, "host.id", &name)].concat();
         let id = (number as u128 + 1).to_be_bytes();
         let client = vec![6 << 3, 3];
         let span = [field(1, &id), field(2, &id[8..]), client, attribute(9, "db.name", "orders")].concat();
-        Telemetry::received(Kind::Traces, export_request(&resource, [span])).unwrap()
+        Telemetry::validate(Kind::Traces, export_request(&resource, [span])).unwrap()
     };
-    (0..ITEMS).map(one).collect()
+    (0..ITEMS).map(build).collect()
 }
 
 /// Gauge points of different series.
 fn large_points() -> Vec<Telemetry> {
-    let one = |number| {
+    let build = |number| {
         let gauge = field(5, &field(1, &attribute(7, "series", &large_text(number))));
-        Telemetry::received(Kind::Metrics, export_request(&[], [gauge])).unwrap()
+        Telemetry::validate(Kind::Metrics, export_request(&[], [gauge])).unwrap()
     };
-    (0..ITEMS).map(one).collect()
+    (0..ITEMS).map(build).collect()
 }
 
 /// Checks that a flush at shutdown and at a reload delivers `expected` items to a small queue.
@@ -62,14 +62,14 @@ async fn flushes_everything<T: Transform<Signal = Otlp>>(
     for reloads in [false, true] {
         let queue = MockQueue::default();
         let scope = scope(&queue.input());
-        let processor = Running::stateless::<Transformer<T>>(&source, &scope);
+        let processor = Running::stateless::<TransformComponent<T>>(&source, &scope);
         input.iter().for_each(|telemetry| processor.input().consume(telemetry.clone()));
         if reloads {
-            processor.reload::<Transformer<T>>(&source, &scope);
+            processor.reload::<TransformComponent<T>>(&source, &scope);
             testkit::until("the flush starts", || queue.0.lock().bytes > 0 || queue.0.lock().dropped > 0)
                 .await;
             // A second reload must take over what the first one has not forwarded yet.
-            processor.reload::<Transformer<T>>(&source, &scope);
+            processor.reload::<TransformComponent<T>>(&source, &scope);
             queue.drain(expected).await;
         } else {
             tokio::join!(processor.stop(), queue.drain(expected));
@@ -105,7 +105,7 @@ async fn connectors_wait_for_capacity_at_shutdown_and_reload() {
 async fn a_large_batch_waits_for_capacity_while_running() {
     let queue = MockQueue::default();
     let source = format!("timeout = \"1h\"\nsend_batch_size = {ITEMS}\n{OUTPUT}");
-    let batch = Running::stateless::<Transformer<Batch>>(&source, &scope(&queue.input()));
+    let batch = Running::stateless::<TransformComponent<Batch>>(&source, &scope(&queue.input()));
     large_spans().into_iter().for_each(|spans| batch.input().consume(spans));
     queue.drain(ITEMS).await;
 }
@@ -117,9 +117,9 @@ async fn a_flush_waits_for_the_slowest_queue_behind_another_processor() {
     other.fill(fast.clone());
     let both = scope(&slow.input()).with("other", other.to_value());
     let source = "timeout = \"0s\"\noutput { traces = [to, other] }";
-    let batch = Running::stateless::<Transformer<Batch>>(source, &both);
+    let batch = Running::stateless::<TransformComponent<Batch>>(source, &both);
     let source = format!("{SAMPLE_ALL}\n{OUTPUT}");
-    let sampler = Running::stateless::<Transformer<TailSampling>>(&source, &scope(&batch.input()));
+    let sampler = Running::stateless::<TransformComponent<TailSampling>>(&source, &scope(&batch.input()));
     large_spans().into_iter().for_each(|spans| sampler.input().consume(spans));
     tokio::join!(sampler.stop(), slow.drain(ITEMS));
     assert_eq!(fast.items(), ITEMS);
@@ -131,7 +131,7 @@ async fn a_queue_that_stays_full_does_not_block_another_one() {
     full.0.lock().is_stalled = true;
     let both = scope(&full.input()).with("other", healthy.input().to_value());
     let source = format!("send_batch_size = {ITEMS}\noutput {{ traces = [to, other] }}");
-    let batch = Running::stateless::<Transformer<Batch>>(&source, &both);
+    let batch = Running::stateless::<TransformComponent<Batch>>(&source, &both);
     large_spans().into_iter().for_each(|spans| batch.input().consume(spans));
     healthy.drain(ITEMS).await;
 }
@@ -141,7 +141,7 @@ async fn shutdown_forwards_the_rest_to_a_queue_that_stays_full() {
     let queue = MockQueue::default();
     queue.0.lock().is_stalled = true;
     let source = format!("{SAMPLE_ALL}\n{OUTPUT}");
-    let sampler = Running::stateless::<Transformer<TailSampling>>(&source, &scope(&queue.input()));
+    let sampler = Running::stateless::<TransformComponent<TailSampling>>(&source, &scope(&queue.input()));
     large_spans().into_iter().for_each(|spans| sampler.input().consume(spans));
     tokio::join!(sampler.stop(), queue.drain(ITEMS));
 }
@@ -155,14 +155,14 @@ fn acknowledged_at_once<T: Transform<Signal = Otlp>>(
 ) -> (bool, usize) {
     let queue = MockQueue::durable();
     let source = format!("{settings}\n{OUTPUT}");
-    let processor = Running::stateless::<Transformer<T>>(&source, &scope(&queue.input()));
+    let processor = Running::stateless::<TransformComponent<T>>(&source, &scope(&queue.input()));
     let (sender, mut outcome) = oneshot::channel();
-    let done = move |is_safe: bool| {
-        let _is_awaited = sender.send(is_safe).is_ok();
+    let done = move |is_acknowledged: bool| {
+        let _is_awaited = sender.send(is_acknowledged).is_ok();
     };
-    let receipt = if is_file { Receipt::kept(done) } else { Receipt::new(done) };
-    processor.input().consume(telemetry(kind, 1).with(None, &receipt));
-    receipt.settle();
+    let receipt = if is_file { Receipt::replayable(done) } else { Receipt::new(done) };
+    processor.input().consume(telemetry(kind, 1).with_origin_and_receipt(None, &receipt));
+    receipt.acknowledge();
     let accepted = queue.0.lock().accepted;
     (outcome.try_recv() == Ok(true), accepted)
 }
@@ -191,8 +191,9 @@ async fn sampling_and_aggregation_acknowledge_from_memory() {
 async fn count_and_spanlogs_do_not_wait_for_the_exporter() {
     let queue = MockQueue::durable();
     let (scope, output) = (scope(&queue.input()), "output {\nmetrics = [to]\nlogs = [to]\n}");
-    let count = Running::stateless::<Transformer<Count>>(output, &scope);
-    let spanlogs = Running::stateless::<Transformer<SpanLogs>>(&format!("spans = true\n{output}"), &scope);
+    let count = Running::stateless::<TransformComponent<Count>>(output, &scope);
+    let spanlogs =
+        Running::stateless::<TransformComponent<SpanLogs>>(&format!("spans = true\n{output}"), &scope);
     for connector in [count, spanlogs] {
         assert!(!connector.input().is_durable(Kind::Traces));
         connector.input().consume(telemetry(Kind::Traces, 1));
@@ -203,10 +204,12 @@ async fn count_and_spanlogs_do_not_wait_for_the_exporter() {
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_rejected_by_the_memory_limiter_are_counted() {
     let source = format!("check_interval = \"1s\"\nlimit = \"1KiB\"\n{OUTPUT}");
-    let limiter =
-        Running::stateless::<Transformer<MemoryLimiter>>(&source, &scope(&MockQueue::default().input()));
+    let limiter = Running::stateless::<TransformComponent<MemoryLimiter>>(
+        &source,
+        &scope(&MockQueue::default().input()),
+    );
     let (receiver, setup) = listen::<Receiver>(&format!("{BOTH}\n{OUTPUT}"), &scope(&limiter.input()));
-    testkit::until("the limit applies", || limiter.input().room(Kind::Traces) == Room::Blocked).await;
+    testkit::until("the limit applies", || limiter.input().capacity(Kind::Traces) == Capacity::Blocked).await;
     let [grpc, http] = receiver.addresses()[..] else { panic!("two servers") };
     assert_eq!(post(http, "/v1/traces", &[PROTOBUF], request(Kind::Traces, 3)).await, 503);
     assert_eq!(call(grpc, GRPC_TRACES, &[], &request(Kind::Traces, 4)).await, 14);

@@ -12,10 +12,10 @@ use otlp::{Kind, Otlp, Telemetry, from_json, to_json};
 use serde_json::{Value, json};
 use testkit::CollectedTelemetry;
 
-use crate::stage::scope;
+use crate::support::scope;
 
 /// Passes spans through a connector and returns its output as JSON.
-fn made<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, spans: &[(&str, Value)]) -> Value {
+fn run_connector<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, spans: &[(&str, Value)]) -> Value {
     let to: Consumer = Receiver::new("to");
     let collected = CollectedTelemetry::default();
     to.fill(collected.clone());
@@ -33,12 +33,12 @@ fn made<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, spans: &[(&str,
     };
     let request = json!({"resourceSpans": spans.iter().map(resource).collect::<Vec<_>>()}).to_string();
     let bytes = from_json(Kind::Traces, request.as_bytes()).unwrap();
-    connector.apply(Telemetry::received(Kind::Traces, bytes.into()).unwrap(), &next);
+    connector.apply(Telemetry::validate(Kind::Traces, bytes.into()).unwrap(), &next);
     connector.release(true, &next);
     let telemetry = collected.take();
     let all: Vec<u8> =
         telemetry.iter().flat_map(Telemetry::parts).flat_map(|part| part.bytes.to_vec()).collect();
-    let counted = Telemetry::received(kind, all.clone().into()).unwrap().items();
+    let counted = Telemetry::validate(kind, all.clone().into()).unwrap().items();
     assert_eq!(telemetry.iter().map(Telemetry::items).sum::<usize>(), counted);
     serde_json::from_str(&to_json(kind, &all)).unwrap()
 }
@@ -52,8 +52,8 @@ fn span(id: &str, parent: &str, kind: u32, millis: u64) -> Value {
 }
 
 /// Formats attributes as `name=value`, in order.
-fn attributes(of: &Value) -> String {
-    let pairs = of["attributes"].as_array().into_iter().flatten();
+fn attributes(message: &Value) -> String {
+    let pairs = message["attributes"].as_array().into_iter().flatten();
     let text =
         |value: &Value| value.as_object().unwrap().values().next().unwrap().to_string().replace('"', "");
     pairs
@@ -70,7 +70,7 @@ fn metrics(all: &Value, resource: usize) -> Vec<Value> {
 fn spanmetrics_counts_spans_and_records_durations() {
     let settings = "histogram {\nunit = \"s\"\nexplicit { buckets = [\"10ms\", \"1s\"] }\n}\ndimension { name = \"method\" }\nexemplars { enabled = true }\nexclude_dimensions = [\"span.kind\"]";
     let spans = [("web", span("0000000000000001", "", 2, 5)), ("web", span("0000000000000002", "", 2, 500))];
-    let all = made::<SpanMetrics>(settings, Kind::Metrics, &spans);
+    let all = run_connector::<SpanMetrics>(settings, Kind::Metrics, &spans);
     let metrics = metrics(&all, 0);
     let point = &metrics[0]["sum"]["dataPoints"][0];
     assert_eq!((&metrics[0]["name"], &point["asInt"]), (&json!("traces.span.metrics.calls"), &json!("2")));
@@ -94,7 +94,7 @@ fn servicegraph_pairs_client_and_server_spans() {
         ("db", span("0000000000000002", "0000000000000001", 2, 15)),
         ("alone", span("0000000000000003", "0000000000000009", 2, 15)),
     ];
-    let all = made::<ServiceGraph>("dimensions = [\"method\"]", Kind::Metrics, &spans);
+    let all = run_connector::<ServiceGraph>("dimensions = [\"method\"]", Kind::Metrics, &spans);
     let metrics = metrics(&all, 0);
     let names: Vec<&str> = metrics.iter().map(|metric| metric["name"].as_str().unwrap()).collect();
     assert_eq!(
@@ -119,7 +119,7 @@ fn spanlogs_emits_lines_for_root_spans() {
         ("web", span("0000000000000001", "", 2, 5)),
         ("web", span("0000000000000002", "0000000000000001", 2, 5)),
     ];
-    let all = made::<SpanLogs>(settings, Kind::Logs, &spans);
+    let all = run_connector::<SpanLogs>(settings, Kind::Logs, &spans);
     let records = all["resourceLogs"][0]["scopeLogs"][0]["logRecords"].as_array().unwrap();
     assert_eq!(records.len(), 1);
     let line = "span=\"GET /\" dur=5000000ns method=GET svc=web tid=0123456789abcdef0123456789abcdef";
@@ -130,7 +130,7 @@ fn spanlogs_emits_lines_for_root_spans() {
 #[test]
 fn host_info_reports_each_host() {
     let spans = [("web", span("0000000000000001", "", 2, 5)), ("db", span("0000000000000002", "", 2, 5))];
-    let all = made::<HostInfo>("", Kind::Metrics, &spans);
+    let all = run_connector::<HostInfo>("", Kind::Metrics, &spans);
     let metrics = metrics(&all, 0);
     let hosts: Vec<String> =
         metrics[0]["gauge"]["dataPoints"].as_array().unwrap().iter().map(attributes).collect();
@@ -148,13 +148,13 @@ fn count_applies_conditions_and_attributes() {
         ("db", span("0000000000000003", "", 3, 5)),
     ];
     let count = |settings: &str| {
-        let all = made::<Count>(settings, Kind::Metrics, &spans);
-        let of = |resource| {
+        let all = run_connector::<Count>(settings, Kind::Metrics, &spans);
+        let summarize = |resource| {
             let metric = &metrics(&all, resource)[0];
             let point = &metric["sum"]["dataPoints"][0];
             format!("{} {} {}", metric["name"], point["asInt"], attributes(point)).replace('"', "")
         };
-        (0..all["resourceMetrics"].as_array().unwrap().len()).map(of).collect::<Vec<_>>()
+        (0..all["resourceMetrics"].as_array().unwrap().len()).map(summarize).collect::<Vec<_>>()
     };
     assert_eq!(count(""), ["trace.span.count 1 ", "trace.span.count 2 "]);
     let settings = r#"spans {

@@ -4,15 +4,15 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use component::{Bridging, Transformer};
-use model::flow::{Consume, QueueControl, Room, Signal};
+use component::{BridgeComponent, TransformComponent};
+use model::flow::{Capacity, Consume, QueueControl, Signal};
 use otelcol_components::Consumer;
-use otelcol_components::exporter::{Export, loki::Loki, otlphttp::Http, prometheus::Prometheus};
+use otelcol_components::exporter::{ExportWriter, loki::Loki, otlphttp::Http, prometheus::Prometheus};
 use otelcol_components::processor::{batch::Batch, tail_sampling::TailSampling};
 use otelcol_components::receiver::{faro::Faro, jaeger::Jaeger, otlp::Receiver, zipkin::Zipkin};
 use otelcol_components::storage::Storage;
 use otlp::Kind;
-use sink::Writing;
+use sink::WriterComponent;
 use syntax::{Scope, ToValue as _};
 use tempfile::TempDir;
 use testkit::until;
@@ -22,28 +22,28 @@ use crate::pipeline::{
     GRPC_JAEGER, GRPC_TRACES, JSON, MockQueue, PROTOBUF, Running, call, export_request, field, listen,
     metric, post,
 };
-use crate::stage::{BOTH, Taking, request, scope, telemetry};
+use crate::support::{BOTH, TestReceiver, request, scope, telemetry};
 
-type Exporter = Writing<Export<Http>>;
+type Exporter = WriterComponent<ExportWriter<Http>>;
 
 const HTTP: &str = "http { endpoint = \"127.0.0.1:0\" }";
 
 /// A backend that responds with 503 until it recovers.
-struct Backend(Taking);
+struct Backend(TestReceiver);
 
 impl Backend {
     fn up() -> Self {
-        Self(Taking::new(HTTP))
+        Self(TestReceiver::new(HTTP))
     }
 
     fn down() -> Self {
         let backend = Self::up();
-        backend.0.collected.queue().set_room(Room::Full);
+        backend.0.collected.queue().set_capacity(Capacity::Full);
         backend
     }
 
     fn recover(&self) {
-        self.0.collected.queue().set_room(Room::Free);
+        self.0.collected.queue().set_capacity(Capacity::Available);
     }
 
     /// The arguments of an exporter that sends here.
@@ -134,7 +134,7 @@ async fn data_of_a_waiting_sender_survives_a_kill_behind_batch() {
     let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
     let exporter = backend.exporter("storage = disk", &directory);
     let source = format!("timeout = \"1h\"\n{OUTPUT}");
-    let batch = Running::stateless::<Transformer<Batch>>(&source, &scope(&exporter.input()));
+    let batch = Running::stateless::<TransformComponent<Batch>>(&source, &scope(&exporter.input()));
     send_two_spans("http", &batch.input()).await;
     survives_a_kill(&directory, 2).await;
 }
@@ -156,9 +156,9 @@ async fn shutdown_during_an_outage_keeps_buffered_data() {
     let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
     let exporter = backend.exporter("", &directory);
     let source = format!("timeout = \"1h\"\n{OUTPUT}");
-    let batch = Running::stateless::<Transformer<Batch>>(&source, &scope(&exporter.input()));
+    let batch = Running::stateless::<TransformComponent<Batch>>(&source, &scope(&exporter.input()));
     let source = format!("{SAMPLE_ALL}\n{OUTPUT}");
-    let sampler = Running::stateless::<Transformer<TailSampling>>(&source, &scope(&batch.input()));
+    let sampler = Running::stateless::<TransformComponent<TailSampling>>(&source, &scope(&batch.input()));
     for component in [&sampler, &batch, &exporter] {
         send_two_spans("http", &component.input()).await;
     }
@@ -237,7 +237,7 @@ struct Destination {
 
 impl<S: Signal> Consume<S> for Destination {
     fn consume(&self, data: S::Data<'_>) {
-        if self.confirms { S::settle(data) } else { S::lose(data) }
+        if self.confirms { S::acknowledge(data) } else { S::discard_as_lost(data) }
     }
 
     fn queues(&self, _: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
@@ -250,7 +250,7 @@ async fn status_through<B: component::Bridge>(kind: Kind, confirms: bool) -> u16
     let destination = component::Receiver::<B::To>::new("destination");
     destination.fill(Destination { confirms });
     let forward_to = Scope::new().with("to", destination.to_value());
-    let bridge = Running::stateless::<Bridging<B>>("forward_to = [to]", &forward_to);
+    let bridge = Running::stateless::<BridgeComponent<B>>("forward_to = [to]", &forward_to);
     let source = format!("{HTTP}\noutput {{ {} = [to] }}", kind.name());
     let (receiver, _) = listen::<Receiver>(&source, &scope(&bridge.input()));
     post(receiver.address(), &format!("/v1/{}", kind.name()), &[PROTOBUF], request(kind, 1)).await

@@ -10,20 +10,20 @@ use otelcol_components::Consumer;
 use otelcol_components::processor::{
     attributes::Attributes, cumulativetodelta::CumulativeToDelta, deltatocumulative::DeltaToCumulative,
     filter::Filter, groupbyattrs::GroupByAttrs, interval::Interval, probabilistic_sampler::Sampler,
-    span::Span, transform::Transformed,
+    span::Span, transform::TransformProcessor,
 };
 use otlp::{Kind, Otlp, Telemetry, from_json, to_json};
 use testkit::CollectedTelemetry;
 
-use crate::stage::scope;
+use crate::support::scope;
 
 /// Passes one request through a processor. Returns an empty string if everything is dropped.
-fn edited<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, json: &str) -> String {
-    edited_all::<T>(settings, kind, &[json])
+fn process<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, json: &str) -> String {
+    process_all::<T>(settings, kind, &[json])
 }
 
 /// Passes several requests through a processor, stops it, and returns its combined output.
-fn edited_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests: &[&str]) -> String {
+fn process_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests: &[&str]) -> String {
     let to: Consumer = Receiver::new("to");
     let collected = CollectedTelemetry::default();
     to.fill(collected.clone());
@@ -32,28 +32,28 @@ fn edited_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests:
     let setup = Setup::detached(&format!("{}.x", T::NAME), Path::new("/nowhere"), Services::default());
     let next = Fanout::new(vec![to.only(kind)], &setup).unwrap();
     let processor = T::new(&arguments, &setup).unwrap();
-    let safe = Arc::new(AtomicUsize::new(0));
+    let acknowledged = Arc::new(AtomicUsize::new(0));
     for json in requests {
-        let given = Telemetry::received(kind, from_json(kind, json.as_bytes()).unwrap().into()).unwrap();
-        let told = safe.clone();
+        let telemetry = Telemetry::validate(kind, from_json(kind, json.as_bytes()).unwrap().into()).unwrap();
+        let counter = acknowledged.clone();
         let receipt = Receipt::new(move |all| {
-            told.fetch_add(usize::from(all), Ordering::Relaxed);
+            counter.fetch_add(usize::from(all), Ordering::Relaxed);
         });
-        processor.apply(given.with(None, &receipt), &next);
-        receipt.settle();
+        processor.apply(telemetry.with_origin_and_receipt(None, &receipt), &next);
+        receipt.acknowledge();
     }
     processor.release(true, &next);
-    assert_eq!(safe.load(Ordering::Relaxed), requests.len(), "every request must be acknowledged");
+    assert_eq!(acknowledged.load(Ordering::Relaxed), requests.len(), "every request must be acknowledged");
     let items = collected.items();
     let all: Vec<u8> = collected
         .take()
         .iter()
-        .flat_map(|given| given.parts())
+        .flat_map(|telemetry| telemetry.parts())
         .flat_map(|part| part.bytes.to_vec())
         .collect();
     assert_eq!(
         items,
-        Telemetry::received(kind, all.clone().into()).unwrap().items(),
+        Telemetry::validate(kind, all.clone().into()).unwrap().items(),
         "the item count must match the encoded items"
     );
     if all.is_empty() { String::new() } else { to_json(kind, &all) }
@@ -128,9 +128,9 @@ fn attributes_processor_applies_actions() {
         ),
     ] {
         let expected = spans("", &[&format!(r#""name":"a",{}"#, attributes(&after))]);
-        assert_eq!(edited::<Attributes>(actions, Kind::Traces, &before), expected, "{actions}");
+        assert_eq!(process::<Attributes>(actions, Kind::Traces, &before), expected, "{actions}");
     }
-    let converted = edited::<Attributes>(
+    let converted = process::<Attributes>(
         "action {\nkey = \"n\"\nconverted_type = \"int\"\naction = \"convert\"\n}",
         Kind::Traces,
         &before,
@@ -151,7 +151,7 @@ fn transform_edits_records_events_and_resources() {
             statements = ["set(body, Concat([body, attributes[\"x\"]], \"-\")) where attributes[\"x\"] != nil", "set(attributes[\"level\"], ConvertCase(severity_text, \"lower\"))"]
         }
         statements { log = ["set(resource.attributes[\"app\"], resource.attributes[\"service.name\"])"] }"#;
-    let after = edited::<Transformed>(settings, Kind::Logs, &before);
+    let after = process::<TransformProcessor>(settings, Kind::Logs, &before);
     let record = format!(
         r#""severityText":"WARN","body":{{"stringValue":"hello"}},{}"#,
         attributes(&[("level", "warn")])
@@ -162,7 +162,7 @@ fn transform_edits_records_events_and_resources() {
     let settings =
         "trace_statements {\ncontext = \"spanevent\"\nstatements = [\"set(name, \\\"new\\\")\"]\n}";
     assert_eq!(
-        edited::<Transformed>(settings, Kind::Traces, &spans("", &[&event("old")])),
+        process::<TransformProcessor>(settings, Kind::Traces, &spans("", &[&event("old")])),
         spans("", &[&event("new")])
     );
 }
@@ -174,7 +174,7 @@ fn failed_statement_is_handled_by_error_mode() {
         let settings = format!(
             "error_mode = \"{mode}\"\nlog_statements {{\ncontext = \"log\"\nstatements = [\"merge_maps(attributes, ParseJSON(body), \\\"insert\\\")\"]\n}}"
         );
-        assert_eq!(edited::<Transformed>(&settings, Kind::Logs, &before), after, "{mode}");
+        assert_eq!(process::<TransformProcessor>(&settings, Kind::Logs, &before), after, "{mode}");
     }
 }
 
@@ -192,7 +192,7 @@ fn filter_drops_matching_items() {
         ("trace_conditions { conditions = [\"span.name == \\\"/user\\\"\"] }", spans("", &[health])),
         ("logs { log_record = [\"true\"] }", before.clone()),
     ] {
-        assert_eq!(edited::<Filter>(settings, Kind::Traces, &before), after, "{settings}");
+        assert_eq!(process::<Filter>(settings, Kind::Traces, &before), after, "{settings}");
     }
 }
 
@@ -200,8 +200,8 @@ fn filter_drops_matching_items() {
 fn span_processor_sets_names_and_statuses() {
     let before =
         |name: &str| spans("", &[&format!(r#""name":"{name}",{}"#, attributes(&[("method", "GET")]))]);
-    let with = |name: &str, pairs: &[(&str, &str)], more: &str| {
-        spans("", &[&format!(r#""name":"{name}",{}{more}"#, attributes(pairs))])
+    let with = |name: &str, pairs: &[(&str, &str)], extra: &str| {
+        spans("", &[&format!(r#""name":"{name}",{}{extra}"#, attributes(pairs))])
     };
     let rules = "to_attributes { rules = [`^/doc/(?P<id>[^/]+)/up(?P<rest>.*)$`] }";
     for (settings, after) in [
@@ -219,7 +219,7 @@ fn span_processor_sets_names_and_statuses() {
             with("/doc/7/update", &[("method", "GET")], r#","status":{"message":"no","code":2}"#),
         ),
     ] {
-        assert_eq!(edited::<Span>(&settings, Kind::Traces, &before("/doc/7/update")), after, "{settings}");
+        assert_eq!(process::<Span>(&settings, Kind::Traces, &before("/doc/7/update")), after, "{settings}");
     }
 }
 
@@ -229,11 +229,12 @@ fn groupbyattrs_moves_attributes_to_the_resource() {
         format!(r#""body":{{"stringValue":"{body}"}},{}"#, attributes(&[("host", host), ("k", "v")]))
     };
     let (a, b, c) = (record("1", "a"), record("2", "b"), record("1", "c"));
-    let after = edited::<GroupByAttrs>("keys = [\"host\"]", Kind::Logs, &logs("", &[&a, &b, &c]));
-    let left = |body: &str| format!(r#""body":{{"stringValue":"{body}"}},{}"#, attributes(&[("k", "v")]));
+    let after = process::<GroupByAttrs>("keys = [\"host\"]", Kind::Logs, &logs("", &[&a, &b, &c]));
+    let remaining =
+        |body: &str| format!(r#""body":{{"stringValue":"{body}"}},{}"#, attributes(&[("k", "v")]));
     let [first, second] = [
-        logs(&attributes(&[("host", "1")]), &[&left("a"), &left("c")]),
-        logs(&attributes(&[("host", "2")]), &[&left("b")]),
+        logs(&attributes(&[("host", "1")]), &[&remaining("a"), &remaining("c")]),
+        logs(&attributes(&[("host", "2")]), &[&remaining("b")]),
     ];
     let inner = |all: &str| all[r#"{"resourceLogs":["#.len()..all.len() - 2].to_owned();
     assert_eq!(after, format!(r#"{{"resourceLogs":[{},{}]}}"#, inner(&first), inner(&second)));
@@ -245,7 +246,8 @@ fn probabilistic_sampler_keeps_configured_percentage() {
     let span = |at: u64| format!(r#""traceId":"0123456789abcdef00{:014x}","name":"a""#, at << 46);
     let all: Vec<String> = (0..1000).map(span).collect();
     let before = spans("", &all.iter().map(String::as_str).collect::<Vec<_>>());
-    let kept = |settings: &str| edited::<Sampler>(settings, Kind::Traces, &before).matches("traceId").count();
+    let kept =
+        |settings: &str| process::<Sampler>(settings, Kind::Traces, &before).matches("traceId").count();
     assert_eq!(kept("sampling_percentage = 100"), 1000);
     assert_eq!(kept("sampling_percentage = 0"), 0);
     assert_eq!(kept("sampling_percentage = 50\nmode = \"equalizing\""), 488); // Upper 512 of 1024, minus 24.
@@ -254,10 +256,10 @@ fn probabilistic_sampler_keeps_configured_percentage() {
 
     let wanted = format!(r#""name":"a",{}"#, attributes(&[("sampling.priority", "1")]));
     assert_eq!(
-        edited::<Sampler>("sampling_percentage = 1", Kind::Traces, &spans("", &[&wanted])),
+        process::<Sampler>("sampling_percentage = 1", Kind::Traces, &spans("", &[&wanted])),
         spans("", &[&wanted])
     );
-    let state = edited::<Sampler>(
+    let state = process::<Sampler>(
         "sampling_percentage = 25",
         Kind::Traces,
         &spans("", &[&format!(r#"{},"traceState":"ot=th:8""#, span(1023))]),
@@ -308,7 +310,7 @@ fn points(json: &str) -> Vec<(String, String, String)> {
         .flat_map(|resource| list(resource, "scopeMetrics"))
         .flat_map(|scope| list(&scope, "metrics"))
         .collect::<Vec<_>>();
-    let mut found = Vec::new();
+    let mut collected = Vec::new();
     for metric in &metrics {
         for shape in ["sum", "histogram", "gauge"] {
             for point in list(&metric[shape], "dataPoints") {
@@ -318,23 +320,24 @@ fn points(json: &str) -> Vec<(String, String, String)> {
                     .unwrap_or_else(|| panic!("{json}"));
                 let text = |value: &serde_json::Value| value.to_string().replace('"', "");
                 let temporality = &metric[shape]["aggregationTemporality"];
-                found.push((text(temporality), text(&point["startTimeUnixNano"]), text(value)));
+                collected.push((text(temporality), text(&point["startTimeUnixNano"]), text(value)));
             }
         }
     }
-    found
+    collected
 }
 
-fn told(points: &[(&str, &str, &str)]) -> Vec<(String, String, String)> {
-    let own = |(one, two, three): &(&str, &str, &str)| (one.to_string(), two.to_string(), three.to_string());
-    points.iter().map(own).collect()
+fn owned_points(points: &[(&str, &str, &str)]) -> Vec<(String, String, String)> {
+    let to_owned =
+        |(one, two, three): &(&str, &str, &str)| (one.to_string(), two.to_string(), three.to_string());
+    points.iter().map(to_owned).collect()
 }
 
 #[test]
 fn deltatocumulative_accumulates_deltas() {
     let run = |requests: &[String]| {
         let requests: Vec<&str> = requests.iter().map(String::as_str).collect();
-        points(&edited_all::<DeltaToCumulative>("", Kind::Metrics, &requests))
+        points(&process_all::<DeltaToCumulative>("", Kind::Metrics, &requests))
     };
     // An out-of-order point is dropped. Different attributes form a separate series.
     let sums = [
@@ -343,29 +346,33 @@ fn deltatocumulative_accumulates_deltas() {
         sum(1, "a", &[(10, 20, r#""asInt":"9""#), (30, 40, r#""asInt":"1""#)]),
     ];
     let all = [("2", "10", "5"), ("2", "10", "7"), ("2", "20", "1"), ("2", "10", "8")];
-    assert_eq!(run(&sums), told(&all));
+    assert_eq!(run(&sums), owned_points(&all));
     let histograms = [histogram(1, &[(10, 20, [1, 2])]), histogram(1, &[(20, 30, [3, 0])])];
-    assert_eq!(run(&histograms), told(&[("2", "10", "[1,2]"), ("2", "10", "[4,2]")]));
+    assert_eq!(run(&histograms), owned_points(&[("2", "10", "[1,2]"), ("2", "10", "[4,2]")]));
     let added = sum(2, "a", &[(10, 20, r#""asInt":"5""#)]);
-    assert_eq!(edited::<DeltaToCumulative>("", Kind::Metrics, &added), added);
-    let few = edited_all::<DeltaToCumulative>("max_streams = 1", Kind::Metrics, &[&sums[0], &sums[1]]);
-    assert_eq!(points(&few).len(), 2);
+    assert_eq!(process::<DeltaToCumulative>("", Kind::Metrics, &added), added);
+    let limited = process_all::<DeltaToCumulative>("max_streams = 1", Kind::Metrics, &[&sums[0], &sums[1]]);
+    assert_eq!(points(&limited).len(), 2);
 }
 
 #[test]
 fn resource_attribute_order_does_not_change_the_series() {
-    let of = |resource: &[(&str, &str)], time: u64| {
+    let build_request = |resource: &[(&str, &str)], time: u64| {
         let sum = sum(1, "a", &[(10, time, r#""asInt":"5""#)]);
         sum.replace(r#""resource":{}"#, &format!(r#""resource":{{{}}}"#, attributes(resource)))
     };
-    let requests = [of(&[("a", "1"), ("b", "2")], 20), of(&[("b", "2"), ("a", "1")], 30)];
-    let made = edited_all::<DeltaToCumulative>("", Kind::Metrics, &[&requests[0], &requests[1]]);
-    assert_eq!(points(&made), told(&[("2", "10", "5"), ("2", "10", "10")]));
+    let requests =
+        [build_request(&[("a", "1"), ("b", "2")], 20), build_request(&[("b", "2"), ("a", "1")], 30)];
+    let output = process_all::<DeltaToCumulative>("", Kind::Metrics, &[&requests[0], &requests[1]]);
+    assert_eq!(points(&output), owned_points(&[("2", "10", "5"), ("2", "10", "10")]));
 }
 
 /// Passes two exponential histograms through a processor and describes the second result. Each is given as
 /// scale, offset and counts.
-fn second_of<T: Transform<Signal = Otlp>>(temporality: u32, both: [(i32, i32, &[u64]); 2]) -> String {
+fn describe_second_result<T: Transform<Signal = Otlp>>(
+    temporality: u32,
+    both: [(i32, i32, &[u64]); 2],
+) -> String {
     let request = |at: usize| {
         let (scale, offset, counts) = both[at];
         let (time, count) = (20 + at, counts.iter().sum::<u64>());
@@ -376,9 +383,9 @@ fn second_of<T: Transform<Signal = Otlp>>(temporality: u32, both: [(i32, i32, &[
             r#""name":"h","exponentialHistogram":{{"dataPoints":[{point}],"aggregationTemporality":{temporality}}}"#
         ))
     };
-    let made = edited_all::<T>("", Kind::Metrics, &[&request(0), &request(1)]);
-    let made: serde_json::Value = serde_json::from_str(&made).unwrap_or_default();
-    let Some(last) = made["resourceMetrics"].as_array().and_then(|all| all.last()) else {
+    let output = process_all::<T>("", Kind::Metrics, &[&request(0), &request(1)]);
+    let output: serde_json::Value = serde_json::from_str(&output).unwrap_or_default();
+    let Some(last) = output["resourceMetrics"].as_array().and_then(|all| all.last()) else {
         return String::new();
     };
     let data = &last["scopeMetrics"][0]["metrics"][0]["exponentialHistogram"];
@@ -393,11 +400,11 @@ fn second_of<T: Transform<Signal = Otlp>>(temporality: u32, both: [(i32, i32, &[
 
 #[test]
 fn exponential_histograms_convert_in_both_directions() {
-    let added = |both| second_of::<DeltaToCumulative>(1, both);
+    let added = |both| describe_second_result::<DeltaToCumulative>(1, both);
     assert_eq!(added([(3, -3, &[1, 2, 3]), (2, -1, &[4, 5])]), "scale 2, max Some(1.0), from -2 0:1 1:9 2:5");
     // Distant buckets reduce the scale instead of increasing the number of buckets.
     assert_eq!(added([(20, 8, &[1]), (20, 1008, &[1])]), "scale 17, max Some(1.0), from 1 0:1 125:1");
-    let since = |both| second_of::<CumulativeToDelta>(2, both);
+    let since = |both| describe_second_result::<CumulativeToDelta>(2, both);
     assert_eq!(since([(3, -3, &[1, 2, 3]), (2, -2, &[1, 9, 5])]), "scale 2, max None, from -1 0:4 1:5");
     assert_eq!(since([(2, 1, &[7]), (2, 1, &[3])]), "", "the point after a reset must be dropped");
 }
@@ -406,17 +413,17 @@ fn exponential_histograms_convert_in_both_directions() {
 fn cumulativetodelta_converts_sums_and_histograms() {
     let run = |settings: &str, requests: &[String]| {
         let requests: Vec<&str> = requests.iter().map(String::as_str).collect();
-        let made = edited_all::<CumulativeToDelta>(settings, Kind::Metrics, &requests);
-        if made.is_empty() { Vec::new() } else { points(&made) }
+        let output = process_all::<CumulativeToDelta>(settings, Kind::Metrics, &requests);
+        if output.is_empty() { Vec::new() } else { points(&output) }
     };
     let sums = [
         sum(2, "a", &[(10, 20, r#""asDouble":5.0"#)]),
         sum(2, "a", &[(10, 30, r#""asDouble":7.5"#), (10, 40, r#""asDouble":8.0"#)]),
     ];
-    assert_eq!(run("", &sums), told(&[("1", "20", "2.5"), ("1", "30", "0.5")]));
-    assert_eq!(run("initial_value = \"keep\"", &sums)[0], told(&[("1", "10", "5.0")])[0]);
+    assert_eq!(run("", &sums), owned_points(&[("1", "20", "2.5"), ("1", "30", "0.5")]));
+    assert_eq!(run("initial_value = \"keep\"", &sums)[0], owned_points(&[("1", "10", "5.0")])[0]);
     let histograms = [histogram(2, &[(10, 20, [1, 2])]), histogram(2, &[(10, 30, [3, 2])])];
-    assert_eq!(run("", &histograms), told(&[("1", "20", "[2,0]")]));
+    assert_eq!(run("", &histograms), owned_points(&[("1", "20", "[2,0]")]));
     let restarted = [
         sum(2, "a", &[(10, 20, r#""asInt":"5""#)]),
         sum(2, "a", &[(25, 30, r#""asInt":"3""#)]),
@@ -425,7 +432,7 @@ fn cumulativetodelta_converts_sums_and_histograms() {
     ];
     assert_eq!(
         run("", &restarted),
-        told(&[("1", "25", "3"), ("1", "30", "1")]),
+        owned_points(&[("1", "25", "3"), ("1", "30", "1")]),
         "a decrease without a new start time must be dropped"
     );
     let others = "include {\nmetrics = [\"^x\"]\nmatch_type = \"regexp\"\n}";
@@ -441,9 +448,9 @@ fn interval_forwards_latest_points() {
         sum(1, "a", &[(10, 25, r#""asInt":"1""#)]),
     ];
     let sums: Vec<&str> = sums.iter().map(String::as_str).collect();
-    let made = edited_all::<Interval>("", Kind::Metrics, &sums);
-    assert_eq!(points(&made), told(&[("1", "10", "1"), ("2", "10", "7")]));
+    let output = process_all::<Interval>("", Kind::Metrics, &sums);
+    assert_eq!(points(&output), owned_points(&[("1", "10", "1"), ("2", "10", "7")]));
     let gauge = metrics(r#""name":"g","gauge":{"dataPoints":[{"timeUnixNano":"7","asInt":"1"}]}"#);
-    let passing = edited::<Interval>("passthrough { gauge = true }", Kind::Metrics, &gauge);
+    let passing = process::<Interval>("passthrough { gauge = true }", Kind::Metrics, &gauge);
     assert_eq!(passing, gauge);
 }

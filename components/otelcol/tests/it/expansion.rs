@@ -12,7 +12,7 @@ use testkit::CollectedTelemetry;
 use crate::pipeline::{
     GRPC_JAEGER, MockQueue, PROTOBUF, attribute, call, export_request, field, listen, metric, post,
 };
-use crate::stage::{Taking, scope};
+use crate::support::{TestReceiver, scope};
 
 const RESOURCE_EXHAUSTED: u16 = 8;
 const INVALID_ARGUMENT: u16 = 3;
@@ -23,14 +23,14 @@ fn large_text() -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn otlp_requests_that_repeat_too_much_are_rejected() {
-    let taking = Taking::new("http { endpoint = \"127.0.0.1:0\" }");
+    let receiver = TestReceiver::new("http { endpoint = \"127.0.0.1:0\" }");
     let large = large_text();
     // The number of repetitions that makes 10 MB, and 500 MB.
     for (count, expected) in [(100, 200), (5000, 413)] {
         let points = field(5, &field(1, &[]).repeat(count));
         let buckets = [field(6, &vec![0; 8 * (count + 1)]), field(7, &vec![0; 8 * count])].concat();
         let histogram = field(9, &field(1, &[attribute(9, "a", &large), buckets].concat()));
-        for (what, path, body) in [
+        for (case, path, body) in [
             ("resource", "/v1/traces", export_request(&attribute(1, "a", &large), vec![vec![]; count])),
             (
                 "description",
@@ -40,9 +40,9 @@ async fn otlp_requests_that_repeat_too_much_are_rejected() {
             ("buckets", "/v1/metrics", export_request(&[], [histogram])),
         ] {
             assert_eq!(
-                post(taking.addresses()[0], path, &[PROTOBUF], body).await,
+                post(receiver.addresses()[0], path, &[PROTOBUF], body).await,
                 expected,
-                "{what} {count}"
+                "{case} {count}"
             );
         }
     }
@@ -85,7 +85,7 @@ fn output_for_many_events<T: Transform<Signal = Otlp>>(settings: &str) -> (usize
     let events = (0..2000).flat_map(|number| field(11, &attribute(3, "n", &number.to_string())));
     let span = field(5, large_text().as_bytes()).into_iter().chain(events).collect();
     let request = export_request(&attribute(1, "service.name", "shop"), [span]);
-    connector.apply(Telemetry::received(Kind::Traces, request).unwrap(), &next);
+    connector.apply(Telemetry::validate(Kind::Traces, request).unwrap(), &next);
     connector.release(true, &next);
     (collected.take().iter().map(Telemetry::len).sum(), setup)
 }

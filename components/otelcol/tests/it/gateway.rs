@@ -6,85 +6,90 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderMap, Request};
 use http_body_util::{BodyExt as _, Full};
-use model::flow::{Consume as _, Room};
+use model::flow::{Capacity, Consume as _};
 use net::Http2Use;
 use otlp::{Kind, from_json, to_json};
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
-use crate::stage::{BOTH, Taking, client, grpc, http, request, telemetry, until};
+use crate::support::{BOTH, TestReceiver, client, grpc, http, request, telemetry, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_signals_arrive_with_every_transport_and_compression() {
-    let taking = Taking::new(BOTH);
-    let [to_grpc, to_http] = taking.addresses()[..] else { panic!("two servers") };
+    let receiver = TestReceiver::new(BOTH);
+    let [to_grpc, to_http] = receiver.addresses()[..] else { panic!("two servers") };
     for compression in ["gzip", "zlib", "deflate", "snappy", "zstd", "none", ""] {
-        let more = format!("compression = \"{compression}\"");
+        let extra = format!("compression = \"{compression}\"");
         // gRPC does not support zlib and deflate.
-        let to_server = if compression == "zlib" || compression == "deflate" { "" } else { &more };
-        let (grpc, http) = (grpc(to_grpc, to_server), http(to_http, &more));
+        let to_server = if compression == "zlib" || compression == "deflate" { "" } else { &extra };
+        let (grpc, http) = (grpc(to_grpc, to_server), http(to_http, &extra));
         for kind in Kind::ALL {
             grpc.input.consume(telemetry(kind, 2));
             http.input.consume(telemetry(kind, 3));
         }
-        until(|| taking.collected.items() == 15).await;
-        for telemetry in taking.collected.take() {
+        until(|| receiver.collected.items() == 15).await;
+        for telemetry in receiver.collected.take() {
             let items = telemetry.items();
             let bytes: Vec<u8> = telemetry.parts().iter().flat_map(|part| part.bytes.to_vec()).collect();
             assert_eq!(bytes, request(telemetry.kind(), items), "{compression}");
         }
     }
-    let metrics = taking.setup.metrics().text();
+    let metrics = receiver.setup.metrics().text();
     assert!(metrics.contains("otelcol_receiver_accepted_spans_total{transport=\"grpc\"} 14"), "{metrics}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn json_encoded_requests_arrive() {
-    let taking = Taking::new("http { endpoint = \"127.0.0.1:0\" }");
-    let address = taking.addresses()[0];
+    let receiver = TestReceiver::new("http { endpoint = \"127.0.0.1:0\" }");
+    let address = receiver.addresses()[0];
     let source = format!("encoding = \"json\"\nclient {{ endpoint = \"http://{address}\" }}");
-    let sending = crate::stage::Sending::<otelcol_components::exporter::otlphttp::Http>::new(&source);
-    Kind::ALL.into_iter().for_each(|kind| sending.input.consume(telemetry(kind, 4)));
-    until(|| taking.collected.items() == 12).await;
+    let exporter = crate::support::TestExporter::<otelcol_components::exporter::otlphttp::Http>::new(&source);
+    Kind::ALL.into_iter().for_each(|kind| exporter.input.consume(telemetry(kind, 4)));
+    until(|| receiver.collected.items() == 12).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn oversized_requests_are_split() {
-    let taking = Taking::new("grpc {\nendpoint = \"127.0.0.1:0\"\nmax_recv_msg_size = \"20KiB\" }");
-    let sending = grpc(taking.addresses()[0], "compression = \"none\"");
-    sending.input.consume(telemetry(Kind::Traces, 5000)); // About 200 KB.
-    until(|| taking.collected.items() == 5000).await;
+    let receiver = TestReceiver::new("grpc {\nendpoint = \"127.0.0.1:0\"\nmax_recv_msg_size = \"20KiB\" }");
+    let exporter = grpc(receiver.addresses()[0], "compression = \"none\"");
+    exporter.input.consume(telemetry(Kind::Traces, 5000)); // About 200 KB.
+    until(|| receiver.collected.items() == 5000).await;
     // The exporter counts the last request slightly later, when it gets the response.
     let is_counted = |line: &str| {
         line.starts_with("otelcol_exporter_sent_spans_total{data_type=\"traces\"") && line.ends_with("} 5000")
     };
-    until(|| sending.setup.metrics().text().lines().any(is_counted)).await;
+    until(|| exporter.setup.metrics().text().lines().any(is_counted)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backpressure_from_receiver_loses_no_data() {
-    let taking = Taking::new(BOTH);
-    taking.collected.queue().set_room(Room::Full);
-    let [to_grpc, to_http] = taking.addresses()[..] else { panic!("two servers") };
+    let receiver = TestReceiver::new(BOTH);
+    receiver.collected.queue().set_capacity(Capacity::Full);
+    let [to_grpc, to_http] = receiver.addresses()[..] else { panic!("two servers") };
     let (grpc, http) = (grpc(to_grpc, ""), http(to_http, ""));
     grpc.input.consume(telemetry(Kind::Logs, 2));
     http.input.consume(telemetry(Kind::Logs, 3));
     tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(taking.collected.items(), 0);
-    taking.collected.queue().set_room(Room::Free);
-    until(|| taking.collected.items() == 5).await;
+    assert_eq!(receiver.collected.items(), 0);
+    receiver.collected.queue().set_capacity(Capacity::Available);
+    until(|| receiver.collected.items() == 5).await;
 }
 
 /// Sends a POST request to the receiver. Returns the status, headers and body.
-async fn post(taking: &Taking, path: &str, headers: &[(&str, &str)], body: Bytes) -> (u16, HeaderMap, Bytes) {
-    let address = taking.addresses()[0];
+async fn post(
+    receiver: &TestReceiver,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: Bytes,
+) -> (u16, HeaderMap, Bytes) {
+    let address = receiver.addresses()[0];
     let mut request = Request::post(format!("http://{address}{path}"));
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
     let is_grpc = headers.iter().any(|(_, value)| value.starts_with("application/grpc"));
     let client = client(if is_grpc { Http2Use::Always } else { Http2Use::Never });
-    let answer = client.send(request.body(Full::new(body)).unwrap()).await.unwrap();
-    let (mut head, body) = answer.into_parts();
+    let response = client.send(request.body(Full::new(body)).unwrap()).await.unwrap();
+    let (mut head, body) = response.into_parts();
     let body = body.collect().await.unwrap();
     head.headers.extend(body.trailers().cloned().unwrap_or_default());
     (head.status.as_u16(), head.headers, body.to_bytes())
@@ -98,48 +103,49 @@ const TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Expor
 
 #[tokio::test(flavor = "multi_thread")]
 async fn http_statuses_follow_the_otlp_specification() {
-    let taking = Taking::new("http {\nendpoint = \"127.0.0.1:0\"\nmax_request_body_size = \"1KiB\" }");
-    let good = request(Kind::Traces, 1);
+    let receiver =
+        TestReceiver::new("http {\nendpoint = \"127.0.0.1:0\"\nmax_request_body_size = \"1KiB\" }");
+    let valid = request(Kind::Traces, 1);
     for (path, headers, body, expected) in [
-        ("/v1/traces", &[PROTOBUF][..], good.clone(), 200),
-        ("/v1/traces/", &[PROTOBUF], good.clone(), 200),
+        ("/v1/traces", &[PROTOBUF][..], valid.clone(), 200),
+        ("/v1/traces/", &[PROTOBUF], valid.clone(), 200),
         ("/v1/traces", &[PROTOBUF], Bytes::new(), 200),
-        ("/v1/traces", &[("content-type", "application/x-protobuf; charset=utf-8")], good.clone(), 200),
+        ("/v1/traces", &[("content-type", "application/x-protobuf; charset=utf-8")], valid.clone(), 200),
         ("/v1/traces", &[PROTOBUF], Bytes::from_static(b"\x0a\x05x"), 400),
         ("/v1/traces", &[JSON], Bytes::from_static(b"{\"resourceSpans\": 7}"), 400),
-        ("/v1/traces", &[("content-type", "text/plain")], good.clone(), 415),
-        ("/v1/traces", &[PROTOBUF, ("content-encoding", "br")], good.clone(), 415),
-        ("/v1/traces", &[PROTOBUF, ("content-encoding", "gzip")], good.clone(), 400),
+        ("/v1/traces", &[("content-type", "text/plain")], valid.clone(), 415),
+        ("/v1/traces", &[PROTOBUF, ("content-encoding", "br")], valid.clone(), 415),
+        ("/v1/traces", &[PROTOBUF, ("content-encoding", "gzip")], valid.clone(), 400),
         ("/v1/traces", &[PROTOBUF], request(Kind::Traces, 500), 413),
-        ("/v1/other", &[PROTOBUF], good.clone(), 404),
-        (TRACES, &[GRPC], good.clone(), 200),
+        ("/v1/other", &[PROTOBUF], valid.clone(), 404),
+        (TRACES, &[GRPC], valid.clone(), 200),
     ] {
-        let (status, answered, _) = post(&taking, path, headers, body).await;
-        assert_eq!(status, expected, "{path} {headers:?} {answered:?}");
+        let (status, response_headers, _) = post(&receiver, path, headers, body).await;
+        assert_eq!(status, expected, "{path} {headers:?} {response_headers:?}");
     }
-    taking.collected.queue().set_room(Room::Blocked);
-    let (status, headers, body) = post(&taking, "/v1/traces", &[JSON], Bytes::from_static(b"{}")).await;
+    receiver.collected.queue().set_capacity(Capacity::Blocked);
+    let (status, headers, body) = post(&receiver, "/v1/traces", &[JSON], Bytes::from_static(b"{}")).await;
     assert_eq!((status, &headers["retry-after"]), (503, &http::HeaderValue::from_static("1")));
     assert!(body.starts_with(b"{\"code\":14,\"message\":"), "{body:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn huge_resource_with_many_items_is_rejected() {
-    let taking = Taking::new("http { endpoint = \"127.0.0.1:0\" }");
+    let receiver = TestReceiver::new("http { endpoint = \"127.0.0.1:0\" }");
     let resource = format!(r#"{{"attributes":[{{"key":"{}"}}]}}"#, "k".repeat(1 << 20));
     for (records, expected) in [(1000, 200), (1100, 413)] {
         let scope = format!(r#"{{"logRecords":[{}]}}"#, vec!["{}"; records].join(","));
         let json = format!(r#"{{"resourceLogs":[{{"resource":{resource},"scopeLogs":[{scope}]}}]}}"#);
-        assert_eq!(post(&taking, "/v1/logs", &[JSON], json.into()).await.0, expected);
+        assert_eq!(post(&receiver, "/v1/logs", &[JSON], json.into()).await.0, expected);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn signal_without_output_is_rejected() {
-    let taking = Taking::new(&format!("{BOTH}\noutput {{ traces = [to] }}"));
-    let (_, headers, _) = post(&taking, LOGS, &[GRPC], framed(&request(Kind::Logs, 1))).await;
+    let receiver = TestReceiver::new(&format!("{BOTH}\noutput {{ traces = [to] }}"));
+    let (_, headers, _) = post(&receiver, LOGS, &[GRPC], framed(&request(Kind::Logs, 1))).await;
     assert_eq!(headers["grpc-status"], "12", "{headers:?}");
-    let http = Taking::new("http { endpoint = \"127.0.0.1:0\" }\noutput { traces = [to] }");
+    let http = TestReceiver::new("http { endpoint = \"127.0.0.1:0\" }\noutput { traces = [to] }");
     let (status, _, body) = post(&http, "/v1/logs", &[PROTOBUF], request(Kind::Logs, 1)).await;
     assert_eq!((status, body.starts_with(b"logs are not accepted")), (404, true), "{body:?}");
 }
@@ -154,38 +160,38 @@ fn framed(message: &[u8]) -> Bytes {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn grpc_statuses_follow_the_otlp_specification() {
-    let taking = Taking::new("grpc {\nendpoint = \"127.0.0.1:0\"\nmax_recv_msg_size = \"1KiB\" }");
-    let good = framed(&request(Kind::Traces, 1));
+    let receiver = TestReceiver::new("grpc {\nendpoint = \"127.0.0.1:0\"\nmax_recv_msg_size = \"1KiB\" }");
+    let valid = framed(&request(Kind::Traces, 1));
     for (path, body, expected) in [
-        (TRACES, good.clone(), "0"),
+        (TRACES, valid.clone(), "0"),
         (TRACES, framed(b"\x0a\x05x"), "3"),
         (TRACES, Bytes::from_static(b"\0\0"), "3"),
         (TRACES, framed(&request(Kind::Traces, 500)), "8"),
-        ("/other.Service/Export", good.clone(), "12"),
+        ("/other.Service/Export", valid.clone(), "12"),
     ] {
-        let (status, headers, _) = post(&taking, path, &[GRPC], body).await;
+        let (status, headers, _) = post(&receiver, path, &[GRPC], body).await;
         assert_eq!((status, headers["grpc-status"].to_str().unwrap()), (200, expected), "{path} {headers:?}");
     }
-    taking.collected.queue().set_room(Room::Full);
-    let (_, headers, _) = post(&taking, TRACES, &[GRPC], good).await;
+    receiver.collected.queue().set_capacity(Capacity::Full);
+    let (_, headers, _) = post(&receiver, TRACES, &[GRPC], valid).await;
     assert_eq!(headers["grpc-status"], "14");
     assert!(headers.contains_key("grpc-status-details-bin"), "the response must include a retry delay");
-    let metrics = taking.setup.metrics().text();
+    let metrics = receiver.setup.metrics().text();
     assert_eq!(value(&metrics, "rpc_server_duration_milliseconds_count{rpc_grpc_status_code=\"3\""), Some(2));
 }
 
-/// Returns the value of the first series whose line starts with `beginning`.
-fn value(metrics: &str, beginning: &str) -> Option<usize> {
-    metrics.lines().find(|line| line.starts_with(beginning))?.rsplit(' ').next()?.parse().ok()
+/// Returns the value of the first series whose line starts with `prefix`.
+fn value(metrics: &str, prefix: &str) -> Option<usize> {
+    metrics.lines().find(|line| line.starts_with(prefix))?.rsplit(' ').next()?.parse().ok()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rpc_metrics_are_recorded_by_client_and_server() {
-    let taking = Taking::new(BOTH);
-    let sending = grpc(taking.addresses()[0], "");
-    sending.input.consume(telemetry(Kind::Logs, 100));
-    until(|| sending.setup.metrics().text().contains("rpc_client_response_size_bytes_count")).await;
-    for (side, setup) in [("client", &sending.setup), ("server", &taking.setup)] {
+    let receiver = TestReceiver::new(BOTH);
+    let exporter = grpc(receiver.addresses()[0], "");
+    exporter.input.consume(telemetry(Kind::Logs, 100));
+    until(|| exporter.setup.metrics().text().contains("rpc_client_response_size_bytes_count")).await;
+    for (side, setup) in [("client", &exporter.setup), ("server", &receiver.setup)] {
         let metrics = setup.metrics().text();
         for (name, expected) in [
             ("duration_milliseconds_count", 1),
@@ -202,44 +208,47 @@ async fn rpc_metrics_are_recorded_by_client_and_server() {
 #[tokio::test(flavor = "multi_thread")]
 async fn configured_authority_and_host_header_are_sent() {
     // Separate servers, because the gRPC exporter retries a response without a gRPC status.
-    let first = Server::start(|_| answer(400, "")).await;
-    let second = Server::start(|_| answer(400, "")).await;
+    let first = Server::start(|_| build_response(400, "")).await;
+    let second = Server::start(|_| build_response(400, "")).await;
     let grpc = grpc(first.address(), "authority = \"tempo.example:1\"");
     let http = http(second.address(), "headers = {Host = \"tempo.example:2\"}");
     for (input, server, expected) in
         [(&grpc.input, &first, "tempo.example:1"), (&http.input, &second, "tempo.example:2")]
     {
         input.consume(telemetry(Kind::Logs, 1));
-        let mut asked = Vec::new();
+        let mut requests = Vec::new();
         testkit::until("a request", || {
-            asked = server.take();
-            !asked.is_empty()
+            requests = server.take();
+            !requests.is_empty()
         })
         .await;
-        let host = asked[0].headers().get("host").map(|host| host.to_str().unwrap());
-        assert_eq!(host.or(asked[0].uri().authority().map(|named| named.as_str())), Some(expected));
+        let host = requests[0].headers().get("host").map(|host| host.to_str().unwrap());
+        assert_eq!(
+            host.or(requests[0].uri().authority().map(|authority| authority.as_str())),
+            Some(expected)
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cors_headers_are_sent_only_to_allowed_origins() {
-    let taking =
-        Taking::new("http {\nendpoint = \"127.0.0.1:0\"\ncors { allowed_origins = [\"http://a\"] } }");
+    let receiver =
+        TestReceiver::new("http {\nendpoint = \"127.0.0.1:0\"\ncors { allowed_origins = [\"http://a\"] } }");
     for (origin, allowed) in [("http://a", true), ("http://b", false)] {
         let (_, headers, _) =
-            post(&taking, "/v1/logs", &[JSON, ("origin", origin)], Bytes::from_static(b"{}")).await;
+            post(&receiver, "/v1/logs", &[JSON, ("origin", origin)], Bytes::from_static(b"{}")).await;
         assert_eq!(headers.contains_key("access-control-allow-origin"), allowed, "{origin}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn json_requests_decode_like_protobuf() {
-    let taking = Taking::new("http { endpoint = \"127.0.0.1:0\" }");
+    let receiver = TestReceiver::new("http { endpoint = \"127.0.0.1:0\" }");
     for kind in Kind::ALL {
         let json = to_json(kind, &request(kind, 2));
         let (status, _, _) =
-            post(&taking, &format!("/v1/{}", kind.name()), &[JSON], json.clone().into()).await;
+            post(&receiver, &format!("/v1/{}", kind.name()), &[JSON], json.clone().into()).await;
         assert_eq!(status, 200, "{json}");
-        assert_eq!(taking.collected.take()[0].parts()[0].bytes, from_json(kind, json.as_bytes()).unwrap());
+        assert_eq!(receiver.collected.take()[0].parts()[0].bytes, from_json(kind, json.as_bytes()).unwrap());
     }
 }

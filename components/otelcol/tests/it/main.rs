@@ -12,4 +12,4 @@ mod expansion;
 mod gateway;
 mod pipeline;
 mod results;
-mod stage;
+mod support;

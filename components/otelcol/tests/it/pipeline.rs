@@ -8,17 +8,17 @@ use bytes::Bytes;
 use component::{Component, InstanceControl, RunError, Services, Setup, Stop};
 use http::Request;
 use http_body_util::{BodyExt as _, Full};
-use model::flow::{Consume, QueueControl, Room, Signal as _};
+use model::flow::{Capacity, Consume, QueueControl, Signal as _};
 use net::Http2Use;
 use otelcol_components::Consumer;
 use otlp::{Kind, Otlp, Telemetry};
 use parking_lot::Mutex;
 use proto::write;
-use push_source::{Push, Pushing};
+use push_source::{Push, PushComponent};
 use syntax::{FromValue as _, Scope, Value};
 use tokio::task::JoinHandle;
 
-use crate::stage::client;
+use crate::support::client;
 
 /// A component with its run loop.
 pub struct Running {
@@ -32,7 +32,7 @@ impl Running {
     pub fn start<C: Component>(source: &str, scope: &Scope, directory: &Path) -> Self {
         let setup = Setup::detached(C::NAME, directory, Services::default());
         let arguments = syntax::decode_str(source, scope).unwrap();
-        let instance = setup.part::<C>("x", arguments, Services::default()).unwrap();
+        let instance = setup.subcomponent::<C>("x", arguments, Services::default()).unwrap();
         Self { setup, exports: instance.exports, control: instance.control, task: tokio::spawn(instance.run) }
     }
 
@@ -63,10 +63,10 @@ impl Running {
 }
 
 /// Starts a receiver component.
-pub fn listen<P: Push>(source: &str, scope: &Scope) -> (Pushing<P>, Setup) {
+pub fn listen<P: Push>(source: &str, scope: &Scope) -> (PushComponent<P>, Setup) {
     let setup = Setup::detached(P::NAME, Path::new("/nowhere"), Services::default());
     let arguments = syntax::decode_str(source, scope).unwrap();
-    (Pushing::build(arguments, &setup).unwrap().0, setup)
+    (PushComponent::build(arguments, &setup).unwrap().0, setup)
 }
 
 /// The capacity of a [`MockQueue`] in bytes.
@@ -122,7 +122,7 @@ impl Consume<Otlp> for MockQueue {
         state.bytes += telemetry.len();
         state.accepted += telemetry.items();
         if !state.never_confirms {
-            Otlp::settle(telemetry);
+            Otlp::acknowledge(telemetry);
         }
     }
 
@@ -132,9 +132,9 @@ impl Consume<Otlp> for MockQueue {
 }
 
 impl QueueControl for MockQueue {
-    fn room(&self) -> Room {
+    fn capacity(&self) -> Capacity {
         let state = self.0.lock();
-        if state.is_stalled || state.bytes > CAPACITY / 2 { Room::Full } else { Room::Free }
+        if state.is_stalled || state.bytes > CAPACITY / 2 { Capacity::Full } else { Capacity::Available }
     }
 
     fn is_durable(&self) -> bool {

@@ -6,23 +6,23 @@ use net::Http2Use;
 use otelcol_components::exporter::otlphttp::Http;
 use otlp::Kind;
 use testkit::CollectedTelemetry;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
-use crate::stage::{Sending, Taking, client, request};
+use crate::support::{TestExporter, TestReceiver, client, request};
 
 /// Returns the status that a client gets if the exporter has no retries and its server responds with `status`
 /// after `delay_ms`.
 async fn status_for_sender(queue: &str, status: u16, delay_ms: u64) -> u16 {
     let backend = Server::start(move |_| {
         tokio::task::block_in_place(|| std::thread::sleep(std::time::Duration::from_millis(delay_ms)));
-        answer(status, if status == 422 { "err-mimir-label-value-too-long" } else { "" })
+        build_response(status, if status == 422 { "err-mimir-label-value-too-long" } else { "" })
     })
     .await;
-    let exporter = Sending::<Http>::new(&format!(
+    let exporter = TestExporter::<Http>::new(&format!(
         "client {{ endpoint = {:?} }}\nsending_queue {{ {queue} }}\nretry_on_failure {{ enabled = false }}",
         backend.url("")
     ));
-    let receiver = Taking::sending(
+    let receiver = TestReceiver::with_output(
         "http { endpoint = \"127.0.0.1:0\" }",
         exporter.input.clone(),
         CollectedTelemetry::default(),

@@ -14,7 +14,7 @@ use super::{is_plain, number, write_series};
 struct Family<'a> {
     name: &'a str,
     kind: MetricType,
-    said: Option<&'a Metadata>,
+    metadata: Option<&'a Metadata>,
     rows: Vec<(u32, SeriesRef<'a>)>,
 }
 
@@ -24,12 +24,12 @@ pub(super) fn exposition(batch: &Batch) -> String {
     for family in families(batch) {
         let name = if is_plain(family.name) { family.name.to_owned() } else { format!("{:?}", family.name) };
         let _ = writeln!(text, "# TYPE {name} {}", family.kind.name()); // writing to a string cannot fail
-        if let Some(said) = family.said {
-            if !said.unit.is_empty() && family.name.ends_with(&format!("_{}", said.unit)) {
-                let _ = writeln!(text, "# UNIT {name} {}", said.unit);
+        if let Some(metadata) = family.metadata {
+            if !metadata.unit.is_empty() && family.name.ends_with(&format!("_{}", metadata.unit)) {
+                let _ = writeln!(text, "# UNIT {name} {}", metadata.unit);
             }
-            if !said.help.is_empty() {
-                let _ = writeln!(text, "# HELP {name} {}", super::escaped(&said.help));
+            if !metadata.help.is_empty() {
+                let _ = writeln!(text, "# HELP {name} {}", super::escaped(&metadata.help));
             }
         }
         for (row, series) in &family.rows {
@@ -53,22 +53,22 @@ fn families(batch: &Batch) -> Vec<Family<'_>> {
     let mut by_name: HashMap<&str, usize> = HashMap::new();
     for (row, series) in (0..).zip(batch.layout.iter()) {
         let is_native = batch.details.as_ref().is_some_and(|details| details.histogram(row).is_some());
-        let own = series.metric_name();
+        let metric_name = series.metric_name();
         let (name, kind) =
-            if is_native { (own, MetricType::Histogram) } else { family_of(series, &histograms) };
+            if is_native { (metric_name, MetricType::Histogram) } else { family_of(series, &histograms) };
         // A `_created` series belongs to the family that it describes.
-        let counted = own.strip_suffix("_created").and_then(|stem| by_name.get(stem));
-        let counted = counted
-            .filter(|at| !matches!(families[**at].kind, MetricType::Gauge | MetricType::Unknown))
+        let owner = metric_name.strip_suffix("_created").and_then(|stem| by_name.get(stem));
+        let owner = owner
+            .filter(|index| !matches!(families[**index].kind, MetricType::Gauge | MetricType::Unknown))
             .copied();
-        let at = counted.unwrap_or_else(|| {
+        let index = owner.unwrap_or_else(|| {
             *by_name.entry(name).or_insert_with(|| {
-                let said = series.metadata().map(|said| &**said);
-                families.push(Family { name, kind, said, rows: Vec::new() });
+                let metadata = series.metadata().map(|metadata| &**metadata);
+                families.push(Family { name, kind, metadata, rows: Vec::new() });
                 families.len() - 1
             })
         });
-        families[at].rows.push((row, series));
+        families[index].rows.push((row, series));
     }
     families
 }
@@ -80,7 +80,7 @@ fn family_of<'a>(series: SeriesRef<'a>, histograms: &HashSet<&str>) -> (&'a str,
     let stem = |suffixes: &[&str]| {
         suffixes.iter().find_map(|suffix| name.strip_suffix(suffix)).filter(|stem| !stem.is_empty())
     };
-    let kind = series.metadata().map_or(MetricType::Unknown, |said| said.kind);
+    let kind = series.metadata().map_or(MetricType::Unknown, |metadata| metadata.kind);
     let family = match kind {
         MetricType::Counter => stem(&["_total"]),
         MetricType::Info => stem(&["_info"]),
@@ -128,14 +128,14 @@ fn write_row(text: &mut String, batch: &Batch, family: &Family<'_>, row: u32, se
         });
         write_sample(text, name, labels(), &number(batch.values[row as usize]), timestamp, exemplar);
     }
-    let tells_beginning = match family.kind {
+    let carries_created = match family.kind {
         MetricType::Counter => name.ends_with("_total"),
         MetricType::Histogram | MetricType::Summary => name == family.name || name.ends_with("_count"),
         _ => false,
     };
     if let Some(created) = details
         .and_then(|details| details.created(row))
-        .filter(|_| tells_beginning && series.get("quantile").is_none())
+        .filter(|_| carries_created && series.get("quantile").is_none())
     {
         write_sample(text, &format!("{}_created", family.name), labels(), &seconds(created), timestamp, None);
     }
@@ -158,8 +158,8 @@ fn write_sample<'a>(
             text.push_str("{}");
         }
         let _ = write!(text, " {}", number(exemplar.value));
-        if let Some(at) = exemplar.timestamp {
-            let _ = write!(text, " {}", seconds(at));
+        if let Some(timestamp_ms) = exemplar.timestamp {
+            let _ = write!(text, " {}", seconds(timestamp_ms));
         }
     }
     text.push('\n');
@@ -193,10 +193,10 @@ mod tests {
     fn batch(series: &[(Pairs<'_>, Option<MetricType>, f64)]) -> Batch {
         let mut layout = LayoutBuilder::default();
         for (labels, kind, _) in series {
-            let said = kind.map(|kind| {
+            let metadata = kind.map(|kind| {
                 Metadata { kind, help: "It \"helps\".\n".into(), ..Metadata::default() }.shared()
             });
-            layout.push_with(labels.iter().copied(), said.as_ref()).unwrap();
+            layout.push_with_metadata(labels.iter().copied(), metadata.as_ref()).unwrap();
         }
         let values: Vec<f64> = series.iter().map(|(.., value)| *value).collect();
         Batch::new(1, Arc::new(layout.finish()), 1500, values)
@@ -204,9 +204,9 @@ mod tests {
 
     /// Parses the output into names, values and timestamps.
     #[derive(Default)]
-    struct Read(Vec<String>);
+    struct ParsedLines(Vec<String>);
 
-    impl Visitor for Read {
+    impl Visitor for ParsedLines {
         type Error = String;
 
         fn learn(&mut self, series: Series<'_>) -> Result<u32, String> {
@@ -229,7 +229,7 @@ mod tests {
 
     fn read(text: &str) -> Vec<String> {
         let mut parser = Parser::default();
-        let mut read = Read::default();
+        let mut read = ParsedLines::default();
         parser.reset_for(Format::OpenMetrics { skip_created: false });
         parser
             .feed(text.as_bytes(), &mut read)

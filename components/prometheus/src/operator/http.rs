@@ -3,16 +3,19 @@
 use net::{Authorization, BasicAuth, HttpClientConfig, OAuth2Config};
 use syntax::Secret;
 
-use super::secrets::{Holder, Secrets};
-use super::spec::{Http, KeyOf, SecretOrConfigMap, Tls};
+use super::secrets::{DataKind, Secrets};
+use super::spec::{Http, KeySelector, SecretOrConfigMap, Tls};
 
 /// Builds the client configuration, resolving Secrets and ConfigMaps in the monitor's namespace.
 pub(super) fn client(http: &Http, namespace: &str, secrets: &Secrets) -> Result<HttpClientConfig, String> {
-    let secret = |key: &KeyOf| secrets.value(Holder::Secret, namespace, key);
-    let either = |either: &SecretOrConfigMap| match (&*either.secret.name, &*either.config_map.name) {
+    let secret = |key: &KeySelector| secrets.value(DataKind::Secret, namespace, key);
+    let secret_or_config_map = |secret_or_config_map: &SecretOrConfigMap| match (
+        &*secret_or_config_map.secret.name,
+        &*secret_or_config_map.config_map.name,
+    ) {
         ("", "") => Ok(Secret::default()),
-        ("", _) => secrets.value(Holder::ConfigMap, namespace, &either.config_map),
-        _ => secret(&either.secret),
+        ("", _) => secrets.value(DataKind::ConfigMap, namespace, &secret_or_config_map.config_map),
+        _ => secret(&secret_or_config_map.secret),
     };
     let mut config = HttpClientConfig {
         follow_redirects: http.follow_redirects.unwrap_or(true),
@@ -39,7 +42,7 @@ pub(super) fn client(http: &Http, namespace: &str, secrets: &Secrets) -> Result<
     }
     if let Some(oauth2) = &http.oauth2 {
         config.oauth2 = Some(OAuth2Config {
-            client_id: either(&oauth2.client_id)?.expose().to_owned(),
+            client_id: secret_or_config_map(&oauth2.client_id)?.expose().to_owned(),
             client_secret: secret(&oauth2.client_secret)?,
             token_url: oauth2.token_url.parse().map_err(|error| format!("oauth2.tokenUrl {error}"))?,
             scopes: oauth2.scopes.clone(),
@@ -53,8 +56,8 @@ pub(super) fn client(http: &Http, namespace: &str, secrets: &Secrets) -> Result<
     let Tls { ca, cert, key_secret, ca_file, cert_file, key_file, server_name, insecure_skip_verify } =
         &http.tls_config;
     let tls = &mut config.tls_config;
-    tls.ca_pem = either(ca)?.expose().to_owned();
-    tls.cert_pem = either(cert)?.expose().to_owned();
+    tls.ca_pem = secret_or_config_map(ca)?.expose().to_owned();
+    tls.cert_pem = secret_or_config_map(cert)?.expose().to_owned();
     tls.key_pem = secret(key_secret)?;
     tls.ca_file.clone_from(ca_file);
     tls.cert_file.clone_from(cert_file);
@@ -65,9 +68,9 @@ pub(super) fn client(http: &Http, namespace: &str, secrets: &Secrets) -> Result<
 }
 
 /// Rejects file references, which would let a monitor's author read local files.
-pub(super) fn refuse_files(http: &Http) -> Result<(), String> {
+pub(super) fn reject_files(http: &Http) -> Result<(), String> {
     let Tls { ca_file, cert_file, key_file, .. } = &http.tls_config;
-    for (field, value, instead) in [
+    for (field, value, alternative) in [
         ("bearerTokenFile", &http.bearer_token_file, "authorization"),
         ("tlsConfig.caFile", ca_file, "tlsConfig.ca"),
         ("tlsConfig.certFile", cert_file, "tlsConfig.cert"),
@@ -76,7 +79,7 @@ pub(super) fn refuse_files(http: &Http) -> Result<(), String> {
         if !value.is_empty() {
             return Err(format!(
                 "{field} is only allowed in ServiceMonitors with allow_arbitrary_file_access = true; use \
-                 {instead} instead"
+                 {alternative} instead"
             ));
         }
     }

@@ -13,19 +13,19 @@ use serde_json::Value;
 use syntax::{FromValue as _, ToValue as _};
 
 use super::Arguments;
-use super::http::{client, refuse_files};
-use super::lists::Listed;
-use super::rules::{ANY, copy, written};
+use super::http::{client, reject_files};
+use super::http_sd::HttpSdConfig;
+use super::rules::{ANY, copy, relabel_configs};
 use super::secrets::Secrets;
-use super::spec::{Common, LabelSelector, NamespaceSelector, Scraping};
-use crate::scrape::{self, Operated};
+use super::spec::{CommonSpec, LabelSelector, NamespaceSelector, ScrapeSettings};
+use crate::scrape::{self, OperatorSettings};
 
 /// A scrape job: its targets and settings.
 pub struct Job {
     /// The arguments of `prometheus.scrape`, without targets and receivers.
     pub arguments: scrape::Arguments,
     /// Default target labels, added before relabeling unless discovery has set them.
-    given: Vec<(String, String)>,
+    default_labels: Vec<(String, String)>,
     /// Converts discovered labels to targets.
     rules: Rules,
     /// The source of a job's targets.
@@ -34,22 +34,22 @@ pub struct Job {
 
 impl Job {
     /// Whether another job produces the same targets from the same discovered labels.
-    pub fn makes_the_same_targets(&self, other: &Self) -> bool {
-        (&self.given, &self.rules) == (&other.given, &other.rules)
+    pub fn produces_same_targets(&self, other: &Self) -> bool {
+        (&self.default_labels, &self.rules) == (&other.default_labels, &other.rules)
     }
 
     /// Relabels a discovered target. Returns `None` if the rules drop it.
-    pub fn target(&self, found: &Labels) -> Option<Target> {
-        let mut labels = found.to_builder();
-        for (name, value) in self.given.iter().filter(|(name, _)| found.get(name).is_none()) {
+    pub fn target(&self, discovered: &Labels) -> Option<Target> {
+        let mut labels = discovered.to_builder();
+        for (name, value) in self.default_labels.iter().filter(|(name, _)| discovered.get(name).is_none()) {
             labels.set(name, value);
         }
         if !self.rules.apply(&mut labels) {
             return None;
         }
         // Remove unchanged defaults: the scraper adds them again, and each label uses memory.
-        for (name, value) in self.given.iter().filter(|(name, _)| name.starts_with("__")) {
-            if labels.get(name) == Some(value) && found.get(name).is_none() {
+        for (name, value) in self.default_labels.iter().filter(|(name, _)| name.starts_with("__")) {
+            if labels.get(name) == Some(value) && discovered.get(name).is_none() {
                 labels.set(name, "");
             }
         }
@@ -58,44 +58,44 @@ impl Job {
 }
 
 /// The labels that Prometheus adds before relabeling (`PopulateDiscoveredLabels` in `scrape/target.go`).
-fn given(arguments: &scrape::Arguments) -> Vec<(String, String)> {
+fn default_labels(arguments: &scrape::Arguments) -> Vec<(String, String)> {
     let parameters = arguments.params.iter();
     let parameters =
         parameters.filter_map(|(name, values)| Some((format!("__param_{name}"), values.first()?.clone())));
-    let own = [
+    let builtin = [
         ("job", arguments.job_name.clone()),
         ("__scrape_interval__", duration::format(arguments.scrape_interval)),
         ("__scrape_timeout__", duration::format(arguments.scrape_timeout)),
         ("__metrics_path__", arguments.metrics_path.clone()),
         ("__scheme__", arguments.scheme.clone()),
     ];
-    own.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(parameters).collect()
+    builtin.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(parameters).collect()
 }
 
 /// The source of a job's targets.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Source {
     /// Kubernetes objects.
-    Objects(Chosen),
+    Objects(ObjectSelection),
     /// A static list.
     Static(Vec<Labels>),
     /// HTTP service discovery.
-    Listed(Box<Listed>),
+    Http(Box<HttpSdConfig>),
 }
 
 impl Source {
     /// Returns the object selection of a Kubernetes source.
-    pub fn objects(&self) -> Option<&Chosen> {
+    pub fn objects(&self) -> Option<&ObjectSelection> {
         match self {
-            Self::Objects(chosen) => Some(chosen),
-            Self::Static(_) | Self::Listed(_) => None,
+            Self::Objects(selection) => Some(selection),
+            Self::Static(_) | Self::Http(_) => None,
         }
     }
 
     /// Returns the settings of an HTTP source.
-    pub fn list(&self) -> Option<&Listed> {
+    pub fn http_sd(&self) -> Option<&HttpSdConfig> {
         match self {
-            Self::Listed(listed) => Some(listed),
+            Self::Http(http_sd) => Some(http_sd),
             Self::Static(_) | Self::Objects(_) => None,
         }
     }
@@ -103,9 +103,9 @@ impl Source {
 
 /// A selection of Kubernetes objects.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Chosen {
+pub struct ObjectSelection {
     /// The monitor's own namespace.
-    pub home: String,
+    pub monitor_namespace: String,
     /// Empty for all.
     pub namespaces: Vec<String>,
     /// Matches the labels of the objects, or of their service.
@@ -114,29 +114,38 @@ pub struct Chosen {
     pub has_nodes: bool,
 }
 
-impl Chosen {
+impl ObjectSelection {
     /// Converts the selectors of a monitor in the given namespace.
-    pub fn new(selector: &LabelSelector, namespaces: &NamespaceSelector, home: &str) -> Result<Self, String> {
+    pub fn new(
+        selector: &LabelSelector,
+        namespaces: &NamespaceSelector,
+        monitor_namespace: &str,
+    ) -> Result<Self, String> {
         let namespaces = match (namespaces.any, &namespaces.match_names[..]) {
             (true, _) => Vec::new(),
-            (false, []) => vec![home.to_owned()],
+            (false, []) => vec![monitor_namespace.to_owned()],
             (false, names) => names.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect(),
         };
-        Ok(Self { home: home.to_owned(), namespaces, selector: selector.requirements()?, has_nodes: false })
+        Ok(Self {
+            monitor_namespace: monitor_namespace.to_owned(),
+            namespaces,
+            selector: selector.requirements()?,
+            has_nodes: false,
+        })
     }
 }
 
 /// The context for building jobs from monitors.
-pub struct Workshop<'a> {
+pub struct JobBuilder<'a> {
     pub options: &'a Arguments,
     /// The default arguments of `prometheus.scrape`.
     pub template: &'a scrape::Arguments,
     pub secrets: &'a Secrets,
     /// Whether monitors may refer to local files.
-    pub may_name_files: bool,
+    pub allows_file_access: bool,
 }
 
-impl Workshop<'_> {
+impl JobBuilder<'_> {
     /// The rules that all jobs begin with.
     pub fn first_rules(&self) -> Result<Vec<Config>, String> {
         let mut rules: Vec<Config> =
@@ -150,13 +159,13 @@ impl Workshop<'_> {
         &self,
         name: &str,
         namespace: &str,
-        scraping: &Scraping,
-        common: &Common,
+        scraping: &ScrapeSettings,
+        common: &CommonSpec,
         rules: Vec<Config>,
         source: Source,
     ) -> Result<Job, String> {
-        if !self.may_name_files {
-            refuse_files(&scraping.http)?;
+        if !self.allows_file_access {
+            reject_files(&scraping.http)?;
         }
         let mut arguments = self.arguments(scraping, common)?;
         arguments.job_name = name.to_owned();
@@ -167,18 +176,19 @@ impl Workshop<'_> {
             Client::new(&arguments.http_client, ClientOptions::default())
                 .map_err(|error| error.to_string())?;
         }
-        let relabelling = written("metricRelabelings", &scraping.metric_relabelings)?;
-        let compiled =
-            |rules| Rules::with_names(rules, NameScheme::Legacy).map_err(|error| error.to_string());
-        arguments.operated = Operated { relabelling: compiled(relabelling)?, jobs_are_decided: true };
-        Ok(Job { given: given(&arguments), rules: compiled(rules)?, arguments, source })
+        let metric_rules = relabel_configs("metricRelabelings", &scraping.metric_relabelings)?;
+        let compile = |rules| Rules::with_names(rules, NameScheme::Legacy).map_err(|error| error.to_string());
+        arguments.operated =
+            OperatorSettings { relabelling: compile(metric_rules)?, job_labels_are_final: true };
+        Ok(Job { default_labels: default_labels(&arguments), rules: compile(rules)?, arguments, source })
     }
 
-    fn arguments(&self, scraping: &Scraping, common: &Common) -> Result<scrape::Arguments, String> {
+    fn arguments(&self, scraping: &ScrapeSettings, common: &CommonSpec) -> Result<scrape::Arguments, String> {
         let defaults = &self.options.scrape;
-        let interval = time("interval", &scraping.interval)?.unwrap_or(defaults.default_scrape_interval);
+        let interval =
+            parse_duration("interval", &scraping.interval)?.unwrap_or(defaults.default_scrape_interval);
         // Only an explicit timeout may exceed the interval and fail validation.
-        let timeout = time("scrapeTimeout", &scraping.scrape_timeout)?
+        let timeout = parse_duration("scrapeTimeout", &scraping.scrape_timeout)?
             .unwrap_or(defaults.default_scrape_timeout.min(interval));
         let mut arguments = scrape::Arguments {
             honor_labels: scraping.honor_labels,
@@ -197,7 +207,7 @@ impl Workshop<'_> {
             scrape_interval: interval,
             scrape_timeout: timeout,
             enable_compression: scraping.enable_compression.unwrap_or(true),
-            sample_limit: or(common.sample_limit, defaults.default_sample_limit),
+            sample_limit: nonzero_or(common.sample_limit, defaults.default_sample_limit),
             target_limit: common.target_limit,
             label_limit: common.label_limit,
             label_name_length_limit: common.label_name_length_limit,
@@ -211,13 +221,13 @@ impl Workshop<'_> {
             start_timestamp_zero_ingestion: defaults.start_timestamp_zero_ingestion,
             ..self.template.clone()
         };
-        for (given, argument) in [
+        for (value, argument) in [
             (&scraping.path, &mut arguments.metrics_path),
             (&scraping.scheme.to_lowercase(), &mut arguments.scheme),
             (&common.fallback_scrape_protocol, &mut arguments.scrape_fallback_protocol),
         ] {
-            if !given.is_empty() {
-                argument.clone_from(given);
+            if !value.is_empty() {
+                argument.clone_from(value);
             }
         }
         if !common.scrape_protocols.is_empty() {
@@ -234,12 +244,12 @@ impl Workshop<'_> {
     }
 }
 
-fn or(given: u64, default: u64) -> u64 {
-    if given == 0 { default } else { given }
+fn nonzero_or(value: u64, default: u64) -> u64 {
+    if value == 0 { default } else { value }
 }
 
 /// Parses a duration. Returns `None` for an empty string.
-pub(super) fn time(field: &str, text: &str) -> Result<Option<Duration>, String> {
+pub(super) fn parse_duration(field: &str, text: &str) -> Result<Option<Duration>, String> {
     if text.is_empty() {
         return Ok(None);
     }
@@ -249,6 +259,6 @@ pub(super) fn time(field: &str, text: &str) -> Result<Option<Duration>, String> 
 }
 
 /// Deserializes part of a monitor. The error includes the field's location if it is known.
-pub(super) fn read<T: DeserializeOwned>(part: &Value) -> Result<T, String> {
+pub(super) fn deserialize<T: DeserializeOwned>(part: &Value) -> Result<T, String> {
     serde_json::from_value(part.clone()).map_err(|error| error.to_string())
 }

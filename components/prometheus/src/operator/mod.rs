@@ -3,8 +3,8 @@
 
 mod arguments;
 mod http;
+mod http_sd;
 mod job;
-mod lists;
 mod monitors;
 mod pod_monitor;
 mod probe;
@@ -24,41 +24,41 @@ use std::time::{Duration, SystemTime};
 
 use cluster::{Cluster, DiscoveryStatus};
 use component::{
-    BuildError, Component, Context, Event, NoExports, Permission, Place, RunError, Services, Setup, Stop,
-    Told,
+    BuildError, Component, Context, Event, FailureLog, NoExports, Permission, PermissionScope, RunError,
+    Services, Setup, Stop,
 };
 use futures_util::future::join_all;
 use kubernetes::object::Object;
-use kubernetes::target::{Find, Wanted};
-use kubernetes::{Access, Events, News};
+use kubernetes::target::{FindTargets, Selection};
+use kubernetes::{Access, EventCounts, WatchStatus};
 use prometheus::IntGauge;
 use syntax::{Block, Scope};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 pub use arguments::{Arguments, Defaults};
-use job::{Job, Source, Workshop};
-use lists::Lists;
+use http_sd::HttpSdPollers;
+use job::{Job, JobBuilder, Source};
 use monitors::Monitors;
-use running::Running;
-use secrets::{BEING_READ, Secrets};
+use running::RunningJob;
+use secrets::{LOADING, Secrets};
 pub use spec::{PodMonitor, Probe, ScrapeConfig, ServiceMonitor};
 use targets::Targets;
 
 use crate::scrape;
 
 /// The minimum interval between reconciliations, which batches changes.
-const MIN_GAP: Duration = Duration::from_secs(5);
+const MIN_RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
 /// The minimum interval during an initial sync.
-const MIN_GAP_AT_FIRST: Duration = Duration::from_millis(50);
+const MIN_STARTUP_RECONCILE_INTERVAL: Duration = Duration::from_millis(50);
 /// How often the health of jobs and watches is checked.
-const TICK: Duration = Duration::from_secs(10);
+const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A job's name, with the job or its error.
-pub type Named = (String, Result<Job, String>);
+pub type NamedJob = (String, Result<Job, String>);
 
 /// A kind of monitor.
-pub trait Kind: Object {
+pub trait MonitorKind: Object {
     /// The component's name.
     const COMPONENT: &'static str;
     /// The API groups and plural names of the resources that provide targets.
@@ -67,46 +67,46 @@ pub trait Kind: Object {
     const HAS_NODES: bool = false;
 
     /// Builds the monitor's jobs independently, so that an invalid job does not affect the others.
-    fn jobs(&self, workshop: &Workshop<'_>) -> Result<Vec<Named>, String>;
+    fn jobs(&self, builder: &JobBuilder<'_>) -> Result<Vec<NamedJob>, String>;
 
     /// Whether monitors may refer to local files.
-    fn may_name_files(_options: &Arguments) -> bool {
+    fn allows_file_access(_options: &Arguments) -> bool {
         false
     }
 
     /// Creates the target discovery for this kind.
-    fn finder(access: &Access, options: &Arguments, wanted: Wanted) -> Box<dyn Find>;
+    fn finder(access: &Access, options: &Arguments, wanted: Selection) -> Box<dyn FindTargets>;
 
     /// Namespace and name.
-    fn place(&self) -> (&str, &str) {
+    fn namespaced_name(&self) -> (&str, &str) {
         (&self.meta().namespace, &self.meta().name)
     }
 }
 
 /// A component for one kind of monitors.
-pub struct Operator<K: Kind> {
+pub struct Operator<K: MonitorKind> {
     arguments: Arguments,
     template: scrape::Arguments,
     services: Services,
     monitors: Monitors<K>,
     targets: Targets<K>,
-    lists: Lists,
+    http_sd: HttpSdPollers,
     secrets: Secrets,
-    jobs: BTreeMap<String, Running>,
+    jobs: BTreeMap<String, RunningJob>,
     /// Removed jobs that are shutting down.
     removed: JoinSet<()>,
     /// The status of each monitor.
-    read: Vec<MonitorInfo>,
+    monitor_infos: Vec<MonitorInfo>,
     /// Whether all initial syncs have finished.
-    is_settled: bool,
+    is_synced: bool,
     /// Whether the arguments have changed, so that all monitors must be parsed again.
-    is_changed: bool,
+    arguments_changed: bool,
     /// Whether anything has changed since the last reconciliation, whose cost grows with the number of
     /// monitors and objects.
-    has_news: bool,
+    is_dirty: bool,
     /// The errors that have been logged.
     logged: BTreeSet<(String, String, String)>,
-    told: Told,
+    failure_log: FailureLog,
     /// The number of monitors with errors.
     broken: IntGauge,
     /// Keeps a starting node from being assigned targets until discovery is complete.
@@ -134,18 +134,18 @@ struct MonitorInfo {
     targets: usize,
 }
 
-impl<K: Kind> Component for Operator<K> {
+impl<K: MonitorKind> Component for Operator<K> {
     const NAME: &'static str = K::COMPONENT;
     type Arguments = Arguments;
     type Exports = NoExports;
 
     fn permissions(arguments: Option<&Arguments>) -> Vec<Permission> {
-        let places = match arguments.map(|arguments| &arguments.namespaces[..]) {
-            None | Some([]) => vec![Place::Everywhere],
-            Some(names) => names.iter().cloned().map(Place::Namespace).collect(),
+        let scopes = match arguments.map(|arguments| &arguments.namespaces[..]) {
+            None | Some([]) => vec![PermissionScope::Cluster],
+            Some(names) => names.iter().cloned().map(PermissionScope::Namespace).collect(),
         };
         let monitors =
-            places.into_iter().map(|place| Permission::watch(K::RESOURCE.group, K::RESOURCE.plural, place));
+            scopes.into_iter().map(|scope| Permission::watch(K::RESOURCE.group, K::RESOURCE.plural, scope));
         let role = arguments.map_or("", |arguments| &arguments.kubernetes_role);
         // If the role is known, only one of Endpoints and EndpointSlices is watched.
         let is_used = |plural: &str| {
@@ -153,14 +153,17 @@ impl<K: Kind> Component for Operator<K> {
             role.is_empty() || !is_other
         };
         let targets = K::TARGETS.iter().filter(|(_, plural)| is_used(plural));
-        let targets = targets.map(|(group, plural)| Permission::watch(group, plural, Place::Everywhere));
-        let held = ["configmaps", "secrets"]
-            .map(|plural| Permission { verbs: &["get"], ..Permission::watch("", plural, Place::Everywhere) });
+        let targets =
+            targets.map(|(group, plural)| Permission::watch(group, plural, PermissionScope::Cluster));
+        let secret_permissions = ["configmaps", "secrets"].map(|plural| Permission {
+            verbs: &["get"],
+            ..Permission::watch("", plural, PermissionScope::Cluster)
+        });
         let nodes = Permission {
             note: "only for monitors with attachMetadata.node",
-            ..Permission::watch("", "nodes", Place::Everywhere)
+            ..Permission::watch("", "nodes", PermissionScope::Cluster)
         };
-        monitors.chain(targets).chain(held).chain(K::HAS_NODES.then_some(nodes)).collect()
+        monitors.chain(targets).chain(secret_permissions).chain(K::HAS_NODES.then_some(nodes)).collect()
     }
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
@@ -171,18 +174,18 @@ impl<K: Kind> Component for Operator<K> {
         let operator = Self {
             monitors: Monitors::new(&arguments),
             targets: Targets::new(&arguments),
-            lists: Lists::default(),
+            http_sd: HttpSdPollers::default(),
             secrets: Secrets::new(&access),
             template,
             services: setup.services().clone().with(metrics),
             jobs: BTreeMap::new(),
             removed: JoinSet::new(),
-            read: Vec::new(),
-            is_settled: false,
-            is_changed: false,
-            has_news: true,
+            monitor_infos: Vec::new(),
+            is_synced: false,
+            arguments_changed: false,
+            is_dirty: true,
             logged: BTreeSet::new(),
-            told: Told::default(),
+            failure_log: FailureLog::default(),
             discovery: setup.services().get::<Cluster>().map(|cluster| cluster.discovery_status(setup.id())),
             broken: setup
                 .metrics()
@@ -198,36 +201,37 @@ impl<K: Kind> Component for Operator<K> {
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         let stop = loop {
-            let looked_at = Instant::now();
+            let reconciled_at = Instant::now();
             self.reconcile(context.setup());
-            match self.wait(&mut context, looked_at).await {
+            match self.wait(&mut context, reconciled_at).await {
                 None => {}
                 Some(stop) => break stop,
             }
         };
         let jobs = std::mem::take(&mut self.jobs);
-        join_all(jobs.into_values().map(|job| job.end(stop))).await;
+        join_all(jobs.into_values().map(|job| job.stop(stop))).await;
         self.removed.join_all().await;
         Ok(())
     }
 }
 
-impl<K: Kind> Operator<K> {
+impl<K: MonitorKind> Operator<K> {
     /// Waits until a reconciliation is due. Returns the stop event if one arrives.
-    async fn wait(&mut self, context: &mut Context<Self>, looked_at: Instant) -> Option<Stop> {
-        let tick = looked_at + TICK;
-        let next = looked_at + if self.is_settled { MIN_GAP } else { MIN_GAP_AT_FIRST };
+    async fn wait(&mut self, context: &mut Context<Self>, reconciled_at: Instant) -> Option<Stop> {
+        let tick = reconciled_at + HEALTH_CHECK_INTERVAL;
+        let next = reconciled_at
+            + if self.is_synced { MIN_RECONCILE_INTERVAL } else { MIN_STARTUP_RECONCILE_INTERVAL };
         loop {
             let changed = async {
                 // Remember the change, because a debug request restarts this future.
-                if !self.has_news {
+                if !self.is_dirty {
                     tokio::select! {
                         () = self.monitors.changed() => {}
                         () = self.targets.changed() => {}
                         () = self.secrets.changed() => {}
-                        () = self.lists.changed() => {}
+                        () = self.http_sd.changed() => {}
                     }
-                    self.has_news = true;
+                    self.is_dirty = true;
                 }
                 sleep_until(next).await;
             };
@@ -237,7 +241,7 @@ impl<K: Kind> Operator<K> {
                         self.update(arguments);
                         return None;
                     }
-                    Event::Debug(reply) => reply.send(&DebugInfo { crds: self.read.clone() }),
+                    Event::Debug(reply) => reply.send(&DebugInfo { crds: self.monitor_infos.clone() }),
                     Event::Stop(stop) => return Some(stop),
                 },
                 () = changed => return None,
@@ -251,9 +255,9 @@ impl<K: Kind> Operator<K> {
         if access != self.arguments.client.access() {
             self.secrets = Secrets::new(&access);
         }
-        let known = std::mem::replace(&mut self.monitors, Monitors::new(&arguments));
-        self.monitors.inherit(known);
-        (self.is_changed, self.has_news) = (true, true);
+        let previous = std::mem::replace(&mut self.monitors, Monitors::new(&arguments));
+        self.monitors.inherit(previous);
+        (self.arguments_changed, self.is_dirty) = (true, true);
         self.targets = Targets::new(&arguments);
         self.arguments = arguments;
     }
@@ -261,48 +265,51 @@ impl<K: Kind> Operator<K> {
     /// Updates the jobs to match the monitors and discovered targets. A job that has become invalid keeps its
     /// previous configuration.
     fn reconcile(&mut self, setup: &Setup) {
-        let news: Vec<News> = self.monitors.news().into_iter().chain(self.targets.news()).collect();
+        let statuses: Vec<WatchStatus> =
+            self.monitors.watch_statuses().into_iter().chain(self.targets.watch_statuses()).collect();
         while self.removed.try_join_next().is_some() {}
         // Reading the events has marked them as seen.
-        self.has_news |=
-            !self.is_settled || news.iter().any(|news| news.failures > 0 || news.events != Events::default());
-        let is_known = self.monitors.are_known();
-        if is_known {
-            if std::mem::take(&mut self.has_news) {
-                self.follow(setup);
+        self.is_dirty |= !self.is_synced
+            || statuses
+                .iter()
+                .any(|statuses| statuses.failures > 0 || statuses.events != EventCounts::default());
+        let monitors_synced = self.monitors.are_synced();
+        if monitors_synced {
+            if std::mem::take(&mut self.is_dirty) {
+                self.sync_jobs(setup);
             }
             self.secrets.retain(self.monitors.references());
         }
-        self.is_settled = is_known && self.targets.are_complete() && !self.secrets.are_being_read();
-        self.report(setup, &news, is_known);
+        self.is_synced = monitors_synced && self.targets.are_complete() && !self.secrets.are_loading();
+        self.report(setup, &statuses, monitors_synced);
     }
 
-    fn follow(&mut self, setup: &Setup) {
-        let workshop = Workshop {
+    fn sync_jobs(&mut self, setup: &Setup) {
+        let builder = JobBuilder {
             options: &self.arguments,
             template: &self.template,
             secrets: &self.secrets,
-            may_name_files: K::may_name_files(&self.arguments),
+            allows_file_access: K::allows_file_access(&self.arguments),
         };
-        self.monitors.read(&workshop, std::mem::take(&mut self.is_changed));
-        let jobs = || self.monitors.iter().flat_map(|understood| &understood.jobs);
+        self.monitors.parse(&builder, std::mem::take(&mut self.arguments_changed));
+        let jobs = || self.monitors.iter().flat_map(|parsed| &parsed.jobs);
         self.targets.watch(jobs().filter_map(|(_, job)| job.source.objects()));
         self.targets.refresh();
-        self.lists.follow(jobs().filter_map(|(name, job)| Some((name, job.source.list()?))));
+        self.http_sd.sync(jobs().filter_map(|(name, job)| Some((name, job.source.http_sd()?))));
         let now = jiff::Timestamp::try_from(SystemTime::now()).unwrap_or_default().to_string();
-        let mut gone = std::mem::take(&mut self.jobs);
+        let mut stale_jobs = std::mem::take(&mut self.jobs);
         let mut infos = Vec::new();
-        for understood in self.monitors.iter() {
-            let (namespace, name) = understood.monitor.place();
+        for parsed in self.monitors.iter() {
+            let (namespace, name) = parsed.monitor.namespaced_name();
             let mut info = MonitorInfo {
                 namespace: namespace.to_owned(),
                 name: name.to_owned(),
                 last_reconcile: now.clone(),
                 ..MonitorInfo::default()
             };
-            let mut errors = understood.errors.clone();
-            for (name, job) in &understood.jobs {
-                match self.run_job(name, job, gone.remove(name), setup) {
+            let mut errors = parsed.errors.clone();
+            for (name, job) in &parsed.jobs {
+                match self.run_job(name, job, stale_jobs.remove(name), setup) {
                     Ok(Some(running)) => {
                         info.targets += running.targets();
                         self.jobs.insert(name.clone(), running);
@@ -310,17 +317,18 @@ impl<K: Kind> Operator<K> {
                     Ok(None) => {}
                     Err(error) => errors.push(format!("{name}: {error}")),
                 }
-                let unseen = job.source.objects().and_then(|chosen| self.targets.unseen(chosen));
-                let unlisted = job.source.list().and_then(|_| self.lists.error(name));
-                errors.extend(unseen.or(unlisted).map(|error| format!("{name}: {error}")));
+                let access_error =
+                    job.source.objects().and_then(|selection| self.targets.access_error(selection));
+                let http_sd_error = job.source.http_sd().and_then(|_| self.http_sd.error(name));
+                errors.extend(access_error.or(http_sd_error).map(|error| format!("{name}: {error}")));
             }
             info.reconcile_error = errors.join("; ");
             infos.push(info);
         }
-        self.tell_errors(&infos, setup);
-        self.read = infos;
-        for job in gone.into_values() {
-            self.removed.spawn(job.end(Stop::Removed));
+        self.log_errors(&infos, setup);
+        self.monitor_infos = infos;
+        for job in stale_jobs.into_values() {
+            self.removed.spawn(job.stop(Stop::Removed));
         }
     }
 
@@ -329,87 +337,89 @@ impl<K: Kind> Operator<K> {
         &self,
         name: &str,
         job: &Arc<Job>,
-        running: Option<Running>,
+        running: Option<RunningJob>,
         setup: &Setup,
-    ) -> Result<Option<Running>, BuildError> {
-        let listed = self.lists.of(name);
-        let found = match &job.source {
+    ) -> Result<Option<RunningJob>, BuildError> {
+        let http_targets = self.http_sd.targets(name);
+        let discovered = match &job.source {
             Source::Static(targets) => Some(vec![&targets[..]]),
-            Source::Objects(chosen) => self.targets.of(chosen),
-            Source::Listed(_) => listed.as_ref().map(|targets| vec![&targets[..]]),
+            Source::Objects(selection) => self.targets.targets_for(selection),
+            Source::Http(_) => http_targets.as_ref().map(|targets| vec![&targets[..]]),
         };
         // Keep the previous targets while the new ones are loading.
-        let Some(found) = found else { return Ok(running) };
+        let Some(discovered) = discovered else { return Ok(running) };
         let Some(mut running) = running else {
-            return Running::start(name, job, &found, &self.arguments, setup, &self.services).map(Some);
+            return RunningJob::start(name, job, &discovered, &self.arguments, setup, &self.services)
+                .map(Some);
         };
-        running.update(job, &found, &self.arguments);
+        running.update(job, &discovered, &self.arguments);
         Ok(Some(running))
     }
 
     /// Logs each error once.
-    fn tell_errors(&mut self, infos: &[MonitorInfo], setup: &Setup) {
-        let mut told = BTreeSet::new();
-        let is_error = |info: &&MonitorInfo| {
-            !info.reconcile_error.is_empty() && !info.reconcile_error.contains(BEING_READ)
-        };
+    fn log_errors(&mut self, infos: &[MonitorInfo], setup: &Setup) {
+        let mut current = BTreeSet::new();
+        let is_error =
+            |info: &&MonitorInfo| !info.reconcile_error.is_empty() && !info.reconcile_error.contains(LOADING);
         for MonitorInfo { namespace, name, reconcile_error: error, .. } in infos.iter().filter(is_error) {
             let entry = (namespace.clone(), name.clone(), error.clone());
             if !self.logged.contains(&entry) {
                 let (component_id, kind) = (setup.id(), K::RESOURCE.plural);
                 tracing::warn!(component_id, kind, namespace, name, error, "failed to fully apply a monitor");
             }
-            told.insert(entry);
+            current.insert(entry);
         }
-        self.logged = told;
+        self.logged = current;
     }
 
-    fn report(&mut self, setup: &Setup, news: &[News], is_known: bool) {
-        let failures: Vec<String> = news.iter().filter_map(News::failure).collect();
-        let missing: Vec<String> = news.iter().filter_map(News::missing).collect();
-        self.told.tell(setup.id(), &failures.join("; "));
+    fn report(&mut self, setup: &Setup, statuses: &[WatchStatus], monitors_synced: bool) {
+        let failures: Vec<String> = statuses.iter().filter_map(WatchStatus::failure).collect();
+        let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
+        self.failure_log.update(setup.id(), &failures.join("; "));
         let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
-        let is_complete = self.is_settled && failures.is_empty() && !self.lists.are_loading();
+        let is_complete = self.is_synced && failures.is_empty() && !self.http_sd.are_loading();
         match &self.discovery {
             Some(status) if is_complete || !is_clustered => status.complete(),
-            Some(status) => status.incomplete(&failures, self.jobs.values().map(Running::targets).sum()),
+            Some(status) => status.incomplete(&failures, self.jobs.values().map(RunningJob::targets).sum()),
             None => {}
         }
         if !failures.is_empty() {
             return setup.health().unhealthy(failures.join("; "));
         }
-        if !is_known {
+        if !monitors_synced {
             return setup.health().healthy(format!("loading {}", K::RESOURCE.plural));
         }
         let broken: Vec<&MonitorInfo> =
-            self.read.iter().filter(|info| !info.reconcile_error.is_empty()).collect();
+            self.monitor_infos.iter().filter(|info| !info.reconcile_error.is_empty()).collect();
         self.broken.set(broken.len() as i64);
-        let mut idle = self.read.iter().filter(|info| info.targets == 0 && info.reconcile_error.is_empty());
+        let mut idle =
+            self.monitor_infos.iter().filter(|info| info.targets == 0 && info.reconcile_error.is_empty());
         let down =
             self.jobs.iter().filter(|(_, job)| job.health().state == component::HealthState::Unhealthy);
         let down: Vec<(&String, String)> = down.map(|(name, job)| (name, job.health().message)).collect();
-        let targets: usize = self.jobs.values().map(Running::targets).sum();
-        let mut told = vec![format!("{} {} with {targets} targets", self.read.len(), K::RESOURCE.plural)];
-        told.extend(missing);
-        told.extend(self.targets.remarks());
+        let targets: usize = self.jobs.values().map(RunningJob::targets).sum();
+        let mut parts =
+            vec![format!("{} {} with {targets} targets", self.monitor_infos.len(), K::RESOURCE.plural)];
+        parts.extend(missing);
+        parts.extend(self.targets.warnings());
         if let Some(MonitorInfo { namespace, name, reconcile_error, .. }) = broken.first() {
-            told.push(format!(
+            parts.push(format!(
                 "{} could not be fully applied, for example {namespace}/{name}: {reconcile_error}",
                 broken.len()
             ));
         }
         if let Some(MonitorInfo { namespace, name, .. }) = idle.next().filter(|_| self.targets.are_complete())
         {
-            told.push(format!("{} match no targets, for example {namespace}/{name}", idle.count() + 1));
+            parts.push(format!("{} match no targets, for example {namespace}/{name}", idle.count() + 1));
         }
-        if let Some((name, why)) = down.first() {
-            told.push(format!("{} jobs are unhealthy, for example {name}: {why}", down.len()));
+        if let Some((name, reason)) = down.first() {
+            parts.push(format!("{} jobs are unhealthy, for example {name}: {reason}", down.len()));
         }
-        let told = told.join(", ");
+        let parts = parts.join(", ");
         if !down.is_empty() && down.len() == self.jobs.values().filter(|job| job.targets() > 0).count() {
-            setup.health().unhealthy(told);
+            setup.health().unhealthy(parts);
         } else {
-            setup.health().healthy(told);
+            setup.health().healthy(parts);
         }
     }
 }

@@ -4,23 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::select_all;
-use kubernetes::{News, Query, View, Watched as _, Watches};
+use kubernetes::{AnyView as _, Query, View, WatchStatus, Watches};
 
-use super::job::{Job, Workshop};
+use super::job::{Job, JobBuilder};
 use super::secrets::Reference;
-use super::{Arguments, Kind};
+use super::{Arguments, MonitorKind};
 
 /// The error suffix for a monitor that an edit made invalid.
-const STAYS: &str = "; the previous configuration stays in effect until the next restart";
+const KEEPS_PREVIOUS_SUFFIX: &str = "; the previous configuration stays in effect until the next restart";
 
 pub(super) struct Monitors<K> {
     views: Vec<View<K>>,
     /// By namespace and name.
-    known: BTreeMap<Box<str>, Understood<K>>,
+    parsed_monitors: BTreeMap<Box<str>, ParsedMonitor<K>>,
 }
 
 /// A parsed monitor.
-pub(super) struct Understood<K> {
+pub(super) struct ParsedMonitor<K> {
     pub monitor: Arc<K>,
     /// The jobs by name. A job that has become invalid keeps its last valid configuration.
     pub jobs: BTreeMap<String, Arc<Job>>,
@@ -30,10 +30,10 @@ pub(super) struct Understood<K> {
     references: Vec<Reference>,
     generation: u64,
     /// The number of jobs that it defines, including invalid ones.
-    wanted: usize,
+    job_count: usize,
 }
 
-impl<K: Kind> Monitors<K> {
+impl<K: MonitorKind> Monitors<K> {
     pub fn new(arguments: &Arguments) -> Self {
         let all = [String::new()];
         let namespaces = if arguments.namespaces.is_empty() { &all[..] } else { &arguments.namespaces };
@@ -43,69 +43,69 @@ impl<K: Kind> Monitors<K> {
             let query = Query { namespace: namespace.clone(), labels, fields: String::new() };
             Watches::shared().view(&access, query)
         };
-        Self { views: namespaces.iter().map(view).collect(), known: BTreeMap::new() }
+        Self { views: namespaces.iter().map(view).collect(), parsed_monitors: BTreeMap::new() }
     }
 
     /// Takes over the monitors parsed with the previous arguments, so that invalid jobs keep their last valid
     /// configuration.
-    pub fn inherit(&mut self, before: Self) {
-        self.known = before.known;
+    pub fn inherit(&mut self, previous: Self) {
+        self.parsed_monitors = previous.parsed_monitors;
     }
 
     /// Whether every watch has synced or failed.
-    pub fn are_known(&self) -> bool {
-        self.views.iter().all(|view| view.is_complete() || view.trouble().is_some())
+    pub fn are_synced(&self) -> bool {
+        self.views.iter().all(|view| view.is_complete() || view.last_error().is_some())
     }
 
     /// Parses the changed monitors, or all monitors if requested.
-    pub fn read(&mut self, workshop: &Workshop<'_>, is_anew: bool) {
-        let generation = workshop.secrets.generation();
-        let mut before = std::mem::take(&mut self.known);
+    pub fn parse(&mut self, builder: &JobBuilder<'_>, reparse_all: bool) {
+        let generation = builder.secrets.generation();
+        let mut previous = std::mem::take(&mut self.parsed_monitors);
         let monitors: Vec<_> = self.views.iter().map(View::objects).collect();
         for (key, monitor) in monitors.iter().flat_map(|monitors| monitors.iter()) {
-            let known = before.remove(key);
-            let is_same = |known: &Understood<K>| {
-                let is_fresh = known.references.is_empty() || known.generation == generation;
-                !is_anew && is_fresh && Arc::ptr_eq(&known.monitor, &monitor)
+            let cached = previous.remove(key);
+            let is_same = |cached: &ParsedMonitor<K>| {
+                let is_fresh = cached.references.is_empty() || cached.generation == generation;
+                !reparse_all && is_fresh && Arc::ptr_eq(&cached.monitor, &monitor)
             };
-            let understood = match known {
-                Some(known) if is_same(&known) => known,
-                known => {
+            let parsed = match cached {
+                Some(cached) if is_same(&cached) => cached,
+                cached => {
                     // A monitor's secrets may have been edited just before the monitor.
-                    let edited = known.as_ref().filter(|known| !Arc::ptr_eq(&known.monitor, &monitor));
-                    workshop.secrets.expire(edited.iter().flat_map(|known| &known.references));
-                    Understood::new(&monitor, workshop, known)
+                    let edited = cached.as_ref().filter(|cached| !Arc::ptr_eq(&cached.monitor, &monitor));
+                    builder.secrets.expire(edited.iter().flat_map(|cached| &cached.references));
+                    ParsedMonitor::new(&monitor, builder, cached)
                 }
             };
-            self.known.insert(key.into(), understood);
+            self.parsed_monitors.insert(key.into(), parsed);
         }
         // Keep monitors whose watch is temporarily unavailable.
-        before.retain(|_, known| self.is_unseen(known.monitor.place().0));
-        self.known.extend(before);
+        previous.retain(|_, cached| self.is_watch_pending(cached.monitor.namespaced_name().0));
+        self.parsed_monitors.extend(previous);
     }
 
     /// Whether a watch of the namespace has neither synced nor failed permanently.
-    fn is_unseen(&self, namespace: &str) -> bool {
+    fn is_watch_pending(&self, namespace: &str) -> bool {
         let is_final = |view: &View<K>| {
-            let refused = view.trouble().and_then(|(_, refusal)| refusal.status);
-            view.is_complete() || matches!(refused, Some(401 | 403 | 404))
+            let status = view.last_error().and_then(|(_, rejection)| rejection.status);
+            view.is_complete() || matches!(status, Some(401 | 403 | 404))
         };
         let mut views =
             self.views.iter().filter(|view| view.namespace().is_empty() || view.namespace() == namespace);
         views.any(|view| !is_final(view))
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &Understood<K>> {
-        self.known.values()
+    pub fn iter(&self) -> impl Iterator<Item = &ParsedMonitor<K>> {
+        self.parsed_monitors.values()
     }
 
     /// The Secrets and ConfigMaps that are in use.
     pub fn references(&self) -> impl Iterator<Item = &Reference> {
-        self.iter().flat_map(|understood| &understood.references)
+        self.iter().flat_map(|parsed| &parsed.references)
     }
 
-    pub fn news(&mut self) -> Vec<News> {
-        self.views.iter_mut().map(|view| view.news()).collect()
+    pub fn watch_statuses(&mut self) -> Vec<WatchStatus> {
+        self.views.iter_mut().map(|view| view.take_status()).collect()
     }
 
     /// Waits for a change. Cancel-safe.
@@ -114,35 +114,36 @@ impl<K: Kind> Monitors<K> {
     }
 }
 
-impl<K: Kind> Understood<K> {
+impl<K: MonitorKind> ParsedMonitor<K> {
     /// Parses a monitor. Invalid jobs fall back to their previous configuration.
-    fn new(monitor: &Arc<K>, workshop: &Workshop<'_>, before: Option<Self>) -> Self {
-        let generation = workshop.secrets.generation();
-        let (mut wanted, mut before) = before.map(|before| (before.wanted, before.jobs)).unwrap_or_default();
+    fn new(monitor: &Arc<K>, builder: &JobBuilder<'_>, previous: Option<Self>) -> Self {
+        let generation = builder.secrets.generation();
+        let (mut job_count, mut previous) =
+            previous.map(|previous| (previous.job_count, previous.jobs)).unwrap_or_default();
         let (mut jobs, mut errors) = (BTreeMap::new(), Vec::new());
-        match monitor.jobs(workshop) {
-            Ok(read) => {
+        match monitor.jobs(builder) {
+            Ok(built_jobs) => {
                 // Jobs are named by index, so removing one changes the identity of those after it.
-                if read.len() != wanted {
-                    before.clear();
+                if built_jobs.len() != job_count {
+                    previous.clear();
                 }
-                wanted = read.len();
-                for (name, job) in read {
-                    let last = before.remove(&name);
+                job_count = built_jobs.len();
+                for (name, job) in built_jobs {
+                    let last = previous.remove(&name);
                     let job = job.map(Arc::new).or_else(|error| {
-                        let stays = if last.is_some() { STAYS } else { "" };
-                        errors.push(format!("{name}: {error}{stays}"));
+                        let suffix = if last.is_some() { KEEPS_PREVIOUS_SUFFIX } else { "" };
+                        errors.push(format!("{name}: {error}{suffix}"));
                         last.ok_or(())
                     });
                     jobs.extend(job.ok().map(|job| (name, job)));
                 }
             }
             Err(error) => {
-                errors.push(if before.is_empty() { error } else { error + STAYS });
-                jobs = before;
+                errors.push(if previous.is_empty() { error } else { error + KEEPS_PREVIOUS_SUFFIX });
+                jobs = previous;
             }
         }
-        let references = workshop.secrets.take_asked();
-        Self { monitor: monitor.clone(), jobs, errors, references, generation, wanted }
+        let references = builder.secrets.take_requested();
+        Self { monitor: monitor.clone(), jobs, errors, references, generation, job_count }
     }
 }

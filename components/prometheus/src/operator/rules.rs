@@ -1,6 +1,6 @@
 //! Relabeling rules: those written in monitors, and those that the operator generates from other fields.
 
-pub(super) use kubernetes::written::written;
+pub(super) use kubernetes::operator::relabel_configs;
 pub(super) use model::labels::sanitized;
 use model::relabel::{Action, Config};
 
@@ -17,7 +17,7 @@ pub(super) fn copy(from: &[&str], to: &str, regex: &str) -> Config {
 /// Matches any value, including an empty one.
 pub(super) const ANY: &str = "(.*)";
 /// Matches a non-empty value.
-pub(super) const SOME: &str = "(.+)";
+pub(super) const NON_EMPTY: &str = "(.+)";
 
 /// Builds a rule that sets a label. `$1` in `text` expands to an empty string.
 pub(super) fn set(to: &str, text: &str) -> Config {

@@ -12,7 +12,7 @@ use super::job::Job;
 use crate::scrape::{self, Scrape};
 
 /// A running job.
-pub(super) struct Running {
+pub(super) struct RunningJob {
     control: InstanceControl,
     task: JoinHandle<Result<(), component::RunError>>,
     job: Arc<Job>,
@@ -21,29 +21,29 @@ pub(super) struct Running {
     targets: HashMap<Labels, Option<Target>>,
 }
 
-impl Running {
+impl RunningJob {
     /// Starts a job under a name.
     pub fn start(
         name: &str,
         job: &Arc<Job>,
-        found: &[&[Labels]],
+        discovered: &[&[Labels]],
         options: &Arguments,
         setup: &Setup,
         services: &Services,
     ) -> Result<Self, BuildError> {
         let mut targets = HashMap::new();
-        let arguments = arguments(job, relabelled(job, &mut targets, found), options);
-        let instance = setup.part::<Scrape>(name, arguments.clone(), services.clone())?;
+        let arguments = arguments(job, relabel_targets(job, &mut targets, discovered), options);
+        let instance = setup.subcomponent::<Scrape>(name, arguments.clone(), services.clone())?;
         let task = tokio::spawn(instance.run);
         Ok(Self { control: instance.control, task, job: job.clone(), arguments, targets })
     }
 
     /// Applies the current job, component arguments and targets.
-    pub fn update(&mut self, job: &Arc<Job>, found: &[&[Labels]], options: &Arguments) {
-        if !job.makes_the_same_targets(&self.job) {
+    pub fn update(&mut self, job: &Arc<Job>, discovered: &[&[Labels]], options: &Arguments) {
+        if !job.produces_same_targets(&self.job) {
             self.targets.clear();
         }
-        let targets = relabelled(job, &mut self.targets, found);
+        let targets = relabel_targets(job, &mut self.targets, discovered);
         let is_same = Arc::ptr_eq(job, &self.job)
             && targets == self.arguments.targets
             && options.forward_to == self.arguments.forward_to
@@ -66,7 +66,7 @@ impl Running {
     }
 
     /// Stops the job and waits for it to finish.
-    pub async fn end(self, stop: Stop) {
+    pub async fn stop(self, stop: Stop) {
         self.control.stop(stop);
         // A panic has already been logged.
         let _ = self.task.await;
@@ -84,14 +84,18 @@ fn arguments(job: &Job, targets: Vec<Target>, options: &Arguments) -> scrape::Ar
     }
 }
 
-fn relabelled(job: &Job, known: &mut HashMap<Labels, Option<Target>>, found: &[&[Labels]]) -> Vec<Target> {
-    let mut before = std::mem::take(known);
+fn relabel_targets(
+    job: &Job,
+    cache: &mut HashMap<Labels, Option<Target>>,
+    discovered: &[&[Labels]],
+) -> Vec<Target> {
+    let mut previous = std::mem::take(cache);
     let mut targets = Vec::new();
-    for labels in found.iter().copied().flatten() {
-        let target = before.remove(labels).or_else(|| known.get(labels).cloned());
+    for labels in discovered.iter().copied().flatten() {
+        let target = previous.remove(labels).or_else(|| cache.get(labels).cloned());
         let target = target.unwrap_or_else(|| job.target(labels));
         targets.extend(target.clone());
-        known.insert(labels.clone(), target);
+        cache.insert(labels.clone(), target);
     }
     targets
 }

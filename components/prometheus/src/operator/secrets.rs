@@ -5,33 +5,33 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub use kubernetes::Holder;
+pub use kubernetes::DataKind;
 use kubernetes::{Access, Data, Tracker};
 use parking_lot::Mutex;
 use syntax::Secret;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-use super::spec::KeyOf;
+use super::spec::KeySelector;
 
 /// The error text for a value whose first read is in progress.
-pub const BEING_READ: &str = "is still loading";
+pub const LOADING: &str = "is still loading";
 
 /// Kind, namespace and name.
-pub type Reference = (Holder, String, String);
+pub type Reference = (DataKind, String, String);
 
 /// A cache of the referenced objects.
 pub struct Secrets {
     access: Access,
-    known: Mutex<HashMap<Reference, Known>>,
+    tracked: Mutex<HashMap<Reference, TrackedObject>>,
     changed: Arc<Notify>,
     /// Incremented on each change.
     generation: Arc<AtomicU64>,
     /// The references requested since they were last taken.
-    asked: Mutex<Vec<Reference>>,
+    requested: Mutex<Vec<Reference>>,
 }
 
-struct Known {
+struct TrackedObject {
     /// `None` until the first read completes.
     values: Arc<Mutex<Option<Data>>>,
     /// Triggers a read.
@@ -44,26 +44,26 @@ impl Secrets {
     pub fn new(access: &Access) -> Self {
         Self {
             access: access.clone(),
-            known: Mutex::default(),
+            tracked: Mutex::default(),
             changed: Arc::default(),
             generation: Arc::default(),
-            asked: Mutex::default(),
+            requested: Mutex::default(),
         }
     }
 
     /// Returns the value of a key, or an empty secret if the reference has no name.
-    pub fn value(&self, holder: Holder, namespace: &str, key: &KeyOf) -> Result<Secret, String> {
-        let KeyOf { name, key } = key;
+    pub fn value(&self, holder: DataKind, namespace: &str, key: &KeySelector) -> Result<Secret, String> {
+        let KeySelector { name, key } = key;
         if name.is_empty() {
             return Ok(Secret::default());
         }
         let reference = (holder, namespace.to_owned(), name.clone());
-        let kind = if holder == Holder::Secret { "secret" } else { "ConfigMap" };
-        self.asked.lock().push(reference.clone());
-        let mut all = self.known.lock();
-        let known = all.entry(reference).or_insert_with_key(|reference| self.track(reference));
-        match &*known.values.lock() {
-            None => Err(format!("{kind} {namespace}/{name} {BEING_READ}")),
+        let kind = if holder == DataKind::Secret { "secret" } else { "ConfigMap" };
+        self.requested.lock().push(reference.clone());
+        let mut all = self.tracked.lock();
+        let tracked = all.entry(reference).or_insert_with_key(|reference| self.track(reference));
+        match &*tracked.values.lock() {
+            None => Err(format!("{kind} {namespace}/{name} {LOADING}")),
             Some(Err(error)) => Err(format!("{kind} {namespace}/{name}: {error}")),
             Some(Ok(values)) => values
                 .get(key)
@@ -73,8 +73,8 @@ impl Secrets {
     }
 
     /// Returns the references requested since the last call.
-    pub fn take_asked(&self) -> Vec<Reference> {
-        std::mem::take(&mut self.asked.lock())
+    pub fn take_requested(&self) -> Vec<Reference> {
+        std::mem::take(&mut self.requested.lock())
     }
 
     /// Returns a counter that changes whenever a value is loaded or modified.
@@ -84,19 +84,21 @@ impl Secrets {
 
     /// Triggers an immediate read of these objects.
     pub fn expire<'a>(&self, references: impl Iterator<Item = &'a Reference>) {
-        let all = self.known.lock();
-        references.filter_map(|reference| all.get(reference)).for_each(|known| known.expired.notify_one());
+        let all = self.tracked.lock();
+        references
+            .filter_map(|reference| all.get(reference))
+            .for_each(|tracked| tracked.expired.notify_one());
     }
 
     /// Stops tracking the objects that are no longer in use.
     pub fn retain<'a>(&self, used: impl Iterator<Item = &'a Reference>) {
         let used: HashSet<&Reference> = used.collect();
-        self.known.lock().retain(|reference, _| used.contains(reference));
+        self.tracked.lock().retain(|reference, _| used.contains(reference));
     }
 
     /// Whether any first read is in progress.
-    pub fn are_being_read(&self) -> bool {
-        self.known.lock().values().any(|known| known.values.lock().is_none())
+    pub fn are_loading(&self) -> bool {
+        self.tracked.lock().values().any(|tracked| tracked.values.lock().is_none())
     }
 
     /// Waits until a value is loaded or modified. Cancel-safe.
@@ -104,7 +106,7 @@ impl Secrets {
         self.changed.notified().await;
     }
 
-    fn track(&self, (holder, namespace, name): &Reference) -> Known {
+    fn track(&self, (holder, namespace, name): &Reference) -> TrackedObject {
         let mut tracker = Tracker::new(&self.access, *holder, namespace, name);
         let (values, expired) = (Arc::new(Mutex::new(None)), Arc::new(Notify::new()));
         let (published, is_expired) = (values.clone(), expired.clone());
@@ -124,7 +126,7 @@ impl Secrets {
                 }
             }
         });
-        Known { values, expired, _task: task }
+        TrackedObject { values, expired, _task: task }
     }
 }
 
@@ -140,8 +142,8 @@ mod tests {
         let server = ApiServer::start().await;
         let client = Box::default();
         let secrets = Secrets::new(&Access::Server { url: server.url().parse().unwrap(), client });
-        let key = KeyOf { name: "s".to_owned(), key: "k".to_owned() };
-        let value = || secrets.value(Holder::Secret, "a", &key);
+        let key = KeySelector { name: "s".to_owned(), key: "k".to_owned() };
+        let value = || secrets.value(DataKind::Secret, "a", &key);
         assert_eq!(value().unwrap_err(), "secret a/s is still loading");
         secrets.changed().await;
         assert!(value().unwrap_err().contains("404"));
@@ -149,11 +151,11 @@ mod tests {
             let before = secrets.generation();
             let (metadata, data) = (json!({"name": "s", "namespace": "a"}), json!({"k": stored}));
             server.apply(json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}));
-            secrets.retain(secrets.take_asked().iter());
+            secrets.retain(secrets.take_requested().iter());
             testkit::until("the new value", || value().is_ok_and(|value| value.expose() == expected)).await;
             assert!(secrets.generation() > before);
         }
         secrets.retain([].iter());
-        assert!(secrets.known.lock().is_empty());
+        assert!(secrets.tracked.lock().is_empty());
     }
 }

@@ -2,15 +2,15 @@
 
 use kubernetes::Access;
 use kubernetes::object::{EndpointSlice, Endpoints};
-use kubernetes::target::{Find, Finder, Wanted};
+use kubernetes::target::{FindTargets, Finder, Selection};
 use model::relabel::{Action, Config};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::job::{Chosen, Job, Source, Workshop, read};
-use super::rules::{ANY, SOME, copy, filter, sanitized, set, written};
-use super::spec::{Common, Scraping, ServiceMonitor};
-use super::{Arguments, Kind, Named};
+use super::job::{Job, JobBuilder, ObjectSelection, Source, deserialize};
+use super::rules::{ANY, NON_EMPTY, copy, filter, relabel_configs, sanitized, set};
+use super::spec::{CommonSpec, ScrapeSettings, ServiceMonitor};
+use super::{Arguments, MonitorKind, NamedJob};
 
 /// The spec of a ServiceMonitor.
 #[derive(Default, Deserialize)]
@@ -18,61 +18,62 @@ use super::{Arguments, Kind, Named};
 struct Spec {
     endpoints: Vec<Value>,
     #[serde(flatten)]
-    common: Common,
+    common: CommonSpec,
 }
 
-impl Kind for ServiceMonitor {
+impl MonitorKind for ServiceMonitor {
     const COMPONENT: &'static str = "prometheus.operator.servicemonitors";
     const TARGETS: &'static [(&'static str, &'static str)] =
         &[("", "endpoints"), ("discovery.k8s.io", "endpointslices"), ("", "services"), ("", "pods")];
     const HAS_NODES: bool = true;
 
-    fn may_name_files(options: &Arguments) -> bool {
+    fn allows_file_access(options: &Arguments) -> bool {
         options.allow_arbitrary_file_access
     }
 
-    fn jobs(&self, workshop: &Workshop<'_>) -> Result<Vec<Named>, String> {
-        let (namespace, name) = self.place();
-        let Spec { endpoints, common } = read(&self.spec)?;
-        let job = |(at, endpoint): (usize, &Value)| {
-            let name = format!("serviceMonitor/{namespace}/{name}/{at}");
-            let job = read(endpoint).and_then(|endpoint| job(workshop, &name, namespace, &endpoint, &common));
+    fn jobs(&self, builder: &JobBuilder<'_>) -> Result<Vec<NamedJob>, String> {
+        let (namespace, name) = self.namespaced_name();
+        let Spec { endpoints, common } = deserialize(&self.spec)?;
+        let job = |(index, endpoint): (usize, &Value)| {
+            let name = format!("serviceMonitor/{namespace}/{name}/{index}");
+            let job =
+                deserialize(endpoint).and_then(|endpoint| job(builder, &name, namespace, &endpoint, &common));
             (name, job)
         };
         Ok(endpoints.iter().enumerate().map(job).collect())
     }
 
-    fn finder(access: &Access, options: &Arguments, mut wanted: Wanted) -> Box<dyn Find> {
-        wanted.pods_and_services = true;
+    fn finder(access: &Access, options: &Arguments, mut enabled: Selection) -> Box<dyn FindTargets> {
+        enabled.pods_and_services = true;
         match options.kubernetes_role.as_str() {
-            "endpointslice" => Box::new(Finder::<EndpointSlice>::new(access, &wanted)),
-            _ => Box::new(Finder::<Endpoints>::new(access, &wanted)),
+            "endpointslice" => Box::new(Finder::<EndpointSlice>::new(access, &enabled)),
+            _ => Box::new(Finder::<Endpoints>::new(access, &enabled)),
         }
     }
 }
 
 fn job(
-    workshop: &Workshop<'_>,
+    builder: &JobBuilder<'_>,
     name: &str,
     namespace: &str,
-    endpoint: &Scraping,
-    common: &Common,
+    endpoint: &ScrapeSettings,
+    common: &CommonSpec,
 ) -> Result<Job, String> {
-    let mut chosen = Chosen::new(&common.selector, &common.namespace_selector, namespace)?;
-    chosen.has_nodes = common.attach_metadata.node;
-    let role = if workshop.options.kubernetes_role == "endpointslice" { "endpointslice" } else { "endpoint" };
-    let rules = rules(workshop.first_rules()?, endpoint, common, role)?;
-    workshop.job(name, namespace, endpoint, common, rules, Source::Objects(chosen))
+    let mut selection = ObjectSelection::new(&common.selector, &common.namespace_selector, namespace)?;
+    selection.has_nodes = common.attach_metadata.node;
+    let role = if builder.options.kubernetes_role == "endpointslice" { "endpointslice" } else { "endpoint" };
+    let rules = rules(builder.first_rules()?, endpoint, common, role)?;
+    builder.job(name, namespace, endpoint, common, rules, Source::Objects(selection))
 }
 
 /// Appends the operator's rules in order. `role` is the infix of the discovered endpoint labels.
 fn rules(
     mut rules: Vec<Config>,
-    endpoint: &Scraping,
-    common: &Common,
+    endpoint: &ScrapeSettings,
+    common: &CommonSpec,
     role: &str,
 ) -> Result<Vec<Config>, String> {
-    let port = endpoint.target_port.as_ref().map(text).unwrap_or_default();
+    let port = endpoint.target_port.as_ref().map(port_text).unwrap_or_default();
     if !endpoint.port.is_empty() {
         rules.push(filter(Action::Keep, &format!("__meta_kubernetes_{role}_port_name"), &endpoint.port));
     } else if let Some(target_port) = &endpoint.target_port {
@@ -87,29 +88,29 @@ fn rules(
     rules.push(copy(&["__meta_kubernetes_pod_name"], "pod", ANY));
     rules.extend(running_only(endpoint));
     for (kind, labels) in [("service", &common.target_labels), ("pod", &common.pod_target_labels)] {
-        rules.extend(labels.iter().map(|label| promoted(kind, label, &sanitized(label))));
+        rules.extend(labels.iter().map(|label| promote_label(kind, label, &sanitized(label))));
     }
     rules.push(copy(&["__meta_kubernetes_service_name"], "job", ANY));
     if !common.job_label.is_empty() {
-        rules.push(promoted("service", &common.job_label, "job"));
+        rules.push(promote_label("service", &common.job_label, "job"));
     }
-    let shown = if endpoint.port.is_empty() { &port } else { &endpoint.port };
-    if !shown.is_empty() {
-        rules.push(set("endpoint", shown));
+    let port_label = if endpoint.port.is_empty() { &port } else { &endpoint.port };
+    if !port_label.is_empty() {
+        rules.push(set("endpoint", port_label));
     }
-    rules.extend(written("relabelings", &endpoint.relabelings)?);
+    rules.extend(relabel_configs("relabelings", &endpoint.relabelings)?);
     Ok(rules)
 }
 
 /// Builds a rule that copies a service or pod label to the target, if it is set.
-pub(super) fn promoted(kind: &str, label: &str, to: &str) -> Config {
-    copy(&[&format!("__meta_kubernetes_{kind}_label_{}", sanitized(label))], to, SOME)
+pub(super) fn promote_label(kind: &str, label: &str, to: &str) -> Config {
+    copy(&[&format!("__meta_kubernetes_{kind}_label_{}", sanitized(label))], to, NON_EMPTY)
 }
 
 /// Builds a rule that drops terminated pods, unless `filterRunning` is false.
-pub(super) fn running_only(endpoint: &Scraping) -> Option<Config> {
-    let wanted = endpoint.filter_running.unwrap_or(true);
-    wanted.then(|| filter(Action::Drop, "__meta_kubernetes_pod_phase", "(Failed|Succeeded)"))
+pub(super) fn running_only(endpoint: &ScrapeSettings) -> Option<Config> {
+    let enabled = endpoint.filter_running.unwrap_or(true);
+    enabled.then(|| filter(Action::Drop, "__meta_kubernetes_pod_phase", "(Failed|Succeeded)"))
 }
 
 /// Builds a rule that selects a container port by number, or by name for any string. 0 selects all ports.
@@ -126,7 +127,7 @@ pub(super) fn container_port(port: &Value) -> Option<Config> {
 }
 
 /// Formats a port for the `endpoint` label.
-pub(super) fn text(port: &Value) -> String {
+pub(super) fn port_text(port: &Value) -> String {
     port.as_str()
         .map_or_else(|| port.as_u64().map(|port| port.to_string()).unwrap_or_default(), str::to_owned)
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use kubernetes::object::{Meta, Object, Resource, nullable};
-pub use kubernetes::written::{LabelSelector, Relabeling};
+pub use kubernetes::operator::{LabelSelector, Relabeling};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -48,7 +48,7 @@ monitors! {
 /// for some fields.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Scraping {
+pub struct ScrapeSettings {
     #[serde(deserialize_with = "nullable")]
     pub port: String,
     pub port_number: Option<u32>,
@@ -86,7 +86,7 @@ pub struct Http {
     #[serde(deserialize_with = "nullable")]
     pub bearer_token_file: String,
     #[serde(deserialize_with = "nullable")]
-    pub bearer_token_secret: KeyOf,
+    pub bearer_token_secret: KeySelector,
     pub authorization: Option<Authorization>,
     pub basic_auth: Option<BasicAuth>,
     pub oauth2: Option<OAuth2>,
@@ -104,7 +104,7 @@ pub struct Http {
 /// A key of a Secret or ConfigMap in the monitor's namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct KeyOf {
+pub struct KeySelector {
     #[serde(deserialize_with = "nullable")]
     pub name: String,
     #[serde(deserialize_with = "nullable")]
@@ -116,9 +116,9 @@ pub struct KeyOf {
 #[serde(default, rename_all = "camelCase")]
 pub struct SecretOrConfigMap {
     #[serde(deserialize_with = "nullable")]
-    pub secret: KeyOf,
+    pub secret: KeySelector,
     #[serde(deserialize_with = "nullable")]
-    pub config_map: KeyOf,
+    pub config_map: KeySelector,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -129,7 +129,7 @@ pub struct Tls {
     #[serde(deserialize_with = "nullable")]
     pub cert: SecretOrConfigMap,
     #[serde(deserialize_with = "nullable")]
-    pub key_secret: KeyOf,
+    pub key_secret: KeySelector,
     #[serde(deserialize_with = "nullable")]
     pub ca_file: String,
     #[serde(deserialize_with = "nullable")]
@@ -148,16 +148,16 @@ pub struct Authorization {
     #[serde(rename = "type", deserialize_with = "nullable")]
     pub scheme: String,
     #[serde(deserialize_with = "nullable")]
-    pub credentials: KeyOf,
+    pub credentials: KeySelector,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct BasicAuth {
     #[serde(deserialize_with = "nullable")]
-    pub username: KeyOf,
+    pub username: KeySelector,
     #[serde(deserialize_with = "nullable")]
-    pub password: KeyOf,
+    pub password: KeySelector,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -166,7 +166,7 @@ pub struct OAuth2 {
     #[serde(deserialize_with = "nullable")]
     pub client_id: SecretOrConfigMap,
     #[serde(deserialize_with = "nullable")]
-    pub client_secret: KeyOf,
+    pub client_secret: KeySelector,
     #[serde(deserialize_with = "nullable")]
     pub token_url: String,
     #[serde(deserialize_with = "nullable")]
@@ -178,7 +178,7 @@ pub struct OAuth2 {
 /// The settings that apply to all endpoints of a monitor.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Common {
+pub struct CommonSpec {
     #[serde(deserialize_with = "nullable")]
     pub selector: LabelSelector,
     #[serde(deserialize_with = "nullable")]
@@ -271,7 +271,7 @@ pub struct Prober {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ProbeTargets {
-    pub static_config: Option<Static>,
+    pub static_config: Option<StaticConfig>,
     pub ingress: Option<ProbeIngress>,
 }
 
@@ -289,7 +289,7 @@ pub struct ProbeIngress {
 /// The static targets of a Probe or ScrapeConfig.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Static {
+pub struct StaticConfig {
     #[serde(rename = "static", alias = "targets", deserialize_with = "nullable")]
     pub targets: Vec<String>,
     #[serde(deserialize_with = "nullable")]

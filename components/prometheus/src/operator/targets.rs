@@ -5,133 +5,143 @@ use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
 use futures_util::future::select_all;
-use kubernetes::News;
-use kubernetes::target::{Find, Wanted, any_change};
+use kubernetes::WatchStatus;
+use kubernetes::target::{FindTargets, Selection, wait_for_change};
 use model::Labels;
 
-use super::job::Chosen;
-use super::{Arguments, Kind};
+use super::job::ObjectSelection;
+use super::{Arguments, MonitorKind};
 
 pub(super) struct Targets<K> {
     options: Arguments,
     /// Discovery without and with node labels. Each is `None` until a monitor needs it.
-    finders: [Option<Finding>; 2],
+    finders: [Option<Discovery>; 2],
     kind: PhantomData<fn() -> K>,
 }
 
-struct Finding {
-    finder: Box<dyn Find>,
+struct Discovery {
+    finder: Box<dyn FindTargets>,
     /// The watched namespaces, or `None` for all.
     namespaces: Option<BTreeSet<String>>,
     is_complete: bool,
 }
 
-impl<K: Kind> Targets<K> {
+impl<K: MonitorKind> Targets<K> {
     pub fn new(options: &Arguments) -> Self {
         Self { options: options.clone(), finders: [None, None], kind: PhantomData }
     }
 
     /// Updates the watches to cover these selections.
-    pub fn watch<'a>(&mut self, chosen: impl Iterator<Item = &'a Chosen>) {
+    pub fn watch<'a>(&mut self, selection: impl Iterator<Item = &'a ObjectSelection>) {
         let mut wanted: [Option<BTreeSet<String>>; 2] = [None, None];
-        for chosen in chosen {
-            let wanted = wanted[usize::from(chosen.has_nodes)].get_or_insert_default();
-            wanted.insert(chosen.home.clone());
-            wanted.extend(chosen.namespaces.iter().cloned());
+        for selection in selection {
+            let wanted = wanted[usize::from(selection.has_nodes)].get_or_insert_default();
+            wanted.insert(selection.monitor_namespace.clone());
+            wanted.extend(selection.namespaces.iter().cloned());
         }
-        for (at, namespaces) in wanted.into_iter().enumerate() {
+        for (index, namespaces) in wanted.into_iter().enumerate() {
             let Some(namespaces) = namespaces else {
-                self.finders[at] = None;
+                self.finders[index] = None;
                 continue;
             };
-            let has_nodes = at == 1;
-            let finding =
-                self.finders[at].get_or_insert_with(|| Finding::new::<K>(&self.options, None, has_nodes));
-            let is_narrow = finding.namespaces.is_some();
-            let may_not_see_all = !is_narrow && !finding.is_complete && finding.is_forbidden();
+            let has_nodes = index == 1;
+            let discovery = self.finders[index]
+                .get_or_insert_with(|| Discovery::new::<K>(&self.options, None, has_nodes));
+            let is_namespaced = discovery.namespaces.is_some();
+            let lacks_cluster_access = !is_namespaced && !discovery.is_complete && discovery.is_forbidden();
             // Use one watch per namespace, so that a forbidden namespace does not affect other monitors.
-            if may_not_see_all || (is_narrow && finding.namespaces.as_ref() != Some(&namespaces)) {
-                *finding = Finding::new::<K>(&self.options, Some(namespaces), has_nodes);
+            if lacks_cluster_access || (is_namespaced && discovery.namespaces.as_ref() != Some(&namespaces)) {
+                *discovery = Discovery::new::<K>(&self.options, Some(namespaces), has_nodes);
             }
         }
     }
 
     /// Recomputes the targets of changed objects.
     pub fn refresh(&mut self) {
-        for finding in self.finders.iter_mut().flatten() {
-            finding.is_complete = finding.finder.refresh();
+        for discovery in self.finders.iter_mut().flatten() {
+            discovery.is_complete = discovery.finder.refresh();
         }
     }
 
     /// Returns an error for a monitor that selects all namespaces while cluster-wide access is forbidden.
-    pub fn unseen(&self, chosen: &Chosen) -> Option<String> {
-        let finding = self.finders[usize::from(chosen.has_nodes)].as_ref()?;
-        let seen = finding.namespaces.as_ref().filter(|_| chosen.namespaces.is_empty())?;
-        let seen: Vec<&str> = seen.iter().map(String::as_str).collect();
+    pub fn access_error(&self, selection: &ObjectSelection) -> Option<String> {
+        let discovery = self.finders[usize::from(selection.has_nodes)].as_ref()?;
+        let watched_namespaces = discovery.namespaces.as_ref().filter(|_| selection.namespaces.is_empty())?;
+        let watched_namespaces: Vec<&str> = watched_namespaces.iter().map(String::as_str).collect();
         Some(format!(
             "the service account cannot access all namespaces, so only {} are watched",
-            seen.join(", ")
+            watched_namespaces.join(", ")
         ))
     }
 
     /// Returns warnings about the watched objects.
-    pub fn remarks(&self) -> Vec<String> {
-        self.finders.iter().flatten().flat_map(|finding| finding.finder.remarks()).collect()
+    pub fn warnings(&self) -> Vec<String> {
+        self.finders.iter().flatten().flat_map(|discovery| discovery.finder.warnings()).collect()
     }
 
     /// Returns a selection's targets grouped by object, or `None` during the initial sync.
-    pub fn of(&self, chosen: &Chosen) -> Option<Vec<&[Labels]>> {
-        let finding =
-            self.finders[usize::from(chosen.has_nodes)].as_ref().filter(|finding| finding.is_complete)?;
+    pub fn targets_for(&self, selection: &ObjectSelection) -> Option<Vec<&[Labels]>> {
+        let discovery = self.finders[usize::from(selection.has_nodes)]
+            .as_ref()
+            .filter(|discovery| discovery.is_complete)?;
         let all = [String::new()];
-        let namespaces = if chosen.namespaces.is_empty() { &all[..] } else { &chosen.namespaces };
+        let namespaces = if selection.namespaces.is_empty() { &all[..] } else { &selection.namespaces };
         let empty = model::labels::Pairs::default();
-        let groups = namespaces.iter().flat_map(|namespace| finding.finder.groups(namespace));
-        let fitting = groups.filter(|group| {
-            let labels = group.chosen.map_or(&empty, |meta| &meta.labels);
-            chosen.selector.iter().all(|requirement| requirement.fits(labels))
+        let groups = namespaces.iter().flat_map(|namespace| discovery.finder.groups(namespace));
+        let matching = groups.filter(|group| {
+            let labels = group.selector_meta.map_or(&empty, |meta| &meta.labels);
+            selection.selector.iter().all(|requirement| requirement.matches(labels))
         });
-        Some(fitting.map(|group| group.targets).collect())
+        Some(matching.map(|group| group.targets).collect())
     }
 
     /// Whether all targets are known.
     pub fn are_complete(&self) -> bool {
-        self.finders.iter().flatten().all(|finding| finding.is_complete)
+        self.finders.iter().flatten().all(|discovery| discovery.is_complete)
     }
 
     /// Returns the watches' status and events since the last call.
-    pub fn news(&mut self) -> Vec<News> {
+    pub fn watch_statuses(&mut self) -> Vec<WatchStatus> {
         let finders = self.finders.iter_mut().flatten();
-        finders.flat_map(|finding| finding.finder.watched()).map(|watched| watched.news()).collect()
+        finders
+            .flat_map(|discovery| discovery.finder.watches())
+            .map(|watched| watched.take_status())
+            .collect()
     }
 
     /// Waits for a change. Cancel-safe.
     pub async fn changed(&mut self) {
-        let waiting: Vec<_> = self
+        let changes: Vec<_> = self
             .finders
             .iter_mut()
             .flatten()
-            .map(|finding| Box::pin(any_change(&mut *finding.finder)))
+            .map(|discovery| Box::pin(wait_for_change(&mut *discovery.finder)))
             .collect();
-        if waiting.is_empty() {
+        if changes.is_empty() {
             std::future::pending::<()>().await;
         }
-        select_all(waiting).await;
+        select_all(changes).await;
     }
 }
 
-impl Finding {
-    fn new<K: Kind>(options: &Arguments, namespaces: Option<BTreeSet<String>>, has_nodes: bool) -> Self {
-        let wanted = Wanted {
+impl Discovery {
+    fn new<K: MonitorKind>(
+        options: &Arguments,
+        namespaces: Option<BTreeSet<String>>,
+        has_nodes: bool,
+    ) -> Self {
+        let wanted = Selection {
             namespaces: namespaces.iter().flatten().cloned().collect(),
             nodes: has_nodes,
-            ..Wanted::default()
+            ..Selection::default()
         };
         Self { finder: K::finder(&options.client.access(), options, wanted), namespaces, is_complete: false }
     }
 
     fn is_forbidden(&mut self) -> bool {
-        let news = self.finder.watched().into_iter().map(|watched| watched.news());
-        news.into_iter().any(|news| news.trouble.is_some_and(|(_, refusal)| refusal.status == Some(403)))
+        let statuses = self.finder.watches().into_iter().map(|watched| watched.take_status());
+        statuses
+            .into_iter()
+            .any(|statuses| statuses.last_error.is_some_and(|(_, rejection)| rejection.status == Some(403)))
     }
 }

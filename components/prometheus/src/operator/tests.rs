@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use ::scrape::TargetBoard;
+use ::scrape::TargetRegistry;
 use component::{InstanceControl, MetricsReceiver};
 use serde_json::{Value, json};
 use syntax::ToValue as _;
 use testkit::kubernetes::ApiServer;
-use testkit::{Collected, until};
+use testkit::{MockQueue, until};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -16,44 +16,44 @@ use tokio::task::JoinHandle;
 use super::*;
 
 /// A component running in isolation.
-struct World {
+struct Harness {
     control: InstanceControl,
     task: JoinHandle<Result<(), RunError>>,
-    board: TargetBoard,
-    samples: Collected,
+    registry: TargetRegistry,
+    samples: MockQueue,
     to: MetricsReceiver,
 }
 
-fn arguments(server: &ApiServer, client: &str, more: &str, to: &MetricsReceiver) -> Arguments {
+fn arguments(server: &ApiServer, client: &str, extra: &str, to: &MetricsReceiver) -> Arguments {
     let scope = Scope::new().with("to", to.to_value());
     let url = server.url();
-    let body = format!("forward_to = [to]\nclient {{\napi_server = \"{url}\"\n{client}\n}}\n{more}");
+    let body = format!("forward_to = [to]\nclient {{\napi_server = \"{url}\"\n{client}\n}}\n{extra}");
     syntax::decode_str(&body, &scope).unwrap()
 }
 
-impl World {
-    fn start<K: Kind>(server: &ApiServer, more: &str) -> Self {
-        Self::start_as::<K>(server, "", more)
+impl Harness {
+    fn start<K: MonitorKind>(server: &ApiServer, extra: &str) -> Self {
+        Self::start_as::<K>(server, "", extra)
     }
 
-    fn start_as<K: Kind>(server: &ApiServer, client: &str, more: &str) -> Self {
-        let (board, samples) = (TargetBoard::default(), Collected::default());
+    fn start_as<K: MonitorKind>(server: &ApiServer, client: &str, extra: &str) -> Self {
+        let (registry, samples) = (TargetRegistry::default(), MockQueue::default());
         let to = MetricsReceiver::new("to");
         to.fill(samples.clone());
-        let arguments = arguments(server, client, more, &to);
-        let services = Services::default().with(board.clone());
+        let arguments = arguments(server, client, extra, &to);
+        let services = Services::default().with(registry.clone());
         let setup = Setup::detached("operator", Path::new("/nowhere"), services.clone());
-        let instance = setup.part::<Operator<K>>("x", arguments, services).unwrap();
-        Self { control: instance.control, task: tokio::spawn(instance.run), board, samples, to }
+        let instance = setup.subcomponent::<Operator<K>>("x", arguments, services).unwrap();
+        Self { control: instance.control, task: tokio::spawn(instance.run), registry, samples, to }
     }
 
-    fn update(&self, server: &ApiServer, more: &str) {
-        assert!(self.control.update(Arc::new(arguments(server, "", more, &self.to))));
+    fn update(&self, server: &ApiServer, extra: &str) {
+        assert!(self.control.update(Arc::new(arguments(server, "", extra, &self.to))));
     }
 
     /// The targets of all jobs: their URLs with their labels.
     fn targets(&self) -> BTreeMap<String, BTreeMap<String, String>> {
-        let pools = self.board.pools();
+        let pools = self.registry.pools();
         let targets = pools.iter().flat_map(|pool| pool.targets.iter());
         let text = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         targets.map(|target| (target.url.to_string(), target.labels.iter().map(text).collect())).collect()
@@ -65,9 +65,9 @@ impl World {
             .iter()
             .map(|(url, labels)| ((*url).to_owned(), labels.iter().map(text).collect()))
             .collect();
-        let is_so = || self.targets() == expected;
+        let is_expected = || self.targets() == expected;
         for _ in 0..2000 {
-            if is_so() {
+            if is_expected() {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -75,19 +75,19 @@ impl World {
         assert_eq!(self.targets(), expected, "{:?}", self.control.health());
     }
 
-    async fn told(&self, part: &str) {
+    async fn wait_for_health(&self, part: &str) {
         until(part, || self.control.health().message.contains(part)).await;
     }
 
     async fn stop(self) {
         self.control.stop(Stop::Removed);
         self.task.await.unwrap().unwrap();
-        assert!(self.board.pools().is_empty());
+        assert!(self.registry.pools().is_empty());
     }
 }
 
 /// Starts a server with a service of two pods, one of which has terminated.
-async fn shop(port: u16) -> ApiServer {
+async fn shop_cluster(port: u16) -> ApiServer {
     let server = ApiServer::start().await;
     for (plural, kind) in [
         ("servicemonitors", "ServiceMonitor"),
@@ -172,7 +172,7 @@ async fn server(kind: &'static str, password: &'static str, body: String) -> u16
 #[tokio::test]
 async fn service_monitor_applies_secret_and_rules() {
     let port = target().await;
-    let server = shop(port).await;
+    let server = shop_cluster(port).await;
     server.apply(monitor("ServiceMonitor", "web", json!({
         "selector": {"matchLabels": {"app": "web"}},
         "jobLabel": "team.x", "targetLabels": ["team.x", "absent"], "podTargetLabels": ["tier"],
@@ -187,10 +187,10 @@ async fn service_monitor_applies_secret_and_rules() {
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login", "namespace": "shop"},
         "data": {"user": "bWU=", "password": "aHVudGVyMg=="},
     }));
-    let world = World::start::<ServiceMonitor>(&server, "");
+    let harness = Harness::start::<ServiceMonitor>(&server, "");
     let url = format!("http://127.0.0.1:{port}/m");
     let instance = format!("127.0.0.1:{port}");
-    world
+    harness
         .expect(&[(
             &url,
             &[
@@ -205,14 +205,14 @@ async fn service_monitor_applies_secret_and_rules() {
             ],
         )])
         .await;
-    until("samples", || world.samples.value("keep") == Some(1.0)).await;
-    assert_eq!(world.samples.value("drop"), None);
-    world.stop().await;
+    until("samples", || harness.samples.value("keep") == Some(1.0)).await;
+    assert_eq!(harness.samples.value("drop"), None);
+    harness.stop().await;
 }
 
 #[tokio::test]
 async fn invalid_pod_monitor_endpoint_does_not_affect_others() {
-    let server = shop(1).await;
+    let server = shop_cluster(1).await;
     server.apply(monitor("PodMonitor", "web", json!({
         "selector": {"matchExpressions": [{"key": "app", "operator": "In", "values": ["web"]}, {"key": "old", "operator": "DoesNotExist"}]},
         "podMetricsEndpoints": [
@@ -226,8 +226,8 @@ async fn invalid_pod_monitor_endpoint_does_not_affect_others() {
         "other",
         json!({"selector": {"matchLabels": {"app": "w.b"}}, "podMetricsEndpoints": [{}]}),
     ));
-    let world = World::start::<PodMonitor>(&server, "");
-    world
+    let harness = Harness::start::<PodMonitor>(&server, "");
+    harness
         .expect(&[(
             "https://127.0.0.1:1/metrics",
             &[
@@ -240,7 +240,7 @@ async fn invalid_pod_monitor_endpoint_does_not_affect_others() {
             ],
         )])
         .await;
-    let message = world.control.health().message;
+    let message = harness.control.health().message;
     assert!(message.contains("podMonitor/shop/web/0: invalid type: integer `80`"), "{message}");
     assert!(
         message.contains("podMonitor/shop/web/2: scrape_timeout (6s) greater than scrape_interval (5s)"),
@@ -248,16 +248,16 @@ async fn invalid_pod_monitor_endpoint_does_not_affect_others() {
     );
     // The last valid jobs keep running while the whole monitor is invalid.
     server.apply(monitor("PodMonitor", "web", json!({"podMetricsEndpoints": "none"})));
-    world.told("expected a sequence").await;
-    assert_eq!(world.targets().len(), 1);
+    harness.wait_for_health("expected a sequence").await;
+    assert_eq!(harness.targets().len(), 1);
     server.delete("podmonitors", "shop", "web");
-    world.expect(&[]).await;
-    world.stop().await;
+    harness.expect(&[]).await;
+    harness.stop().await;
 }
 
 #[tokio::test]
 async fn probes_target_static_names_and_ingresses() {
-    let server = shop(1).await;
+    let server = shop_cluster(1).await;
     server.apply(json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": "i", "namespace": "shop"},
         "spec": {"tls": [{"hosts": ["a.example"]}], "rules": [{"host": "a.example", "http": {"paths": [{"path": "/x"}]}}]},
@@ -272,8 +272,8 @@ async fn probes_target_static_names_and_ingresses() {
         "ingresses",
         json!({"prober": prober, "targets": {"ingress": {"selector": {}}}}),
     ));
-    let world = World::start::<Probe>(&server, "");
-    world
+    let harness = Harness::start::<Probe>(&server, "");
+    harness
         .expect(&[
             (
                 "http://prober.test:9115/probe?debug=true&module=http_2xx&target=https%3A%2F%2Fb.example%2F",
@@ -290,19 +290,19 @@ async fn probes_target_static_names_and_ingresses() {
             ),
         ])
         .await;
-    world.stop().await;
+    harness.stop().await;
 }
 
 #[tokio::test]
 async fn scrape_configs_list_targets_and_tolerate_missing_crd() {
     let server = ApiServer::start().await;
-    let world = World::start::<ScrapeConfig>(&server, "selector {\nmatch_labels = {\"x\" = \"y\"}\n}");
-    world.told("scrapeconfigs.monitoring.coreos.com are not installed").await;
-    assert!(server.asked()[0].uri.contains("labelSelector=x+in+%28y%29"));
-    world.stop().await;
+    let harness = Harness::start::<ScrapeConfig>(&server, "selector {\nmatch_labels = {\"x\" = \"y\"}\n}");
+    harness.wait_for_health("scrapeconfigs.monitoring.coreos.com are not installed").await;
+    assert!(server.requests()[0].uri.contains("labelSelector=x+in+%28y%29"));
+    harness.stop().await;
     let list = r#"[{"targets": ["10.0.0.2:1"], "labels": {"from": "list"}}]"#;
     let list = self::server("application/json", "GET", list.to_owned()).await;
-    let server = shop(1).await;
+    let server = shop_cluster(1).await;
     server.apply(monitor(
         "ScrapeConfig",
         "s",
@@ -314,8 +314,8 @@ async fn scrape_configs_list_targets_and_tolerate_missing_crd() {
             "kubernetesSDConfigs": [{"role": "Pod"}],
         }),
     ));
-    let world = World::start::<ScrapeConfig>(&server, "");
-    world
+    let harness = Harness::start::<ScrapeConfig>(&server, "");
+    harness
         .expect(&[
             (
                 "https://10.0.0.1:1/m",
@@ -327,14 +327,14 @@ async fn scrape_configs_list_targets_and_tolerate_missing_crd() {
             ),
         ])
         .await;
-    world.told("kubernetesSDConfigs are not supported;").await;
-    world.stop().await;
+    harness.wait_for_health("kubernetesSDConfigs are not supported;").await;
+    harness.stop().await;
 }
 
 #[tokio::test]
 async fn rules_see_default_labels_and_skip_report_series() {
     let port = server("text/plain", "GET", "a 1\nb 1\nkeep{x=\"1\"} 1\n".to_owned()).await;
-    let server = shop(port).await;
+    let server = shop_cluster(port).await;
     let copy = |from: &str, to: &str| json!({"sourceLabels": [from], "targetLabel": to});
     server.apply(monitor("PodMonitor", "web", json!({
         "selector": {}, "sampleLimit": 1,
@@ -348,21 +348,21 @@ async fn rules_see_default_labels_and_skip_report_series() {
             "metricRelabelings": [{"action": "keep", "sourceLabels": ["__name__"], "regex": "keep"}],
         }],
     })));
-    let world = World::start::<PodMonitor>(&server, "");
+    let harness = Harness::start::<PodMonitor>(&server, "");
     let (url, instance) = (format!("http://127.0.0.1:{port}/m/x?q=1&q=2"), format!("127.0.0.1:{port}"));
-    world
+    harness
         .expect(&[(&url, &[("every", "1s"), ("instance", &instance), ("metrics_path", "/m/x"), ("q", "1")])])
         .await;
-    until("samples", || world.samples.value("keep") == Some(1.0)).await;
-    until("its report", || world.samples.value("up") == Some(1.0)).await;
-    assert_eq!(world.samples.value("a"), None);
-    assert_eq!(world.samples.value("scrape_samples_post_metric_relabeling"), Some(1.0));
-    world.stop().await;
+    until("samples", || harness.samples.value("keep") == Some(1.0)).await;
+    until("its report", || harness.samples.value("up") == Some(1.0)).await;
+    assert_eq!(harness.samples.value("a"), None);
+    assert_eq!(harness.samples.value("scrape_samples_post_metric_relabeling"), Some(1.0));
+    harness.stop().await;
 }
 
 #[tokio::test]
 async fn forbidden_monitor_does_not_affect_others() {
-    let server = shop(1).await;
+    let server = shop_cluster(1).await;
     for resource in ["pods", "podmonitors"] {
         let group = if resource == "pods" { "" } else { "monitoring.coreos.com" };
         server.apply(json!({
@@ -389,47 +389,49 @@ async fn forbidden_monitor_does_not_affect_others() {
             "selector": {}, "namespaceSelector": {"any": true}, "podMetricsEndpoints": endpoint("/all"),
         }),
     ));
-    let world = World::start_as::<PodMonitor>(&server, "bearer_token = \"t\"", "namespaces = [\"shop\"]");
-    until("both", || world.targets().len() == 2).await;
-    world.told("the service account cannot access all namespaces, so only shop are watched").await;
-    world.stop().await;
+    let harness = Harness::start_as::<PodMonitor>(&server, "bearer_token = \"t\"", "namespaces = [\"shop\"]");
+    until("both", || harness.targets().len() == 2).await;
+    harness
+        .wait_for_health("the service account cannot access all namespaces, so only shop are watched")
+        .await;
+    harness.stop().await;
 }
 
 #[tokio::test]
 async fn targets_update_while_monitor_or_server_fails() {
-    let server = shop(1).await;
-    let endpoint = |more: Value| {
+    let server = shop_cluster(1).await;
+    let endpoint = |extra: Value| {
         let mut endpoint = json!({"port": "http"});
-        endpoint.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        endpoint.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
         monitor("PodMonitor", "web", json!({"selector": {}, "podMetricsEndpoints": [endpoint]}))
     };
     server.apply(endpoint(json!({})));
-    let world = World::start::<PodMonitor>(&server, "");
-    until("the first pod", || world.targets().len() == 1).await;
+    let harness = Harness::start::<PodMonitor>(&server, "");
+    until("the first pod", || harness.targets().len() == 1).await;
     server.apply(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "ca", "namespace": "shop"}, "data": {"ca": "garbage"}}));
     server.apply(endpoint(json!({"tlsConfig": {"ca": {"configMap": {"name": "ca", "key": "ca"}}}})));
-    world.told("could not be fully applied, for example shop/web").await;
+    harness.wait_for_health("could not be fully applied, for example shop/web").await;
     server.apply(json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "new", "namespace": "shop"},
         "spec": {"containers": [{"name": "c", "ports": [{"name": "http", "containerPort": 2}]}]},
         "status": {"phase": "Running", "podIP": "127.0.0.1"},
     }));
-    until("the new pod", || world.targets().len() == 2).await;
+    until("the new pod", || harness.targets().len() == 2).await;
 
-    let refusal = testkit::kubernetes::Refusal::new(500, "InternalError", "etcd is away");
-    server.faults(|faults| faults.refuse = Some(("/podmonitors".to_owned(), refusal)));
-    world.update(&server, "selector {\nmatch_labels = {\"team\" = \"x\"}\n}");
-    world.told("cannot watch podmonitors").await;
-    assert_eq!(world.targets().len(), 2, "targets are kept while the watch fails");
-    server.faults(|faults| faults.refuse = None);
-    world.expect(&[]).await;
-    world.stop().await;
+    let rejection = testkit::kubernetes::ApiError::new(500, "InternalError", "etcd is away");
+    server.faults(|faults| faults.error_for_path = Some(("/podmonitors".to_owned(), rejection)));
+    harness.update(&server, "selector {\nmatch_labels = {\"team\" = \"x\"}\n}");
+    harness.wait_for_health("cannot watch podmonitors").await;
+    assert_eq!(harness.targets().len(), 2, "targets are kept while the watch fails");
+    server.faults(|faults| faults.error_for_path = None);
+    harness.expect(&[]).await;
+    harness.stop().await;
 }
 
 #[test]
 fn invalid_arguments_are_rejected() {
-    let check = |more: &str| {
-        syntax::decode_str::<Arguments>(&format!("forward_to = []\n{more}"), &Scope::new()).map(drop)
+    let check = |extra: &str| {
+        syntax::decode_str::<Arguments>(&format!("forward_to = []\n{extra}"), &Scope::new()).map(drop)
     };
     assert!(check("").is_ok());
     assert!(

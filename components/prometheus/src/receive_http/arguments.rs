@@ -1,15 +1,15 @@
 //! The arguments of `prometheus.receive_http`, with Alloy's defaults.
 
-use component::{MetricsReceiver, Unsettled};
+use component::{MetricsReceiver, UnstableFeature};
 use net::server::ServerConfig;
 use syntax::Block;
 
 use super::decoder::{Options, Version};
 
 /// The message of remote write 1.0.
-pub(super) const MESSAGE_1: &str = "prometheus.WriteRequest";
+pub(super) const MESSAGE_V1: &str = "prometheus.WriteRequest";
 /// The message of remote write 2.0.
-pub(super) const MESSAGE_2: &str = "io.prometheus.write.v2.Request";
+pub(super) const MESSAGE_V2: &str = "io.prometheus.write.v2.Request";
 
 /// Receives metrics through the Prometheus remote-write protocol at `/api/v1/metrics/write`.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -20,7 +20,7 @@ pub struct Arguments {
     pub forward_to: Vec<MetricsReceiver>,
     /// Accepted remote write protobuf message types: `prometheus.WriteRequest`, and as an experimental
     /// feature `io.prometheus.write.v2.Request`.
-    #[syntax(default = vec![MESSAGE_1.to_owned()])]
+    #[syntax(default = vec![MESSAGE_V1.to_owned()])]
     pub accepted_remote_write_protobuf_messages: Vec<String>,
     /// Experimental: whether to forward metric metadata. Applies to remote write 2.0 only.
     pub append_metadata: bool,
@@ -39,31 +39,34 @@ impl Arguments {
         if let Some(unknown) = self
             .accepted_remote_write_protobuf_messages
             .iter()
-            .find(|message| ![MESSAGE_1, MESSAGE_2].contains(&&***message))
+            .find(|message| ![MESSAGE_V1, MESSAGE_V2].contains(&&***message))
         {
             return Err(format!(
-                "unsupported protobuf message {unknown:?}: valid values are {MESSAGE_1:?} and {MESSAGE_2:?}"
+                "unsupported protobuf message {unknown:?}: valid values are {MESSAGE_V1:?} and {MESSAGE_V2:?}"
             ));
         }
         Ok(())
     }
 
     /// Returns the experimental features in use.
-    pub(super) fn unsettled(&self) -> Vec<Unsettled> {
-        let accepts = format!("{MESSAGE_2:?} in accepted_remote_write_protobuf_messages");
+    pub(super) fn unstable_features(&self) -> Vec<UnstableFeature> {
+        let accepts = format!("{MESSAGE_V2:?} in accepted_remote_write_protobuf_messages");
         let features = [
             (self.append_metadata, "attribute \"append_metadata\""),
             (self.enable_type_and_unit_labels, "attribute \"enable_type_and_unit_labels\""),
             (self.accepts(Version::V2), accepts.as_str()),
         ];
         let used = features.into_iter().filter(|(used, _)| *used);
-        used.map(|(_, what)| Unsettled::experimental(format!("{what} of prometheus.receive_http"))).collect()
+        used.map(|(_, feature)| {
+            UnstableFeature::experimental(format!("{feature} of prometheus.receive_http"))
+        })
+        .collect()
     }
 
     pub(super) fn accepts(&self, version: Version) -> bool {
         let message = match version {
-            Version::V1 => MESSAGE_1,
-            Version::V2 => MESSAGE_2,
+            Version::V1 => MESSAGE_V1,
+            Version::V2 => MESSAGE_V2,
         };
         self.accepted_remote_write_protobuf_messages.iter().any(|accepted| accepted == message)
     }
@@ -119,9 +122,12 @@ mod tests {
                 "io.prometheus.write.v2.Request",
             ),
         ] {
-            let unsettled = decode(source).unwrap().unsettled();
-            assert!(matches!(unsettled.as_slice(), [only] if only.what.contains(part)), "{unsettled:?}");
+            let unstable_features = decode(source).unwrap().unstable_features();
+            assert!(
+                matches!(unstable_features.as_slice(), [only] if only.description.contains(part)),
+                "{unstable_features:?}"
+            );
         }
-        assert_eq!(decode("").unwrap().unsettled(), []);
+        assert_eq!(decode("").unwrap().unstable_features(), []);
     }
 }

@@ -7,11 +7,11 @@ use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 /// The cache's capacity: several minutes of requests from a few senders, in about a megabyte.
-const MAX_KNOWN: usize = 8192;
+const CAPACITY: usize = 8192;
 
 /// The written counts of a request, as reported to remote write 2.0 senders.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Written {
+pub(super) struct WrittenCounts {
     pub samples: u64,
     pub histograms: u64,
     pub exemplars: u64,
@@ -20,20 +20,20 @@ pub(super) struct Written {
 }
 
 /// The cache of accepted requests.
-pub(super) struct Deduplication {
+pub(super) struct RequestCache {
     seed: u64,
-    known: Mutex<Known>,
+    entries: Mutex<Entries>,
 }
 
 #[derive(Default)]
-struct Known {
-    written: HashMap<u128, Written>,
+struct Entries {
+    written: HashMap<u128, WrittenCounts>,
     order: VecDeque<u128>,
 }
 
-impl Deduplication {
+impl RequestCache {
     pub fn new() -> Self {
-        Self { seed: rand::random(), known: Mutex::default() }
+        Self { seed: rand::random(), entries: Mutex::default() }
     }
 
     /// Hashes a request body.
@@ -42,20 +42,20 @@ impl Deduplication {
     }
 
     /// Returns the written counts of a request that was accepted before.
-    pub fn taken(&self, key: u128) -> Option<Written> {
-        self.known.lock().written.get(&key).copied()
+    pub fn get(&self, key: u128) -> Option<WrittenCounts> {
+        self.entries.lock().written.get(&key).copied()
     }
 
     /// Records a forwarded request.
-    pub fn note_taken(&self, key: u128, written: Written) {
-        let mut known = self.known.lock();
-        if known.written.insert(key, written).is_none() {
-            known.order.push_back(key);
+    pub fn insert(&self, key: u128, written: WrittenCounts) {
+        let mut entries = self.entries.lock();
+        if entries.written.insert(key, written).is_none() {
+            entries.order.push_back(key);
         }
-        if known.order.len() > MAX_KNOWN
-            && let Some(oldest) = known.order.pop_front()
+        if entries.order.len() > CAPACITY
+            && let Some(oldest) = entries.order.pop_front()
         {
-            known.written.remove(&oldest);
+            entries.written.remove(&oldest);
         }
     }
 }
@@ -64,25 +64,25 @@ impl Deduplication {
 mod tests {
     use super::*;
 
-    const WRITTEN: Written = Written { samples: 1, histograms: 2, exemplars: 3, rejected: None };
+    const WRITTEN: WrittenCounts = WrittenCounts { samples: 1, histograms: 2, exemplars: 3, rejected: None };
 
     #[test]
     fn accepted_requests_are_cached_by_body() {
-        let deduplication = Deduplication::new();
-        let (a, b) = (deduplication.key(b"a"), deduplication.key(b"b"));
+        let cache = RequestCache::new();
+        let (a, b) = (cache.key(b"a"), cache.key(b"b"));
         assert_ne!(a, b);
-        deduplication.note_taken(a, WRITTEN);
-        assert_eq!((deduplication.taken(a), deduplication.taken(b)), (Some(WRITTEN), None));
+        cache.insert(a, WRITTEN);
+        assert_eq!((cache.get(a), cache.get(b)), (Some(WRITTEN), None));
     }
 
     #[test]
     fn oldest_entries_are_evicted() {
-        let deduplication = Deduplication::new();
-        for key in 0..=MAX_KNOWN as u128 {
-            deduplication.note_taken(key, WRITTEN);
+        let cache = RequestCache::new();
+        for key in 0..=CAPACITY as u128 {
+            cache.insert(key, WRITTEN);
         }
-        assert_eq!((deduplication.taken(0), deduplication.taken(1)), (None, Some(WRITTEN)));
-        let known = deduplication.known.lock();
-        assert_eq!((known.written.len(), known.order.len()), (MAX_KNOWN, MAX_KNOWN));
+        assert_eq!((cache.get(0), cache.get(1)), (None, Some(WRITTEN)));
+        let entries = cache.entries.lock();
+        assert_eq!((entries.written.len(), entries.order.len()), (CAPACITY, CAPACITY));
     }
 }

@@ -10,19 +10,19 @@ use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use model::flow::Consume as _;
 use net::server::{Reply, RequestBody};
-use push_source::{Intake, Refusal};
+use push_source::{PushState, Rejection};
 
 use super::ReceiveHttp;
-use super::arguments::{MESSAGE_1, MESSAGE_2};
-use super::decoder::{MAX_REQUEST, Packing, Refusals, Taken, Version};
-use super::deduplication::Written;
+use super::arguments::{MESSAGE_V1, MESSAGE_V2};
+use super::decoder::{Compression, DecodedRequest, MAX_REQUEST, Rejections, Version};
+use super::deduplication::WrittenCounts;
 
 /// The path of the write endpoint.
 pub(super) const PATH: &str = "/api/v1/metrics/write";
 /// That path as dskit names it in metrics.
 pub(super) const ROUTE: &str = "api_v1_metrics_write";
 /// The minimum interval between log messages about rejected series.
-const LOG_EVERY: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Why exemplars are dropped. As in Prometheus, they do not fail their request.
 const INVALID_EXEMPLAR: &str =
     "exemplar labels exceed 128 characters or are not UTF-8, or the timestamp is in the future";
@@ -34,87 +34,95 @@ const HISTOGRAMS: HeaderName = HeaderName::from_static("x-prometheus-remote-writ
 const EXEMPLARS: HeaderName = HeaderName::from_static("x-prometheus-remote-write-exemplars-written");
 
 /// Handles a request.
-pub(super) async fn answer(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
+pub(super) async fn handle(server: Arc<PushState<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
     if request.uri().path() != PATH {
-        return push_source::text(StatusCode::NOT_FOUND, &format!("not found; the only endpoint is {PATH}"));
+        return push_source::text_response(
+            StatusCode::NOT_FOUND,
+            &format!("not found; the only endpoint is {PATH}"),
+        );
     }
-    write(&intake, request).await.unwrap_or_else(|refusal| {
-        intake.push.metrics.rejected.with_label_values(&[refusal.reason()]).inc();
-        tracing::debug!(component_id = &*intake.id, error = %refusal, "rejected a request");
-        refusal.reply()
+    write(&server, request).await.unwrap_or_else(|rejection| {
+        server.push.metrics.rejected.with_label_values(&[rejection.reason()]).inc();
+        tracing::debug!(component_id = &*server.id, error = %rejection, "rejected a request");
+        rejection.to_response()
     })
 }
 
-async fn write(intake: &Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>) -> Result<Reply, Refusal> {
+async fn write(
+    server: &Arc<PushState<ReceiveHttp>>,
+    request: Request<RequestBody>,
+) -> Result<Reply, Rejection> {
     if request.method() != Method::POST {
-        return Err(Refusal::Method);
+        return Err(Rejection::Method);
     }
     let version = version(request.headers())?;
-    let component = &intake.push;
+    let component = &server.push;
     if !component.accepts.load()[version as usize] {
-        return Err(Refusal::Unsupported(format!(
+        return Err(Rejection::Unsupported(format!(
             "the protobuf message {} is not accepted by this server",
             message(version)
         )));
     }
-    let packing = packing(request.headers())?;
-    intake.ask_for_room(())?; // before buffering the body
-    let (head, body) = intake.read(request, MAX_REQUEST).await?;
+    let compression = compression(request.headers())?;
+    server.check_capacity(())?; // before buffering the body
+    let (head, body) = server.read(request, MAX_REQUEST).await?;
     let key = component.deduplication.key(&body);
     if head.headers.contains_key(RETRY_ATTEMPT)
-        && let Some(written) = component.deduplication.taken(key)
+        && let Some(written) = component.deduplication.get(key)
     {
         component.metrics.repeated.inc();
         return Ok(written_reply(version, written, "see the response to the first attempt for the reasons"));
     }
     let size = body.len();
-    intake.process(body, size, move |intake, body| take(intake, body, key, packing, version)).await
+    server
+        .process(body, size, move |server, body| decode_and_forward(server, body, key, compression, version))
+        .await
 }
 
 /// Decodes a request and forwards all of its valid samples, or none if there is no capacity for them.
-fn take(
-    intake: &Intake<ReceiveHttp>,
+fn decode_and_forward(
+    server: &PushState<ReceiveHttp>,
     body: &[u8],
     key: u128,
-    packing: Packing,
+    compression: Compression,
     version: Version,
-) -> Result<Reply, Refusal> {
-    let component = &intake.push;
-    let mut refusals = Refusals::default();
-    let taken = component.decoder.load().take(body, packing, version, now_ms(), &mut refusals);
-    let Taken { batches, samples, histograms, exemplars, dropped_exemplars } =
-        taken.map_err(|rejected| Refusal::Malformed(rejected.0))?;
-    intake.ask_for_room(())?;
-    let next = intake.next();
+) -> Result<Reply, Rejection> {
+    let component = &server.push;
+    let mut rejections = Rejections::default();
+    let decoded = component.decoder.load().decode(body, compression, version, now_ms(), &mut rejections);
+    let DecodedRequest { batches, samples, histograms, exemplars, dropped_exemplars } =
+        decoded.map_err(|rejected| Rejection::Malformed(rejected.0))?;
+    server.check_capacity(())?;
+    let next = server.downstream();
     // Lost data must not be recorded as accepted, or the retry would be discarded as a duplicate.
-    intake.forward(|| batches.into_iter().for_each(|batch| next.consume(batch)))?;
-    component.metrics.invalid_samples.inc_by(refusals.invalid_samples);
+    server.forward(|| batches.into_iter().for_each(|batch| next.consume(batch)))?;
+    component.metrics.invalid_samples.inc_by(rejections.invalid_samples);
     component.metrics.dropped_exemplars.inc_by(dropped_exemplars);
-    component.metrics.rejected_samples.inc_by(refusals.samples);
-    let rejected = (refusals.count > 0).then_some(refusals.samples);
-    let written = Written { samples, histograms, exemplars, rejected };
-    component.deduplication.note_taken(key, written);
+    component.metrics.rejected_samples.inc_by(rejections.samples);
+    let rejected = (rejections.count > 0).then_some(rejections.samples);
+    let written = WrittenCounts { samples, histograms, exemplars, rejected };
+    component.deduplication.insert(key, written);
     if rejected.is_some() {
         component.metrics.rejected.with_label_values(&["partial"]).inc();
     }
     if rejected.is_some() || dropped_exemplars > 0 {
-        log(intake, &refusals, dropped_exemplars);
+        log(server, &rejections, dropped_exemplars);
     }
-    Ok(written_reply(version, written, &refusals.text()))
+    Ok(written_reply(version, written, &rejections.text()))
 }
 
-fn log(intake: &Intake<ReceiveHttp>, refusals: &Refusals, dropped_exemplars: u64) {
+fn log(server: &PushState<ReceiveHttp>, rejections: &Rejections, dropped_exemplars: u64) {
     let now = now_ms() as u64;
-    let logged = &intake.push.logged;
+    let logged = &server.push.last_logged_ms;
     let last = logged.load(Relaxed);
-    let due = now.saturating_sub(last) >= LOG_EVERY.as_millis() as u64;
+    let due = now.saturating_sub(last) >= LOG_INTERVAL.as_millis() as u64;
     if due && logged.compare_exchange(last, now, Relaxed, Relaxed).is_ok() {
         tracing::warn!(
-            component_id = &*intake.id,
-            rejections = refusals.count,
-            samples = refusals.samples,
+            component_id = &*server.id,
+            rejections = rejections.count,
+            samples = rejections.samples,
             exemplars = dropped_exemplars,
-            reason = if refusals.count > 0 { refusals.text() } else { INVALID_EXEMPLAR.to_owned() },
+            reason = if rejections.count > 0 { rejections.text() } else { INVALID_EXEMPLAR.to_owned() },
             "dropped invalid data from a request"
         );
     }
@@ -122,46 +130,50 @@ fn log(intake: &Intake<ReceiveHttp>, refusals: &Refusals, dropped_exemplars: u64
 
 /// Returns the compression of a request, by default Snappy. Prometheus accepts only Snappy; zstd is for this
 /// collector and VictoriaMetrics senders.
-fn packing(headers: &HeaderMap) -> Result<Packing, Refusal> {
-    let mut given = headers.get_all(CONTENT_ENCODING).iter().map(|value| value.to_str().unwrap_or("?"));
-    match (given.next().unwrap_or_default(), given.next()) {
-        ("" | "snappy", None) => Ok(Packing::Snappy),
-        ("zstd", None) => Ok(Packing::Zstd),
-        (other, _) => Err(Refusal::Unsupported(format!(
+fn compression(headers: &HeaderMap) -> Result<Compression, Rejection> {
+    let mut encodings = headers.get_all(CONTENT_ENCODING).iter().map(|value| value.to_str().unwrap_or("?"));
+    match (encodings.next().unwrap_or_default(), encodings.next()) {
+        ("" | "snappy", None) => Ok(Compression::Snappy),
+        ("zstd", None) => Ok(Compression::Zstd),
+        (other, _) => Err(Rejection::Unsupported(format!(
             "{other} encoding (compression) is not accepted by this server; only snappy and zstd are acceptable"
         ))),
     }
 }
 
 /// Returns the protocol version from the content type, by default remote write 1.0.
-fn version(headers: &HeaderMap) -> Result<Version, Refusal> {
+fn version(headers: &HeaderMap) -> Result<Version, Rejection> {
     let Some(value) = headers.get(CONTENT_TYPE).filter(|value| !value.is_empty()) else {
         return Ok(Version::V1);
     };
     let value = value
         .to_str()
-        .map_err(|_| Refusal::Unsupported("the content type is not valid ASCII".to_owned()))?
+        .map_err(|_| Rejection::Unsupported("the content type is not valid ASCII".to_owned()))?
         .trim();
     let mut parts = value.split(';');
     let media = parts.next().unwrap_or_default();
     if media != "application/x-protobuf" {
-        return Err(Refusal::Unsupported(format!(
+        return Err(Rejection::Unsupported(format!(
             "expected application/x-protobuf as the first (media) part, got {value:?} content-type"
         )));
     }
     for part in parts {
-        let (name, named) =
-            part.split_once('=').filter(|(_, named)| !named.contains('=')).ok_or_else(|| {
-                Refusal::Unsupported(format!(
+        let (name, parameter_value) = part
+            .split_once('=')
+            .filter(|(_, parameter_value)| !parameter_value.contains('='))
+            .ok_or_else(|| {
+                Rejection::Unsupported(format!(
                     "expected parameters to be key-values, got {part:?} in {value:?} content-type"
                 ))
             })?;
         // The space after the semicolon is optional.
-        match (name.trim(), named.trim()) {
-            ("proto", MESSAGE_1) => return Ok(Version::V1),
-            ("proto", MESSAGE_2) => return Ok(Version::V2),
+        match (name.trim(), parameter_value.trim()) {
+            ("proto", MESSAGE_V1) => return Ok(Version::V1),
+            ("proto", MESSAGE_V2) => return Ok(Version::V2),
             ("proto", other) => {
-                return Err(Refusal::Unsupported(format!("unknown remote write protobuf message {other:?}")));
+                return Err(Rejection::Unsupported(format!(
+                    "unknown remote write protobuf message {other:?}"
+                )));
             }
             _ => {}
         }
@@ -171,8 +183,8 @@ fn version(headers: &HeaderMap) -> Result<Version, Refusal> {
 
 fn message(version: Version) -> &'static str {
     match version {
-        Version::V1 => MESSAGE_1,
-        Version::V2 => MESSAGE_2,
+        Version::V1 => MESSAGE_V1,
+        Version::V2 => MESSAGE_V2,
     }
 }
 
@@ -181,7 +193,7 @@ fn message(version: Version) -> &'static str {
 ///
 /// If a part was rejected, the status is 400 and the body lists the `reasons`. `prometheus.remote_write`
 /// parses the first line of the body, so that it does not resend the accepted samples.
-fn written_reply(version: Version, written: Written, reasons: &str) -> Reply {
+fn written_reply(version: Version, written: WrittenCounts, reasons: &str) -> Reply {
     let (status, body) = written.rejected.map_or((StatusCode::NO_CONTENT, Bytes::new()), |rejected| {
         let accepted = written.samples + written.histograms;
         let body = format!("partial write: {accepted} samples accepted, {rejected} rejected\n{reasons}\n");
@@ -209,34 +221,34 @@ fn now_ms() -> i64 {
 mod tests {
     use super::*;
 
-    fn of(content_type: Option<&'static str>) -> Result<Version, String> {
+    fn parse_content_type(content_type: Option<&'static str>) -> Result<Version, String> {
         let mut headers = HeaderMap::new();
         if let Some(value) = content_type {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(value));
         }
-        version(&headers).map_err(|refusal| {
-            assert_eq!(refusal.reply().status(), StatusCode::UNSUPPORTED_MEDIA_TYPE);
-            refusal.to_string()
+        version(&headers).map_err(|rejection| {
+            assert_eq!(rejection.to_response().status(), StatusCode::UNSUPPORTED_MEDIA_TYPE);
+            rejection.to_string()
         })
     }
 
     #[test]
     fn content_type_selects_protocol_version() {
-        for first in [
+        for v1_type in [
             None,
             Some(""),
             Some("application/x-protobuf"),
             Some("application/x-protobuf;proto=prometheus.WriteRequest"),
         ] {
-            assert_eq!(of(first), Ok(Version::V1), "{first:?}");
+            assert_eq!(parse_content_type(v1_type), Ok(Version::V1), "{v1_type:?}");
         }
-        for second in [
+        for v2_type in [
             "application/x-protobuf;proto=io.prometheus.write.v2.Request",
             "application/x-protobuf; proto=io.prometheus.write.v2.Request",
         ] {
-            assert_eq!(of(Some(second)), Ok(Version::V2));
+            assert_eq!(parse_content_type(Some(v2_type)), Ok(Version::V2));
         }
-        assert_eq!(of(Some("application/x-protobuf;charset=utf-8")), Ok(Version::V1));
+        assert_eq!(parse_content_type(Some("application/x-protobuf;charset=utf-8")), Ok(Version::V1));
     }
 
     #[test]
@@ -247,7 +259,7 @@ mod tests {
             ("application/x-protobuf;proto", "key-values"),
             ("application/x-protobuf;a=b=c", "key-values"),
         ] {
-            let error = of(Some(content_type)).unwrap_err();
+            let error = parse_content_type(Some(content_type)).unwrap_err();
             assert!(error.contains(part), "{content_type}: {error}");
         }
     }

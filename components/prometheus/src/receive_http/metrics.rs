@@ -90,10 +90,10 @@ impl Collector for DecoderMetrics {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let stats = self.decoder.load().stats();
-        let now = [stats.known, stats.new];
+        let now = [stats.cached, stats.new];
         let mut last = self.last.lock();
-        for ((known, now), last) in ["true", "false"].iter().zip(now).zip(*last) {
-            self.series.with_label_values(&[known]).inc_by(if now < last { now } else { now - last });
+        for ((cached, now), last) in ["true", "false"].iter().zip(now).zip(*last) {
+            self.series.with_label_values(&[cached]).inc_by(if now < last { now } else { now - last });
         }
         *last = now;
         drop(last);

@@ -14,17 +14,17 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use component::{BuildError, MetricsReceiver, Setup, Unsettled};
+use component::{BuildError, MetricsReceiver, Setup, UnstableFeature};
 use futures_util::future::BoxFuture;
 use http::Request;
 use model::flow::Samples;
 use net::server::{HttpServerConfig, Reply, RequestBody};
-use push_source::{Intake, Push};
+use push_source::{Push, PushState};
 use syntax::Block;
 
 pub use arguments::Arguments;
 use decoder::{RequestDecoder, Version};
-use deduplication::Deduplication;
+use deduplication::RequestCache;
 use metrics::{DecoderMetrics, Metrics};
 
 /// The component's state.
@@ -33,9 +33,9 @@ pub struct ReceiveHttp {
     /// Whether each protocol version is accepted.
     accepts: ArcSwap<[bool; 2]>,
     metrics: Metrics,
-    deduplication: Deduplication,
+    deduplication: RequestCache,
     /// When rejected series were last logged, in milliseconds since the epoch.
-    logged: AtomicU64,
+    last_logged_ms: AtomicU64,
 }
 
 impl Push for ReceiveHttp {
@@ -47,25 +47,25 @@ impl Push for ReceiveHttp {
     type Debug = DebugInfo;
     type Signal = Samples;
 
-    fn unsettled(arguments: &Arguments) -> Vec<Unsettled> {
-        arguments.unsettled()
+    fn unstable_features(arguments: &Arguments) -> Vec<UnstableFeature> {
+        arguments.unstable_features()
     }
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let decoder = Arc::new(ArcSwap::from_pointee(RequestDecoder::new(arguments.options())));
         let metrics = Metrics::register(setup.registry()).map_err(BuildError::new)?;
-        let of_decoder = DecoderMetrics::new(decoder.clone()).map_err(BuildError::new)?;
-        setup.registry().register(Box::new(of_decoder)).map_err(BuildError::new)?;
+        let decoder_metrics = DecoderMetrics::new(decoder.clone()).map_err(BuildError::new)?;
+        setup.registry().register(Box::new(decoder_metrics)).map_err(BuildError::new)?;
         let accepts = ArcSwap::from_pointee(accepts(arguments));
-        let deduplication = Deduplication::new();
-        Ok(Self { decoder, accepts, metrics, deduplication, logged: AtomicU64::new(0) })
+        let deduplication = RequestCache::new();
+        Ok(Self { decoder, accepts, metrics, deduplication, last_logged_ms: AtomicU64::new(0) })
     }
 
     fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {
         vec![arguments.server.http.clone()]
     }
 
-    fn shutdown_within(arguments: &Arguments) -> Duration {
+    fn shutdown_timeout(arguments: &Arguments) -> Duration {
         arguments.server.graceful_shutdown_timeout
     }
 
@@ -84,8 +84,8 @@ impl Push for ReceiveHttp {
         if path == handler::PATH { handler::ROUTE } else { "other" }
     }
 
-    fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
-        Box::pin(handler::answer(intake, request))
+    fn handle(server: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+        Box::pin(handler::handle(server, request))
     }
 
     /// Evicts idle series from the decoder's cache.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use component::{RuleBlock, Unsettled};
+use component::{RuleBlock, UnstableFeature};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{Compression, Encoding, Message};
 use sink::DiskQueue;
@@ -144,7 +144,7 @@ pub struct Wal {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         let check = |endpoint: &Endpoint| self.validate_endpoint(endpoint);
-        sink::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), check)
+        sink::validate_endpoints(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), check)
     }
 
     /// Runs the checks that do not depend on the host.
@@ -163,7 +163,7 @@ impl Endpoint {
     ///
     /// # Errors
     /// `protobuf_message` or `compression` is unknown.
-    pub fn dialect(&self) -> Result<Encoding, String> {
+    pub fn encoding(&self) -> Result<Encoding, String> {
         let message = match self.protobuf_message.as_str() {
             MESSAGE_1_0 => Message::V1,
             MESSAGE_2_0 => Message::V2,
@@ -182,9 +182,9 @@ impl Endpoint {
     }
 
     /// Returns the experimental feature that the endpoint uses, if any.
-    pub(super) fn unsettled(&self) -> Option<Unsettled> {
+    pub(super) fn unstable_feature(&self) -> Option<UnstableFeature> {
         (self.protobuf_message == MESSAGE_2_0)
-            .then(|| Unsettled::experimental(format!("protobuf_message {:?}", self.protobuf_message)))
+            .then(|| UnstableFeature::experimental(format!("protobuf_message {:?}", self.protobuf_message)))
     }
 }
 
@@ -222,10 +222,10 @@ mod tests {
 
     #[test]
     fn message_and_compression_names_are_parsed() {
-        let dialect = |source| decode(source).unwrap().endpoint[0].dialect().unwrap();
+        let encoding = |source| decode(source).unwrap().endpoint[0].encoding().unwrap();
         let v2 = Encoding { message: Message::V2, compression: Compression::Snappy };
-        assert_eq!(dialect("protobuf_message = \"io.prometheus.write.v2.Request\""), v2);
-        assert_eq!(dialect("compression = \"zstd\"").compression, Compression::Zstd);
+        assert_eq!(encoding("protobuf_message = \"io.prometheus.write.v2.Request\""), v2);
+        assert_eq!(encoding("compression = \"zstd\"").compression, Compression::Zstd);
     }
 
     #[test]

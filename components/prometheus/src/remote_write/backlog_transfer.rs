@@ -10,13 +10,13 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes};
 use cluster::{Cluster, NextOwner, RequestError, State};
 use parking_lot::Mutex;
-use remote_write::{BacklogReceiver, Delivery, NotTaken, Shipped, Successors, Taken};
+use remote_write::{BacklogReceiver, Delivery, ReceiveOutcome, ShipError, ShipResult, Successors};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// The responses to a frame.
-const TAKEN: &[u8] = &[0];
-const LATER: &[u8] = &[1];
+const ACCEPTED: &[u8] = &[0];
+const RETRY_LATER: &[u8] = &[1];
 
 /// How long endpoints keep sending at exit if other nodes can take their backlog. The remaining time is for
 /// the transfer.
@@ -28,38 +28,39 @@ pub(super) struct BacklogTransfer {
     /// The kind of its cluster requests.
     kind: String,
     /// The receivers of transferred data, by endpoint name.
-    places: Mutex<HashMap<String, BacklogReceiver>>,
+    receivers: Mutex<HashMap<String, BacklogReceiver>>,
 }
 
 impl BacklogTransfer {
     /// Starts accepting transfers for the component `id`.
     pub(super) fn new(cluster: Cluster, id: &str) -> Arc<Self> {
         let kind = format!("remote_write.backlog {id}");
-        Arc::new_cyclic(|own: &Weak<Self>| {
-            let (own, data, component): (_, _, Arc<str>) = (own.clone(), Handle::current(), id.into());
-            cluster.on_request(&kind, move |parcel: Bytes| {
-                let taking = data.spawn(take(own.clone(), component.clone(), parcel));
-                async move { taking.await.map_err(|_| "the node is shutting down".to_owned())? }
+        Arc::new_cyclic(|weak_self: &Weak<Self>| {
+            let (weak_self, runtime, component): (_, _, Arc<str>) =
+                (weak_self.clone(), Handle::current(), id.into());
+            cluster.on_request(&kind, move |message: Bytes| {
+                let task = runtime.spawn(receive_frame(weak_self.clone(), component.clone(), message));
+                async move { task.await.map_err(|_| "the node is shutting down".to_owned())? }
             });
-            Self { cluster, kind, places: Mutex::default() }
+            Self { cluster, kind, receivers: Mutex::default() }
         })
     }
 
     /// Registers the endpoint `name` to receive transfers until the result is dropped.
-    pub(super) fn place(self: &Arc<Self>, name: &str, receiver: BacklogReceiver) -> Place {
-        self.places.lock().insert(name.to_owned(), receiver);
-        Place { transfer: self.clone(), name: name.to_owned() }
+    pub(super) fn register(self: &Arc<Self>, name: &str, receiver: BacklogReceiver) -> TransferRegistration {
+        self.receivers.lock().insert(name.to_owned(), receiver);
+        TransferRegistration { transfer: self.clone(), name: name.to_owned() }
     }
 
     /// Returns the other participating nodes, or `None` if there are none.
-    fn remaining(&self) -> Option<Remaining> {
+    fn remaining(&self) -> Option<RemainingNodes> {
         let peers = self.cluster.peers();
         let others = peers.iter().filter(|peer| !peer.is_self && peer.state == State::Participant);
         let nodes: BTreeSet<Arc<str>> = others.map(|peer| peer.name.as_str().into()).collect();
         if nodes.is_empty() {
             return None;
         }
-        Some(Remaining {
+        Some(RemainingNodes {
             cluster: self.cluster.clone(),
             kind: self.kind.clone(),
             nodes,
@@ -69,42 +70,42 @@ impl BacklogTransfer {
 }
 
 /// An endpoint's registration for transfers.
-pub(super) struct Place {
+pub(super) struct TransferRegistration {
     transfer: Arc<BacklogTransfer>,
     name: String,
 }
 
-impl Place {
+impl TransferRegistration {
     /// Unregisters the endpoint at exit. Returns `None` if no other node can take its backlog.
-    pub(super) fn leave(self) -> Option<Leaving> {
-        self.transfer.remaining().map(|remaining| Leaving { remaining, name: self.name.clone() })
+    pub(super) fn leave(self) -> Option<LeavingEndpoint> {
+        self.transfer.remaining().map(|remaining| LeavingEndpoint { remaining, name: self.name.clone() })
     }
 }
 
-impl Drop for Place {
+impl Drop for TransferRegistration {
     fn drop(&mut self) {
-        self.transfer.places.lock().remove(&self.name);
+        self.transfer.receivers.lock().remove(&self.name);
     }
 }
 
 /// An endpoint whose backlog goes to other nodes.
-pub(super) struct Leaving {
-    remaining: Remaining,
+pub(super) struct LeavingEndpoint {
+    remaining: RemainingNodes,
     name: String,
 }
 
-impl Leaving {
+impl LeavingEndpoint {
     /// Sends as much as the deadline allows, and transfers the rest. Data that no node accepts stays on disk
     /// and is logged.
-    pub(super) async fn hand_over(self, delivery: Delivery) -> Shipped {
-        let until = Instant::now() + sink::EXIT_DEADLINE;
-        let backlog = delivery.shutdown_for_others(SENDING_DEADLINE).await;
-        backlog.ship(&self.remaining.of_endpoint(&self.name), until).await
+    pub(super) async fn hand_over(self, delivery: Delivery) -> ShipResult {
+        let deadline = Instant::now() + sink::EXIT_DEADLINE;
+        let backlog = delivery.shutdown_for_handover(SENDING_DEADLINE).await;
+        backlog.ship(&self.remaining.for_endpoint(&self.name), deadline).await
     }
 }
 
 /// The nodes that stay.
-struct Remaining {
+struct RemainingNodes {
     cluster: Cluster,
     kind: String,
     nodes: BTreeSet<Arc<str>>,
@@ -112,32 +113,34 @@ struct Remaining {
 }
 
 /// The remaining nodes, as recipients for one endpoint.
-struct OfEndpoint<'a> {
-    remaining: &'a Remaining,
+struct EndpointSuccessors<'a> {
+    remaining: &'a RemainingNodes,
     endpoint: &'a str,
 }
 
-impl Remaining {
-    fn of_endpoint<'a>(&'a self, endpoint: &'a str) -> OfEndpoint<'a> {
-        OfEndpoint { remaining: self, endpoint }
+impl RemainingNodes {
+    fn for_endpoint<'a>(&'a self, endpoint: &'a str) -> EndpointSuccessors<'a> {
+        EndpointSuccessors { remaining: self, endpoint }
     }
 }
 
-impl Successors for OfEndpoint<'_> {
-    fn of(&self, source: u64, failed: &BTreeSet<Arc<str>>) -> Option<Arc<str>> {
+impl Successors for EndpointSuccessors<'_> {
+    fn node_for(&self, source: u64, failed: &BTreeSet<Arc<str>>) -> Option<Arc<str>> {
         successor(&self.remaining.nodes, self.remaining.next_owners.get(&source), source, failed)
     }
 
-    async fn ship(&self, node: &str, frame: Bytes) -> Result<(), NotTaken> {
-        let Remaining { cluster, kind, .. } = self.remaining;
-        match cluster.request(node, kind, wrap(self.endpoint, &frame)).await {
-            Ok(answer) if answer == TAKEN => Ok(()),
-            Ok(answer) if answer == LATER => Err(NotTaken::Later("the node has no capacity".to_owned())),
-            Ok(_) => Err(NotTaken::Refused("the node sent an invalid response".to_owned())),
-            Err(error @ (RequestError::NotConnected(_) | RequestError::TimedOut | RequestError::Busy)) => {
-                Err(NotTaken::Later(error.to_string()))
+    async fn ship(&self, node: &str, frame: Bytes) -> Result<(), ShipError> {
+        let RemainingNodes { cluster, kind, .. } = self.remaining;
+        match cluster.request(node, kind, encode_message(self.endpoint, &frame)).await {
+            Ok(response) if response == ACCEPTED => Ok(()),
+            Ok(response) if response == RETRY_LATER => {
+                Err(ShipError::Retryable("the node has no capacity".to_owned()))
             }
-            Err(error) => Err(NotTaken::Refused(error.to_string())),
+            Ok(_) => Err(ShipError::Rejected("the node sent an invalid response".to_owned())),
+            Err(error @ (RequestError::NotConnected(_) | RequestError::TimedOut | RequestError::Busy)) => {
+                Err(ShipError::Retryable(error.to_string()))
+            }
+            Err(error) => Err(ShipError::Rejected(error.to_string())),
         }
     }
 }
@@ -150,45 +153,50 @@ fn successor(
     source: u64,
     failed: &BTreeSet<Arc<str>>,
 ) -> Option<Arc<str>> {
-    let fits = |node: &&Arc<str>| nodes.contains(&**node) && !failed.contains(&**node);
-    let known = next_owner.and_then(|known| known.new_owner.iter().chain(&known.proposed).find(fits));
+    let is_eligible = |node: &&Arc<str>| nodes.contains(&**node) && !failed.contains(&**node);
+    let preferred = next_owner
+        .and_then(|preferred| preferred.new_owner.iter().chain(&preferred.proposed).find(is_eligible));
     let rank = |node: &&Arc<str>| {
         let mut hasher = DefaultHasher::new();
         (source, node).hash(&mut hasher);
         hasher.finish()
     };
-    known.or_else(|| nodes.iter().filter(fits).max_by_key(rank)).cloned()
+    preferred.or_else(|| nodes.iter().filter(is_eligible).max_by_key(rank)).cloned()
 }
 
 /// Prefixes a frame with its endpoint's name: length u16 │ name │ frame.
-fn wrap(endpoint: &str, frame: &[u8]) -> Bytes {
-    let mut parcel = Vec::with_capacity(2 + endpoint.len() + frame.len());
+fn encode_message(endpoint: &str, frame: &[u8]) -> Bytes {
+    let mut message = Vec::with_capacity(2 + endpoint.len() + frame.len());
     // A name that is too long is not found by the recipient.
-    parcel.put_u16_le(u16::try_from(endpoint.len()).unwrap_or(0));
-    parcel.extend_from_slice(endpoint.as_bytes());
-    parcel.extend_from_slice(frame);
-    parcel.into()
+    message.put_u16_le(u16::try_from(endpoint.len()).unwrap_or(0));
+    message.extend_from_slice(endpoint.as_bytes());
+    message.extend_from_slice(frame);
+    message.into()
 }
 
 /// Splits a message into the endpoint's name and the frame.
-fn unwrap(mut parcel: Bytes) -> Option<(String, Bytes)> {
-    let (len, _) = parcel.split_first_chunk()?;
+fn decode_message(mut message: Bytes) -> Option<(String, Bytes)> {
+    let (len, _) = message.split_first_chunk()?;
     let end = 2 + usize::from(u16::from_le_bytes(*len));
-    let name = String::from_utf8(parcel.get(2..end)?.to_vec()).ok()?;
-    Some((name, parcel.split_off(end)))
+    let name = String::from_utf8(message.get(2..end)?.to_vec()).ok()?;
+    Some((name, message.split_off(end)))
 }
 
-async fn take(transfer: Weak<BacklogTransfer>, component: Arc<str>, parcel: Bytes) -> Result<Bytes, String> {
-    let Some((endpoint, frame)) = unwrap(parcel) else {
+async fn receive_frame(
+    transfer: Weak<BacklogTransfer>,
+    component: Arc<str>,
+    message: Bytes,
+) -> Result<Bytes, String> {
+    let Some((endpoint, frame)) = decode_message(message) else {
         return Err("malformed backlog transfer message".to_owned());
     };
     let transfer = transfer.upgrade().ok_or("the component has stopped")?;
-    let backlog_receiver = transfer.places.lock().get(&endpoint).cloned();
+    let backlog_receiver = transfer.receivers.lock().get(&endpoint).cloned();
     let backlog_receiver =
         backlog_receiver.ok_or_else(|| format!("{component} has no endpoint {endpoint:?} on this node"))?;
-    match backlog_receiver.take(frame).await {
-        Ok(Taken::All) => Ok(Bytes::from_static(TAKEN)),
-        Ok(Taken::Later) => Ok(Bytes::from_static(LATER)),
+    match backlog_receiver.receive(frame).await {
+        Ok(ReceiveOutcome::Accepted) => Ok(Bytes::from_static(ACCEPTED)),
+        Ok(ReceiveOutcome::QueueFull) => Ok(Bytes::from_static(RETRY_LATER)),
         Err(error) => {
             tracing::warn!(component_id = &*component, endpoint, %error, "failed to accept the backlog of a leaving node");
             Err(error.to_string())
@@ -231,8 +239,11 @@ mod tests {
 
     #[test]
     fn message_round_trips_and_truncation_is_rejected() {
-        let parcel = wrap("endpoint", b"frame");
-        assert_eq!(unwrap(parcel.clone()), Some(("endpoint".to_owned(), Bytes::from_static(b"frame"))));
-        assert!((0..10).all(|len| unwrap(parcel.slice(..len)).is_none()));
+        let message = encode_message("endpoint", b"frame");
+        assert_eq!(
+            decode_message(message.clone()),
+            Some(("endpoint".to_owned(), Bytes::from_static(b"frame")))
+        );
+        assert!((0..10).all(|len| decode_message(message.slice(..len)).is_none()));
     }
 }

@@ -17,7 +17,7 @@ const FILTERS: [&str; 4] = ["keep", "drop", "keepequal", "dropequal"];
 
 /// Forwards the series that stay distinct after relabeling. Their labels are unchanged, because the queue
 /// applies the rules when it sends.
-struct Distinct {
+struct Deduplicator {
     next: Arc<dyn Consume<Samples>>,
     external: Labels,
     relabel: Relabel,
@@ -25,7 +25,7 @@ struct Distinct {
 }
 
 /// Wraps the endpoint input `next` with deduplication if any rule can modify labels.
-pub(super) fn before(
+pub(super) fn wrap_with_deduplication(
     next: Arc<dyn Consume<Samples>>,
     rules: &[RuleBlock],
     relabel: Option<Relabel>,
@@ -34,13 +34,13 @@ pub(super) fn before(
     match relabel.filter(|_| rules.iter().any(|rule| !FILTERS.contains(&rule.action.to_lowercase().as_str())))
     {
         Some(relabel) => {
-            Arc::new(Distinct { next, external, relabel, mapper: LayoutMapper::new(MAX_SERIES) })
+            Arc::new(Deduplicator { next, external, relabel, mapper: LayoutMapper::new(MAX_SERIES) })
         }
         None => next,
     }
 }
 
-impl Consume<Samples> for Distinct {
+impl Consume<Samples> for Deduplicator {
     fn consume(&self, batch: Batch) {
         let mut edit = |labels: &mut LabelsBuilder| {
             for (name, value) in self.external.iter() {

@@ -15,20 +15,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
-use component::{BuildError, MetricsReceiver, RuleBlock, Setup, Unsettled};
+use component::{BuildError, MetricsReceiver, RuleBlock, Setup, UnstableFeature};
 use model::Batch;
 use model::flow::{Consume, QueueControl, Samples};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
-    BufferConfig, Config, Content, Delivery, Drained, MetadataConfig, Metrics, QueueConfig, Queued, Status,
+    BufferConfig, Config, Content, Delivery, DrainResult, MetadataConfig, Metrics, QueueConfig, QueuedBatch,
+    Status,
 };
-use sink::{Addressed, EndpointState, Outputs, Sending, Started, Writer};
+use sink::{Addressed, EndpointState, Outputs, RunningDelivery, StartedEndpoint, Writer};
 use syntax::Block;
 use tokio::runtime::Handle;
 
 pub use arguments::Arguments;
 use arguments::Endpoint;
-use backlog_transfer::{BacklogTransfer, Place};
+use backlog_transfer::{BacklogTransfer, TransferRegistration};
 pub use ordering::BacklogWait;
 use ordering::{Ordering, Registration};
 use post::Poster;
@@ -54,12 +55,12 @@ pub struct RemoteWrite {
 
 /// The configuration of an endpoint.
 #[derive(Clone, PartialEq)]
-pub struct Target {
+pub struct EndpointConfig {
     endpoint: Endpoint,
     external_labels: BTreeMap<String, String>,
 }
 
-impl Addressed for Target {
+impl Addressed for EndpointConfig {
     fn name(&self) -> &str {
         &self.endpoint.name
     }
@@ -72,18 +73,18 @@ impl Addressed for Target {
 impl Writer for RemoteWrite {
     const NAME: &'static str = "prometheus.remote_write";
     /// In samples: what a large node scrapes in a few seconds.
-    const GAP: usize = 5_000_000;
+    const MAX_BUFFERED_ROWS: usize = 5_000_000;
     type Arguments = Arguments;
     type Exports = Exports;
     type Debug = DebugInfo;
     type Input = Samples;
     type Output = Samples;
-    type Payload = Queued;
-    type Endpoint = Target;
-    type Delivery = Running;
+    type Payload = QueuedBatch;
+    type Endpoint = EndpointConfig;
+    type Delivery = RunningEndpoint;
 
-    fn unsettled(arguments: &Arguments) -> Vec<Unsettled> {
-        arguments.endpoint.iter().filter_map(Endpoint::unsettled).collect()
+    fn unstable_features(arguments: &Arguments) -> Vec<UnstableFeature> {
+        arguments.endpoint.iter().filter_map(Endpoint::unstable_feature).collect()
     }
 
     fn new(
@@ -99,7 +100,7 @@ impl Writer for RemoteWrite {
         let backlog_transfer = cluster.map(|cluster| BacklogTransfer::new((*cluster).clone(), setup.id()));
         Ok((
             Self { metrics, series: series.clone(), backlog_transfer, ordering },
-            Entrance { series, outputs },
+            RemoteWriteInput { series, outputs },
         ))
     }
 
@@ -107,41 +108,51 @@ impl Writer for RemoteWrite {
         Exports { receiver }
     }
 
-    fn endpoints(arguments: &Arguments) -> Vec<Target> {
-        let target = |endpoint: &Endpoint| Target {
+    fn endpoints(arguments: &Arguments) -> Vec<EndpointConfig> {
+        let target = |endpoint: &Endpoint| EndpointConfig {
             endpoint: endpoint.clone(),
             external_labels: arguments.external_labels.clone(),
         };
         arguments.endpoint.iter().map(target).collect()
     }
 
-    fn client(target: &Target) -> (&HttpClientConfig, Option<&CloudAuthConfig>) {
+    fn client(target: &EndpointConfig) -> (&HttpClientConfig, Option<&CloudAuthConfig>) {
         (&target.endpoint.http_client, Some(&target.endpoint.cloud_auth))
     }
 
     fn start(
         &self,
         name: &str,
-        target: &Target,
-        folder: &Path,
+        target: &EndpointConfig,
+        dir: &Path,
         setup: &Setup,
-    ) -> Result<Started<Self>, BuildError> {
-        let Target { endpoint, external_labels } = target;
+    ) -> Result<StartedEndpoint<Self>, BuildError> {
+        let EndpointConfig { endpoint, external_labels } = target;
         let post = Poster::new(endpoint, setup)?;
-        let mut config = config(name, endpoint, external_labels, folder).map_err(BuildError::new)?;
+        let mut config = config(name, endpoint, external_labels, dir).map_err(BuildError::new)?;
         config.is_clustered = self.ordering.is_some();
         let (relabel, external) = (config.relabel.clone(), config.external_labels.clone());
         let delivery =
             Delivery::start(config, post, &self.metrics, &Handle::current()).map_err(BuildError::new)?;
-        let consumer =
-            distinct::before(delivery.consumer(), &endpoint.write_relabel_config, relabel, external);
-        let place = self.backlog_transfer.as_ref().map(|all| all.place(name, delivery.backlog_receiver()));
-        let ordering = self.ordering.as_ref().map(|ordering| ordering.register(name, &delivery, folder));
-        Ok(Started { delivery: Running { delivery, place, ordering }, consumer })
+        let consumer = distinct::wrap_with_deduplication(
+            delivery.consumer(),
+            &endpoint.write_relabel_config,
+            relabel,
+            external,
+        );
+        let transfer_registration = self
+            .backlog_transfer
+            .as_ref()
+            .map(|transfer| transfer.register(name, delivery.backlog_receiver()));
+        let ordering = self.ordering.as_ref().map(|ordering| ordering.register(name, &delivery, dir));
+        Ok(StartedEndpoint {
+            delivery: RunningEndpoint { delivery, transfer_registration, ordering },
+            consumer,
+        })
     }
 
     fn tick(&self) {
-        self.series.show();
+        self.series.update_gauge();
     }
 
     fn debug(endpoints: Vec<EndpointState>) -> DebugInfo {
@@ -150,20 +161,20 @@ impl Writer for RemoteWrite {
 }
 
 /// A running endpoint.
-pub struct Running {
+pub struct RunningEndpoint {
     delivery: Delivery,
     /// Its registration for sending and receiving backlog transfers.
-    place: Option<Place>,
+    transfer_registration: Option<TransferRegistration>,
     ordering: Option<Registration>,
 }
 
-impl Sending for Running {
+impl RunningDelivery for RunningEndpoint {
     fn status(&self) -> Status {
         self.delivery.status()
     }
 
-    async fn shutdown(self, deadline: Duration) -> Drained {
-        drop(self.place);
+    async fn shutdown(self, deadline: Duration) -> DrainResult {
+        drop(self.transfer_registration);
         match &self.ordering {
             // Only a replacement stops an endpoint without time to send. It inherits the held samples.
             Some(ordering) if deadline.is_zero() => ordering.stop_for_replacement(self.delivery).await,
@@ -171,17 +182,17 @@ impl Sending for Running {
         }
     }
 
-    async fn exit(self) -> Drained {
-        match self.place.and_then(Place::leave) {
+    async fn exit(self) -> DrainResult {
+        match self.transfer_registration.and_then(TransferRegistration::leave) {
             Some(leaving) => {
                 let transfer = leaving.hand_over(self.delivery);
                 match &self.ordering {
                     Some(ordering) => ordering.announce_remainder(transfer).await,
                     None => _ = transfer.await,
                 }
-                Drained::default()
+                DrainResult::default()
             }
-            None => self.delivery.shutdown(sink::EXIT_DEADLINE - remote_write::ANSWER_PATIENCE).await,
+            None => self.delivery.shutdown(sink::EXIT_DEADLINE - remote_write::FINAL_RESPONSE_TIMEOUT).await,
         }
     }
 }
@@ -190,7 +201,7 @@ fn config(
     name: &str,
     endpoint: &Endpoint,
     external_labels: &BTreeMap<String, String>,
-    folder: &Path,
+    dir: &Path,
 ) -> Result<Config, String> {
     let rules = RuleBlock::compile(&endpoint.write_relabel_config)?;
     let (queue, metadata) = (&endpoint.queue_config, &endpoint.metadata_config);
@@ -209,7 +220,7 @@ fn config(
             exemplars: endpoint.send_exemplars,
             native_histograms: endpoint.send_native_histograms,
         },
-        dialect: endpoint.dialect()?,
+        encoding: endpoint.encoding()?,
         metadata: metadata.send.then_some(MetadataConfig {
             interval: metadata.send_interval,
             max_per_send: metadata.max_samples_per_send,
@@ -227,21 +238,21 @@ fn config(
             sample_age_limit: queue.sample_age_limit,
             ..QueueConfig::default()
         },
-        buffer: BufferConfig { disk: Some(endpoint.disk_queue.config(folder)), ..BufferConfig::default() },
+        buffer: BufferConfig { disk: Some(endpoint.disk_queue.config(dir)), ..BufferConfig::default() },
         is_clustered: false,
     })
 }
 
 /// The component's input.
-struct Entrance {
+struct RemoteWriteInput {
     series: Arc<ActiveSeries>,
     outputs: Arc<Outputs<Samples>>,
 }
 
-impl Consume<Samples> for Entrance {
+impl Consume<Samples> for RemoteWriteInput {
     fn consume(&self, batch: Batch) {
         if !batch.is_exemplars_only() {
-            self.series.note(&batch.layout);
+            self.series.record(&batch.layout);
         }
         self.outputs.consume(batch);
     }

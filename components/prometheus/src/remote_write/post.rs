@@ -5,12 +5,12 @@ use component::{BuildError, Setup};
 use http::{HeaderMap, header};
 use net::Http2Use;
 use remote_write::{Post, PostError, Response};
-use sink::{Address, Answer};
+use sink::{HttpResponse, PosterConfig};
 
 use super::arguments::Endpoint;
 
 /// Headers that are reserved for the protocol (remote write 1.0, "Protocol").
-const OWN: [&str; 3] =
+const RESERVED_HEADERS: [&str; 3] =
     ["retry-attempt", "x-prometheus-remote-write-version", "x-victoriametrics-remote-write-version"];
 
 /// Sends to one URL.
@@ -22,12 +22,12 @@ impl Poster {
     /// # Errors
     /// An argument is invalid. The message names it.
     pub(super) fn new(endpoint: &Endpoint, setup: &Setup) -> Result<Self, BuildError> {
-        let address = Address {
+        let address = PosterConfig {
             url: &endpoint.url,
             http_client: &endpoint.http_client,
             cloud_auth: &endpoint.cloud_auth,
             headers: sink::headers(&endpoint.headers).map_err(BuildError::new)?,
-            own: &OWN,
+            reserved_headers: &RESERVED_HEADERS,
             connections: endpoint.queue_config.max_shards,
             http2: Http2Use::Never, // Alloy's default for remote write: one connection per shard rather than one for all
             round_robin_dns: endpoint.round_robin_dns,
@@ -38,7 +38,7 @@ impl Poster {
 
 impl Post for Poster {
     async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Response, PostError> {
-        let Answer { status, headers, excerpt, .. } =
+        let HttpResponse { status, headers, excerpt, .. } =
             self.0.post(headers, body).await.map_err(|error| PostError(error.into()))?;
         let retry_after =
             headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()).map(Into::into);
@@ -70,14 +70,14 @@ mod tests {
             while !request.ends_with(b"body") {
                 assert!(socket.read_buf(&mut request).await.unwrap() > 0);
             }
-            let answer = "HTTP/1.1 503 Busy\r\nretry-after: 7\r\ncontent-length: 0\r\n\r\n";
-            socket.write_all(answer.as_bytes()).await.unwrap();
+            let response = "HTTP/1.1 503 Busy\r\nretry-after: 7\r\ncontent-length: 0\r\n\r\n";
+            socket.write_all(response.as_bytes()).await.unwrap();
             (String::from_utf8(request).unwrap(), socket)
         };
-        let (answer, (request, _open)) =
+        let (response, (request, _open)) =
             tokio::join!(poster.post(HeaderMap::new(), Bytes::from_static(b"body")), serving);
-        let answer = answer.unwrap();
-        assert_eq!((answer.status, answer.retry_after.as_deref()), (503, Some("7")));
+        let response = response.unwrap();
+        assert_eq!((response.status, response.retry_after.as_deref()), (503, Some("7")));
         request
     }
 

@@ -36,7 +36,7 @@ impl ActiveSeries {
     }
 
     /// Records the series of a batch. Each known chunk costs one lookup.
-    pub(super) fn note(&self, layout: &Layout) {
+    pub(super) fn record(&self, layout: &Layout) {
         let mut table = self.table.lock();
         for chunk in layout.chunks() {
             if table.chunks.contains_key(&chunk.id()) {
@@ -51,7 +51,7 @@ impl ActiveSeries {
     }
 
     /// Updates the metric.
-    pub(super) fn show(&self) {
+    pub(super) fn update_gauge(&self) {
         let series = self.table.lock().sweep();
         self.gauge.set(i64::try_from(series).unwrap_or(i64::MAX));
     }
@@ -85,19 +85,19 @@ mod tests {
                 .for_each(|i| builder.push([("__name__", format!("m{i}").as_str())].into_iter()).unwrap());
             builder.finish()
         };
-        let shown = |active: &ActiveSeries| {
-            active.show();
+        let gauge_value = |active: &ActiveSeries| {
+            active.update_gauge();
             active.gauge.get()
         };
         let (first, second) = (layout(0), layout(1000));
         for _ in 0..3 {
-            active.note(&first);
-            active.note(&second);
+            active.record(&first);
+            active.record(&second);
         }
-        assert_eq!(shown(&active), 1200);
+        assert_eq!(gauge_value(&active), 1200);
         drop(second);
-        assert_eq!(shown(&active), 600);
-        (0..3 * MIN_SWEEP).for_each(|from| active.note(&layout(from)));
+        assert_eq!(gauge_value(&active), 600);
+        (0..3 * MIN_SWEEP).for_each(|from| active.record(&layout(from)));
         assert!(active.table.lock().chunks.len() <= MIN_SWEEP + 3);
     }
 }

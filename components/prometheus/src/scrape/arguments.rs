@@ -7,7 +7,7 @@ use component::{MetricsReceiver, Target};
 use net::HttpClientConfig;
 use syntax::{Block, ByteSize};
 
-use super::operated::Operated;
+use super::operator_settings::OperatorSettings;
 
 /// The default scrape timeout.
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -118,7 +118,7 @@ pub struct Arguments {
     pub clustering: Option<Clustering>,
     /// Settings that only other components can set.
     #[syntax(squash)]
-    pub operated: Operated,
+    pub operated: OperatorSettings,
 }
 
 /// Distributes the targets across the nodes of the cluster.
@@ -158,8 +158,8 @@ mod tests {
     use super::*;
     use syntax::Scope;
 
-    fn decode(more: &str) -> Result<Arguments, String> {
-        syntax::decode_str(&format!("targets = []\nforward_to = []\n{more}"), &Scope::new())
+    fn decode(extra: &str) -> Result<Arguments, String> {
+        syntax::decode_str(&format!("targets = []\nforward_to = []\n{extra}"), &Scope::new())
             .map_err(|error| error.to_string())
     }
 

@@ -61,12 +61,12 @@ impl Arguments {
             }
         }
         if timeout > interval {
-            let [shown, interval] = [timeout, interval].map(syntax::format_duration);
+            let [timeout_text, interval] = [timeout, interval].map(syntax::format_duration);
             // The value may be the default, which a user who has not set it would not recognize.
-            let is_usual = timeout == super::arguments::DEFAULT_TIMEOUT;
-            let remedy = if is_usual { "; set a shorter scrape_timeout (the default is 10s)" } else { "" };
+            let is_default = timeout == super::arguments::DEFAULT_TIMEOUT;
+            let remedy = if is_default { "; set a shorter scrape_timeout (the default is 10s)" } else { "" };
             return Err(format!(
-                "scrape_timeout ({shown}) greater than scrape_interval ({interval}){remedy}"
+                "scrape_timeout ({timeout_text}) greater than scrape_interval ({interval}){remedy}"
             ));
         }
         Ok(())
@@ -79,9 +79,9 @@ impl Arguments {
                     .to_owned(),
             );
         }
-        for (at, protocol) in self.scrape_protocols.iter().enumerate() {
-            known(protocol, "scrape_protocols")?;
-            if self.scrape_protocols[..at].contains(protocol) {
+        for (index, protocol) in self.scrape_protocols.iter().enumerate() {
+            check_protocol(protocol, "scrape_protocols")?;
+            if self.scrape_protocols[..index].contains(protocol) {
                 return Err(format!("duplicate protocol {protocol:?} in scrape_protocols"));
             }
         }
@@ -96,7 +96,7 @@ impl Arguments {
         if self.scrape_fallback_protocol.is_empty() {
             Ok(())
         } else {
-            known(&self.fallback(), "scrape_fallback_protocol")
+            check_protocol(&self.fallback(), "scrape_fallback_protocol")
         }
     }
 
@@ -108,10 +108,10 @@ impl Arguments {
                 "metric_name_validation_scheme must be \"legacy\" or \"utf8\", got {validation:?}"
             ));
         }
-        if !escaping.is_empty() && !Escaping::ALL.iter().any(|known| known.as_str() == escaping) {
-            let known = Escaping::ALL.map(Escaping::as_str).join(", ");
+        if !escaping.is_empty() && !Escaping::ALL.iter().any(|supported| supported.as_str() == escaping) {
+            let supported = Escaping::ALL.map(Escaping::as_str).join(", ");
             return Err(format!(
-                "unknown metric_name_escaping_scheme {escaping:?}; valid values are {known}"
+                "unknown metric_name_escaping_scheme {escaping:?}; valid values are {supported}"
             ));
         }
         if escaping == Escaping::AllowUtf8.as_str() && validation != "utf8" {
@@ -126,10 +126,10 @@ impl Arguments {
 
     fn validate_clustering(&self) -> Result<(), String> {
         let Some(clustering) = &self.clustering else { return Ok(()) };
-        let most = u64::from(cluster::MAX_RANKS);
-        if !(1..=most).contains(&clustering.replication_factor) {
+        let max = u64::from(cluster::MAX_RANKS);
+        if !(1..=max).contains(&clustering.replication_factor) {
             return Err(format!(
-                "clustering: replication_factor must be between 1 and {most}, got {}",
+                "clustering: replication_factor must be between 1 and {max}, got {}",
                 clustering.replication_factor
             ));
         }
@@ -152,7 +152,7 @@ impl Arguments {
     }
 }
 
-fn known(protocol: &str, argument: &str) -> Result<(), String> {
+fn check_protocol(protocol: &str, argument: &str) -> Result<(), String> {
     protocol.parse::<ScrapeProtocol>().map(drop).map_err(|error| format!("{argument}: {error}"))
 }
 
@@ -162,8 +162,8 @@ mod tests {
 
     use super::*;
 
-    fn decode(more: &str) -> Result<Arguments, String> {
-        syntax::decode_str(&format!("targets = []\nforward_to = []\n{more}"), &Scope::new())
+    fn decode(extra: &str) -> Result<Arguments, String> {
+        syntax::decode_str(&format!("targets = []\nforward_to = []\n{extra}"), &Scope::new())
             .map_err(|error| error.to_string())
     }
 
@@ -230,8 +230,8 @@ mod tests {
             assert_eq!(arguments.protocols(), proto_first, "{source}");
             assert!(arguments.native_histograms(), "{source}");
         }
-        let given = "scrape_native_histograms = true\nscrape_protocols = [\"PrometheusText0.0.4\", \"PrometheusProto\"]";
-        assert_eq!(decode(given).unwrap().protocols(), ["PrometheusText0.0.4", "PrometheusProto"]);
+        let explicit = "scrape_native_histograms = true\nscrape_protocols = [\"PrometheusText0.0.4\", \"PrometheusProto\"]";
+        assert_eq!(decode(explicit).unwrap().protocols(), ["PrometheusText0.0.4", "PrometheusProto"]);
     }
 
     #[test]

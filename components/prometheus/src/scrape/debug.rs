@@ -7,7 +7,7 @@ use scrape::Engine;
 use syntax::Block;
 
 /// The maximum number of listed targets, which keeps the UI usable with ten thousand of them.
-const SHOWN: usize = 1000;
+const MAX_LISTED_TARGETS: usize = 1000;
 
 /// The component's debug information.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -31,16 +31,16 @@ struct TargetInfo {
 pub(super) fn info<'a>(engines: impl Iterator<Item = &'a Engine>, job: &str) -> DebugInfo {
     let targets: Vec<_> = engines.flat_map(|engine| engine.targets().to_vec()).collect();
     let owned = targets.iter().map(|target| (target, target.status())).filter(|(_, status)| status.owned);
-    let shown = owned.take(SHOWN).map(|(target, status)| TargetInfo {
+    let listed = owned.take(MAX_LISTED_TARGETS).map(|(target, status)| TargetInfo {
         job: target.labels.get("job").unwrap_or(job).to_owned(),
         url: target.url.to_string(),
         health: status.health.as_str().to_owned(),
         labels: target.labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
         last_error: status.last_error.to_string(),
         last_scrape: jiff::Timestamp::from_millisecond(status.last_scrape)
-            .map(|at| at.to_string())
+            .map(|timestamp| timestamp.to_string())
             .unwrap_or_default(),
         last_scrape_duration: status.last_duration,
     });
-    DebugInfo { target: shown.collect() }
+    DebugInfo { target: listed.collect() }
 }

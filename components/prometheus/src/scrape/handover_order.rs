@@ -49,9 +49,9 @@ impl HandoverOrder {
     pub(super) fn new(cluster: Cluster, domain: &str, sink: Arc<dyn Consume<Samples>>) -> Arc<Self> {
         let kind = format!("scrape.acknowledged {domain}");
         let is_exiting = Arc::new(AtomicBool::new(false));
-        let (served, exiting) = (Arc::downgrade(&sink), is_exiting.clone());
+        let (weak_sink, exiting) = (Arc::downgrade(&sink), is_exiting.clone());
         cluster.on_request(&kind, move |keys: Bytes| {
-            let response = respond(&keys, &served, exiting.load(Ordering::Acquire));
+            let response = respond(&keys, &weak_sink, exiting.load(Ordering::Acquire));
             async move { response }
         });
         Arc::new(Self { cluster, kind, sink, waiting: Mutex::default(), is_exiting })
@@ -60,7 +60,7 @@ impl HandoverOrder {
     /// Notes that this node has acquired `key`, by a handover `from` a peer or because it had no owner.
     pub(super) fn acquired(self: &Arc<Self>, key: u64, from: Option<&str>) {
         let mut waiting = self.waiting.lock();
-        self.sink.each((), |queue| queue.pause(key));
+        self.sink.for_each_queue((), |queue| queue.pause(key));
         match from {
             Some(from) => {
                 if waiting.is_empty() {
@@ -69,20 +69,20 @@ impl HandoverOrder {
                 waiting.entry(from.to_owned()).or_default().insert(key);
             }
             None if waiting.values().any(|keys| keys.contains(&key)) => {}
-            None => self.sink.each((), |queue| queue.resume(key)),
+            None => self.sink.for_each_queue((), |queue| queue.resume(key)),
         }
     }
 
     /// Notes that `key` moves to another node, which must also wait for the samples that are paused here.
-    pub(super) fn handed_on(&self, key: u64) {
+    pub(super) fn handed_over(&self, key: u64) {
         if self.waiting.lock().values().any(|keys| keys.contains(&key)) {
-            self.sink.each((), |queue| queue.pause(key));
+            self.sink.for_each_queue((), |queue| queue.pause(key));
         }
     }
 
     /// Notes that the process exits. No key counts as delivered any more, because its samples may still be
     /// transferred to another node.
-    pub(super) fn exits(&self) {
+    pub(super) fn mark_exiting(&self) {
         self.is_exiting.store(true, Ordering::Release);
     }
 
@@ -125,14 +125,14 @@ impl HandoverOrder {
         let is_self = |name: &str| members.iter().any(|member| member.is_self && member.name == name);
         let mut waiting = self.waiting.lock();
         let Some(mut keys) = waiting.remove(peer) else { return };
-        for (owner, of_owner) in response.earlier_owners.into_iter().filter(|(owner, _)| !is_self(owner)) {
-            waiting.entry(owner).or_default().extend(of_owner.into_iter().filter(|key| keys.contains(key)));
+        for (owner, owner_keys) in response.earlier_owners.into_iter().filter(|(owner, _)| !is_self(owner)) {
+            waiting.entry(owner).or_default().extend(owner_keys.into_iter().filter(|key| keys.contains(key)));
         }
         let delivered: Vec<u64> = response.delivered.into_iter().filter(|key| keys.remove(key)).collect();
         waiting.entry(peer.to_owned()).or_default().append(&mut keys);
         waiting.retain(|_, keys| !keys.is_empty());
         for key in delivered.into_iter().filter(|key| !waiting.values().any(|keys| keys.contains(key))) {
-            self.sink.each((), |queue| queue.resume(key));
+            self.sink.for_each_queue((), |queue| queue.resume(key));
         }
     }
 }
@@ -142,7 +142,7 @@ impl Drop for HandoverOrder {
     fn drop(&mut self) {
         if !self.is_exiting.load(Ordering::Acquire) {
             for key in self.waiting.get_mut().values().flatten() {
-                self.sink.each((), |queue| queue.resume(*key));
+                self.sink.for_each_queue((), |queue| queue.resume(*key));
             }
         }
     }

@@ -33,7 +33,7 @@ pub(super) fn config(
         arguments.protocols().iter().map(|name| name.parse()).collect();
     let config = Config {
         job_name: arguments.job(setup.id()),
-        jobs_are_decided: arguments.operated.jobs_are_decided,
+        job_labels_are_final: arguments.operated.job_labels_are_final,
         scrape_interval: arguments.scrape_interval,
         scrape_timeout: arguments.scrape_timeout,
         metrics_path: arguments.metrics_path.clone(),
@@ -67,9 +67,9 @@ fn key_labels(arguments: &Arguments) -> KeyLabels {
 /// Returns the label that distinguishes replicas, if there are several.
 fn replica_label(arguments: &Arguments, rank: u32) -> Option<(String, String)> {
     let clustering = arguments.clustering.as_ref()?;
-    let told =
+    let has_label =
         clustering.enabled && clustering.replication_factor > 1 && !clustering.replica_label.is_empty();
-    told.then(|| (clustering.replica_label.clone(), format!("r{rank}")))
+    has_label.then(|| (clustering.replica_label.clone(), format!("r{rank}")))
 }
 
 fn rules(arguments: &Arguments) -> Rules {

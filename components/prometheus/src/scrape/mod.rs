@@ -8,7 +8,7 @@ mod handover_order;
 mod identity;
 mod job;
 mod local_exporters;
-mod operated;
+mod operator_settings;
 mod ownership;
 mod replica;
 
@@ -16,18 +16,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use component::{BuildError, Component, Context, Event, Fanout, NoExports, RunError, Setup, Stop, Unsettled};
+use component::{
+    BuildError, Component, Context, Event, Fanout, NoExports, RunError, Setup, Stop, UnstableFeature,
+};
 use futures_util::future::join_all;
 use model::Batch;
 use model::flow::{Consume, Downstream as _, QueueControl, Samples};
-use scrape::{Ending, Metrics, Overview};
+use scrape::{Metrics, Overview, StopReason};
 use tokio::task::JoinSet;
 
 pub use arguments::{Arguments, Clustering};
 pub use identity::ClaimDirectory;
 use identity::Pool;
 use local_exporters::LocalExporters;
-pub use operated::Operated;
+pub use operator_settings::OperatorSettings;
 use replica::Replica;
 
 /// How often health is updated from the targets' state.
@@ -46,7 +48,7 @@ pub struct Scrape {
     /// Removed replicas that are shutting down.
     removed: JoinSet<()>,
     /// Why the latest arguments were rejected.
-    refused: Option<String>,
+    update_error: Option<String>,
 }
 
 impl Component for Scrape {
@@ -54,8 +56,11 @@ impl Component for Scrape {
     type Arguments = Arguments;
     type Exports = NoExports;
 
-    fn unsettled(arguments: &Arguments) -> Vec<Unsettled> {
-        arguments.experimental().map(|name| Unsettled::experimental(format!("argument {name:?}"))).collect()
+    fn unstable_features(arguments: &Arguments) -> Vec<UnstableFeature> {
+        arguments
+            .experimental()
+            .map(|name| UnstableFeature::experimental(format!("argument {name:?}")))
+            .collect()
     }
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
@@ -80,7 +85,7 @@ impl Component for Scrape {
             local_exporters: LocalExporters::default(),
             replicas: Vec::new(),
             removed: JoinSet::new(),
-            refused: None,
+            update_error: None,
         };
         component.start_missing(setup)?;
         component.claim(setup);
@@ -95,15 +100,15 @@ impl Component for Scrape {
                     Event::Update(arguments) => self.update(arguments, context.setup()).await,
                     Event::Debug(reply) => reply.send(&self.debug_info(context.setup())),
                     Event::Stop(stop) => {
-                        context.setup().let_go();
+                        context.setup().release_resources();
                         break stop;
                     }
                 },
-                (rank, event) = replica::next_claim(&mut self.replicas) => self.replicas[rank].follow(event),
+                (rank, event) = replica::next_claim(&mut self.replicas) => self.replicas[rank].handle_event(event),
                 _ = ticks.tick() => self.report(context.setup()),
             }
         };
-        self.end(stop).await;
+        self.shutdown(stop).await;
         Ok(())
     }
 }
@@ -111,7 +116,7 @@ impl Component for Scrape {
 impl Scrape {
     /// Starts the replicas that the arguments require and that are not running yet.
     fn start_missing(&mut self, setup: &Setup) -> Result<(), BuildError> {
-        for rank in (self.replicas.len() as u32)..replica::wanted(&self.arguments, setup) {
+        for rank in (self.replicas.len() as u32)..replica::desired_count(&self.arguments, setup) {
             let replica =
                 Replica::start(rank, &self.arguments, setup, &self.sink, &self.metrics, self.pool.clone())?;
             self.replicas.push(replica);
@@ -129,10 +134,10 @@ impl Scrape {
 
     async fn update(&mut self, arguments: Arguments, setup: &Setup) {
         let targets = arguments.targets.clone();
-        self.refused = None;
+        self.update_error = None;
         if let Err(error) = self.try_update(arguments, setup).await {
-            setup.health().refused(error);
-            self.refused = Some(setup.health().get().message);
+            setup.health().reject_update(error);
+            self.update_error = Some(setup.health().get().message);
             // Target changes apply even if the other arguments were rejected.
             self.arguments.targets = targets;
             self.claim(setup);
@@ -147,17 +152,17 @@ impl Scrape {
                 .then(|| job::transport(&arguments, setup))
                 .transpose()?;
             // A surplus replica keeps its configuration, because new labels would change its series.
-            let staying = (replica::wanted(&arguments, setup) as usize).min(self.replicas.len());
-            for replica in &mut self.replicas[..staying] {
+            let kept_replicas = (replica::desired_count(&arguments, setup) as usize).min(self.replicas.len());
+            for replica in &mut self.replicas[..kept_replicas] {
                 replica.reload(&arguments, transport.clone(), setup)?;
             }
             let fanout = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
             self.sink.0.store(Arc::new(fanout));
         }
         self.arguments = arguments;
-        let wanted = replica::wanted(&self.arguments, setup) as usize;
+        let wanted = replica::desired_count(&self.arguments, setup) as usize;
         for mut surplus in self.replicas.split_off(wanted.min(self.replicas.len())) {
-            surplus.leave_board();
+            surplus.unregister();
             self.removed.spawn(surplus.remove());
         }
         while self.removed.try_join_next().is_some() {}
@@ -176,14 +181,14 @@ impl Scrape {
         if self.replicas.iter().any(|replica| replica.engine.has_crashed()) {
             setup.supervisor().fail("the scrape scheduler panicked");
         }
-        self.replicas.iter_mut().for_each(|replica| replica.log_news(setup.id()));
+        self.replicas.iter_mut().for_each(|replica| replica.log_events(setup.id()));
         let overviews: Vec<Overview> =
             self.replicas.iter().map(|replica| replica.engine.overview()).collect();
         let local = || self.local_exporters.problem().map(|problem| format!("scraping, but {problem}"));
-        match self.refused.clone().or_else(|| overviews.iter().find_map(trouble)) {
-            Some(trouble) => setup.health().unhealthy(trouble),
-            None => match overviews.iter().find_map(flaws).or_else(local) {
-                Some(flaws) => setup.health().flawed(flaws),
+        match self.update_error.clone().or_else(|| overviews.iter().find_map(failure_message)) {
+            Some(error) => setup.health().unhealthy(error),
+            None => match overviews.iter().find_map(degraded_message).or_else(local) {
+                Some(message) => setup.health().degraded(message),
                 None => setup.health().healthy("scraping"),
             },
         }
@@ -191,30 +196,30 @@ impl Scrape {
 
     /// Stops scraping and cancels scrapes in progress. A removed component's series are marked stale. At exit
     /// they are not, because they continue on another node or after the restart.
-    async fn end(mut self, stop: Stop) {
+    async fn shutdown(mut self, stop: Stop) {
         match stop {
             Stop::Removed => {
-                self.replicas.iter_mut().for_each(Replica::leave_board);
+                self.replicas.iter_mut().for_each(Replica::unregister);
                 join_all(self.replicas.into_iter().map(Replica::remove)).await;
             }
             Stop::Exit | Stop::Restart => {
-                self.replicas.iter().for_each(Replica::exits);
-                join_all(self.replicas.into_iter().map(|replica| replica.end(Ending::Continued))).await;
+                self.replicas.iter().for_each(Replica::mark_exiting);
+                join_all(self.replicas.into_iter().map(|replica| replica.end(StopReason::Continued))).await;
             }
         }
         self.removed.join_all().await;
-        self.sink.each((), |queue| queue.flush());
+        self.sink.for_each_queue((), |queue| queue.flush());
     }
 }
 
-fn trouble(overview: &Overview) -> Option<String> {
-    if let Some(invalid) = overview.invalid.as_ref().filter(|invalid| invalid.count == invalid.of) {
+fn failure_message(overview: &Overview) -> Option<String> {
+    if let Some(invalid) = overview.invalid.as_ref().filter(|invalid| invalid.count == invalid.discovered) {
         return Some(invalid.to_string());
     }
-    if let Some(refused) = overview.refused {
+    if let Some(capacity) = overview.backpressure {
         return Some(format!(
-            "samples of {} of {} targets are being rejected: {refused}",
-            overview.refusing, overview.owned
+            "samples of {} of {} targets are being rejected: {capacity}",
+            overview.backpressured, overview.owned
         ));
     }
     if overview.down > 0 && overview.up == 0 {
@@ -225,17 +230,17 @@ fn trouble(overview: &Overview) -> Option<String> {
 }
 
 /// Describes the problems that affect only some targets.
-fn flaws(overview: &Overview) -> Option<String> {
+fn degraded_message(overview: &Overview) -> Option<String> {
     let down = overview.error.as_deref().zip(overview.down_url.as_deref());
     let down = down.map(|(error, url)| {
         let error = error.strip_prefix(&format!("{url}: ")).unwrap_or(error);
         format!("{} of {} targets are down, for example {url}: {error}", overview.down, overview.owned)
     });
-    let warned = overview.warning.as_ref().map(|(url, why)| {
-        format!("{} targets are up with warnings, for example {url}: {why}", overview.warned)
+    let warned = overview.warning.as_ref().map(|(url, reason)| {
+        format!("{} targets are up with warnings, for example {url}: {reason}", overview.warned)
     });
     let dropped = overview.invalid.as_ref().map(ToString::to_string);
-    let all: Vec<String> = [overview.clash.as_ref().map(ToString::to_string), dropped, down, warned]
+    let all: Vec<String> = [overview.collision.as_ref().map(ToString::to_string), dropped, down, warned]
         .into_iter()
         .flatten()
         .collect();

@@ -14,7 +14,7 @@ use super::Arguments;
 use super::identity::{ReplicaClaims, ReplicaKeys};
 
 /// This node's share of the targets.
-pub(super) struct Share {
+pub(super) struct TargetShare {
     cluster: Option<Cluster>,
     keys: Option<Arc<ReplicaKeys>>,
     clock: Clock,
@@ -23,7 +23,7 @@ pub(super) struct Share {
     assigned: AtomicBool,
 }
 
-impl Share {
+impl TargetShare {
     /// Creates a share without leases.
     pub(super) fn new(cluster: Option<Cluster>) -> Self {
         let clock = cluster.as_ref().map_or_else(Clock::system, |cluster| cluster.clock().clone());
@@ -59,11 +59,11 @@ impl Share {
         self.leases.write().insert(key, lease);
     }
 
-    pub(super) fn lose(&self, key: u64) {
+    pub(super) fn remove_lease(&self, key: u64) {
         self.leases.write().remove(&key);
     }
 
-    pub(super) fn lose_all(&self) {
+    pub(super) fn clear_leases(&self) {
         self.leases.write().clear();
     }
 
@@ -73,7 +73,7 @@ impl Share {
     }
 }
 
-impl Slots for Share {
+impl Slots for TargetShare {
     fn phase_ms(&self, key: u64, interval_ms: u64) -> u64 {
         let name = self.cluster.as_ref().map_or("", |cluster| cluster.name());
         cluster::slots::phase(name, key, interval_ms)
@@ -92,19 +92,19 @@ impl Slots for Share {
         }
     }
 
-    fn network(&self, start: tokio::time::Instant, end: tokio::time::Instant) -> scrape::Network {
+    fn network(&self, start: tokio::time::Instant, end: tokio::time::Instant) -> scrape::NetworkState {
         // No other node takes over targets that are not shared, so their failures are always written.
         let cluster = self.cluster.as_ref().filter(|_| self.is_assigned());
         match cluster.map(|cluster| cluster.connectivity(start, end)) {
-            None | Some(cluster::Connectivity::Confirmed) => scrape::Network::Working,
-            Some(cluster::Connectivity::Unconfirmed) => scrape::Network::Unconfirmed,
-            Some(cluster::Connectivity::Isolated) => scrape::Network::Isolated,
-            Some(cluster::Connectivity::Rejoined) => scrape::Network::Restored,
+            None | Some(cluster::Connectivity::Confirmed) => scrape::NetworkState::Working,
+            Some(cluster::Connectivity::Unconfirmed) => scrape::NetworkState::Unconfirmed,
+            Some(cluster::Connectivity::Isolated) => scrape::NetworkState::Isolated,
+            Some(cluster::Connectivity::Rejoined) => scrape::NetworkState::Restored,
         }
     }
 }
 
-impl scrape::Clock for Share {
+impl scrape::Clock for TargetShare {
     fn now_ms(&self) -> i64 {
         i64::try_from(self.clock.now().wall_ms).unwrap_or(i64::MAX)
     }
@@ -113,20 +113,20 @@ impl scrape::Clock for Share {
 /// Returns a function that reports the cost of the owned targets by key. A target whose last scrape failed
 /// keeps its previous cost, since it is expected to recover.
 pub(super) fn weigher(engine: Arc<Engine>) -> impl Fn() -> Vec<(u64, u64)> + Send + Sync + 'static {
-    let before: Mutex<HashMap<u64, u64>> = Mutex::default();
+    let previous: Mutex<HashMap<u64, u64>> = Mutex::default();
     move || {
         let mut weights: HashMap<u64, u64> = HashMap::new();
-        let mut before = before.lock();
+        let mut previous = previous.lock();
         for target in engine.targets().iter() {
             let status = target.status();
-            let known = || before.get(&target.key).copied();
+            let previous_weight = || previous.get(&target.key).copied();
             if let Some(work) =
-                status.work_per_minute(target.interval).or_else(known).filter(|_| status.owned)
+                status.work_per_minute(target.interval).or_else(previous_weight).filter(|_| status.owned)
             {
                 *weights.entry(target.key).or_default() += work;
             }
         }
-        before.clone_from(&weights);
+        previous.clone_from(&weights);
         weights.into_iter().collect()
     }
 }
@@ -146,7 +146,7 @@ pub(super) fn hand_over(
     let releasing = engine.release(key, cluster::ownership::MAX_STATE_BYTES);
     async move {
         let released = releasing.await;
-        sink.each((), |queue| queue.flush());
+        sink.for_each_queue((), |queue| queue.flush());
         if released.is_interrupted {
             handover.repeat_last_slot();
         }
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn unleased_target_is_scraped_only_without_clustering() {
-        let share = Share::new(None);
+        let share = TargetShare::new(None);
         assert!(share.begin(1, 1));
         share.set_assigned(true);
         assert!(!share.begin(1, 2), "a target without a lease must not be scraped");

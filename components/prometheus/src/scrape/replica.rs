@@ -6,24 +6,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::ownership::StartReason;
-use cluster::{ClaimEvent, Cluster, Stopping, domain_of_rank};
+use cluster::{ClaimEvent, Cluster, StopCause, domain_of_rank};
 use component::{BuildError, Setup, Target};
 use futures_util::future::select_all;
 use scrape::fetch::Transport;
-use scrape::{Ending, Engine, Journal, Metrics, News, Parts, Place, PoolTargets, TargetBoard, TargetSource};
+use scrape::{
+    Dependencies, Engine, Metrics, PoolTargets, Registration, StopReason, TargetEvent, TargetJournal,
+    TargetRegistry, TargetSource,
+};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::handover_order::HandoverOrder;
 use super::identity::{Pool, ReplicaClaims, ReplicaKeys};
-use super::ownership::{self, Share};
+use super::ownership::{self, TargetShare};
 use super::{Arguments, Sink, job};
 
 /// How long a removed component waits for the next event on its keys: 5 s for nodes that still have the
 /// component, plus the time of a handover.
-const FAREWELL: Duration = Duration::from_secs(8);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(8);
 /// How often an idle removed replica checks whether it is still needed.
-const LOOK: Duration = Duration::from_millis(100);
+const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// One replica of the component on this node.
 pub(super) struct Replica {
     /// The claim domain: the component's ID, with a numeric suffix for additional replicas.
@@ -31,18 +34,18 @@ pub(super) struct Replica {
     rank: u32,
     pub(super) engine: Arc<Engine>,
     sink: Arc<Sink>,
-    share: Arc<Share>,
+    share: Arc<TargetShare>,
     handover_order: Option<Arc<HandoverOrder>>,
     claims: Option<ReplicaClaims>,
     /// Keys that are being handed over.
     leaving: JoinSet<()>,
-    place: Option<Place>,
+    registration: Option<Registration>,
     /// The target states that have been logged.
-    journal: Journal,
+    journal: TargetJournal,
 }
 
 /// Returns the number of replicas to run: `replication_factor` if clustered, otherwise 1.
-pub(super) fn wanted(arguments: &Arguments, setup: &Setup) -> u32 {
+pub(super) fn desired_count(arguments: &Arguments, setup: &Setup) -> u32 {
     let in_cluster = setup.services().get::<Cluster>().is_some();
     let factor = arguments.clustering.as_ref().filter(|clustering| clustering.enabled && in_cluster);
     factor.map_or(1, |clustering| clustering.replication_factor as u32)
@@ -54,8 +57,8 @@ pub(super) async fn next_claim(replicas: &mut [Replica]) -> (usize, Option<Claim
     if let [one] = replicas {
         return (0, one.next_claim().await);
     }
-    let waiting = replicas.iter_mut().map(|replica| Box::pin(replica.next_claim()));
-    let (event, rank, _) = select_all(waiting).await;
+    let next_events = replicas.iter_mut().map(|replica| Box::pin(replica.next_claim()));
+    let (event, rank, _) = select_all(next_events).await;
     (rank, event)
 }
 
@@ -71,9 +74,10 @@ impl Replica {
     ) -> Result<Self, BuildError> {
         let cluster = setup.services().get::<Cluster>().as_deref().cloned();
         let domain = domain_of_rank(setup.id(), rank);
-        let share =
-            Arc::new(Share::new(cluster.clone()).with_keys(pool.map(|pool| ReplicaKeys::new(pool, rank))));
-        let parts = Parts {
+        let share = Arc::new(
+            TargetShare::new(cluster.clone()).with_keys(pool.map(|pool| ReplicaKeys::new(pool, rank))),
+        );
+        let deps = Dependencies {
             sink: sink.clone(),
             transport: job::transport(arguments, setup)?,
             slots: share.clone(),
@@ -83,10 +87,12 @@ impl Replica {
         let assigned = share.is_shared(arguments);
         share.set_assigned(assigned);
         let engine =
-            Engine::start(job::config(arguments, setup, assigned, rank)?, parts).map_err(BuildError::new)?;
+            Engine::start(job::config(arguments, setup, assigned, rank)?, deps).map_err(BuildError::new)?;
         let engine = Arc::new(engine);
-        let source = Arc::new(Known { domain: domain.clone(), engine: engine.clone(), share: share.clone() });
-        let place = setup.services().get::<TargetBoard>().map(|board| board.put(&domain, source));
+        let source =
+            Arc::new(ReplicaTargets { domain: domain.clone(), engine: engine.clone(), share: share.clone() });
+        let registration =
+            setup.services().get::<TargetRegistry>().map(|registry| registry.register(&domain, source));
         let handover_order = cluster.map(|cluster| HandoverOrder::new(cluster, &domain, sink.clone()));
         Ok(Self {
             domain,
@@ -97,8 +103,8 @@ impl Replica {
             handover_order,
             claims: None,
             leaving: JoinSet::new(),
-            place,
-            journal: Journal::default(),
+            registration,
+            journal: TargetJournal::default(),
         })
     }
 
@@ -122,7 +128,7 @@ impl Replica {
         match (self.share.is_assigned(), &self.claims) {
             (true, None) => self.claims = self.share.claims(&self.engine),
             (false, Some(_)) => {
-                self.lose_all();
+                self.release_all();
             }
             _ => {}
         }
@@ -139,7 +145,7 @@ impl Replica {
     }
 
     /// Applies a claim event.
-    pub(super) fn follow(&mut self, event: Option<ClaimEvent>) {
+    pub(super) fn handle_event(&mut self, event: Option<ClaimEvent>) {
         match event {
             Some(ClaimEvent::Start(start)) => {
                 match (&self.handover_order, &start.reason) {
@@ -151,12 +157,12 @@ impl Replica {
                 self.engine.own(start.key, start.first_slot, start.state);
             }
             Some(ClaimEvent::Stop(stop)) => {
-                self.share.lose(stop.key);
+                self.share.remove_lease(stop.key);
                 match stop.handover {
                     Some(handover) => {
                         self.handover_order
                             .iter()
-                            .for_each(|handover_order| handover_order.handed_on(stop.key));
+                            .for_each(|handover_order| handover_order.handed_over(stop.key));
                         while self.leaving.try_join_next().is_some() {}
                         self.leaving.spawn(ownership::hand_over(
                             &self.engine,
@@ -165,51 +171,53 @@ impl Replica {
                             handover,
                         ));
                     }
-                    None if stop.reason == Stopping::Undiscovered => self.engine.retire(stop.key),
+                    None if stop.reason == StopCause::Undiscovered => self.engine.retire(stop.key),
                     None => self.engine.disown(stop.key),
                 }
             }
             // The node has left the cluster and holds no keys.
-            None => self.lose_all(),
+            None => self.release_all(),
         }
     }
 
     /// Logs changes in the targets' state.
-    pub(super) fn log_news(&mut self, component_id: &str) {
-        for news in self.engine.news(&mut self.journal) {
-            match news {
-                News::Back { .. } => tracing::info!(component_id, detail = %news, "targets recovered"),
-                _ => tracing::warn!(component_id, detail = %news, "detected a problem with targets"),
+    pub(super) fn log_events(&mut self, component_id: &str) {
+        for event in self.engine.log_events(&mut self.journal) {
+            match event {
+                TargetEvent::Recovered { .. } => {
+                    tracing::info!(component_id, detail = %event, "targets recovered")
+                }
+                _ => tracing::warn!(component_id, detail = %event, "detected a problem with targets"),
             }
         }
     }
 
     /// Removes the replica's targets from the target registry.
-    pub(super) fn leave_board(&mut self) {
-        self.place = None;
+    pub(super) fn unregister(&mut self) {
+        self.registration = None;
     }
 
     /// Removes the replica from this node. Configurations change node by node, so other nodes may still have
     /// it and take over its targets and series. The remaining series are marked stale.
     pub(super) async fn remove(mut self) {
-        self.take_leave().await;
-        self.end(Ending::Removed).await;
+        self.drain().await;
+        self.end(StopReason::Removed).await;
     }
 
     /// Waits until each key has moved to another node or is not wanted by any.
-    async fn take_leave(&mut self) {
+    async fn drain(&mut self) {
         self.claim(&[]);
-        let mut heard = Instant::now();
+        let mut last_event = Instant::now();
         while self.claims.is_some() {
-            if let Ok(event) = timeout(LOOK, self.next_claim()).await {
-                self.follow(event);
-                heard = Instant::now();
+            if let Ok(event) = timeout(REMOVAL_POLL_INTERVAL, self.next_claim()).await {
+                self.handle_event(event);
+                last_event = Instant::now();
             } else if self.claims.as_ref().is_some_and(|claims| claims.is_releasing()) {
                 // Stopping the engine would cancel the scrape. The scrape timeout bounds this wait.
-                heard = Instant::now();
+                last_event = Instant::now();
             } else if !self.is_needed().await {
                 return;
-            } else if heard.elapsed() > FAREWELL {
+            } else if last_event.elapsed() > REMOVAL_TIMEOUT {
                 tracing::warn!(
                     domain = self.domain,
                     "timed out handing over the targets of a removed replica; marking their series stale"
@@ -227,33 +235,33 @@ impl Replica {
     }
 
     /// Records that the process is exiting, so that no more keys are reported as delivered.
-    pub(super) fn exits(&self) {
-        self.handover_order.iter().for_each(|handover_order| handover_order.exits());
+    pub(super) fn mark_exiting(&self) {
+        self.handover_order.iter().for_each(|handover_order| handover_order.mark_exiting());
     }
 
     /// Stops scraping and cancels scrapes in progress.
-    pub(super) async fn end(mut self, ending: Ending) {
-        self.engine.stop(ending).await;
+    pub(super) async fn end(mut self, reason: StopReason) {
+        self.engine.stop(reason).await;
         // No scrapes are in progress, so the handovers finish without waiting.
         while self.leaving.join_next().await.is_some() {}
     }
 
     /// Drops all claims and leases. Without clustering, the engine then scrapes all targets.
-    fn lose_all(&mut self) {
+    fn release_all(&mut self) {
         self.claims = None;
-        self.share.lose_all();
+        self.share.clear_leases();
         self.engine.disown_all();
     }
 }
 
 /// Exposes the replica's targets to the target registry.
-struct Known {
+struct ReplicaTargets {
     domain: String,
     engine: Arc<Engine>,
-    share: Arc<Share>,
+    share: Arc<TargetShare>,
 }
 
-impl TargetSource for Known {
+impl TargetSource for ReplicaTargets {
     fn targets(&self) -> PoolTargets {
         let (dropped, dropped_count) = self.engine.dropped();
         let (is_shared, targets) = (self.share.is_assigned(), self.engine.targets());

@@ -11,12 +11,12 @@ use cluster::{Clock, Cluster, Config, memory::Network};
 use component::{MetricsReceiver, Services, Target};
 use parking_lot::Mutex;
 use syntax::{Scope, ToValue};
-use testkit::Collected;
+use testkit::MockQueue;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
-use ::scrape::TargetBoard;
+use ::scrape::TargetRegistry;
 
 /// Starts a target that responds to every request with `body`.
 async fn target(body: &'static str) -> String {
@@ -49,17 +49,17 @@ fn arguments(address: &str, to: &MetricsReceiver) -> Arguments {
     arguments_with(address, to, "")
 }
 
-fn arguments_with(address: &str, to: &MetricsReceiver, more: &str) -> Arguments {
+fn arguments_with(address: &str, to: &MetricsReceiver, extra: &str) -> Arguments {
     let target = Target([("__address__", address)].into_iter().collect());
     let scope = Scope::new().with("to", to.to_value()).with("target", target.to_value());
-    let clustering = if more.contains("clustering") { "" } else { "clustering {\nenabled = true\n}\n" };
+    let clustering = if extra.contains("clustering") { "" } else { "clustering {\nenabled = true\n}\n" };
     let source = format!(
         "targets = [target]\nforward_to = [to]\nscrape_interval = \"300ms\"\nscrape_timeout = \"300ms\"\n{clustering}"
     );
-    syntax::decode_str(&format!("{source}{more}"), &scope).unwrap()
+    syntax::decode_str(&format!("{source}{extra}"), &scope).unwrap()
 }
 
-async fn until(mut condition: impl FnMut() -> bool) {
+async fn wait_until(mut condition: impl FnMut() -> bool) {
     let waiting = async {
         while !condition() {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -73,19 +73,19 @@ async fn until(mut condition: impl FnMut() -> bool) {
 #[tokio::test]
 async fn clustering_without_cluster_scrapes_all_targets() {
     let to = MetricsReceiver::new("to");
-    let collected = Collected::default();
+    let collected = MockQueue::default();
     to.fill(collected.clone());
-    let board = TargetBoard::default();
+    let registry = TargetRegistry::default();
     let setup = Setup::detached(
         "prometheus.scrape.x",
         Path::new("/nowhere"),
-        Services::default().with(board.clone()),
+        Services::default().with(registry.clone()),
     );
     let arguments = arguments(&target("m{a=\"1\"} 42\n").await, &to);
     let (scrape, _) = Scrape::build(arguments, &setup).unwrap();
-    until(|| collected.value("m") == Some(42.0)).await;
-    until(|| collected.value("up") == Some(1.0)).await;
-    assert_eq!(board.counts(), (1, 1));
+    wait_until(|| collected.value("m") == Some(42.0)).await;
+    wait_until(|| collected.value("up") == Some(1.0)).await;
+    assert_eq!(registry.counts(), (1, 1));
     let batches = collected.batches();
     let labels = batches
         .iter()
@@ -93,24 +93,24 @@ async fn clustering_without_cluster_scrapes_all_targets() {
         .next()
         .unwrap();
     assert_eq!(labels.get("job"), Some("prometheus.scrape.x"), "the job defaults to the component ID");
-    scrape.end(Stop::Removed).await;
+    scrape.shutdown(Stop::Removed).await;
 }
 
 #[tokio::test]
 async fn removed_target_goes_stale_and_down_target_sets_health() {
     let to = MetricsReceiver::new("to");
-    let collected = Collected::default();
+    let collected = MockQueue::default();
     to.fill(collected.clone());
     let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), Services::default());
     let good = arguments(&target("m 1\n").await, &to);
     let (mut scrape, _) = Scrape::build(good, &setup).unwrap();
-    until(|| collected.value("m") == Some(1.0)).await;
+    wait_until(|| collected.value("m") == Some(1.0)).await;
 
     // Nothing listens on port 1.
     scrape.try_update(arguments("127.0.0.1:1", &to), &setup).await.unwrap();
-    until(|| collected.value("m").is_some_and(model::stale::is_stale)).await;
-    until(|| collected.value("up") == Some(0.0)).await;
-    until(|| {
+    wait_until(|| collected.value("m").is_some_and(model::stale::is_stale)).await;
+    wait_until(|| collected.value("up") == Some(0.0)).await;
+    wait_until(|| {
         scrape.report(&setup);
         setup.health().get().state == component::HealthState::Unhealthy
     })
@@ -120,13 +120,13 @@ async fn removed_target_goes_stale_and_down_target_sets_health() {
         "{}",
         setup.health().get().message
     );
-    scrape.end(Stop::Exit).await;
+    scrape.shutdown(Stop::Exit).await;
 }
 
 #[tokio::test]
 async fn target_problems_appear_in_health_while_scraping() {
     let to = MetricsReceiver::new("to");
-    let collected = Collected::default();
+    let collected = MockQueue::default();
     to.fill(collected.clone());
     let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), Services::default());
     let addresses = [target("m 1\nm 2\n").await, target("m 3\n").await];
@@ -135,7 +135,7 @@ async fn target_problems_appear_in_health_while_scraping() {
     let all: Vec<Target> = same.chain([one(&[("address", "typo:80")])]).collect();
     let (mut scrape, _) =
         Scrape::build(Arguments { targets: all, ..arguments("127.0.0.1:1", &to) }, &setup).unwrap();
-    until(|| {
+    wait_until(|| {
         scrape.report(&setup);
         setup.health().get().message.contains("exposed more than once by the target")
     })
@@ -150,46 +150,48 @@ async fn target_problems_appear_in_health_while_scraping() {
     ] {
         assert!(health.message.contains(part), "{part} in {}", health.message);
     }
-    scrape.end(Stop::Exit).await;
+    scrape.shutdown(Stop::Exit).await;
 }
 
 #[tokio::test]
 async fn experimental_arguments_are_reported_and_applied() {
     let to = MetricsReceiver::new("to");
-    let collected = Collected::default();
+    let collected = MockQueue::default();
     to.fill(collected.clone());
     let created = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64 - 60;
     let body = format!("# HELP c Help.\n# TYPE c counter\nc_total 1\nc_created {created}.5\n# EOF\n").leak();
     let address = typed_target("application/openmetrics-text", body).await;
     let names = ["honor_metadata", "enable_type_and_unit_labels", "start_timestamp_zero_ingestion"];
-    let more = names.map(|name| format!("{name} = true\n")).concat();
-    let arguments = arguments_with(&address, &to, &more);
-    let unsettled = Scrape::unsettled(&arguments);
+    let extra = names.map(|name| format!("{name} = true\n")).concat();
+    let arguments = arguments_with(&address, &to, &extra);
+    let unstable = Scrape::unstable_features(&arguments);
     assert!(
-        unsettled
+        unstable
             .iter()
-            .map(|feature| feature.what.as_str())
+            .map(|feature| feature.description.as_str())
             .eq(names.map(|name| format!("argument {name:?}"))),
-        "{unsettled:?}"
+        "{unstable:?}"
     );
     let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), Services::default());
     let (scrape, _) = Scrape::build(arguments, &setup).unwrap();
-    until(|| collected.value("c_total") == Some(1.0)).await;
+    wait_until(|| collected.value("c_total") == Some(1.0)).await;
     let mut batches = collected.batches();
     // On a busy machine the first scrapes may have come too late.
     let is_report =
         |batch: &Batch| batch.layout.iter().next().is_some_and(|series| series.metric_name() == "up");
     let late = batches.iter().take_while(|batch| is_report(batch)).count();
     batches.drain(..late);
-    let zero =
-        batches[0].iter().next().map(|(series, at, value)| (series.to_labels().to_string(), at, value));
+    let zero = batches[0]
+        .iter()
+        .next()
+        .map(|(series, timestamp, value)| (series.to_labels().to_string(), timestamp, value));
     let labels = format!(
         "{{__name__=\"c_total\", __type__=\"counter\", instance=\"{address}\", job=\"prometheus.scrape.x\"}}"
     );
     assert_eq!(zero, Some((labels, created * 1000 + 500, 0.0)));
-    let help = batches[1].layout.iter().next().unwrap().metadata().map(|said| said.help.to_string());
+    let help = batches[1].layout.iter().next().unwrap().metadata().map(|metadata| metadata.help.to_string());
     assert_eq!(help.as_deref(), Some("Help."));
-    scrape.end(Stop::Exit).await;
+    scrape.shutdown(Stop::Exit).await;
 }
 
 /// Starts a cluster node on an in-memory network, with a component whose target has the label `host`. The
@@ -197,32 +199,32 @@ async fn experimental_arguments_are_reported_and_applied() {
 async fn node(
     network: &Network,
     name: &str,
-    last: u8,
+    last_octet: u8,
     peers: &[&str],
     address: &str,
-) -> (Cluster, Collected, tokio::task::JoinHandle<()>) {
-    node_with(network, name, last, peers, address, "clustering {\n\tenabled = true\n}").await
+) -> (Cluster, MockQueue, tokio::task::JoinHandle<()>) {
+    node_with(network, name, last_octet, peers, address, "clustering {\n\tenabled = true\n}").await
 }
 
 /// The same, with additional arguments.
 async fn node_with(
     network: &Network,
     name: &str,
-    last: u8,
+    last_octet: u8,
     peers: &[&str],
     address: &str,
-    more: &str,
-) -> (Cluster, Collected, tokio::task::JoinHandle<()>) {
-    let collected = Collected::default();
-    let cluster = cluster_node(network, name, last, peers);
+    extra: &str,
+) -> (Cluster, MockQueue, tokio::task::JoinHandle<()>) {
+    let collected = MockQueue::default();
+    let cluster = cluster_node(network, name, last_octet, peers);
     let to = receiver(collected.clone());
     let labels = [("__address__", address), ("host", name)].into_iter().collect();
-    let following = follow(
+    let task = spawn_component(
         &cluster,
-        Arguments { targets: vec![Target(labels)], ..arguments_with(address, &to, more) },
+        Arguments { targets: vec![Target(labels)], ..arguments_with(address, &to, extra) },
         |_| {},
     );
-    (cluster, collected, following)
+    (cluster, collected, task)
 }
 
 fn receiver(sink: impl Consume<Samples> + 'static) -> MetricsReceiver {
@@ -231,8 +233,8 @@ fn receiver(sink: impl Consume<Samples> + 'static) -> MetricsReceiver {
     to
 }
 
-fn cluster_node(network: &Network, name: &str, last: u8, peers: &[&str]) -> Cluster {
-    cluster_node_in(&prometheus::Registry::new(), network, name, last, peers)
+fn cluster_node(network: &Network, name: &str, last_octet: u8, peers: &[&str]) -> Cluster {
+    cluster_node_in(&prometheus::Registry::new(), network, name, last_octet, peers)
 }
 
 /// Starts a cluster node that registers its metrics in `metrics`.
@@ -240,10 +242,10 @@ fn cluster_node_in(
     metrics: &prometheus::Registry,
     network: &Network,
     name: &str,
-    last: u8,
+    last_octet: u8,
     peers: &[&str],
 ) -> Cluster {
-    let config = Config::new(name, format!("10.0.0.{last}:1").parse().unwrap())
+    let config = Config::new(name, format!("10.0.0.{last_octet}:1").parse().unwrap())
         .joining(peers.iter().copied())
         .unwrap();
     let runtime = tokio::runtime::Handle::current();
@@ -253,7 +255,7 @@ fn cluster_node_in(
 }
 
 /// Runs a component that handles the node's claim events until it is dropped.
-fn follow(
+fn spawn_component(
     cluster: &Cluster,
     arguments: Arguments,
     change: impl FnOnce(&mut Scrape),
@@ -268,7 +270,7 @@ fn follow(
     tokio::spawn(async move {
         loop {
             let (rank, event) = replica::next_claim(&mut scrape.replicas).await;
-            scrape.replicas[rank].follow(event);
+            scrape.replicas[rank].handle_event(event);
         }
     })
 }
@@ -277,71 +279,82 @@ fn follow(
 async fn node_specific_labels_keep_one_owner_and_end_old_series() {
     let network = Network::new();
     let address = target("m 1\n").await;
-    let (a, by_a, _a) = node(&network, "a", 1, &[], &address).await;
-    until(|| by_a.value("m") == Some(1.0)).await;
-    let (b, by_b, _b) = node(&network, "b", 2, &["10.0.0.1:1"], &address).await;
-    until(|| [&a, &b].iter().all(|node| node.peers().len() == 2)).await;
-    let scraped = |by: &Collected, host: &str, stale: bool| {
-        let batches = by.batches();
+    let (a, samples_a, _a) = node(&network, "a", 1, &[], &address).await;
+    wait_until(|| samples_a.value("m") == Some(1.0)).await;
+    let (b, samples_b, _b) = node(&network, "b", 2, &["10.0.0.1:1"], &address).await;
+    wait_until(|| [&a, &b].iter().all(|node| node.peers().len() == 2)).await;
+    let scraped = |collected: &MockQueue, host: &str, stale: bool| {
+        let batches = collected.batches();
         let samples = batches.iter().flat_map(|batch| {
-            batch.iter().map(|(series, at, value)| (series.to_labels(), at, value)).collect::<Vec<_>>()
+            batch
+                .iter()
+                .map(|(series, timestamp, value)| (series.to_labels(), timestamp, value))
+                .collect::<Vec<_>>()
         });
         let wanted = samples.filter(|(labels, _, value)| {
             labels.get("host") == Some(host) && model::stale::is_stale(*value) == stale
         });
-        wanted.map(|(labels, at, _)| (labels.get("__name__").unwrap().to_owned(), at)).collect::<Vec<_>>()
+        wanted
+            .map(|(labels, timestamp, _)| (labels.get("__name__").unwrap().to_owned(), timestamp))
+            .collect::<Vec<_>>()
     };
     // The current owner leaves, and the other node takes over.
-    let (leaver, left, stayer, rest) = if b.owners().await.iter().any(|owner| owner.since_ms.is_some()) {
-        (&b, (&by_b, "b"), "a", &by_a)
-    } else {
-        (&a, (&by_a, "a"), "b", &by_b)
-    };
-    assert!(leaver.leave(Duration::from_secs(10)).await.drained);
-    until(|| scraped(rest, stayer, false).iter().any(|(name, _)| name == "m")).await;
-    until(|| scraped(rest, left.1, true).len() == 6).await;
-    let last = scraped(left.0, left.1, false).iter().map(|(_, at)| *at).max().unwrap();
-    let ended = scraped(rest, left.1, true);
+    let (leaving_node, left, staying_host, staying_samples) =
+        if b.owners().await.iter().any(|owner| owner.since_ms.is_some()) {
+            (&b, (&samples_b, "b"), "a", &samples_a)
+        } else {
+            (&a, (&samples_a, "a"), "b", &samples_b)
+        };
+    assert!(leaving_node.leave(Duration::from_secs(10)).await.drained);
+    wait_until(|| scraped(staying_samples, staying_host, false).iter().any(|(name, _)| name == "m")).await;
+    wait_until(|| scraped(staying_samples, left.1, true).len() == 6).await;
+    let last_octet = scraped(left.0, left.1, false).iter().map(|(_, timestamp)| *timestamp).max().unwrap();
+    let ended = scraped(staying_samples, left.1, true);
     assert!(
-        ended.iter().all(|(_, at)| *at > last),
+        ended.iter().all(|(_, timestamp)| *timestamp > last_octet),
         "`m` and five report series go stale after their last samples"
     );
     // Markers from scrapes that failed in the meantime are earlier.
     assert!(
-        scraped(left.0, left.1, true).iter().all(|(_, at)| *at <= last),
+        scraped(left.0, left.1, true).iter().all(|(_, timestamp)| *timestamp <= last_octet),
         "the previous owner sends no stale markers"
     );
-    let first = scraped(rest, stayer, false).iter().map(|(_, at)| *at).filter(|at| *at > last).min();
+    let first = scraped(staying_samples, staying_host, false)
+        .iter()
+        .map(|(_, timestamp)| *timestamp)
+        .filter(|timestamp| *timestamp > last_octet)
+        .min();
     assert_eq!(first, Some(ended[0].1), "the new owner's first scrape sends the markers");
 }
 
 /// The values of a label that the samples of a metric have.
-fn values_of(collected: &Collected, metric: &str, label: &str) -> std::collections::BTreeSet<String> {
+fn values_of(collected: &MockQueue, metric: &str, label: &str) -> std::collections::BTreeSet<String> {
     let batches = collected.batches();
     let labels = batches
         .iter()
         .flat_map(|batch| batch.layout.iter().map(|series| series.to_labels()).collect::<Vec<_>>());
-    let of_metric = labels.filter(|labels| labels.get("__name__") == Some(metric));
-    of_metric.filter_map(|labels| labels.get(label).map(str::to_owned)).collect()
+    let matching = labels.filter(|labels| labels.get("__name__") == Some(metric));
+    matching.filter_map(|labels| labels.get(label).map(str::to_owned)).collect()
 }
 
 #[tokio::test]
 async fn each_replica_is_scraped_by_a_different_node() {
-    const TWICE: &str = "clustering {\n\tenabled = true\n\treplication_factor = 2\n}";
+    const TWO_REPLICAS: &str = "clustering {\n\tenabled = true\n\treplication_factor = 2\n}";
     let network = Network::new();
     let address = target("m 1\n").await;
-    let (a, by_a, _a) = node_with(&network, "a", 1, &[], &address, TWICE).await;
-    until(|| by_a.value("m") == Some(1.0)).await;
+    let (a, samples_a, _a) = node_with(&network, "a", 1, &[], &address, TWO_REPLICAS).await;
+    wait_until(|| samples_a.value("m") == Some(1.0)).await;
     assert_eq!(
-        values_of(&by_a, "m", "__replica__"),
+        values_of(&samples_a, "m", "__replica__"),
         ["r0".to_owned()].into(),
         "a single node scrapes only the first replica"
     );
-    let (b, by_b, _b) = node_with(&network, "b", 2, &["10.0.0.1:1"], &address, TWICE).await;
-    until(|| [&a, &b].iter().all(|node| node.peers().len() == 2)).await;
-    until(|| by_b.value("m") == Some(1.0)).await;
-    let by_both = || (values_of(&by_a, "up", "__replica__"), values_of(&by_b, "up", "__replica__"));
-    until(|| by_both().0.union(&by_both().1).count() == 2).await;
+    let (b, samples_b, _b) = node_with(&network, "b", 2, &["10.0.0.1:1"], &address, TWO_REPLICAS).await;
+    wait_until(|| [&a, &b].iter().all(|node| node.peers().len() == 2)).await;
+    wait_until(|| samples_b.value("m") == Some(1.0)).await;
+    let replicas_by_node =
+        || (values_of(&samples_a, "up", "__replica__"), values_of(&samples_b, "up", "__replica__"));
+    wait_until(|| replicas_by_node().0.union(&replicas_by_node().1).count() == 2).await;
     let held = |node: &Cluster| {
         let node = node.clone();
         async move { node.owners().await.into_iter().filter(|owner| owner.since_ms.is_some()).count() }
@@ -364,15 +377,15 @@ async fn replica_count_follows_arguments() {
         Cluster::start_in_memory(config, &network, Clock::system(), &prometheus::Registry::new(), &runtime)
             .unwrap();
     let to = MetricsReceiver::new("to");
-    let collected = Collected::default();
+    let collected = MockQueue::default();
     to.fill(collected.clone());
-    let board = TargetBoard::default();
-    let services = Services::default().with(cluster).with(board.clone());
+    let registry = TargetRegistry::default();
+    let services = Services::default().with(cluster).with(registry.clone());
     let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), services);
     let (mut scrape, _) = Scrape::build(arguments_with(&address, &to, &clustering(1, "x")), &setup).unwrap();
-    assert_eq!(board.pools().len(), 1);
+    assert_eq!(registry.pools().len(), 1);
     scrape.update(arguments_with(&address, &to, &clustering(3, "copy")), &setup).await;
-    let pools: Vec<_> = board
+    let pools: Vec<_> = registry
         .pools()
         .into_iter()
         .map(|pool| (pool.pool, pool.targets[0].labels.get("copy").map(str::to_owned)))
@@ -387,9 +400,10 @@ async fn replica_count_follows_arguments() {
         ]
     );
     scrape.update(arguments_with(&address, &to, &clustering(2, "")), &setup).await;
-    let labels: Vec<_> = board.pools().into_iter().map(|pool| pool.targets[0].labels.to_string()).collect();
+    let labels: Vec<_> =
+        registry.pools().into_iter().map(|pool| pool.targets[0].labels.to_string()).collect();
     assert!(labels.len() == 2 && labels[0] == labels[1] && !labels[0].contains("r0"), "{labels:?}");
     scrape.update(arguments_with(&address, &to, ""), &setup).await;
-    assert_eq!(board.pools().len(), 1);
-    scrape.end(Stop::Exit).await;
+    assert_eq!(registry.pools().len(), 1);
+    scrape.shutdown(Stop::Exit).await;
 }

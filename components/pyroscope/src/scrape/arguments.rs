@@ -7,7 +7,7 @@ use component::Target;
 use net::HttpClientConfig;
 use syntax::Block;
 
-use super::kinds::{Kind, STANDARD};
+use super::kinds::{ProfileType, STANDARD};
 use crate::ProfilesReceiver;
 
 /// Scrapes profiles from programs that expose pprof endpoints, such as Go's `net/http/pprof`.
@@ -129,7 +129,7 @@ pub struct Clustering {
 
 impl ProfilingConfig {
     /// Returns the enabled profile types.
-    pub(super) fn kinds(&self) -> Vec<Kind> {
+    pub(super) fn kinds(&self) -> Vec<ProfileType> {
         let blocks = [
             &self.memory,
             &self.block,
@@ -143,18 +143,18 @@ impl ProfilingConfig {
         ];
         let standard = STANDARD.iter().zip(blocks).filter_map(|(standard, block)| {
             let Profile { enabled, path, delta } = block.clone().unwrap_or_default();
-            enabled.unwrap_or(standard.enabled).then(|| Kind {
+            enabled.unwrap_or(standard.enabled).then(|| ProfileType {
                 name: standard.name.to_owned(),
                 path: if path.is_empty() { standard.path.to_owned() } else { path },
-                measures: delta.unwrap_or(standard.measures),
-                counts: standard.counts,
+                has_duration: delta.unwrap_or(standard.has_duration),
+                cumulative_types: standard.cumulative_types,
             })
         });
-        let custom = self.custom.iter().filter(|custom| custom.enabled).map(|custom| Kind {
+        let custom = self.custom.iter().filter(|custom| custom.enabled).map(|custom| ProfileType {
             name: custom.name.clone(),
             path: custom.path.clone(),
-            measures: custom.delta,
-            counts: &[],
+            has_duration: custom.delta,
+            cumulative_types: &[],
         });
         standard.chain(custom).collect()
     }
@@ -162,7 +162,7 @@ impl ProfilingConfig {
 
 impl Arguments {
     /// Returns the value of the `seconds` parameter.
-    pub(super) fn measured_seconds(&self) -> u64 {
+    pub(super) fn profiling_seconds(&self) -> u64 {
         if self.delta_profiling_duration == DEFAULT_DURATION {
             self.scrape_interval.as_secs().saturating_sub(1)
         } else {
@@ -181,7 +181,7 @@ impl Arguments {
         if !matches!(self.scheme.as_str(), "http" | "https") {
             return Err(format!("scheme must be http or https, not {:?}", self.scheme));
         }
-        if !self.profiling_config.kinds().iter().any(|kind| kind.measures) {
+        if !self.profiling_config.kinds().iter().any(|kind| kind.has_duration) {
             return Ok(());
         }
         let (interval, duration) = (self.scrape_interval, self.delta_profiling_duration);
@@ -204,26 +204,26 @@ mod tests {
 
     use super::*;
 
-    fn decode(more: &str) -> Result<Arguments, String> {
-        syntax::decode_str(&format!("targets = []\nforward_to = []\n{more}"), &Scope::new())
+    fn decode(extra: &str) -> Result<Arguments, String> {
+        syntax::decode_str(&format!("targets = []\nforward_to = []\n{extra}"), &Scope::new())
             .map_err(|error| error.to_string())
     }
 
-    fn kinds(more: &str) -> Vec<String> {
-        let kinds = decode(&format!("profiling_config {{\n{more}\n}}")).unwrap().profiling_config.kinds();
-        kinds.into_iter().map(|kind| format!("{} {} {}", kind.name, kind.path, kind.measures)).collect()
+    fn kinds(extra: &str) -> Vec<String> {
+        let kinds = decode(&format!("profiling_config {{\n{extra}\n}}")).unwrap().profiling_config.kinds();
+        kinds.into_iter().map(|kind| format!("{} {} {}", kind.name, kind.path, kind.has_duration)).collect()
     }
 
     #[test]
     fn default_profile_types_match_alloy() {
-        let usual = [
+        let defaults = [
             "memory /debug/pprof/allocs false",
             "block /debug/pprof/block false",
             "goroutine /debug/pprof/goroutine false",
             "mutex /debug/pprof/mutex false",
             "process_cpu /debug/pprof/profile true",
         ];
-        assert_eq!(kinds(""), usual);
+        assert_eq!(kinds(""), defaults);
         let changed = kinds(
             "profile.memory {\nenabled = false\n}\nprofile.block {\npath = \"/b\"\n}\nprofile.mutex {\nenabled = false\n}
              profile.goroutine {\nenabled = false\n}\nprofile.process_cpu {\nenabled = false\n}
@@ -234,8 +234,8 @@ mod tests {
 
     #[test]
     fn scrape_interval_must_exceed_profiling_duration() {
-        assert_eq!(decode("scrape_interval = \"1m\"").unwrap().measured_seconds(), 59);
-        assert_eq!(decode("delta_profiling_duration = \"5s\"").unwrap().measured_seconds(), 5);
+        assert_eq!(decode("scrape_interval = \"1m\"").unwrap().profiling_seconds(), 59);
+        assert_eq!(decode("delta_profiling_duration = \"5s\"").unwrap().profiling_seconds(), 5);
         assert!(decode("scrape_interval = \"1s\"").unwrap_err().contains("at least 2 seconds"));
         assert!(
             decode("delta_profiling_duration = \"15s\"")

@@ -1,12 +1,12 @@
 //! `pyroscope.scrape`: pulls profiles from all targets or, in a cluster, from those that this node owns.
 
 mod arguments;
-mod counts;
+mod delta;
 mod kinds;
+mod ownership;
 mod pprof;
-mod pull;
-mod running;
-mod share;
+mod scrape_loop;
+mod spec;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -16,7 +16,9 @@ use arc_swap::ArcSwap;
 use bytes::{Buf as _, BufMut as _};
 use cluster::ownership::{KeySpec, MAX_STATE_BYTES};
 use cluster::{ClaimEvent, StartEvent, StopEvent};
-use component::{BuildError, Component, Context, Event, Fanout, NoExports, RunError, Setup, Stop, Told};
+use component::{
+    BuildError, Component, Context, Event, FailureLog, Fanout, NoExports, RunError, Setup, Stop,
+};
 use futures_util::future::join_all;
 use model::flow::Downstream as _;
 use net::{Client, ClientOptions, InternalAddress};
@@ -25,35 +27,35 @@ use syntax::Block;
 use tokio::time::{Instant, timeout};
 
 pub use arguments::Arguments;
-use counts::Counts;
-use pull::{Pull, pulls};
-use running::{Running, Shared, Status};
-use share::Share;
+use delta::DeltaState;
+use ownership::TargetOwnership;
+use scrape_loop::{ScrapeLoop, Shared, Status};
+use spec::{ScrapeSpec, specs_for_target};
 
 /// The interval at which the component's health is updated from the targets' state.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a removed component waits to hand over its targets: 5 s for nodes that still have the component
 /// to claim them, plus the handover timeout.
-const FAREWELL: Duration = Duration::from_secs(8);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(8);
 /// The interval at which a removed component checks whether the handover is complete.
-const LOOK: Duration = Duration::from_millis(100);
+const HANDOVER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of profiles in the debug information.
-const SHOWN: usize = 1000;
+const MAX_DEBUG_PROFILES: usize = 1000;
 
 /// The `pyroscope.scrape` component.
 pub struct Scrape {
     arguments: Arguments,
     shared: Arc<Shared>,
-    share: Share,
+    ownership: TargetOwnership,
     /// The profiles of all targets, by target key.
-    wanted: HashMap<u64, Vec<Arc<Pull>>>,
+    specs_by_target: HashMap<u64, Vec<Arc<ScrapeSpec>>>,
     /// The scrape loops on this node, by target key.
-    running: HashMap<u64, Vec<Running>>,
+    running: HashMap<u64, Vec<ScrapeLoop>>,
     /// The errors of invalid targets.
     invalid: Vec<String>,
     /// The reason why the latest arguments were rejected.
-    refused: Option<String>,
-    told: Told,
+    update_error: Option<String>,
+    failure_log: FailureLog,
 }
 
 impl Component for Scrape {
@@ -72,19 +74,19 @@ impl Component for Scrape {
         let mut scrape = Self {
             shared: Arc::new(Shared { client, next: ArcSwap::from_pointee(next), dropped }),
             arguments,
-            share: Share::new(setup),
-            wanted: HashMap::new(),
+            ownership: TargetOwnership::new(setup),
+            specs_by_target: HashMap::new(),
             running: HashMap::new(),
             invalid: Vec::new(),
-            refused: None,
-            told: Told::default(),
+            update_error: None,
+            failure_log: FailureLog::default(),
         };
         scrape.claim();
         Ok((scrape, NoExports {}))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
-        let mut looks = tokio::time::interval(HEALTH_INTERVAL);
+        let mut health_ticks = tokio::time::interval(HEALTH_INTERVAL);
         let mut is_member = true;
         let stop = loop {
             tokio::select! {
@@ -94,34 +96,34 @@ impl Component for Scrape {
                     Event::Debug(reply) => reply.send(&self.info()),
                     Event::Stop(stop) => break stop,
                 },
-                event = self.share.next_event(), if is_member => match event {
-                    Some(ClaimEvent::Start(start)) => self.take(start),
-                    Some(ClaimEvent::Stop(stop)) => self.give(stop),
+                event = self.ownership.next_event(), if is_member => match event {
+                    Some(ClaimEvent::Start(start)) => self.on_claim_start(start),
+                    Some(ClaimEvent::Stop(stop)) => self.on_claim_stop(stop),
                     None => {
                         is_member = false;
                         self.running.clear();
                     }
                 },
-                _ = looks.tick() => self.report(context.setup()),
+                _ = health_ticks.tick() => self.report_health(context.setup()),
             }
         };
-        if stop == Stop::Removed && self.share.is_shared() {
-            self.take_leave().await;
+        if stop == Stop::Removed && self.ownership.is_shared() {
+            self.hand_over_targets().await;
         }
         self.running.clear();
-        self.shared.next.load().each((), |queue| queue.flush());
+        self.shared.next.load().for_each_queue((), |queue| queue.flush());
         Ok(())
     }
 }
 
 fn client(arguments: &Arguments, setup: &Setup) -> Result<Client, BuildError> {
-    let internal = setup.services().get::<InternalAddress>().map(|own| (*own).clone());
+    let internal = setup.services().get::<InternalAddress>().map(|address| (*address).clone());
     Client::new(&arguments.http_client, ClientOptions { internal, ..ClientOptions::default() })
         .map_err(BuildError::new)
 }
 
-fn spec(pull: &Pull) -> KeySpec {
-    KeySpec { key: pull.key, interval_ms: pull.interval.as_millis() as u64 }
+fn key_spec(scrape_spec: &ScrapeSpec) -> KeySpec {
+    KeySpec { key: scrape_spec.key, interval_ms: scrape_spec.interval.as_millis() as u64 }
 }
 
 impl Scrape {
@@ -129,7 +131,7 @@ impl Scrape {
         let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new);
         let is_same = arguments.http_client == self.arguments.http_client;
         let client = (!is_same).then(|| client(&arguments, setup)).transpose();
-        self.refused = match (next, client) {
+        self.update_error = match (next, client) {
             (Ok(next), Ok(client)) => {
                 self.shared.next.store(Arc::new(next));
                 if let Some(client) = client {
@@ -140,7 +142,7 @@ impl Scrape {
             }
             (Err(error), _) | (_, Err(error)) => {
                 self.arguments.targets = arguments.targets; // Targets are still updated.
-                setup.health().refused(error);
+                setup.health().reject_update(error);
                 Some(setup.health().get().message)
             }
         };
@@ -149,13 +151,13 @@ impl Scrape {
 
     /// Hands over the targets and their cumulative state. Configurations change node by node, so other nodes
     /// may still have the component.
-    async fn take_leave(&mut self) {
+    async fn hand_over_targets(&mut self) {
         self.arguments.targets.clear();
         self.claim();
-        let until = Instant::now() + FAREWELL;
-        while Instant::now() < until && self.share.holds_any().await {
-            match timeout(LOOK, self.share.next_event()).await {
-                Ok(Some(ClaimEvent::Stop(stop))) => self.give(stop),
+        let until = Instant::now() + HANDOVER_TIMEOUT;
+        while Instant::now() < until && self.ownership.holds_any().await {
+            match timeout(HANDOVER_POLL_INTERVAL, self.ownership.next_event()).await {
+                Ok(Some(ClaimEvent::Stop(stop))) => self.on_claim_stop(stop),
                 Ok(Some(ClaimEvent::Start(_))) | Err(_) => {}
                 Ok(None) => return,
             }
@@ -165,58 +167,67 @@ impl Scrape {
     /// Computes the profiles to scrape and claims their targets in the cluster. Unchanged scrape loops keep
     /// running.
     fn claim(&mut self) {
-        self.wanted.clear();
+        self.specs_by_target.clear();
         self.invalid.clear();
-        let mut known = HashSet::new();
+        let mut seen = HashSet::new();
         for target in &self.arguments.targets {
-            match pulls(&target.0, &self.arguments) {
-                Ok(pulls) => {
-                    for pull in pulls.into_iter().filter(|pull| known.insert(pull.id)) {
-                        self.wanted.entry(pull.key).or_default().push(Arc::new(pull));
+            match specs_for_target(&target.0, &self.arguments) {
+                Ok(scrape_specs) => {
+                    for scrape_spec in
+                        scrape_specs.into_iter().filter(|scrape_spec| seen.insert(scrape_spec.id))
+                    {
+                        self.specs_by_target.entry(scrape_spec.key).or_default().push(Arc::new(scrape_spec));
                     }
                 }
                 Err(error) => self.invalid.push(error),
             }
         }
-        let keys = self.wanted.values().filter_map(|pulls| pulls.first()).map(|pull| spec(pull)).collect();
+        let keys = self
+            .specs_by_target
+            .values()
+            .filter_map(|scrape_specs| scrape_specs.first())
+            .map(|scrape_spec| key_spec(scrape_spec))
+            .collect();
         let is_shared = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
-        let is_changed = self.share.set(is_shared, keys);
-        let mut before = std::mem::take(&mut self.running);
-        let targets: Vec<u64> = self.wanted.keys().copied().collect();
+        let is_changed = self.ownership.set(is_shared, keys);
+        let mut previous = std::mem::take(&mut self.running);
+        let targets: Vec<u64> = self.specs_by_target.keys().copied().collect();
         for key in targets {
-            self.start(key, None, before.remove(&key).unwrap_or_default(), HashMap::new());
+            self.start(key, None, previous.remove(&key).unwrap_or_default(), HashMap::new());
         }
         // These loops belong to removed targets. Keep them until the cluster sends a stop event, which may
         // request a handover; none follows a change of the clustering mode.
         if is_changed {
-            before.into_values().flatten().for_each(|running| drop(running.finish()));
+            previous.into_values().flatten().for_each(|running| drop(running.finish()));
         } else {
-            self.running.extend(before);
+            self.running.extend(previous);
         }
     }
 
-    /// Starts the scrape loops of a target, if this node owns it. `counted` is the cumulative state from the
+    /// Starts the scrape loops of a target, if this node owns it. `inherited` is the cumulative state from the
     /// previous owner.
     fn start(
         &mut self,
         key: u64,
         first_slot: Option<u64>,
-        mut before: Vec<Running>,
-        mut counted: HashMap<u64, Counts>,
+        mut previous: Vec<ScrapeLoop>,
+        mut inherited: HashMap<u64, DeltaState>,
     ) {
-        let Some(pulls) = self.wanted.get(&key) else { return };
-        let mut running = Vec::with_capacity(pulls.len());
-        for pull in pulls {
-            let Some(schedule) = self.share.schedule(spec(pull)) else { break };
-            let last =
-                before.iter().position(|last| last.pull.id == pull.id).map(|at| before.swap_remove(at));
-            let counts = match (last, counted.remove(&pull.id)) {
-                (Some(last), None) if first_slot.is_none() && last.pull == *pull => {
+        let Some(scrape_specs) = self.specs_by_target.get(&key) else { return };
+        let mut running = Vec::with_capacity(scrape_specs.len());
+        for scrape_spec in scrape_specs {
+            let Some(schedule) = self.ownership.schedule(key_spec(scrape_spec)) else { break };
+            let last = previous
+                .iter()
+                .position(|last| last.spec.id == scrape_spec.id)
+                .map(|at| previous.swap_remove(at));
+            let counts = match (last, inherited.remove(&scrape_spec.id)) {
+                (Some(last), None) if first_slot.is_none() && last.spec == *scrape_spec => {
                     running.push(last);
                     continue;
                 }
                 (last, Some(counts)) => {
-                    last.map(Running::finish);
+                    last.map(ScrapeLoop::finish);
                     Arc::new(Mutex::new(counts))
                 }
                 (Some(last), None) => {
@@ -226,78 +237,84 @@ impl Scrape {
                 }
                 (None, None) => Arc::default(),
             };
-            running.push(Running::start(pull.clone(), self.shared.clone(), schedule, first_slot, counts));
+            running.push(ScrapeLoop::start(
+                scrape_spec.clone(),
+                self.shared.clone(),
+                schedule,
+                first_slot,
+                counts,
+            ));
         }
-        before.into_iter().for_each(|last| drop(last.finish()));
+        previous.into_iter().for_each(|last| drop(last.finish()));
         if !running.is_empty() {
             self.running.insert(key, running);
         }
     }
 
     /// Handles gaining ownership of a target.
-    fn take(&mut self, start: StartEvent) {
-        self.share.take(start.key, start.lease);
-        let before = self.running.remove(&start.key).unwrap_or_default();
-        let counted = start.state.map(|state| from_state(&state)).unwrap_or_default();
-        self.start(start.key, Some(start.first_slot), before, counted);
+    fn on_claim_start(&mut self, start: StartEvent) {
+        self.ownership.add_lease(start.key, start.lease);
+        let previous = self.running.remove(&start.key).unwrap_or_default();
+        let inherited = start.state.map(|state| from_state(&state)).unwrap_or_default();
+        self.start(start.key, Some(start.first_slot), previous, inherited);
     }
 
     /// Handles losing ownership of a target.
-    fn give(&mut self, stop: StopEvent) {
-        self.share.give(stop.key);
+    fn on_claim_stop(&mut self, stop: StopEvent) {
+        self.ownership.remove_lease(stop.key);
         let running = self.running.remove(&stop.key).unwrap_or_default();
         let Some(handover) = stop.handover else {
             return running.into_iter().for_each(|running| drop(running.finish()));
         };
-        handover.extend(running.iter().map(|running| running.pull.timeout).max().unwrap_or_default());
+        handover.extend(running.iter().map(|running| running.spec.timeout).max().unwrap_or_default());
         tokio::spawn(async move {
-            let left = join_all(running.into_iter().map(Running::finish_for_handover)).await;
-            handover.with_state(to_state(left.into_iter().flatten()).into());
+            let states = join_all(running.into_iter().map(ScrapeLoop::finish_for_handover)).await;
+            handover.with_state(to_state(states.into_iter().flatten()).into());
         });
     }
 
     /// Updates the component's health. It is unhealthy if no profile can be scraped. Partial failures are
     /// included in the health message, and logged when they change.
-    fn report(&mut self, setup: &Setup) {
+    fn report_health(&mut self, setup: &Setup) {
         let all = self.running.values().flatten();
-        let tried: Vec<(String, String)> = all
-            .map(|running| (running.pull.shown_url.clone(), running.status.lock().clone()))
-            .filter(|(_, status)| status.began > 0)
+        let attempted: Vec<(String, String)> = all
+            .map(|running| (running.spec.redacted_url.clone(), running.status.lock().clone()))
+            .filter(|(_, status)| status.started_at > 0)
             .map(|(url, status)| (url, status.error))
             .collect();
-        let down: Vec<&(String, String)> = tried.iter().filter(|(_, error)| !error.is_empty()).collect();
+        let down: Vec<&(String, String)> = attempted.iter().filter(|(_, error)| !error.is_empty()).collect();
         let first = down
             .iter()
             .min()
             .map(|(url, error)| format!("{url}: {}", error.trim_start_matches(&format!("{url}: "))));
-        let pulled = first.map(|first| {
-            format!("{} of {} profiles cannot be scraped, for example {first}", down.len(), tried.len())
+        let scrape_error = first.map(|first| {
+            format!("{} of {} profiles cannot be scraped, for example {first}", down.len(), attempted.len())
         });
         let invalid = self.invalid.first().map(|first| {
             format!("{} of {} targets are invalid: {first}", self.invalid.len(), self.arguments.targets.len())
         });
-        let wrong: Vec<String> = invalid.into_iter().chain(pulled).collect();
-        let wrong = wrong.join("; ");
-        self.told.tell(setup.id(), &wrong);
-        let is_down = !tried.is_empty() && down.len() == tried.len();
-        let has_none = !self.invalid.is_empty() && self.wanted.is_empty();
-        match &self.refused {
-            Some(refused) => setup.health().unhealthy(refused.clone()),
-            None if is_down || has_none => setup.health().unhealthy(wrong),
-            None if !wrong.is_empty() => setup.health().flawed(format!("scraping, but {wrong}")),
+        let problems: Vec<String> = invalid.into_iter().chain(scrape_error).collect();
+        let problems = problems.join("; ");
+        self.failure_log.update(setup.id(), &problems);
+        let is_down = !attempted.is_empty() && down.len() == attempted.len();
+        let has_no_valid_target = !self.invalid.is_empty() && self.specs_by_target.is_empty();
+        match &self.update_error {
+            Some(update_error) => setup.health().unhealthy(update_error.clone()),
+            None if is_down || has_no_valid_target => setup.health().unhealthy(problems),
+            None if !problems.is_empty() => setup.health().degraded(format!("scraping, but {problems}")),
             None => setup.health().healthy("scraping"),
         }
     }
 
     fn info(&self) -> DebugInfo {
         let mut target: Vec<TargetInfo> =
-            self.running.values().flatten().take(SHOWN).map(TargetInfo::from).collect();
+            self.running.values().flatten().take(MAX_DEBUG_PROFILES).map(TargetInfo::from).collect();
         target.sort_by(|a, b| a.url.cmp(&b.url));
         DebugInfo { target }
     }
 }
 
-/// Serialises a target's cumulative state for its next owner: an ID, a length and the serialised [`Counts`]
+/// Serialises a target's cumulative state for its next owner: an ID, a length and the serialised [`DeltaState`]
 /// for each profile that fits within the size limit.
 fn to_state(counts: impl Iterator<Item = (u64, Vec<u8>)>) -> Vec<u8> {
     let mut state = Vec::new();
@@ -311,12 +328,12 @@ fn to_state(counts: impl Iterator<Item = (u64, Vec<u8>)>) -> Vec<u8> {
     state
 }
 
-fn from_state(mut state: &[u8]) -> HashMap<u64, Counts> {
+fn from_state(mut state: &[u8]) -> HashMap<u64, DeltaState> {
     let mut counts = HashMap::new();
     while state.len() >= 12 {
         let (id, len) = (state.get_u64_le(), state.get_u32_le() as usize);
         let Some((bytes, rest)) = state.split_at_checked(len) else { break };
-        counts.insert(id, Counts::from_bytes(bytes));
+        counts.insert(id, DeltaState::from_bytes(bytes));
         state = rest;
     }
     counts
@@ -339,17 +356,17 @@ struct TargetInfo {
     last_scrape_duration: Duration,
 }
 
-impl From<&Running> for TargetInfo {
-    fn from(running: &Running) -> Self {
-        let Status { error, began, took } = running.status.lock().clone();
+impl From<&ScrapeLoop> for TargetInfo {
+    fn from(running: &ScrapeLoop) -> Self {
+        let Status { error, started_at: began, duration: took } = running.status.lock().clone();
         let health = match (began, error.is_empty()) {
             (0, _) => "unknown",
             (_, true) => "up",
             (_, false) => "down",
         };
-        let labels = running.pull.labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let labels = running.spec.labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
         Self {
-            url: running.pull.shown_url.clone(),
+            url: running.spec.redacted_url.clone(),
             health: health.to_owned(),
             labels: labels.collect(),
             last_error: error,

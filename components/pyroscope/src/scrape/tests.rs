@@ -10,7 +10,7 @@ use model::profiles::Profile;
 use prost::Message as _;
 use syntax::{Scope, ToValue as _};
 use testkit::CollectedProfiles;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
@@ -24,13 +24,13 @@ fn setup() -> Setup {
 /// Handles ownership events until `count` profiles have arrived.
 async fn until(scrape: &mut Scrape, collected: &CollectedProfiles, count: usize) -> Vec<Profile> {
     loop {
-        let mut look = tokio::time::interval(Duration::from_millis(20));
+        let mut poll = tokio::time::interval(Duration::from_millis(20));
         tokio::select! {
-            Some(event) = scrape.share.next_event() => match event {
-                ClaimEvent::Start(start) => scrape.take(start),
-                ClaimEvent::Stop(stop) => scrape.give(stop),
+            Some(event) = scrape.ownership.next_event() => match event {
+                ClaimEvent::Start(start) => scrape.on_claim_start(start),
+                ClaimEvent::Stop(stop) => scrape.on_claim_stop(stop),
             },
-            _ = look.tick() => {
+            _ = poll.tick() => {
                 if collected.len() >= count {
                     return collected.take();
                 }
@@ -43,8 +43,8 @@ async fn until(scrape: &mut Scrape, collected: &CollectedProfiles, count: usize)
 #[tokio::test]
 async fn profiles_are_scraped_and_failures_are_reported() {
     let program = Server::start(|request| match request.uri().path() {
-        "/good" => answer(200, Bytes::from_static(b"\x1f\x8bprofile")),
-        _ => answer(404, Bytes::from_static(b"404 page not found")),
+        "/good" => build_response(200, Bytes::from_static(b"\x1f\x8bprofile")),
+        _ => build_response(404, Bytes::from_static(b"404 page not found")),
     })
     .await;
     let collected = CollectedProfiles::default();
@@ -53,11 +53,11 @@ async fn profiles_are_scraped_and_failures_are_reported() {
     let target = [("__address__", program.address().to_string()), ("app", "web".to_owned())];
     let target = Target(target.iter().map(|(name, value)| (*name, value.as_str())).collect());
     let scope = Scope::new().with("to", vec![to.to_value()].to_value()).with("target", target.to_value());
-    let off = ["memory", "block", "goroutine", "mutex", "process_cpu"]
+    let disabled = ["memory", "block", "goroutine", "mutex", "process_cpu"]
         .map(|name| format!("profile.{name} {{\nenabled = false\n}}\n"))
         .concat();
     let source = format!(
-        "targets = [target, {{\"app\" = \"none\"}}]\nforward_to = to\nscrape_interval = \"1s\"\nprofiling_config {{\n{off}
+        "targets = [target, {{\"app\" = \"none\"}}]\nforward_to = to\nscrape_interval = \"1s\"\nprofiling_config {{\n{disabled}
          profile.custom \"good\" {{\nenabled = true\npath = \"/good\"\n}}
          profile.custom \"bad\" {{\nenabled = true\npath = \"/bad\"\n}}\n}}"
     );
@@ -70,7 +70,7 @@ async fn profiles_are_scraped_and_failures_are_reported() {
         (Some("good"), Some("web"))
     );
     assert!(profiles[1].time >= profiles[0].time + 900, "the second scrape must be one interval later");
-    scrape.report(&setup);
+    scrape.report_health(&setup);
     let health = setup.health().get().message;
     assert!(health.contains("1 of 2 profiles") && health.contains("/bad: status 404"), "{health}");
     assert!(health.contains("1 of 2 targets are invalid: no address"), "{health}");
@@ -80,18 +80,18 @@ async fn profiles_are_scraped_and_failures_are_reported() {
 
 #[tokio::test]
 async fn under_backpressure_a_profile_is_dropped_and_counted() {
-    let program = Server::start(|_| answer(200, Bytes::from_static(b"\x1f\x8bprofile"))).await;
-    let queue = testkit::Collected::default();
-    queue.set_room(model::flow::Room::Full);
+    let program = Server::start(|_| build_response(200, Bytes::from_static(b"\x1f\x8bprofile"))).await;
+    let queue = testkit::MockQueue::default();
+    queue.set_capacity(model::flow::Capacity::Full);
     let (collected, to) = (CollectedProfiles::with(queue), ProfilesReceiver::new("to"));
     to.fill(collected.clone());
-    let off = ["memory", "block", "mutex", "process_cpu"]
+    let disabled = ["memory", "block", "mutex", "process_cpu"]
         .map(|name| format!("profile.{name} {{ enabled = false }}\n"));
     let source = format!(
         "targets = [{{__address__ = \"{}\"}}]\nforward_to = [to]\nscrape_interval = \"1s\"\n\
          profiling_config {{\n{}}}",
         program.address(),
-        off.concat()
+        disabled.concat()
     );
     let (setup, scope) = (setup(), Scope::new().with("to", to.to_value()));
     let (mut scrape, _) = Scrape::build(syntax::decode_str(&source, &scope).unwrap(), &setup).unwrap();
@@ -100,7 +100,7 @@ async fn under_backpressure_a_profile_is_dropped_and_counted() {
         _ = until(&mut scrape, &collected, 1) => panic!("a full queue accepted a profile"),
         () = testkit::until("a profile is dropped", || dropped.get() > 0) => {}
     }
-    scrape.report(&setup);
+    scrape.report_health(&setup);
     let health = setup.health().get().message;
     assert!(health.contains("the profile was dropped"), "{health}");
 }
@@ -115,9 +115,9 @@ fn delta_state_round_trips_within_size_limit() {
     let state = to_state(
         [(1, counts(5)), (2, Vec::new()), (3, counts(7)), (4, vec![1; MAX_STATE_BYTES])].into_iter(),
     );
-    let back = from_state(&state);
-    assert_eq!(back.len(), 2);
-    assert_eq!((back[&1].to_bytes(), back[&3].to_bytes()), (counts(5), counts(7)));
+    let restored = from_state(&state);
+    assert_eq!(restored.len(), 2);
+    assert_eq!((restored[&1].to_bytes(), restored[&3].to_bytes()), (counts(5), counts(7)));
     assert!(from_state(&state[..state.len() - 1]).len() == 1 && from_state(&[0; 11]).is_empty());
 }
 
@@ -135,12 +135,12 @@ impl Node {
         let collected = CollectedProfiles::default();
         let to = ProfilesReceiver::new("to");
         to.fill(collected.clone());
-        let off = ["block", "goroutine", "mutex", "process_cpu"]
+        let disabled = ["block", "goroutine", "mutex", "process_cpu"]
             .map(|name| format!("profile.{name} {{\nenabled = false\n}}\n"))
             .concat();
         let source = format!(
             "targets = [{{\"__address__\" = \"{}\"}}]\nforward_to = to\nscrape_interval = \"1s\"
-             clustering {{\nenabled = true\n}}\nprofiling_config {{\n{off}}}",
+             clustering {{\nenabled = true\n}}\nprofiling_config {{\n{disabled}}}",
             program.address()
         );
         let scope = Scope::new().with("to", vec![to.to_value()].to_value());
@@ -152,10 +152,10 @@ impl Node {
         let running = tokio::spawn(async move {
             loop {
                 tokio::select! {
-                    () = removed.notified() => return scrape.take_leave().await,
-                    event = scrape.share.next_event() => match event {
-                        Some(ClaimEvent::Start(start)) => scrape.take(start),
-                        Some(ClaimEvent::Stop(stop)) => scrape.give(stop),
+                    () = removed.notified() => return scrape.hand_over_targets().await,
+                    event = scrape.ownership.next_event() => match event {
+                        Some(ClaimEvent::Start(start)) => scrape.on_claim_start(start),
+                        Some(ClaimEvent::Stop(stop)) => scrape.on_claim_stop(stop),
                         None => return,
                     },
                 }
@@ -177,8 +177,9 @@ fn node(network: &Network, last: u8, peers: &[&str]) -> Cluster {
 /// Returns the total number of allocated objects in the profiles.
 fn allocated(profiles: &[Profile]) -> i64 {
     let count = |profile: &Profile| {
-        let plain = net::BodyEncoding::Http(net::Encoding::Gzip).unpack(&profile.body, 1 << 20).unwrap();
-        let pprof = pprof::Pprof::decode(Bytes::from(plain.into_owned())).unwrap();
+        let decompressed =
+            net::BodyEncoding::Http(net::Encoding::Gzip).decompress(&profile.body, 1 << 20).unwrap();
+        let pprof = pprof::Pprof::decode(Bytes::from(decompressed.into_owned())).unwrap();
         let values =
             pprof.sample.iter().map(|sample| pprof::Sample::decode(sample.clone()).unwrap().value[0]);
         values.sum::<i64>()
@@ -188,29 +189,29 @@ fn allocated(profiles: &[Profile]) -> i64 {
 
 #[tokio::test]
 async fn deltas_are_complete_after_owner_leaves_cluster() {
-    moves(async |leaves| {
-        let _report = leaves.cluster.leave(Duration::from_secs(10)).await;
+    assert_handover_keeps_deltas(async |leaving| {
+        let _report = leaving.cluster.leave(Duration::from_secs(10)).await;
     })
     .await;
 }
 
 #[tokio::test]
 async fn deltas_are_complete_after_component_is_removed_from_owner() {
-    moves(async |leaves| {
-        leaves.remove.notify_one();
-        (&mut leaves.running).await.unwrap();
+    assert_handover_keeps_deltas(async |leaving| {
+        leaving.remove.notify_one();
+        (&mut leaving.running).await.unwrap();
     })
     .await;
 }
 
 /// Makes the owner of a target give it up, and checks that the other node continues from its state.
-async fn moves(give_up: impl AsyncFnOnce(&mut Node)) {
+async fn assert_handover_keeps_deltas(release_target: impl AsyncFnOnce(&mut Node)) {
     // The mock program allocates one object per request.
-    let asked = Arc::new(std::sync::atomic::AtomicI64::new(0));
-    let counter = asked.clone();
+    let allocations = Arc::new(std::sync::atomic::AtomicI64::new(0));
+    let counter = allocations.clone();
     let program = Server::start(move |_| {
         let count = counter.fetch_add(1, std::sync::atomic::Ordering::SeqCst) + 1;
-        answer(200, pprof::tests::allocations(count, &[("main", [count, count, 0, 0])]))
+        build_response(200, pprof::tests::allocations(count, &[("main", [count, count, 0, 0])]))
     })
     .await;
     let network = Network::new();
@@ -219,17 +220,19 @@ async fn moves(give_up: impl AsyncFnOnce(&mut Node)) {
     let b = Node::start(&network, 2, &["10.0.0.1:1"], &program);
     testkit::until("both nodes have joined", || a.cluster.peers().len() == 2 && b.cluster.peers().len() == 2)
         .await;
-    let has_it = async |node: &Node| node.cluster.owners().await.iter().any(|owner| owner.since_ms.is_some());
-    let (mut leaves, stays) = if has_it(&b).await { (b, a) } else { (a, b) };
-    let before = stays.collected.len();
+    let owns_target =
+        async |node: &Node| node.cluster.owners().await.iter().any(|owner| owner.since_ms.is_some());
+    let (mut leaving, remaining) = if owns_target(&b).await { (b, a) } else { (a, b) };
+    let before = remaining.collected.len();
     // The next owner can report these allocations only if it receives the previous owner's state.
-    asked.fetch_add(1000, std::sync::atomic::Ordering::SeqCst);
-    give_up(&mut leaves).await;
-    testkit::until("the remaining node scrapes the target", || stays.collected.len() > before + 1).await;
-    stays.running.abort();
-    leaves.running.abort();
-    let profiles = [stays.collected.take(), leaves.collected.take()].concat();
+    allocations.fetch_add(1000, std::sync::atomic::Ordering::SeqCst);
+    release_target(&mut leaving).await;
+    testkit::until("the remaining node scrapes the target", || remaining.collected.len() > before + 1).await;
+    remaining.running.abort();
+    leaving.running.abort();
+    let profiles = [remaining.collected.take(), leaving.collected.take()].concat();
     // The first request is the baseline, and the profile of the last may still be in flight.
-    let (counted, asked) = (allocated(&profiles), asked.load(std::sync::atomic::Ordering::SeqCst));
-    assert!((asked - 2..asked).contains(&counted), "{counted} of {asked}");
+    let (counted, allocations) =
+        (allocated(&profiles), allocations.load(std::sync::atomic::Ordering::SeqCst));
+    assert!((allocations - 2..allocations).contains(&counted), "{counted} of {allocations}");
 }

@@ -73,7 +73,11 @@ pub struct Tracing {
 
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
-        sink::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), Endpoint::validate)
+        sink::validate_endpoints(
+            &self.endpoint,
+            |endpoint| (&endpoint.name, &endpoint.url),
+            Endpoint::validate,
+        )
     }
 }
 

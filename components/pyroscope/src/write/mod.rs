@@ -4,8 +4,8 @@
 //! retries, and [`Writer`] manages the life cycle of endpoints.
 
 mod arguments;
+mod payload;
 mod protocol;
-mod waiting;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,23 +14,27 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup};
 use delivery::{
-    BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, RetryLimit, WhenFull,
+    BufferConfig, Config, DEFAULT_MEMORY_BYTES, OpenedDelivery, Payload as _, QueueConfig, RetryLimit,
+    WhenFull,
 };
 use model::flow::{Consume, QueueControl};
 use model::profiles::{Profile, Profiles};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
-use sink::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Transfer, Writer};
+use sink::{
+    Addressed, EndpointState, Outputs, Poster, PosterConfig, QueuedEndpoint, StartedEndpoint, Transfer,
+    Writer,
+};
 use tokio::runtime::Handle;
 
 use crate::ProfilesReceiver;
 use crate::names::{NAME, SERVICE};
 pub use arguments::Arguments;
 use arguments::Endpoint;
+pub use payload::QueuedProfile;
 use protocol::{Metrics, Pyroscope, VERSION};
-pub use waiting::Waiting;
 
 /// The number of concurrent requests per endpoint.
-const WAYS: usize = 10;
+const SHARDS: usize = 10;
 /// The label that controls whether Pyroscope computes deltas. It is sent although it starts with `__`.
 const DELTA: &str = "__delta__";
 /// The label by which Pyroscope distributes an SDK's uploads (`LabelNameSessionID` in its
@@ -62,15 +66,15 @@ impl Addressed for Endpoint {
 
 impl Writer for Write {
     const NAME: &'static str = "pyroscope.write";
-    const GAP: usize = 1000;
+    const MAX_BUFFERED_ROWS: usize = 1000;
     type Arguments = Arguments;
     type Exports = Exports;
     type Debug = DebugInfo;
     type Input = Profiles;
     type Output = Profiles;
-    type Payload = Waiting;
+    type Payload = QueuedProfile;
     type Endpoint = Endpoint;
-    type Delivery = Queued<Waiting>;
+    type Delivery = QueuedEndpoint<QueuedProfile>;
 
     fn new(
         arguments: &Arguments,
@@ -80,7 +84,7 @@ impl Writer for Write {
         let writer = Self { external_labels: Arc::default() };
         writer.update(arguments);
         let external_labels = writer.external_labels.clone();
-        Ok((writer, Entrance { external_labels, outputs }))
+        Ok((writer, WriteInput { external_labels, outputs }))
     }
 
     fn exports(receiver: ProfilesReceiver) -> Exports {
@@ -99,32 +103,38 @@ impl Writer for Write {
         &self,
         name: &str,
         endpoint: &Endpoint,
-        folder: &Path,
+        dir: &Path,
         setup: &Setup,
-    ) -> Result<Started<Self>, BuildError> {
-        let of_queue = setup.metrics().with_labels([("endpoint", name)]);
-        let counters = sink::queue_counters(&of_queue, Waiting::ROWS).map_err(BuildError::new)?;
+    ) -> Result<StartedEndpoint<Self>, BuildError> {
+        let queue_metrics = setup.metrics().with_labels([("endpoint", name)]);
+        let counters =
+            sink::queue_counters(&queue_metrics, QueuedProfile::ROW_NAME).map_err(BuildError::new)?;
         let url = endpoint.url.to_string();
         let metrics = Metrics::new(setup.metrics(), &url).map_err(BuildError::new)?;
-        let address = Address {
+        let address = PosterConfig {
             url: &endpoint.url,
             http_client: &endpoint.http_client,
             cloud_auth: &CloudAuthConfig::default(),
             headers: sink::headers(&endpoint.headers).map_err(BuildError::new)?,
-            own: &[VERSION],
-            connections: WAYS,
+            reserved_headers: &[VERSION],
+            connections: SHARDS,
             http2: Http2Use::Offered,
             round_robin_dns: false,
         };
         let tenant = address.headers.get("x-scope-orgid").cloned();
         let poster = Poster::new(address, setup)?;
-        let opened = Opened::new(&config(name, endpoint, folder), |_| counters).map_err(BuildError::new)?;
+        let opened =
+            OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
         let pyroscope =
             Pyroscope { poster, metrics: metrics.clone(), remote_timeout: endpoint.remote_timeout };
         let transfer = Transfer::register(setup, name, tenant.as_ref(), &queue);
-        let delivery = Queued::new(opened.start(Arc::new(pyroscope), &Handle::current()), transfer, of_queue);
-        Ok(Started { delivery, consumer: Arc::new(IntoQueue(queue, metrics)) })
+        let delivery = QueuedEndpoint::new(
+            opened.start(Arc::new(pyroscope), &Handle::current()),
+            transfer,
+            queue_metrics,
+        );
+        Ok(StartedEndpoint { delivery, consumer: Arc::new(QueueInput(queue, metrics)) })
     }
 
     fn update(&self, arguments: &Arguments) {
@@ -136,38 +146,38 @@ impl Writer for Write {
     }
 }
 
-fn config(name: &str, endpoint: &Endpoint, folder: &Path) -> Config {
+fn config(name: &str, endpoint: &Endpoint, dir: &Path) -> Config {
     Config {
         name: name.into(),
         url: endpoint.url.as_written().into(),
         queue: QueueConfig {
             capacity: 1, // The memory limit is in bytes.
             // Use several shards, so that retrying one profile does not block the others.
-            min_shards: WAYS,
-            max_shards: WAYS,
+            min_shards: SHARDS,
+            max_shards: SHARDS,
             max_samples_per_send: 1,
             batch_send_deadline: Duration::from_millis(1),
             min_backoff: endpoint.min_backoff_period,
             max_backoff: endpoint.max_backoff_period,
             retry_on_http_429: endpoint.retry_on_http_429,
             sample_age_limit: Duration::ZERO,
-            retry_limit: RetryLimit::of_retries(endpoint.max_backoff_retries),
+            retry_limit: RetryLimit::from_retries(endpoint.max_backoff_retries),
         },
         buffer: BufferConfig {
             memory_bytes: DEFAULT_MEMORY_BYTES,
-            disk: Some(endpoint.disk_queue.config(folder)),
+            disk: Some(endpoint.disk_queue.config(dir)),
         },
-        when_full: WhenFull::Refuse,
+        when_full: WhenFull::Reject,
     }
 }
 
 /// The component's input, which removes internal labels and adds the external ones.
-struct Entrance {
+struct WriteInput {
     external_labels: Arc<ArcSwap<Vec<(String, String)>>>,
     outputs: Arc<Outputs<Profiles>>,
 }
 
-impl Consume<Profiles> for Entrance {
+impl Consume<Profiles> for WriteInput {
     fn consume(&self, profile: Profile) {
         let mut labels = profile.labels.to_builder();
         let is_session = |name: &str| profile.upload.is_some() && name == SESSION;
@@ -189,13 +199,13 @@ impl Consume<Profiles> for Entrance {
 }
 
 /// Enqueues profiles for one endpoint.
-struct IntoQueue(Arc<delivery::Endpoint<Waiting>>, Metrics);
+struct QueueInput(Arc<delivery::Endpoint<QueuedProfile>>, Metrics);
 
-impl Consume<Profiles> for IntoQueue {
+impl Consume<Profiles> for QueueInput {
     fn consume(&self, profile: Profile) {
-        let waiting = Waiting::from(profile);
-        let size = waiting.0.body.len();
-        if !self.0.take(waiting) {
+        let queued = QueuedProfile::from(profile);
+        let size = queued.0.body.len();
+        if !self.0.enqueue(queued) {
             self.1.dropped(size);
         }
     }

@@ -6,13 +6,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use delivery::{Built, Outcome, Protocol, Response};
+use delivery::{BuiltRequest, Outcome, Protocol, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use prometheus::{IntCounter, IntCounterVec};
-use sink::{Answer, Poster};
+use sink::{HttpResponse, Poster};
 use tokio::time::timeout;
 
-use super::waiting::{Content, Waiting};
+use super::payload::{Content, QueuedProfile};
 
 /// The path of the push API.
 const PUSH: &str = "/push.v1.PusherService/Push";
@@ -20,7 +20,7 @@ const PUSH: &str = "/push.v1.PusherService/Push";
 pub(super) const VERSION: &str = "connect-protocol-version";
 
 /// The hint about `url` in the error for a path that is not found.
-const URL: &str = "which must be the server's address without the API path";
+const URL_HINT: &str = "which must be the server's address without the API path";
 
 /// The state that all requests of an endpoint share.
 pub(super) struct Pyroscope {
@@ -80,30 +80,32 @@ impl Metrics {
 }
 
 impl Protocol for Pyroscope {
-    type Payload = Waiting;
-    type Request = Option<Waiting>;
+    type Payload = QueuedProfile;
+    type Request = Option<QueuedProfile>;
     type Shard = ();
 
     fn build(
         &self,
-        payloads: &mut dyn Iterator<Item = (Waiting, usize)>,
+        payloads: &mut dyn Iterator<Item = (QueuedProfile, usize)>,
         _: usize,
         (): &mut (),
-    ) -> Built<Option<Waiting>> {
-        let request = payloads.next().map(|(waiting, _)| waiting);
+    ) -> BuiltRequest<Option<QueuedProfile>> {
+        let request = payloads.next().map(|(queued, _)| queued);
         let rows = usize::from(request.is_some());
-        Built { is_empty: request.is_none(), bytes: size(&request), request, rows, kept: rows }
+        BuiltRequest { is_empty: request.is_none(), bytes: size(&request), request, rows, kept_rows: rows }
     }
 
     /// A payload has one row.
-    fn slice(&self, profile: &Waiting, _: Range<usize>) -> Waiting {
+    fn slice(&self, profile: &QueuedProfile, _: Range<usize>) -> QueuedProfile {
         profile.clone()
     }
 
-    async fn send(&self, request: &Option<Waiting>, _: u32) -> Response {
-        let Some(Waiting(content)) = request else { return Response::unsendable("no profile".to_owned()) };
-        let answer = match timeout(self.remote_timeout, self.post(content)).await {
-            Ok(Ok(answer)) => answer,
+    async fn send(&self, request: &Option<QueuedProfile>, _: u32) -> Response {
+        let Some(QueuedProfile(content)) = request else {
+            return Response::unsendable("no profile".to_owned());
+        };
+        let raw_response = match timeout(self.remote_timeout, self.post(content)).await {
+            Ok(Ok(raw_response)) => raw_response,
             Ok(Err(error)) => return Response::missing(error),
             Err(_) => {
                 return Response::missing(format!(
@@ -112,12 +114,12 @@ impl Protocol for Pyroscope {
                 ));
             }
         };
-        let mut response = answer.classify(|| answer.describe("profiles", URL));
+        let mut response = raw_response.classify(|| raw_response.describe("profiles", URL_HINT));
         match response.outcome {
             Outcome::Accepted => Metrics::count(&self.metrics.sent, content.body.len()),
             Outcome::Partial(_) => response.outcome = Outcome::Rejected,
             // An upload keeps its client's content type, so a retry would fail again.
-            Outcome::Failed if answer.status == 415 && content.upload.is_some() => {
+            Outcome::Failed if raw_response.status == 415 && content.upload.is_some() => {
                 response.outcome = Outcome::Rejected;
             }
             _ => {}
@@ -125,32 +127,32 @@ impl Protocol for Pyroscope {
         response
     }
 
-    fn count_retry(&self, _: &Option<Waiting>) {
+    fn count_retry(&self, _: &Option<QueuedProfile>) {
         self.metrics.retries.inc();
     }
 
-    fn count_drop(&self, request: &Option<Waiting>, _: &Response) {
+    fn count_drop(&self, request: &Option<QueuedProfile>, _: &Response) {
         self.metrics.dropped(size(request));
     }
 }
 
-fn size(request: &Option<Waiting>) -> usize {
-    request.as_ref().map_or(0, |Waiting(content)| content.body.len())
+fn size(request: &Option<QueuedProfile>) -> usize {
+    request.as_ref().map_or(0, |QueuedProfile(content)| content.body.len())
 }
 
 impl Pyroscope {
-    async fn post(&self, content: &Content) -> Result<Answer, String> {
+    async fn post(&self, content: &Content) -> Result<HttpResponse, String> {
         let mut headers = HeaderMap::new();
         let Some(upload) = &content.upload else {
             headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/proto"));
             headers.insert(HeaderName::from_static(VERSION), HeaderValue::from_static("1"));
-            return self.poster.post_below(PUSH, headers, content.body.clone()).await;
+            return self.poster.post_to_path(PUSH, headers, content.body.clone()).await;
         };
         if let Ok(content_type) = HeaderValue::from_str(&upload.content_type)
             && !content_type.is_empty()
         {
             headers.insert(header::CONTENT_TYPE, content_type);
         }
-        self.poster.post_below(&format!("/ingest?{}", upload.query), headers, content.body.clone()).await
+        self.poster.post_to_path(&format!("/ingest?{}", upload.query), headers, content.body.clone()).await
     }
 }

@@ -6,27 +6,27 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use component::{Component as _, Services};
 use model::profiles::Upload;
-use push_source::Pushing;
-use sink::Writing;
+use push_source::PushComponent;
+use sink::WriterComponent;
 use syntax::{Scope, ToValue as _};
 use testkit::CollectedProfiles;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
 use super::*;
 use crate::receive_http::ReceiveHttp;
 
-fn setup(id: &str, folder: &Path) -> Setup {
-    Setup::detached(id, folder, Services::default())
+fn setup(id: &str, dir: &Path) -> Setup {
+    Setup::detached(id, dir, Services::default())
 }
 
 /// Starts a component that sends to `url`.
-fn write(folder: &Path, url: &str, more: &str) -> (Writing<Write>, ProfilesReceiver, Setup) {
+fn write(dir: &Path, url: &str, extra: &str) -> (WriterComponent<Write>, ProfilesReceiver, Setup) {
     let source = format!(
-        "external_labels = {{ env = \"prod\" }}\nendpoint {{\nurl = {url:?}\nmin_backoff_period = \"10ms\"\n{more}\n}}"
+        "external_labels = {{ env = \"prod\" }}\nendpoint {{\nurl = {url:?}\nmin_backoff_period = \"10ms\"\n{extra}\n}}"
     );
-    let setup = setup("pyroscope.write.x", folder);
+    let setup = setup("pyroscope.write.x", dir);
     let (component, exports) =
-        Writing::<Write>::build(syntax::decode_str(&source, &Scope::new()).unwrap(), &setup).unwrap();
+        WriterComponent::<Write>::build(syntax::decode_str(&source, &Scope::new()).unwrap(), &setup).unwrap();
     (component, exports.receiver, setup)
 }
 
@@ -42,11 +42,11 @@ async fn profiles_arrive_with_labels_and_upload_parameters() {
     to.fill(profiles.clone());
     let scope = Scope::new().with("to", vec![to.to_value()].to_value());
     let source = "forward_to = to\nhttp {\nlisten_address = \"127.0.0.1\"\nlisten_port = 0\n}";
-    let of_api = setup("pyroscope.receive_http.x", Path::new("/nowhere"));
+    let api_setup = setup("pyroscope.receive_http.x", Path::new("/nowhere"));
     let (api, _) =
-        Pushing::<ReceiveHttp>::build(syntax::decode_str(source, &scope).unwrap(), &of_api).unwrap();
-    let folder = tempfile::tempdir().unwrap();
-    let (component, receiver, _) = write(folder.path(), &format!("http://{}/", api.address()), "");
+        PushComponent::<ReceiveHttp>::build(syntax::decode_str(source, &scope).unwrap(), &api_setup).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let (component, receiver, _) = write(dir.path(), &format!("http://{}/", api.address()), "");
     let upload = Upload { query: "from=1".into(), content_type: "binary/octet-stream".into() };
     receiver.consume(profile(&[("__name__", "memory"), ("__meta_pod", "p"), ("service_name", "web")], None));
     receiver.consume(profile(&[("__name__", "old"), ("service_name", "shop")], Some(upload.clone())));
@@ -65,25 +65,25 @@ async fn profiles_arrive_with_labels_and_upload_parameters() {
 
 #[tokio::test]
 async fn retryable_failures_are_retried_and_rejections_are_dropped() {
-    let answers = AtomicUsize::new(0);
-    let server = Server::start(move |_| match answers.fetch_add(1, Ordering::SeqCst) {
-        0 => answer(503, "{\"code\":\"unavailable\"}"),
-        1 => answer(200, ""),
-        _ => answer(400, "{\"code\":\"invalid_argument\",\"message\":\"no\"}"),
+    let responses = AtomicUsize::new(0);
+    let server = Server::start(move |_| match responses.fetch_add(1, Ordering::SeqCst) {
+        0 => build_response(503, "{\"code\":\"unavailable\"}"),
+        1 => build_response(200, ""),
+        _ => build_response(400, "{\"code\":\"invalid_argument\",\"message\":\"no\"}"),
     })
     .await;
-    let folder = tempfile::tempdir().unwrap();
-    let (component, receiver, setup) = write(folder.path(), &server.url("/base"), "");
+    let dir = tempfile::tempdir().unwrap();
+    let (component, receiver, setup) = write(dir.path(), &server.url("/base"), "");
     receiver.consume(profile(&[("__name__", "a")], None));
-    let mut asked = Vec::new();
-    while asked.len() < 2 {
+    let mut requests = Vec::new();
+    while requests.len() < 2 {
         tokio::time::sleep(Duration::from_millis(20)).await;
-        asked.extend(server.take());
+        requests.extend(server.take());
     }
     receiver.consume(profile(&[("__name__", "b")], None));
     component.shutdown(Duration::from_secs(10)).await;
-    assert_eq!(asked[0].uri().path(), "/base/push.v1.PusherService/Push");
-    assert_eq!(asked[0].headers()["content-type"], "application/proto");
+    assert_eq!(requests[0].uri().path(), "/base/push.v1.PusherService/Push");
+    assert_eq!(requests[0].headers()["content-type"], "application/proto");
     let text = setup.metrics().text();
     for line in ["sent_profiles_total", "dropped_profiles_total", "retries_total"] {
         assert!(
@@ -97,15 +97,15 @@ async fn retryable_failures_are_retried_and_rejections_are_dropped() {
 async fn failing_profile_does_not_block_other_profiles() {
     let server = Server::start(|request| {
         let is_bad = request.body().windows(3).any(|bytes| bytes == b"bad");
-        answer(if is_bad { 500 } else { 200 }, "")
+        build_response(if is_bad { 500 } else { 200 }, "")
     })
     .await;
-    let folder = tempfile::tempdir().unwrap();
-    let (component, receiver, setup) = write(folder.path(), &server.url(""), "");
-    let count = |what: &str| {
+    let dir = tempfile::tempdir().unwrap();
+    let (component, receiver, setup) = write(dir.path(), &server.url(""), "");
+    let count = |outcome: &str| {
         let text = setup.metrics().text();
         let line =
-            text.lines().find(|line| line.starts_with(&format!("pyroscope_write_{what}_profiles_total")));
+            text.lines().find(|line| line.starts_with(&format!("pyroscope_write_{outcome}_profiles_total")));
         line.and_then(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).unwrap_or_default()
     };
     for round in 0..20 {
@@ -115,7 +115,7 @@ async fn failing_profile_does_not_block_other_profiles() {
         }
     }
     testkit::until("the valid profiles arrive", || count("sent") == 60).await;
-    let left = component.shutdown(Duration::ZERO).await;
-    assert_eq!((left[0].1.lost, count("dropped")), (0, 0));
-    assert!(left[0].1.on_disk >= 20, "the failing profiles must stay queued");
+    let drained = component.shutdown(Duration::ZERO).await;
+    assert_eq!((drained[0].1.lost, count("dropped")), (0, 0));
+    assert!(drained[0].1.on_disk >= 20, "the failing profiles must stay queued");
 }

@@ -25,19 +25,19 @@ const METADATA: &str = "169.254.169.254";
 const GOOGLE_SIGNER: &str = "https://iamcredentials.googleapis.com";
 const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 /// The lifetime of a signed JWT. Vault rejects lifetimes above 15 minutes unless the role allows them.
-const CLAIM_LASTS: Duration = Duration::from_secs(600);
+const JWT_LIFETIME: Duration = Duration::from_secs(600);
 /// The Azure metadata API version that Vault's own client uses.
 const AZURE_VERSION: &str = "2021-05-01";
 /// The STS request that Vault sends on the collector's behalf.
-const WHO_AM_I: &str = "Action=GetCallerIdentity&Version=2011-06-15";
+const GET_CALLER_IDENTITY: &str = "Action=GetCallerIdentity&Version=2011-06-15";
 /// The region of the global STS endpoint, which Vault uses by default.
 const GLOBAL_REGION: &str = "us-east-1";
 /// The timeout for requests to a cloud provider.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Authenticates as an AWS IAM role or user, or as an EC2 instance.
 #[derive(Block, Clone, Debug, PartialEq)]
-#[syntax(validate = "AuthAws::check")]
+#[syntax(validate = "AuthAws::validate")]
 pub struct AuthAws {
     /// Authentication type: `iam` to use the credentials from the AWS credential chain, or `ec2` to use the
     /// instance identity.
@@ -76,7 +76,7 @@ pub struct AuthAzure {
 
 /// Authenticates as a Google Compute Engine instance or a Google Cloud service account.
 #[derive(Block, Clone, Debug, PartialEq)]
-#[syntax(validate = "AuthGcp::check")]
+#[syntax(validate = "AuthGcp::validate")]
 pub struct AuthGcp {
     /// Vault role to log in with.
     #[syntax(required)]
@@ -92,50 +92,56 @@ pub struct AuthGcp {
 }
 
 /// The cloud provider endpoints that issue proofs of identity.
-pub(super) struct Clouds {
+pub(super) struct CloudProviders {
     /// The environment, which can override the endpoints as in the providers' SDKs.
     environment: Environment,
     google_signer: String,
     /// The component's data directory.
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
-impl Clouds {
-    pub(super) fn new(folder: PathBuf) -> Self {
-        Self { environment: Environment::of_process(), google_signer: GOOGLE_SIGNER.to_owned(), folder }
+impl CloudProviders {
+    pub(super) fn new(dir: PathBuf) -> Self {
+        Self { environment: Environment::from_process(), google_signer: GOOGLE_SIGNER.to_owned(), dir }
     }
 
     fn metadata(&self, variable: &str) -> String {
-        let place = self.environment.get(variable).unwrap_or_else(|| METADATA.to_owned());
-        let place = place.trim_end_matches('/');
-        if place.contains("://") { place.to_owned() } else { format!("http://{place}") }
+        let address = self.environment.get(variable).unwrap_or_else(|| METADATA.to_owned());
+        let address = address.trim_end_matches('/');
+        if address.contains("://") { address.to_owned() } else { format!("http://{address}") }
     }
 
-    async fn text(&self, request: Builder, body: String, cloud: &CloudAuthConfig) -> Result<String, String> {
+    async fn fetch_text(
+        &self,
+        request: Builder,
+        body: String,
+        cloud: &CloudAuthConfig,
+    ) -> Result<String, String> {
         let environment = self.environment.clone();
         let options = ClientOptions { environment, google_scope: GOOGLE_SCOPE, ..ClientOptions::default() };
         let config = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
         let client = Client::with_cloud_auth(&config, cloud, options).map_err(|error| error.to_string())?;
         let request = request.body(Full::new(Bytes::from(body))).map_err(|error| error.to_string())?;
-        let answer = client.ask(request, PATIENCE).await.map_err(|error| error.to_string())?;
-        Ok(String::from_utf8_lossy(&answer.body).into_owned())
+        let response = client.fetch(request, REQUEST_TIMEOUT).await.map_err(|error| error.to_string())?;
+        Ok(String::from_utf8_lossy(&response.body).into_owned())
     }
 
-    async fn of_machine(&self, request: Builder) -> Result<String, String> {
-        let asked = self.text(request, String::new(), &CloudAuthConfig::default()).await;
-        asked.map_err(|error| format!("failed to query the instance metadata: {error}"))
+    async fn fetch_metadata(&self, request: Builder) -> Result<String, String> {
+        let result = self.fetch_text(request, String::new(), &CloudAuthConfig::default()).await;
+        result.map_err(|error| format!("failed to query the instance metadata: {error}"))
     }
 
     /// Returns the instance's nonce. It is stored on disk, because Vault requires the nonce of the first
     /// login for every later one, even after a restart.
     async fn nonce(&self) -> Result<String, String> {
-        let file = self.folder.join("nonce");
-        if let Some(known) = tokio::fs::read_to_string(&file).await.ok().filter(|known| !known.is_empty()) {
-            return Ok(known);
+        let file = self.dir.join("nonce");
+        if let Some(stored) = tokio::fs::read_to_string(&file).await.ok().filter(|stored| !stored.is_empty())
+        {
+            return Ok(stored);
         }
         let nonce = format!("{:032x}", rand::random::<u128>());
         let written = async {
-            tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.folder).await?;
+            tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.dir).await?;
             tokio::fs::write(&file, &nonce).await
         };
         written.await.map_err(|error| format!("failed to write {}: {error}", file.display()))?;
@@ -143,12 +149,12 @@ impl Clouds {
     }
 }
 
-fn json_of(text: &str) -> Value {
+fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_default()
 }
 
 impl AuthAws {
-    fn check(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         match (&*self.kind, &*self.ec2_signature_type) {
             ("ec2" | "iam", "pkcs7" | "identity") => Ok(()),
             ("ec2" | "iam", other) => {
@@ -158,12 +164,9 @@ impl AuthAws {
         }
     }
 
-    pub(super) async fn proof(&self, clouds: &Clouds) -> Result<Value, String> {
-        let mut proof = if self.kind == "iam" {
-            self.of_principal(clouds).await?
-        } else {
-            self.of_instance(clouds).await?
-        };
+    pub(super) async fn proof(&self, clouds: &CloudProviders) -> Result<Value, String> {
+        let mut proof =
+            if self.kind == "iam" { self.iam_proof(clouds).await? } else { self.ec2_proof(clouds).await? };
         if !self.role.is_empty() {
             proof["role"] = self.role.clone().into();
         }
@@ -171,7 +174,7 @@ impl AuthAws {
     }
 
     /// Builds a signed STS request for Vault to send. Vault learns the identity but not the secret key.
-    async fn of_principal(&self, clouds: &Clouds) -> Result<Value, String> {
+    async fn iam_proof(&self, clouds: &CloudProviders) -> Result<Value, String> {
         let region = if self.region.is_empty() { GLOBAL_REGION } else { &self.region };
         let url = match region {
             GLOBAL_REGION => "https://sts.amazonaws.com/".to_owned(),
@@ -183,7 +186,7 @@ impl AuthAws {
         if !self.iam_server_id_header.is_empty() {
             request = request.header("x-vault-aws-iam-server-id", &self.iam_server_id_header);
         }
-        let request = request.body(Full::new(Bytes::from(WHO_AM_I)));
+        let request = request.body(Full::new(Bytes::from(GET_CALLER_IDENTITY)));
         let request = request.map_err(|error| format!("region or iam_server_id_header: {error}"))?;
         let config = SigV4Config {
             region: region.to_owned(),
@@ -205,18 +208,19 @@ impl AuthAws {
             "iam_http_request_method": "POST",
             "iam_request_url": STANDARD.encode(url),
             "iam_request_headers": STANDARD.encode(json!(headers).to_string()),
-            "iam_request_body": STANDARD.encode(WHO_AM_I),
+            "iam_request_body": STANDARD.encode(GET_CALLER_IDENTITY),
         }))
     }
 
-    async fn of_instance(&self, clouds: &Clouds) -> Result<Value, String> {
+    async fn ec2_proof(&self, clouds: &CloudProviders) -> Result<Value, String> {
         let base = clouds.metadata("AWS_EC2_METADATA_SERVICE_ENDPOINT");
-        let wanted = Request::put(format!("{base}/latest/api/token"));
+        let token_request = Request::put(format!("{base}/latest/api/token"));
         // If no IMDSv2 token is available, query the metadata without one.
-        let token = clouds.of_machine(wanted.header("x-aws-ec2-metadata-token-ttl-seconds", "60")).await;
+        let token =
+            clouds.fetch_metadata(token_request.header("x-aws-ec2-metadata-token-ttl-seconds", "60")).await;
         let part = |name: &str| {
             let request = Request::get(format!("{base}/latest/dynamic/instance-identity/{name}"));
-            clouds.of_machine(match &token {
+            clouds.fetch_metadata(match &token {
                 Ok(token) => request.header("x-aws-ec2-metadata-token", token.trim()),
                 Err(_) => request,
             })
@@ -234,15 +238,15 @@ impl AuthAws {
 }
 
 impl AuthAzure {
-    pub(super) async fn proof(&self, clouds: &Clouds) -> Result<Value, String> {
+    pub(super) async fn proof(&self, clouds: &CloudProviders) -> Result<Value, String> {
         let base = clouds.metadata("AZURE_POD_IDENTITY_AUTHORITY_HOST");
-        let ask = |path: &str, more: &str| {
-            let url = format!("{base}/metadata/{path}?api-version={AZURE_VERSION}{more}");
-            clouds.of_machine(Request::get(url).header("metadata", "true"))
+        let fetch = |path: &str, extra_query: &str| {
+            let url = format!("{base}/metadata/{path}?api-version={AZURE_VERSION}{extra_query}");
+            clouds.fetch_metadata(Request::get(url).header("metadata", "true"))
         };
         let resource = format!("&resource={}", utf8_percent_encode(&self.resource_url, NON_ALPHANUMERIC));
-        let token = json_of(&ask("identity/oauth2/token", &resource).await?);
-        let machine = json_of(&ask("instance", "").await?);
+        let token = parse_json(&fetch("identity/oauth2/token", &resource).await?);
+        let machine = parse_json(&fetch("instance", "").await?);
         let machine = &machine["compute"];
         Ok(json!({
             "role": self.role,
@@ -256,7 +260,7 @@ impl AuthAzure {
 }
 
 impl AuthGcp {
-    fn check(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         match &*self.kind {
             "iam" if self.iam_service_account.is_empty() => {
                 Err("iam_service_account must be provided when type is iam".to_owned())
@@ -266,50 +270,51 @@ impl AuthGcp {
         }
     }
 
-    pub(super) async fn proof(&self, clouds: &Clouds, server: &str) -> Result<Value, String> {
+    pub(super) async fn proof(&self, clouds: &CloudProviders, server: &str) -> Result<Value, String> {
         let claim = if self.kind == "iam" {
-            self.of_account(clouds).await?
+            self.service_account_jwt(clouds).await?
         } else {
-            self.of_machine(clouds, server).await?
+            self.instance_jwt(clouds, server).await?
         };
         Ok(json!({ "role": self.role, "jwt": claim.trim() }))
     }
 
-    async fn of_machine(&self, clouds: &Clouds, server: &str) -> Result<String, String> {
+    async fn instance_jwt(&self, clouds: &CloudProviders, server: &str) -> Result<String, String> {
         let audience = format!("{}/vault/{}", server.trim_end_matches('/'), self.role);
         let url = format!(
             "{}/computeMetadata/v1/instance/service-accounts/default/identity?audience={}&format=full",
             clouds.metadata("GCE_METADATA_HOST"),
             utf8_percent_encode(&audience, NON_ALPHANUMERIC)
         );
-        clouds.of_machine(Request::get(url).header("metadata-flavor", "Google")).await
+        clouds.fetch_metadata(Request::get(url).header("metadata-flavor", "Google")).await
     }
 
-    async fn of_account(&self, clouds: &Clouds) -> Result<String, String> {
+    async fn service_account_jwt(&self, clouds: &CloudProviders) -> Result<String, String> {
         let account = &self.iam_service_account;
-        let ends = (SystemTime::now() + CLAIM_LASTS).duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let claim = json!({ "aud": format!("vault/{}", self.role), "sub": account, "exp": ends });
+        let expires_at =
+            (SystemTime::now() + JWT_LIFETIME).duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let claim = json!({ "aud": format!("vault/{}", self.role), "sub": account, "exp": expires_at });
         let url = format!("{}/v1/projects/-/serviceAccounts/{account}:signJwt", clouds.google_signer);
         let request = Request::post(url).header("content-type", "application/json");
         let google =
             CloudAuthConfig { google_iam: Some(GoogleIamConfig::default()), ..CloudAuthConfig::default() };
-        let answer =
-            clouds.text(request, json!({ "payload": claim.to_string() }).to_string(), &google).await?;
-        let signed = json_of(&answer)["signedJwt"].as_str().map(str::to_owned);
+        let response =
+            clouds.fetch_text(request, json!({ "payload": claim.to_string() }).to_string(), &google).await?;
+        let signed = parse_json(&response)["signedJwt"].as_str().map(str::to_owned);
         signed.ok_or_else(|| format!("Google returned no signed JWT for {account}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use testkit::server::{Server, answer};
+    use testkit::server::{Server, build_response};
 
     use super::*;
 
     /// Mocks the three clouds, responding only to requests that follow their documentation.
-    async fn clouds(folder: &std::path::Path) -> (Server, Clouds) {
+    async fn clouds(dir: &std::path::Path) -> (Server, CloudProviders) {
         let server = Server::start(|request| {
-            let has = |name, value: &str| request.headers().get(name).is_some_and(|known| known == value);
+            let has = |name, value: &str| request.headers().get(name).is_some_and(|stored| stored == value);
             let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
             let (is_aws, is_azure) = (has("x-aws-ec2-metadata-token", "t"), has("metadata", "true"));
             let is_google = has("metadata-flavor", "Google");
@@ -322,27 +327,27 @@ mod tests {
                 "instance" if is_azure => json!({ "compute": { "name": "vm" } }).to_string(),
                 "identity" if is_google => query.to_owned(),
                 "me@p:signJwt" if has("authorization", "Bearer a") => {
-                    let asked: Value = serde_json::from_slice(request.body()).unwrap();
-                    json!({ "signedJwt": asked["payload"] }).to_string()
+                    let result: Value = serde_json::from_slice(request.body()).unwrap();
+                    json!({ "signedJwt": result["payload"] }).to_string()
                 }
-                _ => return answer(401, ""),
+                _ => return build_response(401, ""),
             };
-            answer(200, body)
+            build_response(200, body)
         })
         .await;
-        let environment = Environment::of([
+        let environment = Environment::from_pairs([
             ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &*server.url("")),
             ("AZURE_POD_IDENTITY_AUTHORITY_HOST", &*server.url("")),
             ("GCE_METADATA_HOST", &*server.address().to_string()),
         ]);
-        let clouds = Clouds { environment, google_signer: server.url(""), folder: folder.join("vault") };
+        let clouds = CloudProviders { environment, google_signer: server.url(""), dir: dir.join("vault") };
         (server, clouds)
     }
 
     #[tokio::test]
     async fn aws_ec2_proof_has_identity_and_stable_nonce() {
-        let folder = tempfile::tempdir().unwrap();
-        let (_server, clouds) = clouds(folder.path()).await;
+        let dir = tempfile::tempdir().unwrap();
+        let (_server, clouds) = clouds(dir.path()).await;
         let auth = |kind: &str, signature: &str| AuthAws {
             kind: kind.to_owned(),
             region: String::new(),
@@ -362,12 +367,12 @@ mod tests {
 
     #[tokio::test]
     async fn aws_iam_proof_is_signed_request_without_secret_key() {
-        let environment = Environment::of([
+        let environment = Environment::from_pairs([
             ("AWS_ACCESS_KEY_ID", "id"),
             ("AWS_SECRET_ACCESS_KEY", "hunter2"),
             ("AWS_SESSION_TOKEN", "session"),
         ]);
-        let clouds = Clouds { environment, google_signer: String::new(), folder: PathBuf::new() };
+        let clouds = CloudProviders { environment, google_signer: String::new(), dir: PathBuf::new() };
         for (region, host) in
             [("us-east-1", "sts.amazonaws.com"), ("eu-west-3", "sts.eu-west-3.amazonaws.com")]
         {
@@ -378,9 +383,9 @@ mod tests {
                 String::from_utf8(STANDARD.decode(proof[name].as_str().unwrap()).unwrap()).unwrap()
             };
             assert_eq!(part("iam_request_url"), format!("https://{host}/"));
-            assert_eq!(part("iam_request_body"), WHO_AM_I);
+            assert_eq!(part("iam_request_body"), GET_CALLER_IDENTITY);
             assert!(!part("iam_request_headers").contains("hunter2") && proof.get("nonce").is_none());
-            let headers = json_of(&part("iam_request_headers"));
+            let headers = parse_json(&part("iam_request_headers"));
             assert_eq!(headers["x-vault-aws-iam-server-id"], json!(["vault"]));
             let signed = format!(
                 "/{region}/sts/aws4_request, SignedHeaders=content-type;host;x-amz-date;x-amz-security-token;\
@@ -392,8 +397,8 @@ mod tests {
 
     #[tokio::test]
     async fn azure_and_gcp_proofs_contain_tokens() {
-        let folder = tempfile::tempdir().unwrap();
-        let (_server, clouds) = clouds(folder.path()).await;
+        let dir = tempfile::tempdir().unwrap();
+        let (_server, clouds) = clouds(dir.path()).await;
         let (role, mount_path) = ("r".to_owned(), String::new());
         let azure = AuthAzure { role: role.clone(), resource_url: "x".to_owned(), mount_path: String::new() };
         let proof = azure.proof(&clouds).await.unwrap();
@@ -404,7 +409,7 @@ mod tests {
         let proof = machine.proof(&clouds, "http://v/").await.unwrap();
         assert_eq!(proof["jwt"], "audience=http%3A%2F%2Fv%2Fvault%2Fr&format=full");
         let account = AuthGcp { kind: "iam".to_owned(), ..machine };
-        let claim = json_of(account.proof(&clouds, "").await.unwrap()["jwt"].as_str().unwrap());
+        let claim = parse_json(account.proof(&clouds, "").await.unwrap()["jwt"].as_str().unwrap());
         assert_eq!([&claim["aud"], &claim["sub"]], ["vault/r", "me@p"]);
     }
 }

@@ -119,15 +119,15 @@ impl AuthBlock {
         let (path, body) = match self {
             Self::Token(AuthToken { token }) => {
                 // Look up the token's remaining lifetime.
-                let about = vault.ask(Method::GET, "auth/token/lookup-self", None, Some(token)).await;
+                let lookup = vault.request(Method::GET, "auth/token/lookup-self", None, Some(token)).await;
                 // The token may lack the permission for this lookup.
-                let about = about.unwrap_or_default();
-                let lasts = if about["data"]["renewable"] == true {
-                    about["data"]["ttl"].clone()
+                let lookup = lookup.unwrap_or_default();
+                let ttl = if lookup["data"]["renewable"] == true {
+                    lookup["data"]["ttl"].clone()
                 } else {
                     Value::Null
                 };
-                return Ok((token.clone(), json!({ "auth": { "lease_duration": lasts } })));
+                return Ok((token.clone(), json!({ "auth": { "lease_duration": ttl } })));
             }
             Self::Approle(role) => {
                 let secret = role.secret_id(vault).await?;
@@ -143,7 +143,7 @@ impl AuthBlock {
                 (format!("auth/{}/login", gcp.mount_path), proof)
             }
             Self::Kubernetes(AuthKubernetes { role, service_account_file, mount_path }) => {
-                let token = net::secret_in(service_account_file)?;
+                let token = net::secret_from_file(service_account_file)?;
                 (format!("auth/{mount_path}/login"), json!({ "role": role, "jwt": token.expose() }))
             }
             Self::Ldap(AuthLdap { username, password, mount_path })
@@ -155,9 +155,9 @@ impl AuthBlock {
                 (path.trim_matches('/').to_owned(), Value::Object(data.collect()))
             }
         };
-        let answer = vault.ask(Method::POST, &path, Some(body), None).await?;
-        let token = answer["auth"]["client_token"].as_str().map(Secret::new);
-        Ok((token.ok_or_else(|| format!("the response from {path} contains no token"))?, answer))
+        let response = vault.request(Method::POST, &path, Some(body), None).await?;
+        let token = response["auth"]["client_token"].as_str().map(Secret::new);
+        Ok((token.ok_or_else(|| format!("the response from {path} contains no token"))?, response))
     }
 }
 
@@ -166,8 +166,8 @@ impl AuthAppRole {
         if !self.wrapping_token {
             return Ok(self.secret.clone());
         }
-        let answer = vault.ask(Method::POST, "sys/wrapping/unwrap", None, Some(&self.secret)).await?;
-        let secret = answer["data"]["secret_id"].as_str().map(Secret::new);
+        let response = vault.request(Method::POST, "sys/wrapping/unwrap", None, Some(&self.secret)).await?;
+        let secret = response["data"]["secret_id"].as_str().map(Secret::new);
         secret.ok_or_else(|| "the wrapping token contains no secret_id".to_owned())
     }
 }

@@ -1,19 +1,20 @@
 //! Tests `remote.kubernetes.*` against a mock API server.
 
-use conformance::Running;
+use conformance::RunningComponent;
 use serde_json::json;
 use syntax::{FromValue as _, OptionalSecret};
 use testkit::kubernetes::ApiServer;
 
-fn start(server: &ApiServer, kind: &str, client: &str) -> Running {
+fn start(server: &ApiServer, kind: &str, client: &str) -> RunningComponent {
     let body = format!(
         "namespace = \"a\"\nname = \"x\"\npoll_frequency = \"10ms\"\nclient {{\napi_server = \"{}\"\n{client}\n}}",
         server.url()
     );
-    Running::start(remote_components::COMPONENTS, &format!("remote.kubernetes.{kind}"), &body).unwrap()
+    RunningComponent::start(remote_components::COMPONENTS, &format!("remote.kubernetes.{kind}"), &body)
+        .unwrap()
 }
 
-fn value(running: &Running, name: &str) -> Option<OptionalSecret> {
+fn value(running: &RunningComponent, name: &str) -> Option<OptionalSecret> {
     let data = running.exports.to_object()?.get("data")?.to_object()?;
     OptionalSecret::from_value(data.get(name)?).ok()
 }
@@ -22,7 +23,7 @@ fn value(running: &Running, name: &str) -> Option<OptionalSecret> {
 async fn secret_is_exported_once_it_exists_and_follows_changes() {
     let server = ApiServer::start().await;
     let mut running = start(&server, "secret", "");
-    running.until("unhealthy", "secret a/x: the API server returned 404 Not Found").await;
+    running.wait_for_health("unhealthy", "secret a/x: the API server returned 404 Not Found").await;
     assert!(running.is_quiet(), "nothing is exported before the secret exists");
     let secret = |data: serde_json::Value| json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "x", "namespace": "a"}, "data": data});
     // "hunter2", and bytes that are not valid UTF-8.
@@ -30,12 +31,12 @@ async fn secret_is_exported_once_it_exists_and_follows_changes() {
     running.next().await;
     assert_eq!(value(&running, "password"), Some(OptionalSecret::hidden("hunter2")));
     assert!(value(&running, "binary").is_none() && value(&running, "empty").is_some());
-    running.until("healthy", "retrieved secret").await;
+    running.wait_for_health("healthy", "retrieved secret").await;
     assert!(!running.debug_info().await.contains("hunter2"));
-    server.faults(|faults| faults.is_away = true);
-    running.until("unhealthy", "polling failed").await;
+    server.faults(|faults| faults.is_down = true);
+    running.wait_for_health("unhealthy", "polling failed").await;
     server.apply(secret(json!({"password": "bmV3"})));
-    server.faults(|faults| faults.is_away = false);
+    server.faults(|faults| faults.is_down = false);
     running.next().await;
     assert_eq!(value(&running, "password"), Some(OptionalSecret::hidden("new")));
     running.stop().await;
@@ -50,7 +51,7 @@ async fn config_map_is_plain_text_and_403_names_required_role() {
     assert_eq!(value(&running, "url"), Some(OptionalSecret::plain("http://y")));
     running.stop().await;
     server.allow("t", "a", "collector");
-    let refused = start(&server, "configmap", "bearer_token = \"t\"");
-    let told = refused.until("unhealthy", "403").await;
-    assert!(told.contains("a Role in namespace a with the rule apiGroups: [\"\"], resources: [\"configmaps\"], verbs: [\"get\"]"), "{told}");
+    let rejected = start(&server, "configmap", "bearer_token = \"t\"");
+    let message = rejected.wait_for_health("unhealthy", "403").await;
+    assert!(message.contains("a Role in namespace a with the rule apiGroups: [\"\"], resources: [\"configmaps\"], verbs: [\"get\"]"), "{message}");
 }

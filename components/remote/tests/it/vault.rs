@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use conformance::Running;
+use conformance::RunningComponent;
 use serde_json::json;
 use syntax::{FromValue as _, Secret};
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
-fn password(running: &Running) -> String {
+fn password(running: &RunningComponent) -> String {
     let data = running.exports.to_object().unwrap().get("data").unwrap().to_object().unwrap();
     Secret::from_value(data.get("password").unwrap()).unwrap().expose().to_owned()
 }
@@ -23,25 +23,25 @@ async fn server() -> Server {
             ("/v1/auth/machines/login", None) if request.body().starts_with(b"{\"role_id\":\"me\"") => {
                 lease(format!("t{}", logins.fetch_add(1, Ordering::Relaxed) + 1))
             }
-            ("/v1/auth/token/renew-self", Some("t1")) => return answer(403, r#"{"errors":["permission denied"]}"#),
+            ("/v1/auth/token/renew-self", Some("t1")) => return build_response(403, r#"{"errors":["permission denied"]}"#),
             ("/v1/auth/userpass/login/a%20b%3Fc%25", None) => lease("of a person".to_owned()),
             ("/v1/kv/data/app/db" | "/v1/kv/data/app/the%20%23%201", Some(token)) => {
                 json!({ "data": { "data": { "password": format!("of {token}"), "port": 5432 }, "metadata": {} } })
             }
-            _ => return answer(404, r#"{"errors":[]}"#),
+            _ => return build_response(404, r#"{"errors":[]}"#),
         };
-        answer(200, body.to_string())
+        build_response(200, body.to_string())
     })
     .await
 }
 
-fn start(server: &Server, path: &str) -> Running {
+fn start(server: &Server, path: &str) -> RunningComponent {
     let body = format!(
         "server = {:?}\npath = {path:?}\nclient_options {{\nmax_retries = 0\n}}\n\
          auth.approle {{\nrole_id = \"me\"\nsecret = \"let-me-in\"\nmount_path = \"machines\"\n}}",
         server.url("")
     );
-    Running::start(remote_components::COMPONENTS, "remote.vault", &body).unwrap()
+    RunningComponent::start(remote_components::COMPONENTS, "remote.vault", &body).unwrap()
 }
 
 #[tokio::test]
@@ -58,9 +58,9 @@ async fn failed_renewal_triggers_new_login_and_reread() {
             .lines()
             .any(|line| line.starts_with("remote_vault_auth_total") && line.ends_with(" 2"))
     );
-    let wrong = start(&server, "kv/app/nothing");
-    let told = wrong.until("unhealthy", "kv/data/app/nothing: 404").await;
-    assert!(!told.contains("let-me-in"), "{told}");
+    let missing = start(&server, "kv/app/nothing");
+    let message = missing.wait_for_health("unhealthy", "kv/data/app/nothing: 404").await;
+    assert!(!message.contains("let-me-in"), "{message}");
 }
 
 #[tokio::test]
@@ -71,7 +71,7 @@ async fn names_may_contain_any_character() {
          auth.userpass {{\nusername = \"a b?c%\"\npassword = \"let-me-in\"\n}}",
         server.url("")
     );
-    let mut running = Running::start(remote_components::COMPONENTS, "remote.vault", &body).unwrap();
+    let mut running = RunningComponent::start(remote_components::COMPONENTS, "remote.vault", &body).unwrap();
     running.next().await;
     assert_eq!(password(&running), "of of a person");
 }
@@ -80,7 +80,7 @@ async fn names_may_contain_any_character() {
 fn exactly_one_auth_block_is_required() {
     let start = |body: &str| {
         let body = format!("server = \"http://h\"\npath = \"a/b\"\n{body}");
-        Running::start(remote_components::COMPONENTS, "remote.vault", &body).err().unwrap()
+        RunningComponent::start(remote_components::COMPONENTS, "remote.vault", &body).err().unwrap()
     };
     assert!(start("").contains("found none"));
     assert!(start("auth.token { token = \"a\" }\nauth.token { token = \"b\" }").contains("found 2"));

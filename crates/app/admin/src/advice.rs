@@ -57,8 +57,8 @@ const ADVICE: [(&[&str], &str); 16] = [
 /// Returns the advice for an error message, if there is any.
 pub(super) fn on(error: &str) -> Option<&'static str> {
     let error = error.to_lowercase();
-    let fits = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
-    ADVICE.iter().find(|(parts, _)| fits(parts)).map(|(_, advice)| *advice)
+    let matches = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
+    ADVICE.iter().find(|(parts, _)| matches(parts)).map(|(_, advice)| *advice)
 }
 
 #[cfg(test)]

@@ -18,37 +18,37 @@ use axum::routing::get;
 use axum::{Json, Router};
 use serde_json::{Value, json};
 
-pub use api::asking::PATIENCE;
-pub use api::components::answered_by_component;
+pub use api::components::call_component;
 pub use api::flows::Flows;
-pub use api::holding::zones_in_words;
 pub use api::metrics::{Metrics, exposition_of};
+pub use api::ownership::describe_zones;
+pub use api::peer_query::PEER_QUERY_TIMEOUT;
 pub use api::rates::Rates;
 use api::support::bundle;
 use api::{
     components, delivery, dropped, errors, explain, flows, graph, listing, log_level, metrics, moves, nodes,
     pprof, problems, scale, simulate, targets, watch,
 };
-pub use listener::places::Places;
+pub use listener::connection_limit::ConnectionLimiter;
 use listener::traced;
-pub use listener::{Door, Listener, bind, gate};
+pub use listener::{AccessControl, Listener, bind, gate};
 pub use membership::{Clustering, is_admitting};
-pub use reload::Reloads;
+pub use reload::Reloader;
 
 /// The version of the collector, which all crates of the workspace share.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Registers the handlers for all peer requests of the API.
-pub fn answer_peers(api: &Api, cluster: &cluster::Cluster) {
-    targets::answer_peers(api, cluster);
-    explain::answer_peers(api, cluster);
-    delivery::answer_peers(api, cluster);
-    flows::answer_peers(api, cluster);
-    scale::answer_peers(api, cluster);
-    problems::answer_peers(api, cluster);
-    listing::answer_peers(api, cluster);
-    moves::answer_peers(api, cluster);
-    nodes::answer_peers(api, cluster);
+pub fn register_peer_handlers(api: &Api, cluster: &cluster::Cluster) {
+    targets::register_peer_handlers(api, cluster);
+    explain::register_peer_handlers(api, cluster);
+    delivery::register_peer_handlers(api, cluster);
+    flows::register_peer_handlers(api, cluster);
+    scale::register_peer_handlers(api, cluster);
+    problems::register_peer_handlers(api, cluster);
+    listing::register_peer_handlers(api, cluster);
+    moves::register_peer_handlers(api, cluster);
+    nodes::register_peer_handlers(api, cluster);
 }
 
 /// The state shared by the routes.
@@ -61,15 +61,15 @@ pub struct Api {
     /// This node's name.
     pub name: Arc<str>,
     /// Triggers configuration reloads.
-    pub reloads: Reloads,
+    pub reloader: Reloader,
     /// The program's own log.
     pub logging: self_telemetry::logging::Logging,
     /// The cluster, if clustering is on.
     pub cluster: Option<cluster::Cluster>,
-    /// The timeout for peer requests. UI pages use less than [`PATIENCE`].
-    pub patience: std::time::Duration,
+    /// The timeout for peer requests. UI pages use less than [`PEER_QUERY_TIMEOUT`].
+    pub peer_timeout: std::time::Duration,
     /// Targets of all scraping components.
-    pub targets: scrape::TargetBoard,
+    pub targets: scrape::TargetRegistry,
     /// The throughput of the components.
     pub rates: Rates,
     /// The flow history of the last half hour.
@@ -83,7 +83,7 @@ pub struct Api {
     /// Whether the listener is bound to a loopback address.
     pub is_private: bool,
     /// Whether support bundles are enabled.
-    pub has_support: bool,
+    pub support_bundle_enabled: bool,
     /// The runtime for slow work.
     pub data: tokio::runtime::Handle,
 }
@@ -100,7 +100,7 @@ impl Phase {
     const READY: u8 = 1;
     const LEAVING: u8 = 2;
     /// `/-/ready` has succeeded at least once.
-    const SEEN: u8 = 3;
+    const REPORTED_READY: u8 = 3;
 
     /// Records that the configuration is running.
     pub fn ready(&self) {
@@ -135,14 +135,14 @@ fn base_path(prefix: &str) -> String {
 pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
     let web = Router::new()
         .route("/components", get(components::list))
-        .route("/components/{*id}", get(components::one))
-        .route("/modules/{*path}", get(components::in_module))
-        .route("/remotecfg/components", get(components::of_server))
-        .route("/remotecfg/components/{*id}", get(components::one_of_server))
-        .route("/remotecfg/modules/{*path}", get(components::in_module_of_server))
+        .route("/components/{*id}", get(components::detail))
+        .route("/modules/{*path}", get(components::list_module))
+        .route("/remotecfg/components", get(components::list_remotecfg))
+        .route("/remotecfg/components/{*id}", get(components::detail_remotecfg))
+        .route("/remotecfg/modules/{*path}", get(components::list_remotecfg_module))
         .route("/debug/{*id}", watch::as_alloy())
-        .route("/graph", get(graph::all))
-        .route("/graph/{*module}", get(graph::of_module))
+        .route("/graph", get(graph::stream_root))
+        .route("/graph/{*module}", get(graph::stream_module))
         .route("/peers", get(components::peers));
     let base = base_path(prefix);
     let v1 = Router::new()
@@ -157,7 +157,7 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         .route("/api/v1/cluster/explain", get(explain::explain))
         .route("/api/v1/cluster/delivery", get(delivery::list))
         .route("/api/v1/cluster/flows", get(flows::list))
-        .route("/api/v1/cluster/scale", get(scale::show))
+        .route("/api/v1/cluster/scale", get(scale::get_scale))
         .route("/api/v1/cluster/simulate", get(simulate::simulate))
         .route_layer(axum::middleware::map_response(errors::as_json));
     let prefixed = ui::routes(&base).nest("/api/v0/web", web).merge(v1);
@@ -166,7 +166,7 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         .route("/-/ready", get(ready))
         .route("/-/healthy", get(healthy))
         .route("/-/reload", get(reload).post(reload))
-        .route("/-/log-level", get(log_level::show).put(log_level::set))
+        .route("/-/log-level", get(log_level::get_level).put(log_level::set_level))
         .route("/-/support", get(bundle))
         .route("/api/v0/component/{*rest}", axum::routing::any(components::proxy));
     let unprefixed = if pprof {
@@ -186,39 +186,44 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
             let prefixed = prefixed
                 .route(metrics_path, get(metrics::exposition))
                 .route(reload_path, get(reload).post(reload));
-            unprefixed.nest(base, prefixed).route(&format!("{base}/"), ui::start(base))
+            unprefixed.nest(base, prefixed).route(&format!("{base}/"), ui::page_handler(base))
         }
     };
-    all.fallback(unknown).layer(axum::middleware::from_fn(traced::answer)).with_state(api)
+    all.fallback(not_found).layer(axum::middleware::from_fn(traced::trace_request)).with_state(api)
 }
 
 /// Responds with 200 if the configuration is running, its dependencies are loaded, and this node participates
 /// in its cluster, if any.
 async fn ready(State(api): State<Api>) -> Response {
-    if let Some(why) = why_not_ready(&api) {
-        return (StatusCode::SERVICE_UNAVAILABLE, format!("Collector is not ready: {why}.\n"))
+    if let Some(reason) = not_ready_reason(&api) {
+        return (StatusCode::SERVICE_UNAVAILABLE, format!("Collector is not ready: {reason}.\n"))
             .into_response();
     }
-    let _ = api.phase.step.compare_exchange(Phase::READY, Phase::SEEN, Ordering::Relaxed, Ordering::Relaxed);
+    let _ = api.phase.step.compare_exchange(
+        Phase::READY,
+        Phase::REPORTED_READY,
+        Ordering::Relaxed,
+        Ordering::Relaxed,
+    );
     "Collector is ready.\n".into_response()
 }
 
 /// Returns why this node is not ready, if it is not.
-fn why_not_ready(api: &Api) -> Option<String> {
-    let outside = api.cluster.as_ref().filter(|cluster| !is_admitting(cluster));
-    match (api.phase.step.load(Ordering::Relaxed), outside) {
-        (Phase::READY | Phase::SEEN, Some(cluster)) => {
+fn not_ready_reason(api: &Api) -> Option<String> {
+    let not_admitting = api.cluster.as_ref().filter(|cluster| !is_admitting(cluster));
+    match (api.phase.step.load(Ordering::Relaxed), not_admitting) {
+        (Phase::READY | Phase::REPORTED_READY, Some(cluster)) => {
             let waiting = api.phase.waiting.lock().clone();
-            let why = waiting.or_else(|| cluster.trouble().map(|why| (*why).clone()));
-            Some(why.unwrap_or_else(|| "it has not joined its cluster yet".to_owned()))
+            let reason = waiting.or_else(|| cluster.problem().map(|reason| (*reason).clone()));
+            Some(reason.unwrap_or_else(|| "it has not joined its cluster yet".to_owned()))
         }
         (Phase::READY, None) => {
-            let (id, health) = api.controller.awaited()?;
+            let (id, health) = api.controller.readiness_blocker()?;
             Some(format!("{id} is not running yet: {}", health.message))
         }
         // Once ready, a dependency added by a reload affects only health. All nodes get the same file, and
         // push clients need some of them to stay ready.
-        (Phase::SEEN, None) => None,
+        (Phase::REPORTED_READY, None) => None,
         (Phase::LEAVING, _) => Some("it is shutting down".to_owned()),
         _ => Some("the configuration is not loaded yet".to_owned()),
     }
@@ -237,23 +242,24 @@ async fn healthy(State(api): State<Api>) -> Response {
 /// Reloads the configuration. Responds with 200, or with 400 and the errors, in which case the old
 /// configuration keeps running. Cross-origin browser requests are rejected.
 async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response {
-    if is_from_elsewhere(&headers, &uri) {
+    if is_cross_origin(&headers, &uri) {
         return (StatusCode::FORBIDDEN, "cross-origin requests cannot reload the configuration\n")
             .into_response();
     }
-    let answer = on_data(&api.data, async move { api.reloads.reload("/-/reload").await }).await;
+    let response =
+        run_on_data_runtime(&api.data, async move { api.reloader.reload("/-/reload").await }).await;
     // The UI's reload button sends this query, and its page shows the result.
-    if uri.query() == Some("back") && answer.as_ref().is_none_or(Result::is_ok) {
+    if uri.query() == Some("back") && response.as_ref().is_none_or(Result::is_ok) {
         let page = headers.get(header::REFERER).and_then(|page| page.to_str().ok()?.parse::<Uri>().ok());
         let page = page.map(|page| page.path().to_owned()).unwrap_or_default();
         return Redirect::to(&format!("/{}", page.trim_start_matches('/'))).into_response();
     }
-    match answer {
+    match response {
         Some(Ok(report)) => {
             // For example, an unset variable makes a component keep its old arguments.
             let warnings = report.warnings.diagnostics.iter().map(|warning| format!("warning: {warning}\n"));
-            let answer: String = std::iter::once("config reloaded\n".to_owned()).chain(warnings).collect();
-            answer.into_response()
+            let response: String = std::iter::once("config reloaded\n".to_owned()).chain(warnings).collect();
+            response.into_response()
         }
         Some(Err(error)) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
         None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
@@ -263,7 +269,7 @@ async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Respons
 /// Whether this is a cross-origin browser request. Browsers send `Sec-Fetch-Site` only to localhost and over
 /// TLS (<https://w3c.github.io/webappsec-fetch-metadata/#sec-fetch-site-header>), and `Origin` with every
 /// POST.
-fn is_from_elsewhere(headers: &HeaderMap, uri: &Uri) -> bool {
+fn is_cross_origin(headers: &HeaderMap, uri: &Uri) -> bool {
     let header = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     match (header("sec-fetch-site"), header("origin")) {
         (Some(site), _) => !["same-origin", "none"].contains(&site),
@@ -274,7 +280,7 @@ fn is_from_elsewhere(headers: &HeaderMap, uri: &Uri) -> bool {
     }
 }
 
-async fn unknown() -> Response {
+async fn not_found() -> Response {
     (
         StatusCode::NOT_FOUND,
         "Not found. Try /metrics, /-/ready, /-/healthy, /api/v0/web/components or /api/v1/targets.\n",
@@ -285,34 +291,34 @@ async fn unknown() -> Response {
 /// Builds a response in the Prometheus API format. `warnings` describe missing data.
 fn success(data: Value, warnings: Vec<String>) -> Value {
     // `json!` would copy the data, which may have ten thousand targets.
-    let mut answer = json!({ "status": "success" });
-    answer["data"] = data;
+    let mut response = json!({ "status": "success" });
+    response["data"] = data;
     if !warnings.is_empty() {
-        answer["warnings"] = warnings.into();
+        response["warnings"] = warnings.into();
     }
-    answer
+    response
 }
 
 /// Builds an error response in the Prometheus API format.
-fn failed(status: StatusCode, kind: &str, error: &str) -> Response {
+fn error_response(status: StatusCode, kind: &str, error: &str) -> Response {
     (status, Json(json!({ "status": "error", "errorType": kind, "error": error }))).into_response()
 }
 
 fn bad_request(error: &str) -> Response {
-    failed(StatusCode::BAD_REQUEST, "bad_data", error)
+    error_response(StatusCode::BAD_REQUEST, "bad_data", error)
 }
 
-/// Responds with the result of `work` (see [`on_data`]), or with 500 if it panicked.
-async fn answered(
+/// Responds with the result of `work` (see [`run_on_data_runtime`]), or with 500 if it panicked.
+async fn respond_on_data_runtime(
     data: &tokio::runtime::Handle,
     work: impl Future<Output = Response> + Send + 'static,
 ) -> Response {
-    on_data(data, work).await.unwrap_or_else(|| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+    run_on_data_runtime(data, work).await.unwrap_or_else(|| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }
 
 /// Runs `work` on a blocking thread of the data runtime, so that a response of 100 MB delays neither the
 /// control runtime nor scrapes. Returns `None` if it panicked.
-async fn on_data<T: Send + 'static>(
+async fn run_on_data_runtime<T: Send + 'static>(
     data: &tokio::runtime::Handle,
     work: impl Future<Output = T> + Send + 'static,
 ) -> Option<T> {
@@ -326,7 +332,7 @@ mod tests {
 
     #[test]
     fn cross_origin_browser_requests_are_detected() {
-        for (name, value, is_refused) in [
+        for (name, value, is_rejected) in [
             ("user-agent", "curl", false),
             ("sec-fetch-site", "same-origin", false),
             ("sec-fetch-site", "none", false),
@@ -339,7 +345,7 @@ mod tests {
             let mut headers = HeaderMap::new();
             headers.insert(header::HOST, "node:12345".parse().unwrap());
             headers.insert(name, value.parse().unwrap());
-            assert_eq!(is_from_elsewhere(&headers, &Uri::from_static("/-/reload")), is_refused, "{value}");
+            assert_eq!(is_cross_origin(&headers, &Uri::from_static("/-/reload")), is_rejected, "{value}");
         }
     }
 }

@@ -16,11 +16,11 @@ use proc_macro::TokenStream;
 pub fn of_sources(_: TokenStream) -> TokenStream {
     let root = var_os("CARGO_MANIFEST_DIR").unwrap_or_default();
     let root = Path::new(&root);
-    let (found, log) = match cloned(root) {
-        Some((found, log)) => (Some(found), log),
-        None => (archived(root), None),
+    let (commit_and_date, log) = match commit_from_git(root) {
+        Some((commit_and_date, log)) => (Some(commit_and_date), log),
+        None => (commit_from_archive(root), None),
     };
-    let (commit, date) = found.unwrap_or_default();
+    let (commit, date) = commit_and_date.unwrap_or_default();
     let mut code = String::from("{");
     if let Some(log) = log {
         // Including the file makes it a dependency, so a change recompiles the target. Writing to a string
@@ -33,16 +33,16 @@ pub fn of_sources(_: TokenStream) -> TokenStream {
 
 /// Returns the commit of the clone at `root`, and the file in it that changes with every commit. Parent
 /// directories are not searched, because they may belong to another project.
-fn cloned(root: &Path) -> Option<((String, String), Option<String>)> {
+fn commit_from_git(root: &Path) -> Option<((String, String), Option<String>)> {
     if !root.join(".git").exists() {
         return None;
     }
-    let found = words(&git(root, &["log", "-1", "--format=%H %cs"])?)?;
+    let commit_and_date = parse_commit(&git(root, &["log", "-1", "--format=%H %cs"])?)?;
     // Relative to `root`, or absolute.
     let log = git(root, &["rev-parse", "--git-path", "logs/HEAD"])
         .map(|path| root.join(path.trim()))
         .filter(|path| path.is_file());
-    Some((found, log.and_then(|log| log.to_str().map(str::to_owned))))
+    Some((commit_and_date, log.and_then(|log| log.to_str().map(str::to_owned))))
 }
 
 fn git(root: &Path, arguments: &[&str]) -> Option<String> {
@@ -51,12 +51,12 @@ fn git(root: &Path, arguments: &[&str]) -> Option<String> {
     String::from_utf8(output.stdout).ok()
 }
 
-fn archived(root: &Path) -> Option<(String, String)> {
-    words(&std::fs::read_to_string(root.join("crates/app/build_info/SOURCE")).ok()?)
+fn commit_from_archive(root: &Path) -> Option<(String, String)> {
+    parse_commit(&std::fs::read_to_string(root.join("crates/app/build_info/SOURCE")).ok()?)
 }
 
 /// Parses `096c73c… 2026-12-19`. Returns `None` for a placeholder that was not filled in.
-fn words(text: &str) -> Option<(String, String)> {
+fn parse_commit(text: &str) -> Option<(String, String)> {
     let (commit, date) = text.trim().split_once(' ')?;
     let is_commit = commit.len() >= 40 && commit.bytes().all(|byte| byte.is_ascii_hexdigit());
     is_commit.then(|| (commit.to_owned(), date.to_owned()))
@@ -70,11 +70,11 @@ mod tests {
     fn unexpanded_placeholder_yields_no_commit() {
         let commit = "096c73c0000000000000000000000000000000ab";
         assert_eq!(
-            words(&format!("{commit} 2026-12-19\n")),
+            parse_commit(&format!("{commit} 2026-12-19\n")),
             Some((commit.to_owned(), "2026-12-19".to_owned()))
         );
         for text in ["$Format:%H %cs$", "", "fatal: not a git repository", "096c73c 2026-12-19"] {
-            assert_eq!(words(text), None, "{text}");
+            assert_eq!(parse_commit(text), None, "{text}");
         }
     }
 
@@ -82,10 +82,10 @@ mod tests {
     fn falls_back_to_the_archive_file_without_git() {
         let root = std::env::temp_dir().join(format!("commit-{}", std::process::id()));
         std::fs::create_dir_all(root.join("crates/app/build_info")).unwrap();
-        assert_eq!((cloned(&root), archived(&root)), (None, None));
+        assert_eq!((commit_from_git(&root), commit_from_archive(&root)), (None, None));
         let commit = "a".repeat(40);
         std::fs::write(root.join("crates/app/build_info/SOURCE"), format!("{commit} 2026-12-19\n")).unwrap();
-        assert_eq!(archived(&root), Some((commit, "2026-12-19".to_owned())));
+        assert_eq!(commit_from_archive(&root), Some((commit, "2026-12-19".to_owned())));
         std::fs::remove_dir_all(&root).unwrap();
     }
 }

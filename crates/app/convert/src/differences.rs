@@ -21,7 +21,7 @@ const PRESET: [(&str, &str, &str); 5] = [
 ];
 /// The series that Prometheus generates after `metric_relabel_configs`:
 /// <https://prometheus.io/docs/concepts/jobs_instances/>
-const OWN_SERIES: [&str; 5] = [
+const GENERATED_SERIES: [&str; 5] = [
     "up",
     "scrape_duration_seconds",
     "scrape_samples_scraped",
@@ -35,23 +35,24 @@ const LIMITS: [&str; 4] =
 /// Reports the differences of a job that has already inherited the `global` settings.
 pub fn warn(job: &Section, report: &mut Report) {
     let name = text(job, "job_name").unwrap_or_default();
-    let mut found = [unset_labels(job), params(job), own_series(job), limits(job), bounds(job)].concat();
-    found.sort_by_key(|(line, _)| *line);
-    for (line, difference) in found {
+    let mut differences =
+        [unset_labels(job), params(job), generated_series(job), limits(job), bucket_bounds(job)].concat();
+    differences.sort_by_key(|(line, _)| *line);
+    for (line, difference) in differences {
         report.note(&format!("line {line}: job {name:?}: {difference}"));
     }
 }
 
 /// Source lines, each with a description of the difference.
-type Found = Vec<(usize, String)>;
+type Differences = Vec<(usize, String)>;
 
 /// Finds target rules that depend on a label that `prometheus.scrape` sets only after them.
-fn unset_labels(job: &Section) -> Found {
-    let (mut found, mut unset) = (Found::new(), presets(job));
+fn unset_labels(job: &Section) -> Differences {
+    let (mut differences, mut unset) = (Differences::new(), presets(job));
     for (line, rule) in rules(job, "relabel_configs") {
         if removes(&rule, JOB) {
             let remedy = "remove it with a labeldrop in metric_relabel_configs";
-            found
+            differences
                 .push((line, format!("this rule removes job, which is set again after the rules: {remedy}")));
         }
         unset.retain(|(label, _)| !sets(rule.config(), label));
@@ -62,10 +63,10 @@ fn unset_labels(job: &Section) -> Found {
                  after them, so the label is empty: start relabel_configs with {{source_labels: [{label}], \
                  regex: \"\", target_label: {label}, replacement: {value}}} and convert again"
             );
-            found.push((line, difference));
+            differences.push((line, difference));
         }
     }
-    found
+    differences
 }
 
 /// Returns the labels that Prometheus would have preset and the targets lack, each with its replacement.
@@ -90,7 +91,7 @@ fn reads(rule: &Rule, label: &str) -> bool {
     match config.action {
         Action::LabelMap => {
             let labels = Labels::from_iter([(label, "x")]);
-            applied(rule, &labels) != Some(labels)
+            apply_rule(rule, &labels) != Some(labels)
         }
         Action::KeepEqual | Action::DropEqual => is_source || config.target_label == label,
         _ => is_source,
@@ -109,9 +110,8 @@ fn sets(config: &Config, label: &str) -> bool {
 fn removes(rule: &Rule, label: &str) -> bool {
     let config = rule.config();
     match config.action {
-        Action::LabelDrop | Action::LabelKeep => {
-            applied(rule, &Labels::from_iter([(label, "x")])).is_some_and(|left| left.get(label).is_none())
-        }
+        Action::LabelDrop | Action::LabelKeep => apply_rule(rule, &Labels::from_iter([(label, "x")]))
+            .is_some_and(|remaining| remaining.get(label).is_none()),
         Action::Replace => config.target_label == label && config.replacement.is_empty(),
         _ => false,
     }
@@ -119,46 +119,48 @@ fn removes(rule: &Rule, label: &str) -> bool {
 
 /// Finds target labels that conflict with the job's `params`. Prometheus 2.42 overwrites them. In later
 /// versions (see [`PRESET`]) and here, the labels win.
-fn params(job: &Section) -> Found {
+fn params(job: &Section) -> Differences {
     let params = section(job, "params");
     let labels = static_labels(job).into_iter().flat_map(|labels| labels.0);
-    let both = labels.filter(|(label, _)| label.strip_prefix(PARAM).is_some_and(|name| params.has(name)));
+    let conflicts =
+        labels.filter(|(label, _)| label.strip_prefix(PARAM).is_some_and(|name| params.has(name)));
     let difference = |label| {
         format!(
             "the label {label} overrides the job's params, whereas older Prometheus versions used the \
              job's value: remove the unintended one"
         )
     };
-    both.map(|(label, node)| (node.line, difference(label))).collect()
+    conflicts.map(|(label, node)| (node.line, difference(label))).collect()
 }
 
 /// Finds metric rules that affect `up` and the other generated series, by running the rules on them.
-fn own_series(job: &Section) -> Found {
+fn generated_series(job: &Section) -> Differences {
     let target = target_labels(job);
     let named = |name| {
         let mut labels = target.to_builder();
         labels.set(METRIC_NAME, name);
         (name, labels.build())
     };
-    let (mut found, mut series) = (Found::new(), OWN_SERIES.map(named).to_vec());
+    let (mut differences, mut series) = (Differences::new(), GENERATED_SERIES.map(named).to_vec());
     for (line, rule) in rules(job, "metric_relabel_configs") {
-        let mut hit = Vec::new();
+        let mut affected = Vec::new();
         series.retain_mut(|(name, labels)| {
-            let after = applied(&rule, labels);
+            let after = apply_rule(&rule, labels);
             if after.as_ref() != Some(&*labels) {
-                hit.push(*name);
+                affected.push(*name);
             }
             after.map(|after| *labels = after).is_some()
         });
-        let hit = match &*hit {
+        let affected = match &*affected {
             [] => continue,
-            all if all.len() == OWN_SERIES.len() => "up and scrape_*".to_owned(),
+            all if all.len() == GENERATED_SERIES.len() => "up and scrape_*".to_owned(),
             some => some.join(", "),
         };
-        let (does, remedy) = effect(rule.config());
-        found.push((line, format!("this rule also {does} {hit}, which Prometheus exempts: {remedy}")));
+        let (verb, remedy) = effect(rule.config());
+        differences
+            .push((line, format!("this rule also {verb} {affected}, which Prometheus exempts: {remedy}")));
     }
-    found
+    differences
 }
 
 /// Describes a rule's effect on a matching series, and how to avoid it.
@@ -183,10 +185,12 @@ fn effect(config: &Config) -> (&'static str, &'static str) {
 fn target_labels(job: &Section) -> Labels {
     let name = text(job, "job_name").unwrap_or_default();
     let mut labels = Labels::from_iter([(JOB, &*name), ("instance", "host:80")]).to_builder();
-    let given = static_labels(job).into_iter().flat_map(|labels| labels.0);
-    let given = given.filter_map(|(label, node)| Some((label, node.text()?)));
-    let made = rules(job, "relabel_configs").into_iter().map(|(_, rule)| rule.config().clone());
-    for (label, value) in given.chain(made.map(|config| (config.target_label, config.replacement))) {
+    let from_static = static_labels(job).into_iter().flat_map(|labels| labels.0);
+    let from_static = from_static.filter_map(|(label, node)| Some((label, node.text()?)));
+    let from_rules = rules(job, "relabel_configs").into_iter().map(|(_, rule)| rule.config().clone());
+    for (label, value) in
+        from_static.chain(from_rules.map(|config| (config.target_label, config.replacement)))
+    {
         if !label.is_empty() && !label.starts_with("__") {
             labels.set(&label, &value);
         }
@@ -195,11 +199,11 @@ fn target_labels(job: &Section) -> Labels {
 }
 
 /// Finds limits that may have been met only after metric relabeling.
-fn limits(job: &Section) -> Found {
+fn limits(job: &Section) -> Differences {
     let dropping = [Action::Keep, Action::Drop, Action::KeepEqual, Action::DropEqual];
     let rules = rules(job, "metric_relabel_configs");
     let drops = rules.iter().any(|(_, rule)| dropping.contains(&rule.config().action));
-    let is_helped = |limit: &&str| if *limit == "sample_limit" { drops } else { !rules.is_empty() };
+    let is_affected = |limit: &&str| if *limit == "sample_limit" { drops } else { !rules.is_empty() };
     let is_set = |limit: &&str| text(job, limit).is_some_and(|value| value != "0");
     let difference = |limit| {
         let text = format!(
@@ -208,24 +212,24 @@ fn limits(job: &Section) -> Found {
         );
         Some((job.get(limit)?.line, text))
     };
-    LIMITS.into_iter().filter(is_set).filter(is_helped).filter_map(difference).collect()
+    LIMITS.into_iter().filter(is_set).filter(is_affected).filter_map(difference).collect()
 }
 
 /// Finds rules that match `le` or `quantile` as an integer, which only Prometheus 2 leaves unnormalized:
 /// <https://prometheus.io/docs/prometheus/latest/migration/>
-fn bounds(job: &Section) -> Found {
-    let is_whole = |word: &&str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
+fn bucket_bounds(job: &Section) -> Differences {
+    let is_integer = |word: &&str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
     let difference = |(line, rule): (usize, Rule)| {
         let Config { source_labels, regex, .. } = rule.config();
         let label = source_labels.iter().find(|label| *label == "le" || *label == "quantile")?;
-        let number = regex.split(['|', '(', ')', ';']).find(is_whole).filter(|_| !regex.contains(".0"))?;
+        let number = regex.split(['|', '(', ')', ';']).find(is_integer).filter(|_| !regex.contains(".0"))?;
         Some((line, format!("{label} {number} is {number}.0 here, as in Prometheus 3: update the regex")))
     };
     rules(job, "metric_relabel_configs").into_iter().filter_map(difference).collect()
 }
 
 /// Applies a rule. Returns `None` if it drops the labels.
-fn applied(rule: &Rule, labels: &Labels) -> Option<Labels> {
+fn apply_rule(rule: &Rule, labels: &Labels) -> Option<Labels> {
     let mut labels = labels.to_builder();
     rule.apply(&mut labels).then(|| labels.build())
 }
@@ -255,16 +259,16 @@ fn static_labels(job: &Section) -> Vec<Section> {
     items(job, "static_configs").into_iter().map(|group| section(&group.section(), "labels")).collect()
 }
 
-fn text(of: &Section, key: &str) -> Option<String> {
-    of.get(key)?.clone().text()
+fn text(parent: &Section, key: &str) -> Option<String> {
+    parent.get(key)?.clone().text()
 }
 
-fn items(of: &Section, key: &str) -> Vec<Node> {
-    of.get(key).cloned().map(Node::items).unwrap_or_default()
+fn items(parent: &Section, key: &str) -> Vec<Node> {
+    parent.get(key).cloned().map(Node::items).unwrap_or_default()
 }
 
-fn section(of: &Section, key: &str) -> Section {
-    of.get(key).cloned().map(Node::section).unwrap_or_default()
+fn section(parent: &Section, key: &str) -> Section {
+    parent.get(key).cloned().map(Node::section).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -280,13 +284,13 @@ mod tests {
         report.lines
     }
 
-    fn assert_told(keys: &str, part: Option<&str>) {
-        let told = warnings(keys);
-        assert_eq!(told.len(), usize::from(part.is_some()), "{keys}\n{told:?}");
-        let fits = |line: &String| {
+    fn assert_warning(keys: &str, part: Option<&str>) {
+        let actual = warnings(keys);
+        assert_eq!(actual.len(), usize::from(part.is_some()), "{keys}\n{actual:?}");
+        let matches = |line: &String| {
             line.starts_with("(Warning) line 2: job \"k\": ") && part.is_some_and(|part| line.contains(part))
         };
-        assert!(told.iter().all(fits), "{keys}\n{told:?}");
+        assert!(actual.iter().all(matches), "{keys}\n{actual:?}");
     }
 
     #[test]
@@ -306,10 +310,10 @@ mod tests {
             ("{action: labeldrop, regex: job}", Some("removes job")),
         ] {
             let job = format!("relabel_configs: [{rules}]\nscheme: https\nparams: {{module: [secret]}}");
-            assert_told(&job, part);
+            assert_warning(&job, part);
             assert!(!warnings(&job).concat().contains("secret"));
         }
-        assert_told(&format!("relabel_configs: [{keep}]\nstatic_configs: [{{labels: {{job: k}}}}]"), None);
+        assert_warning(&format!("relabel_configs: [{keep}]\nstatic_configs: [{{labels: {{job: k}}}}]"), None);
     }
 
     #[test]
@@ -329,7 +333,7 @@ mod tests {
         ] {
             let job =
                 format!("metric_relabel_configs: [{{{rule}}}]\nstatic_configs: [{{labels: {{rack: a}}}}]");
-            assert_told(&job, part);
+            assert_warning(&job, part);
         }
     }
 
@@ -337,17 +341,17 @@ mod tests {
     fn warns_about_limits_and_param_label_conflicts() {
         let drops = "metric_relabel_configs: [{source_labels: [a], regex: b, action: drop}]";
         let trims = "metric_relabel_configs: [{regex: b, action: labeldrop}]";
-        let labelled = "static_configs: [{labels: {__param_module: a}}]";
+        let labeled = "static_configs: [{labels: {__param_module: a}}]";
         for (first, second, part) in [
             ("sample_limit: 5", drops, Some("sample_limit applies before")),
             ("sample_limit: 0", drops, None),
             ("sample_limit: 5", trims, None),
             ("label_limit: 5", trims, Some("label_limit applies before")),
             ("label_limit: 5", "", None),
-            (labelled, "params: {module: [b]}", Some("__param_module overrides")),
-            (labelled, "params: {other: [b]}", None),
+            (labeled, "params: {module: [b]}", Some("__param_module overrides")),
+            (labeled, "params: {other: [b]}", None),
         ] {
-            assert_told(&format!("{first}\n{second}"), part);
+            assert_warning(&format!("{first}\n{second}"), part);
         }
     }
 }

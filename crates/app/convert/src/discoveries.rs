@@ -21,13 +21,13 @@ pub fn discoveries(
     let mut targets = Vec::new();
     for kind in kinds {
         let (key, name) = (format!("{kind}_sd_configs"), format!("discovery.{kind}"));
-        for (at, node) in job.take_list(&key).into_iter().enumerate() {
+        for (index, node) in job.take_list(&key).into_iter().enumerate() {
             let Some(schema) = report.catalog.schema(&name) else {
                 report.unsupported(&format!("{kind} service discovery"), node.line);
                 continue;
             };
             if kind == "nomad" {
-                let label = numbered(label, at);
+                let label = numbered(label, index);
                 report.error(format!(
                     "line {}: nomad service discovery is omitted, as in Alloy's converter: add `{name} \
                      \"{label}\" {{ }}` with these settings, and add `{name}.{label}.targets` to the job's \
@@ -36,12 +36,12 @@ pub fn discoveries(
                 ));
                 continue;
             }
-            let mut body = Body::at(node.line);
-            let (label, mut config) = (numbered(label, at), report.section(&key, node));
+            let mut body = Body::index(node.line);
+            let (label, mut config) = (numbered(label, index), report.section(&key, node));
             match &*kind {
                 "azure" => azure(&mut config, report),
                 "consul" => consul(&mut config),
-                "consulagent" => report.without_effect(&key, &mut config, &["node_meta", "allow_stale"]),
+                "consulagent" => report.ignore_keys(&key, &mut config, &["node_meta", "allow_stale"]),
                 "digitalocean" => digitalocean(&mut config, report),
                 _ => {}
             }
@@ -55,36 +55,36 @@ pub fn discoveries(
 
 /// Converts the authentication method to its own block.
 fn azure(config: &mut Section, report: &mut Report) {
-    const LOGIN: [&str; 3] = ["client_id", "tenant_id", "client_secret"];
+    const CREDENTIAL_KEYS: [&str; 3] = ["client_id", "tenant_id", "client_secret"];
     let method = config.get("authentication_method").and_then(|node| node.clone().text());
     let (block, keys) = match method.as_deref() {
-        None | Some("OAuth") => ("oauth", &LOGIN[..]),
-        Some("ManagedIdentity") => ("managed_identity", &LOGIN[..1]),
-        Some("SDK") => ("sdk_auth", &LOGIN[1..2]),
-        Some("WorkloadIdentity") => ("workload_identity", &LOGIN[..0]),
+        None | Some("OAuth") => ("oauth", &CREDENTIAL_KEYS[..]),
+        Some("ManagedIdentity") => ("managed_identity", &CREDENTIAL_KEYS[..1]),
+        Some("SDK") => ("sdk_auth", &CREDENTIAL_KEYS[1..2]),
+        Some("WorkloadIdentity") => ("workload_identity", &CREDENTIAL_KEYS[..0]),
         Some(_) => return,
     };
     drop(config.take("authentication_method"));
-    let login = config.take_all(keys);
-    config.put(block, Value::Map(login));
-    report.without_effect("azure_sd_configs", config, &LOGIN);
+    let credentials = config.take_all(keys);
+    config.put(block, Value::Map(credentials));
+    report.ignore_keys("azure_sd_configs", config, &CREDENTIAL_KEYS);
 }
 
 /// Prometheus derives `basic_auth` from the user name and password, and Alloy's converter writes both.
 fn consul(config: &mut Section) {
-    let login = config.clone().take_all(&["username", "password"]);
-    if !login.0.is_empty() && !config.has("basic_auth") {
-        config.put("basic_auth", Value::Map(login));
+    let credentials = config.clone().take_all(&["username", "password"]);
+    if !credentials.0.is_empty() && !config.has("basic_auth") {
+        config.put("basic_auth", Value::Map(credentials));
     }
 }
 
 /// Reports unsupported authentication: the API accepts only tokens.
 fn digitalocean(config: &mut Section, report: &mut Report) {
-    report.rest("digitalocean_sd_configs", config.take_all(&["basic_auth", "oauth2"]));
+    report.unsupported_keys("digitalocean_sd_configs", config.take_all(&["basic_auth", "oauth2"]));
 }
 
-/// Converts static targets. A group without targets gets the address `instead`, if it is given.
-pub fn static_targets(job: &mut Section, instead: Option<&str>, report: &mut Report) -> Vec<String> {
+/// Converts static targets. A group without targets gets the address `default_address`, if it is given.
+pub fn static_targets(job: &mut Section, default_address: Option<&str>, report: &mut Report) -> Vec<String> {
     let mut targets = Vec::new();
     for group in job.take_list("static_configs") {
         let mut group = report.section("static_configs", group);
@@ -92,13 +92,13 @@ pub fn static_targets(job: &mut Section, instead: Option<&str>, report: &mut Rep
         let labels = labels.unwrap_or_default().0;
         let mut addresses: Vec<String> =
             group.take_list("targets").iter().map(|node| expression(node, "string")).collect();
-        addresses.extend(instead.filter(|_| addresses.is_empty()).map(quoted));
+        addresses.extend(default_address.filter(|_| addresses.is_empty()).map(quoted));
         for address in addresses {
-            let own = ("__address__".to_owned(), address);
+            let address_label = ("__address__".to_owned(), address);
             let labels = labels.iter().map(|(name, node)| (name.clone(), expression(node, "string")));
-            targets.push(object(std::iter::once(own).chain(labels)));
+            targets.push(object(std::iter::once(address_label).chain(labels)));
         }
-        report.rest("static_configs", group);
+        report.unsupported_keys("static_configs", group);
     }
     targets
 }

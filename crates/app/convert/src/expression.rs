@@ -8,7 +8,7 @@ use super::yaml::{Node, Value};
 
 /// Converts a value for an argument of the given type.
 pub fn expression(node: &Node, type_name: &str) -> String {
-    match (&node.value, inside(type_name, "list"), inside(type_name, "map")) {
+    match (&node.value, element_type(type_name, "list"), element_type(type_name, "map")) {
         (Value::Expression(text), ..) => text.clone(),
         (Value::List(items), item, _) => {
             list(items.iter().map(|node| expression(node, item.unwrap_or("any"))))
@@ -16,8 +16,8 @@ pub fn expression(node: &Node, type_name: &str) -> String {
         (Value::Scalar(..), Some(item), _) => list([expression(node, item)]),
         // A key without a value, as in `labels: { level: }`.
         (Value::Scalar(..), None, _) if node.is_null() => "\"\"".to_owned(),
-        (Value::Scalar(..), None, _) if type_name == "bool" && node.truth().is_some() => {
-            node.truth().unwrap_or_default().to_string()
+        (Value::Scalar(..), None, _) if type_name == "bool" && node.as_bool().is_some() => {
+            node.as_bool().unwrap_or_default().to_string()
         }
         (Value::Scalar(text, is_quoted), None, _) => scalar(text, *is_quoted, type_name),
         // Prometheus' form of header values: `{ values: [a], secrets: [b] }`.
@@ -33,7 +33,7 @@ pub fn expression(node: &Node, type_name: &str) -> String {
 }
 
 /// Returns the element type, such as `string` for `list(string)`.
-fn inside<'a>(type_name: &'a str, outer: &str) -> Option<&'a str> {
+fn element_type<'a>(type_name: &'a str, outer: &str) -> Option<&'a str> {
     type_name.strip_prefix(outer)?.strip_prefix('(')?.strip_suffix(')')
 }
 
@@ -54,17 +54,17 @@ fn is_plain(text: &str) -> bool {
 
 /// Prometheus' `1d12h` and Go's `90s` as Go writes them: `36h0m0s`, `1m30s`.
 fn duration(text: &str) -> String {
-    let read = model::duration::parse(text).or_else(|| parse_duration(text).ok());
-    read.map_or_else(|| text.to_owned(), format_duration)
+    let parsed = model::duration::parse(text).or_else(|| parse_duration(text).ok());
+    parsed.map_or_else(|| text.to_owned(), format_duration)
 }
 
 /// Converts a Promtail size, which is case-insensitive and always in powers of 1024: `1kB` is `"1KiB"`.
 pub fn size(text: &str) -> String {
-    readable_size(text).unwrap_or_else(|| quoted(text))
+    parse_size(text).unwrap_or_else(|| quoted(text))
 }
 
 /// The same, but returns `None` for an invalid size.
-pub fn readable_size(text: &str) -> Option<String> {
+pub fn parse_size(text: &str) -> Option<String> {
     let unit = text.trim_start_matches(|one: char| one.is_ascii_digit() || one == '.');
     let prefix = unit.trim().to_lowercase();
     let prefix = prefix.trim_end_matches('b').trim_end_matches('i');
@@ -98,7 +98,7 @@ pub fn object(pairs: impl Iterator<Item = (String, String)>) -> String {
 }
 
 /// Concatenates lists of targets.
-pub fn joined(lists: &[String]) -> String {
+pub fn concat_targets(lists: &[String]) -> String {
     match lists {
         [] => "[]".to_owned(),
         [one] => one.clone(),
@@ -118,18 +118,18 @@ pub fn label_of(name: &str) -> String {
 }
 
 /// Adds a numeric suffix to all labels but the first.
-pub fn numbered(label: &str, at: usize) -> String {
-    if at == 0 { label.to_owned() } else { format!("{label}_{}", at + 1) }
+pub fn numbered(label: &str, index: usize) -> String {
+    if index == 0 { label.to_owned() } else { format!("{label}_{}", index + 1) }
 }
 
 /// Makes a label unique, since two names may convert to the same label.
-pub fn distinct(label: String, taken: &mut HashSet<String>) -> String {
+pub fn unique_label(label: String, used: &mut HashSet<String>) -> String {
     let mut numbered = (2..).map(|number| format!("{label}_{number}"));
-    let mut free = label.clone();
-    while !taken.insert(free.clone()) {
-        free = numbered.next().unwrap_or_default();
+    let mut candidate = label.clone();
+    while !used.insert(candidate.clone()) {
+        candidate = numbered.next().unwrap_or_default();
     }
-    free
+    candidate
 }
 
 #[cfg(test)]
@@ -138,8 +138,8 @@ mod tests {
 
     #[test]
     fn values_are_formatted_for_their_argument_type() {
-        let read = |text: &str| super::super::yaml::read(text).unwrap();
-        for (written, type_name, wanted) in [
+        let parsed = |text: &str| super::super::yaml::read(text).unwrap();
+        for (written, type_name, expected) in [
             ("1d12h", "duration", "\"36h0m0s\""),
             ("200us", "duration", "\"200\u{b5}s\""),
             ("10", "number", "10"),
@@ -154,13 +154,13 @@ mod tests {
             ("{b: 1, a-b: 2}", "map(string)", "{\n\"a-b\" = \"2\",\nb = \"1\",\n}"),
             ("{h: {values: [a], secrets: [b]}}", "map(list(secret))", "{\nh = [\"a\", \"b\"],\n}"),
         ] {
-            assert_eq!(expression(&read(written), type_name), wanted);
+            assert_eq!(expression(&parsed(written), type_name), expected);
         }
     }
 
     #[test]
     fn sizes_are_powers_of_1024() {
-        for (written, wanted) in [
+        for (written, expected) in [
             ("1kB", "1KiB"),
             ("256kb", "256KiB"),
             ("2M", "2MiB"),
@@ -169,7 +169,7 @@ mod tests {
             ("0", "0B"),
             ("1.21GigaWatts", "1.21GigaWatts"),
         ] {
-            assert_eq!(size(written), quoted(wanted));
+            assert_eq!(size(written), quoted(expected));
         }
     }
 

@@ -4,16 +4,16 @@ use super::Report;
 
 /// The recognized flags.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Extra {
+pub struct ExtraArgs {
     /// `-config.expand-env`
-    pub expands: bool,
+    pub expand_env: bool,
     /// `-enable-features=integrations-next`
     pub has_next_integrations: bool,
 }
 
-impl Extra {
+impl ExtraArgs {
     /// Parses flags as Go does: one or two dashes, with the value after `=` or a space.
-    pub fn read(flags: &str, report: &mut Report) -> Self {
+    pub fn parse(flags: &str, report: &mut Report) -> Self {
         let mut extra = Self::default();
         let mut words = flags.split_whitespace().peekable();
         while let Some(word) = words.next() {
@@ -22,7 +22,7 @@ impl Extra {
                 None => (word, words.next_if(|next| !next.starts_with('-'))),
             };
             match name.trim_start_matches('-') {
-                "config.expand-env" => extra.expands = !matches!(value, Some("false" | "0")),
+                "config.expand-env" => extra.expand_env = !matches!(value, Some("false" | "0")),
                 "enable-features" => {
                     let mut features = value.unwrap_or_default().split(',');
                     extra.has_next_integrations |= features.any(|feature| feature == "integrations-next");
@@ -41,14 +41,14 @@ mod tests {
 
     #[test]
     fn parses_all_flag_spellings_and_reports_unknown_flags() {
-        let both = Extra { expands: true, has_next_integrations: true };
+        let both = ExtraArgs { expand_env: true, has_next_integrations: true };
         let mut report = Report::new(crate::catalog::test_families());
-        for (flags, wanted) in [
+        for (flags, expected) in [
             ("-enable-features integrations-next -config.expand-env", both),
             ("--config.expand-env=true --enable-features=a,integrations-next", both),
-            ("-config.expand-env=false -client.url http://me:pw@l", Extra::default()),
+            ("-config.expand-env=false -client.url http://me:pw@l", ExtraArgs::default()),
         ] {
-            assert_eq!(Extra::read(flags, &mut report), wanted, "{flags}");
+            assert_eq!(ExtraArgs::parse(flags, &mut report), expected, "{flags}");
         }
         assert_eq!(
             report.lines,

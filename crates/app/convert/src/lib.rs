@@ -4,6 +4,7 @@
 mod agent;
 mod block;
 mod catalog;
+mod conventions;
 mod differences;
 mod discoveries;
 mod expression;
@@ -11,7 +12,6 @@ mod extra;
 mod opentelemetry;
 mod prometheus;
 mod promtail;
-mod spelling;
 mod stages;
 #[cfg(test)]
 mod tests;
@@ -21,7 +21,7 @@ mod yaml;
 use catalog::Catalog;
 pub use catalog::Families;
 use clap::ValueEnum;
-use extra::Extra;
+use extra::ExtraArgs;
 use yaml::{Node, Section, Value};
 
 /// The format of a source file.
@@ -38,7 +38,7 @@ pub enum Format {
 }
 
 impl Format {
-    fn of(node: &Node) -> Self {
+    fn detect(node: &Node) -> Self {
         let Value::Map(section) = &node.value else { return Self::Prometheus };
         if section.has("service") || section.has("receivers") {
             Self::Otelcol
@@ -53,7 +53,7 @@ impl Format {
 
     /// The key path to the Prometheus jobs, where `*` matches any key. Integrations are excluded, because
     /// they are local to each node.
-    const fn way_to_jobs(self) -> &'static [&'static str] {
+    const fn jobs_path(self) -> &'static [&'static str] {
         match self {
             Self::Prometheus => &["scrape_configs"],
             Self::Otelcol => &["receivers", "*", "config", "scrape_configs"],
@@ -62,7 +62,7 @@ impl Format {
         }
     }
 
-    fn convert(self, config: Section, extra: Extra, report: &mut Report) -> String {
+    fn convert(self, config: Section, extra: ExtraArgs, report: &mut Report) -> String {
         let blocks = match self {
             Self::Prometheus => prometheus::convert(config, report),
             Self::Promtail => promtail::convert(config, extra, report),
@@ -89,16 +89,19 @@ pub fn convert(
     clustering: bool,
     report: &mut Report,
 ) -> Result<String, String> {
-    let extra = Extra::read(flags, report);
-    let expanded = || variables::expanded(text, |name| std::env::var(name).ok());
+    let extra = ExtraArgs::parse(flags, report);
+    let expanded = || variables::expand(text, |name| std::env::var(name).ok());
     let format = match format {
         Some(format) => format,
-        None => Format::of(&yaml::read(text).or_else(|_| yaml::read(&expanded()))?),
+        None => Format::detect(&yaml::read(text).or_else(|_| yaml::read(&expanded()))?),
     };
-    let mut node =
-        if format == Format::Static && extra.expands { yaml::read(&expanded()) } else { yaml::read(text) }?;
-    let way = format.way_to_jobs();
-    if clustering && (way.is_empty() || prometheus::share(&mut node, way) == 0) {
+    let mut node = if format == Format::Static && extra.expand_env {
+        yaml::read(&expanded())
+    } else {
+        yaml::read(text)
+    }?;
+    let jobs_path = format.jobs_path();
+    if clustering && (jobs_path.is_empty() || prometheus::enable_clustering(&mut node, jobs_path) == 0) {
         report.note("--clustering has no effect: the file has no job that scrapes metrics");
     }
     match node.value {
@@ -110,9 +113,9 @@ pub fn convert(
 /// Validates the result, which may have colliding labels or cyclic pipelines.
 fn check(text: &str, report: &mut Report) {
     let source = runtime::Source::text("result", text);
-    let found = runtime::validate(&source, report.catalog.0, syntax::Stability::Experimental, "");
-    if found.diagnostics.has_errors() {
-        report.error(format!("the result is not a valid configuration: {}", found.diagnostics));
+    let findings = runtime::validate(&source, report.catalog.0, syntax::Stability::Experimental, "");
+    if findings.diagnostics.has_errors() {
+        report.error(format!("the result is not a valid configuration: {}", findings.diagnostics));
     }
 }
 
@@ -141,28 +144,28 @@ impl Report {
     }
 
     /// Reports a setting that has no equivalent.
-    fn unsupported(&mut self, what: &str, line: usize) {
-        self.error(format!("line {line}: {what} cannot be converted"));
+    fn unsupported(&mut self, setting: &str, line: usize) {
+        self.error(format!("line {line}: {setting} cannot be converted"));
     }
 
     /// Reports the unconsumed keys of a section.
-    fn rest(&mut self, place: &str, rest: Section) {
-        for (key, node) in rest.0.into_iter().filter(|(_, node)| !node.is_null()) {
-            self.unsupported(format!("{place} {key}").trim_start(), node.line);
+    fn unsupported_keys(&mut self, location: &str, unsupported_keys: Section) {
+        for (key, node) in unsupported_keys.0.into_iter().filter(|(_, node)| !node.is_null()) {
+            self.unsupported(format!("{location} {key}").trim_start(), node.line);
         }
     }
 
     /// Removes keys that do not affect the data, with a warning.
-    fn without_effect(&mut self, place: &str, section: &mut Section, keys: &[&str]) {
+    fn ignore_keys(&mut self, location: &str, section: &mut Section, keys: &[&str]) {
         for (key, node) in section.take_all(keys).0 {
-            self.warning(&format!("{place} {key}"), node.line, "it would have no effect");
+            self.warning(&format!("{location} {key}"), node.line, "it would have no effect");
         }
     }
 
     /// Returns a node as a section, and reports an error if it is not a mapping.
-    fn section(&mut self, place: &str, node: Node) -> Section {
+    fn section(&mut self, location: &str, node: Node) -> Section {
         if !matches!(node.value, Value::Map(_)) && !node.is_null() {
-            self.error(format!("line {}: {place} cannot be converted: it must be a mapping", node.line));
+            self.error(format!("line {}: {location} cannot be converted: it must be a mapping", node.line));
         }
         node.section()
     }
@@ -174,15 +177,15 @@ impl Report {
     }
 
     /// Warns about an omitted setting, and names the alternative.
-    fn warning(&mut self, what: &str, line: usize, instead: &str) {
-        self.note(&format!("line {line}: {what} is omitted: {instead}"));
+    fn warning(&mut self, setting: &str, line: usize, alternative: &str) {
+        self.note(&format!("line {line}: {setting} is omitted: {alternative}"));
     }
 
     /// Suggests a manual addition where the output, which matches Alloy's, behaves differently than the
     /// source.
-    fn advise(&mut self, line: usize, difference: &str, place: &str, addition: &str) {
+    fn advise(&mut self, line: usize, difference: &str, location: &str, addition: &str) {
         self.note(&format!(
-            "line {line}: {difference}: to keep the original behavior, give {place} `{addition}`"
+            "line {line}: {difference}: to keep the original behavior, give {location} `{addition}`"
         ));
     }
 

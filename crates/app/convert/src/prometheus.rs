@@ -7,15 +7,15 @@ use std::time::Duration;
 use syntax::quoted;
 
 use super::Report;
-use super::block::{self, Body, Dialect};
+use super::block::{self, Body, KeyMapping};
 use super::differences;
 use super::discoveries::{discoveries, static_targets};
-use super::expression::{distinct, expression, joined, label_of, list};
-use super::variables::with_variables;
+use super::expression::{concat_targets, expression, label_of, list, unique_label};
+use super::variables::convert_variables;
 use super::yaml::{Node, Section, Value};
 
 /// The Prometheus keys that have a different argument name.
-pub const DIALECT: Dialect = Dialect {
+pub const DIALECT: KeyMapping = KeyMapping {
     names: &[
         ("ca", "ca_pem"),
         ("cert", "cert_pem"),
@@ -47,7 +47,7 @@ const INHERITED: [&str; 13] = [
     "label_value_length_limit",
 ];
 /// Alloy's converter writes them for every endpoint.
-const ALWAYS: [&str; 2] = ["queue_config", "metadata_config"];
+const ALWAYS_WRITTEN: [&str; 2] = ["queue_config", "metadata_config"];
 
 /// Blocks in the order in which they are written.
 #[derive(Default)]
@@ -55,7 +55,7 @@ struct Blocks {
     names: HashSet<String>,
     labels: HashSet<String>,
     discoveries: Vec<String>,
-    relabelled: Vec<String>,
+    relabeled: Vec<String>,
     scrapes: Vec<String>,
     metrics: Vec<String>,
 }
@@ -72,7 +72,7 @@ pub fn convert(config: Section, report: &mut Report) -> Vec<String> {
 pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<String> {
     let mut writes = Vec::new();
     let label = if prefix.is_empty() { "default".to_owned() } else { label_of(prefix) };
-    write(&mut config, &label, &mut writes, report);
+    write_remote_write(&mut config, &label, &mut writes, report);
     let receiver = if writes.is_empty() {
         report.note("no data will be sent: the file has no remote_write");
         "[]".to_owned()
@@ -85,16 +85,19 @@ pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<S
 }
 
 /// Adds a `clustering` block to the jobs at this key path, and returns their number.
-pub fn share(node: &mut Node, way: &[&str]) -> usize {
-    match (&mut node.value, way) {
-        (Value::List(items), _) => items.iter_mut().map(|item| share(item, way)).sum(),
+pub fn enable_clustering(node: &mut Node, key_path: &[&str]) -> usize {
+    match (&mut node.value, key_path) {
+        (Value::List(items), _) => items.iter_mut().map(|item| enable_clustering(item, key_path)).sum(),
         (Value::Map(job), []) => {
-            job.inherit(Section::of([("clustering", Value::map([("enabled", Value::plain("true"))]))]));
+            job.inherit(Section::from_pairs([(
+                "clustering",
+                Value::map([("enabled", Value::plain("true"))]),
+            )]));
             1
         }
         (Value::Map(section), [next, rest @ ..]) => {
             let inner = section.0.iter_mut().filter(|(key, _)| key == next || *next == "*");
-            inner.map(|(_, node)| share(node, rest)).sum()
+            inner.map(|(_, node)| enable_clustering(node, rest)).sum()
         }
         _ => 0,
     }
@@ -113,13 +116,13 @@ pub fn jobs(mut config: Section, prefix: &str, receiver: &str, report: &mut Repo
     for job in config.take_list("scrape_configs") {
         scrape(job, &defaults, [prefix, receiver], &mut blocks, report);
     }
-    report.rest("global", global);
-    report.rest("", config);
-    let Blocks { discoveries, relabelled, scrapes, metrics, .. } = blocks;
-    [discoveries, relabelled, scrapes, metrics].concat()
+    report.unsupported_keys("global", global);
+    report.unsupported_keys("", config);
+    let Blocks { discoveries, relabeled, scrapes, metrics, .. } = blocks;
+    [discoveries, relabeled, scrapes, metrics].concat()
 }
 
-fn write(config: &mut Section, label: &str, out: &mut Vec<String>, report: &mut Report) {
+fn write_remote_write(config: &mut Section, label: &str, out: &mut Vec<String>, report: &mut Report) {
     let endpoints = config.take_list("remote_write");
     let global = config.0.iter_mut().find(|(key, _)| key == "global");
     let labels = global.and_then(|(_, node)| match &mut node.value {
@@ -132,21 +135,21 @@ fn write(config: &mut Section, label: &str, out: &mut Vec<String>, report: &mut 
     };
     let mut body = Body::default();
     if let Some(mut labels) = labels {
-        with_variables(&mut labels, true); // only expanded here
+        convert_variables(&mut labels, true); // only expanded here
         body.set("external_labels", expression(&labels, "map(string)"));
     }
     let endpoint = schema.field("endpoint").and_then(|field| field.nested);
     for node in endpoints {
-        let mut inner = Body::at(node.line);
+        let mut inner = Body::index(node.line);
         let mut section = report.section("remote_write", node);
-        for block in ALWAYS {
+        for block in ALWAYS_WRITTEN {
             if !section.has(block) {
                 section.put(block, Value::Map(Section::default()));
             }
         }
         if let Some(endpoint) = endpoint {
             inner.fill(endpoint(), section, &DIALECT, "remote_write", report);
-            inner.keep(&ALWAYS);
+            inner.keep(&ALWAYS_WRITTEN);
         }
         body.add("endpoint", inner);
     }
@@ -164,8 +167,8 @@ fn scrape(
     let mut job = report.section("scrape_configs", job);
     let name = name_of(&job, line, &mut blocks.names, report);
     // Omit the `integrations/` prefix from an integration's label.
-    let own = name.strip_prefix("integrations/").filter(|_| prefix == "integrations");
-    let label = distinct(label_in(prefix, own.unwrap_or(&name)), &mut blocks.labels);
+    let short_name = name.strip_prefix("integrations/").filter(|_| prefix == "integrations");
+    let label = unique_label(label_in(prefix, short_name.unwrap_or(&name)), &mut blocks.labels);
     let has_timeout = job.has("scrape_timeout");
     job.0.retain(|(_, node)| !node.is_null());
     job.inherit(defaults.clone());
@@ -180,25 +183,25 @@ fn scrape(
     let mut forward_to = receiver.to_owned();
     let rules = job.take_list("metric_relabel_configs");
     if !rules.is_empty() {
-        let mut body = relabelling(rules, "metric_relabel_configs", report);
+        let mut body = relabel_body(rules, "metric_relabel_configs", report);
         body.set("forward_to", forward_to);
         blocks.metrics.extend(block::component("prometheus.relabel", &label, &body, report));
         forward_to = format!("[prometheus.relabel.{label}.receiver]");
     }
-    let mut found = discoveries(&mut job, &label, &mut blocks.discoveries, report);
+    let mut target_lists = discoveries(&mut job, &label, &mut blocks.discoveries, report);
     if let Some(Node { value: Value::Expression(targets), .. }) = job.take(TARGETS) {
-        found.push(targets);
+        target_lists.push(targets);
     }
-    found.extend(static_targets(&mut job, None, report).into_iter().map(|target| list([target])));
-    let mut targets = joined(&found);
+    target_lists.extend(static_targets(&mut job, None, report).into_iter().map(|target| list([target])));
+    let mut targets = concat_targets(&target_lists);
     let rules = job.take_list("relabel_configs");
     if !rules.is_empty() {
-        let mut body = relabelling(rules, "relabel_configs", report);
+        let mut body = relabel_body(rules, "relabel_configs", report);
         body.set("targets", targets);
-        blocks.relabelled.extend(block::component("discovery.relabel", &label, &body, report));
+        blocks.relabeled.extend(block::component("discovery.relabel", &label, &body, report));
         targets = format!("discovery.relabel.{label}.output");
     }
-    let mut body = Body::at(line);
+    let mut body = Body::index(line);
     body.set("targets", targets).set("forward_to", forward_to).set("job_name", job_name);
     if let Some(schema) = report.catalog.schema("prometheus.scrape") {
         body.fill(schema, job, &DIALECT, "scrape_configs", report);
@@ -207,14 +210,14 @@ fn scrape(
 }
 
 /// Returns a job's name. Like Prometheus, rejects missing and duplicate names, because series could collide.
-fn name_of(job: &Section, line: usize, taken: &mut HashSet<String>, report: &mut Report) -> String {
+fn name_of(job: &Section, line: usize, used: &mut HashSet<String>, report: &mut Report) -> String {
     let (line, name) =
         job.get("job_name").map_or((line, Some(String::new())), |node| (node.line, node.clone().text()));
     // A name with variables is known only at run time.
     let Some(name) = name else { return String::new() };
     if name.is_empty() {
         report.error(format!("line {line}: a job has no job_name: add one"));
-    } else if !taken.insert(name.clone()) {
+    } else if !used.insert(name.clone()) {
         report.error(format!("line {line}: duplicate job_name {name:?}: rename one job, or merge them"));
     }
     name
@@ -235,13 +238,13 @@ fn shorten_timeout(job: &mut Section) {
 }
 
 /// The body of a component that has these rules.
-pub fn relabelling(rules: Vec<Node>, place: &str, report: &mut Report) -> Body {
+pub fn relabel_body(rules: Vec<Node>, location: &str, report: &mut Report) -> Body {
     let mut body = Body::default();
     let rule = report.catalog.schema("discovery.relabel").and_then(|schema| schema.field("rule")?.nested);
     for node in rules {
         let mut inner = Body::default();
         if let Some(rule) = rule {
-            inner.fill(rule(), report.section(place, node), &DIALECT, place, report);
+            inner.fill(rule(), report.section(location, node), &DIALECT, location, report);
         }
         body.add("rule", inner);
     }

@@ -6,17 +6,19 @@ use std::collections::HashSet;
 use syntax::quoted;
 
 use super::Report;
-use super::block::{self, Body, Dialect};
+use super::block::{self, Body, KeyMapping};
 use super::discoveries::{discoveries, static_targets};
-use super::expression::{distinct, expression, joined, label_of, list, numbered, size as size_of};
-use super::extra::Extra;
-use super::prometheus::{label_in, relabelling};
+use super::expression::{
+    concat_targets, expression, label_of, list, numbered, size as size_of, unique_label,
+};
+use super::extra::ExtraArgs;
+use super::prometheus::{label_in, relabel_body};
 use super::stages;
-use super::variables::{first_variable, with_variables};
+use super::variables::{convert_variables, first_variable};
 use super::yaml::{Node, Section, Value};
 
 /// The Promtail keys that have a different argument name.
-const DIALECT: Dialect = Dialect {
+const DIALECT: KeyMapping = KeyMapping {
     names: &[
         ("batchwait", "batch_wait"),
         ("timeout", "remote_timeout"),
@@ -68,15 +70,15 @@ struct Global {
 }
 
 /// Converts a whole configuration.
-pub fn convert(config: Section, extra: Extra, report: &mut Report) -> Vec<String> {
-    instance(config, "", extra.expands, report)
+pub fn convert(config: Section, extra: ExtraArgs, report: &mut Report) -> Vec<String> {
+    instance(config, "", extra.expand_env, report)
 }
 
 /// Converts one of several configurations, whose labels begin with `prefix`.
-pub fn instance(mut config: Section, prefix: &str, expands: bool, report: &mut Report) -> Vec<String> {
+pub fn instance(mut config: Section, prefix: &str, expand_env: bool, report: &mut Report) -> Vec<String> {
     let writer = if prefix.is_empty() { "default".to_owned() } else { label_of(prefix) };
     let mut jobs = config.take_list("scrape_configs");
-    variables(&mut config, &mut jobs, expands, report);
+    variables(&mut config, &mut jobs, expand_env, report);
     let mut clients = config.take_list("clients");
     // Promtail's `/config` page includes a client without a URL.
     clients.extend(
@@ -89,39 +91,44 @@ pub fn instance(mut config: Section, prefix: &str, expands: bool, report: &mut R
     let streams = limits.take_text("max_streams").filter(|streams| streams != "0");
     let [mut positions, mut targets, mut shared] =
         ["positions", "target_config", "global"].map(|key| config.take_section(key));
-    report.without_effect("positions", &mut positions, &["sync_period", "ignore_invalid_yaml"]);
+    report.ignore_keys("positions", &mut positions, &["sync_period", "ignore_invalid_yaml"]);
     let global = Global {
         prefix: prefix.to_owned(),
-        writers: list((0..clients.len()).map(|at| format!("loki.write.{}.receiver", numbered(&writer, at)))),
+        writers: list(
+            (0..clients.len()).map(|index| format!("loki.write.{}.receiver", numbered(&writer, index))),
+        ),
         positions: positions.take("filename").map_or(quoted(POSITIONS), |node| expression(&node, "string")),
         sync_period: targets.take("sync_period"),
         file_watch: shared.take("file_watch_config"),
-        limits: stages::of_limits(&mut limits, report),
+        limits: stages::from_limits(&mut limits, report),
     };
     let (mut blocks, mut labels) = (Vec::new(), HashSet::new());
     for job in jobs {
         Job::new(report.section("scrape_configs", job), &global, &mut labels).convert(&mut blocks, report);
     }
-    for (at, client) in clients.into_iter().enumerate() {
+    for (index, client) in clients.into_iter().enumerate() {
         let client = report.section("clients", client);
-        blocks.extend(write(client, &numbered(&writer, at), streams.as_deref(), report));
+        blocks.extend(write_client(client, &numbered(&writer, index), streams.as_deref(), report));
     }
-    if config.take_section("tracing").take("enabled").and_then(|node| node.truth()) == Some(true) {
+    if config.take_section("tracing").take("enabled").and_then(|node| node.as_bool()) == Some(true) {
         report.note("tracing is omitted: see the tracing block");
     }
     if let Some(node) = config.take("server") {
         report.warning("server", node.line, "configure the listener with the --server.http.* flags");
     }
-    targets.0.retain(|(key, node)| key != "stdin" || node.truth() != Some(false));
-    let rests =
+    targets.0.retain(|(key, node)| key != "stdin" || node.as_bool() != Some(false));
+    let leftovers =
         [("positions", positions), ("target_config", targets), ("global", shared), ("limits_config", limits)];
-    rests.into_iter().chain([("", config)]).for_each(|(place, rest)| report.rest(place, rest));
+    leftovers
+        .into_iter()
+        .chain([("", config)])
+        .for_each(|(location, rest)| report.unsupported_keys(location, rest));
     blocks
 }
 
 /// Converts variables to expressions: everywhere if expansion was enabled, otherwise only where `${A}` is
 /// unambiguous.
-fn variables(config: &mut Section, jobs: &mut [Node], expands: bool, report: &mut Report) {
+fn variables(config: &mut Section, jobs: &mut [Node], expand_env: bool, report: &mut Report) {
     let mut all = vec![config];
     all.extend(jobs.iter_mut().filter_map(|job| match &mut job.value {
         Value::Map(job) => Some(job),
@@ -131,8 +138,8 @@ fn variables(config: &mut Section, jobs: &mut [Node], expands: bool, report: &mu
         if ["job_name", "limits_config"].contains(&&**key) {
             continue; // needed during conversion
         }
-        if expands || ["clients", "client", "static_configs", "positions"].contains(&&**key) {
-            with_variables(node, false);
+        if expand_env || ["clients", "client", "static_configs", "positions"].contains(&&**key) {
+            convert_variables(node, false);
         } else if let Some((name, line)) = first_variable(node) {
             report.note(&format!(
                 "line {line}: ${{{name}}} is kept as literal text; if it is a variable, add \
@@ -157,15 +164,20 @@ fn server_blocks(config: &mut Section) {
     blocks.into_iter().for_each(|(name, block)| config.put(name, Value::Map(block)));
 }
 
-fn write(mut client: Section, label: &str, streams: Option<&str>, report: &mut Report) -> Option<String> {
+fn write_client(
+    mut client: Section,
+    label: &str,
+    streams: Option<&str>,
+    report: &mut Report,
+) -> Option<String> {
     let labels = client.take("external_labels");
     client.lift("backoff_config");
-    report.without_effect("clients", &mut client, &["stream_lag_labels"]);
+    report.ignore_keys("clients", &mut client, &["stream_lag_labels"]);
     if let Some(node) = client.take("batchsize") {
         let size = node.clone().text().map(|size| Value::Expression(size_of(&size)));
         client.put("batch_size", size.unwrap_or(node.value));
     }
-    if client.take("drop_rate_limited_batches").and_then(|node| node.truth()) == Some(true) {
+    if client.take("drop_rate_limited_batches").and_then(|node| node.as_bool()) == Some(true) {
         client.put("retry_on_http_429", Value::Scalar("false".to_owned(), false));
     }
     let endpoint = report.catalog.schema("loki.write")?.field("endpoint")?.nested?;
@@ -191,57 +203,57 @@ struct Job<'a> {
     /// The `forward_to` expression of its sources.
     receivers: Option<String>,
     /// Targets after relabelling, and the rules alone.
-    relabelled: Option<(String, String)>,
+    relabeled: Option<(String, String)>,
 }
 
 impl<'a> Job<'a> {
     fn new(mut config: Section, global: &'a Global, labels: &mut HashSet<String>) -> Self {
         let name = config.take_text("job_name").unwrap_or_default();
-        let label = distinct(label_in(&global.prefix, &name), labels);
+        let label = unique_label(label_in(&global.prefix, &name), labels);
         let rules = config.take_list("relabel_configs");
         let stages = config.take_list("pipeline_stages");
-        Self { config, name, label, global, rules, stages, receivers: None, relabelled: None }
+        Self { config, name, label, global, rules, stages, receivers: None, relabeled: None }
     }
 
     fn convert(mut self, out: &mut Vec<String>, report: &mut Report) {
         let containers = self.config.take_list("docker_sd_configs");
-        self.only_own_pods();
+        self.select_local_pods();
         let mut agents = self.config.take_all(&["consulagent_sd_configs"]);
         let mut targets = discoveries(&mut self.config, &self.label, out, report);
-        let fixed = static_targets(&mut self.config, Some("localhost"), report);
-        if !fixed.is_empty() {
-            targets.push(list(fixed));
+        let static_list = static_targets(&mut self.config, Some("localhost"), report);
+        if !static_list.is_empty() {
+            targets.push(list(static_list));
         }
         targets.extend(discoveries(&mut agents, &self.label, out, report));
         if !targets.is_empty() {
-            self.files(&joined(&targets), out, report);
+            self.files(&concat_targets(&targets), out, report);
         }
         for (section, component, block) in SOURCES {
             if let Some(node) = self.config.take(section) {
                 if section == "journal" {
-                    self.tell_position(node.line, report);
+                    self.advise_on_position(node.line, report);
                 }
                 self.source(section, component, block, node.section(), out, report);
             }
         }
-        for (at, node) in containers.into_iter().enumerate() {
-            self.docker(&numbered(&self.label, at), node.section(), out, report);
+        for (index, node) in containers.into_iter().enumerate() {
+            self.docker(&numbered(&self.label, index), node.section(), out, report);
         }
-        report.rest("scrape_configs", self.config);
+        report.unsupported_keys("scrape_configs", self.config);
     }
 
-    fn tell_position(&self, line: usize, report: &mut Report) {
-        let place = format!("loki.source.journal.{} a block `legacy_position` with", self.label);
+    fn advise_on_position(&self, line: usize, report: &mut Report) {
+        let location = format!("loki.source.journal.{} a block `legacy_position` with", self.label);
         let lines = format!("file = {}` and `name = {}", self.global.positions, quoted(&self.name));
         report.advise(
             line,
             "the journal is reread instead of resuming from Promtail's position",
-            &place,
+            &location,
             &lines,
         );
     }
 
-    fn only_own_pods(&mut self) {
+    fn select_local_pods(&mut self) {
         let discoveries = self.config.0.iter_mut().filter(|(key, _)| key == "kubernetes_sd_configs");
         for (_, node) in discoveries {
             let Value::List(items) = &mut node.value else { continue };
@@ -262,7 +274,7 @@ impl<'a> Job<'a> {
     fn files(&mut self, targets: &str, out: &mut Vec<String>, report: &mut Report) {
         let mut body = Body::default();
         body.set("forward_to", self.receivers(out, report));
-        body.set("targets", self.relabelled(targets, out, report).0);
+        body.set("targets", self.relabeled(targets, out, report).0);
         body.set("legacy_positions_file", &*self.global.positions);
         let mut rest = self.config.take_all(&["encoding", "decompression"]);
         rest.insert("file_watch", self.global.file_watch.clone());
@@ -270,7 +282,7 @@ impl<'a> Job<'a> {
         matching.put("enabled", Value::Scalar("true".to_owned(), false));
         matching.0.extend(self.global.sync_period.clone().map(|period| ("sync_period".to_owned(), period)));
         rest.put("file_match", Value::Map(matching));
-        out.extend(block::filled(
+        out.extend(block::fill_component(
             "loki.source.file",
             &self.label,
             body,
@@ -293,10 +305,10 @@ impl<'a> Job<'a> {
         let mut body = Body::default();
         if section == "windows_events" {
             config.rename("bookmark_path", "legacy_bookmark_path");
-            body.set("forward_to", self.through_rules(out, report));
+            body.set("forward_to", self.relabel_receivers(out, report));
         } else {
             body.set("forward_to", self.receivers(out, report));
-            body.set("relabel_rules", self.relabelled("[]", out, report).1);
+            body.set("relabel_rules", self.relabeled("[]", out, report).1);
         }
         if section == "loki_push_api" {
             server_blocks(&mut config);
@@ -306,7 +318,7 @@ impl<'a> Job<'a> {
             outer.put(block, Value::Map(config));
             config = outer;
         }
-        out.extend(block::filled(component, &self.label, body, config, &DIALECT, section, report));
+        out.extend(block::fill_component(component, &self.label, body, config, &DIALECT, section, report));
     }
 
     fn docker(&mut self, label: &str, config: Section, out: &mut Vec<String>, report: &mut Report) {
@@ -320,7 +332,7 @@ impl<'a> Job<'a> {
         if !client.0.is_empty() {
             own.put("http_client_config", Value::Map(client));
         }
-        out.extend(block::filled(
+        out.extend(block::fill_component(
             "discovery.docker",
             label,
             Body::default(),
@@ -332,8 +344,8 @@ impl<'a> Job<'a> {
         let mut body = Body::default();
         body.set("targets", format!("discovery.docker.{label}.targets"));
         body.set("forward_to", self.receivers(out, report));
-        body.set("relabel_rules", self.relabelled("[]", out, report).1);
-        out.extend(block::filled(
+        body.set("relabel_rules", self.relabeled("[]", out, report).1);
+        out.extend(block::fill_component(
             "loki.source.docker",
             label,
             body,
@@ -345,12 +357,12 @@ impl<'a> Job<'a> {
     }
 
     /// Returns the receivers for a source without `relabel_rules`, inserting a `loki.relabel` if needed.
-    fn through_rules(&mut self, out: &mut Vec<String>, report: &mut Report) -> String {
+    fn relabel_receivers(&mut self, out: &mut Vec<String>, report: &mut Report) -> String {
         let receivers = self.receivers(out, report);
         if self.rules.is_empty() {
             return receivers;
         }
-        let mut body = relabelling(self.rules.clone(), "relabel_configs", report);
+        let mut body = relabel_body(self.rules.clone(), "relabel_configs", report);
         body.set("forward_to", receivers);
         out.extend(block::component("loki.relabel", &self.label, &body, report));
         format!("[loki.relabel.{}.receiver]", self.label)
@@ -358,8 +370,8 @@ impl<'a> Job<'a> {
 
     /// Returns the receivers for sources, inserting a `loki.process` if there are stages.
     fn receivers(&mut self, out: &mut Vec<String>, report: &mut Report) -> String {
-        if let Some(known) = &self.receivers {
-            return known.clone();
+        if let Some(cached) = &self.receivers {
+            return cached.clone();
         }
         let mut body = Body::default();
         body.set("forward_to", self.global.writers.clone());
@@ -380,17 +392,17 @@ impl<'a> Job<'a> {
     }
 
     /// The targets after the job's rules, and the rules; `null` if there are none.
-    fn relabelled(&mut self, targets: &str, out: &mut Vec<String>, report: &mut Report) -> (String, String) {
-        if self.rules.is_empty() && self.relabelled.is_none() {
+    fn relabeled(&mut self, targets: &str, out: &mut Vec<String>, report: &mut Report) -> (String, String) {
+        if self.rules.is_empty() && self.relabeled.is_none() {
             return (targets.to_owned(), "null".to_owned());
         }
-        if let Some(known) = &self.relabelled {
-            return known.clone();
+        if let Some(cached) = &self.relabeled {
+            return cached.clone();
         }
-        let mut body = relabelling(self.rules.clone(), "relabel_configs", report);
+        let mut body = relabel_body(self.rules.clone(), "relabel_configs", report);
         body.set("targets", targets);
         out.extend(block::component("discovery.relabel", &self.label, &body, report));
         let name = format!("discovery.relabel.{}", self.label);
-        self.relabelled.insert((format!("{name}.output"), format!("{name}.rules"))).clone()
+        self.relabeled.insert((format!("{name}.output"), format!("{name}.rules"))).clone()
     }
 }

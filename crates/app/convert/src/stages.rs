@@ -1,12 +1,12 @@
 //! Promtail's pipeline stages as blocks of `loki.process`.
 
 use super::Report;
-use super::block::{Body, Dialect};
+use super::block::{Body, KeyMapping};
 use super::expression;
 use super::yaml::{Node, Section, Value};
 
 /// The Promtail stages that have a different name here.
-const NAMES: [(&str, &str); 2] = [("labeldrop", "label_drop"), ("labelallow", "label_keep")];
+const RENAMED_STAGES: [(&str, &str); 2] = [("labeldrop", "label_drop"), ("labelallow", "label_keep")];
 
 /// Stages whose whole section is the argument `values`.
 const VALUES: [&str; 5] = ["labels", "static_labels", "structured_metadata", "label_drop", "label_keep"];
@@ -14,7 +14,7 @@ const VALUES: [&str; 5] = ["labels", "static_labels", "structured_metadata", "la
 /// Promtail's default metric prefix, which differs from the default here.
 const PREFIX: &str = "promtail_custom_";
 
-const DIALECT: Dialect = Dialect { names: &[], inner: &[] };
+const DIALECT: KeyMapping = KeyMapping { names: &[], inner: &[] };
 
 /// A stage: the name of its block, and the body.
 pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
@@ -26,7 +26,11 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
         ));
         return None;
     };
-    let name = NAMES.iter().find(|(own, _)| *own == name).map_or(&*name, |(_, ours)| ours).to_owned();
+    let name = RENAMED_STAGES
+        .iter()
+        .find(|(promtail_name, _)| *promtail_name == name)
+        .map_or(&*name, |(_, renamed)| renamed)
+        .to_owned();
     let block = format!("stage.{name}");
     let Some(nested) = report.catalog.schema("loki.process").and_then(|schema| schema.field(&block)?.nested)
     else {
@@ -51,7 +55,7 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
         }
     }
     if name == "drop"
-        && let Err((key, line)) = of_drop(&mut section)
+        && let Err((key, line)) = convert_drop(&mut section)
     {
         report.error(format!(
             "line {line}: pipeline stage drop is omitted because its {key} is invalid in Promtail"
@@ -66,7 +70,7 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
 ///
 /// # Errors
 /// A value is invalid. The error has its key and line.
-fn of_drop(section: &mut Section) -> Result<(), (&'static str, usize)> {
+fn convert_drop(section: &mut Section) -> Result<(), (&'static str, usize)> {
     if let Some(node) = section.take("source") {
         let line = node.line;
         let sources: Option<Vec<String>> = node.items().into_iter().map(Node::text).collect();
@@ -79,7 +83,7 @@ fn of_drop(section: &mut Section) -> Result<(), (&'static str, usize)> {
         syntax::parse_duration(text).map_err(|_| ("older_than", *line))?;
     }
     if let Some(Node { line, value: Value::Scalar(text, _) }) = section.get("longer_than").cloned() {
-        let size = expression::readable_size(&text).ok_or(("longer_than", line))?;
+        let size = expression::parse_size(&text).ok_or(("longer_than", line))?;
         drop(section.take("longer_than"));
         section.put("longer_than", Value::Expression(size));
     }
@@ -122,7 +126,7 @@ fn metrics(mut metrics: Section, report: &mut Report) -> Body {
 }
 
 /// Converts Promtail's process-wide limits to stages for each job.
-pub fn of_limits(limits: &mut Section, report: &mut Report) -> Vec<(String, Body)> {
+pub fn from_limits(limits: &mut Section, report: &mut Report) -> Vec<(String, Body)> {
     let mut stages = Vec::new();
     let [rate, burst, drop] =
         ["readline_rate", "readline_burst", "readline_rate_drop"].map(|key| limits.take_text(key));

@@ -9,7 +9,7 @@ fn converted(format: Format, text: &str) -> (String, Vec<String>) {
     converted_with(format, text, "")
 }
 
-fn assert_has(text: &str, parts: &[&str]) {
+fn assert_contains_all(text: &str, parts: &[&str]) {
     let squeezed = text.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in parts {
         assert!(squeezed.contains(part), "{part} is not in\n{text}");
@@ -20,8 +20,8 @@ fn converted_with(format: Format, text: &str, flags: &str) -> (String, Vec<Strin
     let mut report = Report::new(catalog::test_families());
     let text = convert(text, Some(format), flags, false, &mut report).unwrap();
     let source = runtime::Source::text("converted.alloy", &*text);
-    let found = runtime::validate(&source, catalog::test_families(), syntax::Stability::Experimental, "");
-    assert!(!found.diagnostics.has_errors(), "{text}\n{}", found.diagnostics);
+    let actual = runtime::validate(&source, catalog::test_families(), syntax::Stability::Experimental, "");
+    assert!(!actual.diagnostics.has_errors(), "{text}\n{}", actual.diagnostics);
     (text, report.lines)
 }
 
@@ -78,7 +78,7 @@ fn actions_are_case_insensitive_and_differences_warn() {
          - {source_labels: [job], regex: '', target_label: job, replacement: k}\n  \
          - {source_labels: [job, __scheme__], action: UpperCase, target_label: b}",
     );
-    assert_has(&text, &["action = \"labeldrop\"", "action = \"uppercase\"", "regex = \"\""]);
+    assert_contains_all(&text, &["action = \"labeldrop\"", "action = \"uppercase\"", "regex = \"\""]);
     assert_eq!(report.len(), 1, "{report:?}");
     assert!(report[0].starts_with("(Warning) line 6: job \"k\": this rule reads __scheme__"), "{report:?}");
 }
@@ -91,7 +91,7 @@ fn errors_have_source_line_numbers() {
                 - job_name: a\n  file_sd_configs:\n  - {}\n- scheme: http";
     let mut report = Report::new(catalog::test_families());
     convert(file, None, "", false, &mut report).unwrap();
-    for wanted in [
+    for expected in [
         "4: prometheus.remote_write.default: \"x\" should be number",
         "10: discovery.relabel.a: error parsing regexp",
         "11: prometheus.scrape.a: \"soon\"",
@@ -99,8 +99,12 @@ fn errors_have_source_line_numbers() {
         "14: discovery.file.a_2: missing required attribute",
         "15: a job has no job_name",
     ] {
-        let wanted = format!("(Error) line {wanted}");
-        assert!(report.lines.iter().any(|line| line.starts_with(&wanted)), "{wanted}\n{:#?}", report.lines);
+        let expected = format!("(Error) line {expected}");
+        assert!(
+            report.lines.iter().any(|line| line.starts_with(&expected)),
+            "{expected}\n{:#?}",
+            report.lines
+        );
     }
 }
 
@@ -215,7 +219,7 @@ fn agent_instances_and_integrations_are_labeled_by_name() {
 
 #[test]
 fn omitted_keys_are_reported_with_their_line() {
-    for (format, file, wanted) in [
+    for (format, file, expected) in [
         (
             Format::Prometheus,
             "scrape_configs:\n- job_name: a\n  static_configs:\n  - label: {a: b}",
@@ -242,12 +246,13 @@ fn omitted_keys_are_reported_with_their_line() {
     ] {
         let (_, report) = converted(format, file);
         assert!(
-            report.iter().any(|line| line.starts_with(&format!("(Error) line {wanted}"))),
+            report.iter().any(|line| line.starts_with(&format!("(Error) line {expected}"))),
             "{file}\n{report:?}"
         );
     }
-    let alloys = convert("loki.echo \"a\" { }", None, "", false, &mut Report::new(catalog::test_families()));
-    assert!(alloys.unwrap_err().contains("needs no conversion"));
+    let alloy_syntax =
+        convert("loki.echo \"a\" { }", None, "", false, &mut Report::new(catalog::test_families()));
+    assert!(alloy_syntax.unwrap_err().contains("needs no conversion"));
 }
 
 #[test]
@@ -260,7 +265,7 @@ fn converts_inherited_limits_merge_keys_and_azure_auth() {
          azure_sd_configs: [{subscription_id: s, authentication_method: ManagedIdentity, client_id: c}]",
     );
     let job = "job_name = \"b\" metrics_path = \"/b\" scheme = \"https\" sample_limit = 5";
-    assert_has(&text, &[job, "managed_identity { client_id = \"c\" }"]);
+    assert_contains_all(&text, &[job, "managed_identity { client_id = \"c\" }"]);
     assert!(report.is_empty(), "{report:?}");
 }
 
@@ -290,7 +295,7 @@ fn connector_is_written_once_and_links_pipelines() {
          metrics/c: {receivers: [spanmetrics], exporters: [debug]}",
     );
     assert_eq!(text.matches("otelcol.connector.spanmetrics \"").count(), 1, "{text}");
-    assert_has(&text, &["metrics = [otelcol.exporter.debug.c_default.input]"]);
+    assert_contains_all(&text, &["metrics = [otelcol.exporter.debug.c_default.input]"]);
     assert!(report.is_empty(), "{report:?}");
 }
 
@@ -307,7 +312,7 @@ fn converts_agent_server_traces_and_next_integrations() {
          remote_write: [{endpoint: 't:443', basic_auth: {username: u, password_file: /p}}]",
         "-config.expand-env",
     );
-    assert_has(
+    assert_contains_all(
         &text,
         &[
             "logging { level = \"debug\" }",
@@ -324,7 +329,7 @@ fn converts_agent_server_traces_and_next_integrations() {
 #[test]
 fn report_suggests_additions_for_behavior_differences() {
     let clients = "clients: [{url: http://l}]\nscrape_configs:\n- job_name: a\n  journal: {}";
-    for (format, file, absent, wanted) in [
+    for (format, file, absent, expected) in [
         (
             Format::Promtail,
             clients,
@@ -354,7 +359,7 @@ fn report_suggests_additions_for_behavior_differences() {
         let mut report = Report::new(catalog::test_families());
         let text = convert(file, Some(format), "", false, &mut report).unwrap();
         assert!(
-            !text.contains(absent) && report.lines.concat().contains(wanted),
+            !text.contains(absent) && report.lines.concat().contains(expected),
             "{text}{:#?}",
             report.lines
         );
@@ -372,7 +377,7 @@ fn agent_endpoints_keep_their_generated_names() {
          tls_config: {ca_file: /c}\n      write_relabel_configs: [{source_labels: [x], action: Drop}]",
     );
     assert_eq!(text.matches("\"a-04b53d\"").count(), 2, "{text}");
-    assert_has(&text, &["name = \"own\"", "name = \"c-0b884a\""]);
+    assert_contains_all(&text, &["name = \"own\"", "name = \"c-0b884a\""]);
 }
 
 /// A Windows-only test case whose expected output differs from that on Linux. The case
@@ -385,15 +390,15 @@ const ON_WINDOWS: &str = "static_windows/promtail_prom";
 fn alloys_pairs_are_the_same_byte_for_byte() {
     let Some(checkout) = std::env::var_os("ALLOY_CHECKOUT") else { return };
     let converters = PathBuf::from(checkout).join("internal/converter/internal");
-    let (mut same, mut lacking, mut other) = (0, 0, Vec::new());
+    let (mut same, mut unsupported, mut different) = (0, 0, Vec::new());
     for path in pairs_in(&converters) {
         let name = path.strip_prefix(&converters).unwrap().with_extension("").display().to_string();
-        let wanted = std::fs::read_to_string(&path).unwrap();
-        let mut components = wanted.lines().filter_map(|line| line.split_once(" \"")).map(|(name, _)| name);
+        let expected = std::fs::read_to_string(&path).unwrap();
+        let mut components = expected.lines().filter_map(|line| line.split_once(" \"")).map(|(name, _)| name);
         if components
             .any(|name| !name.starts_with('\t') && Catalog(catalog::test_families()).schema(name).is_none())
         {
-            lacking += 1;
+            unsupported += 1;
             continue;
         }
         let format = Format::from_str(name.split("convert").next().unwrap(), false).ok();
@@ -401,21 +406,21 @@ fn alloys_pairs_are_the_same_byte_for_byte() {
         let flags =
             format!("-config.expand-env={} -enable-features={features}", format == Some(Format::Static));
         let file = std::fs::read_to_string(path.with_extension("yaml")).unwrap();
-        let found =
+        let actual =
             convert(&file, format, &flags, false, &mut Report::new(catalog::test_families())).unwrap();
-        if found == wanted {
+        if actual == expected {
             same += 1;
         } else {
-            std::fs::write(path.with_extension("found"), found).unwrap();
-            other.push(name.replace("convert/testdata", ""));
+            std::fs::write(path.with_extension("found"), actual).unwrap();
+            different.push(name.replace("convert/testdata", ""));
         }
     }
-    println!("{same} identical, {} different, {lacking} need an unsupported component", other.len());
-    assert_eq!(other, [ON_WINDOWS]);
+    println!("{same} identical, {} different, {unsupported} need an unsupported component", different.len());
+    assert_eq!(different, [ON_WINDOWS]);
 }
 
-fn pairs_in(folder: &Path) -> Vec<PathBuf> {
-    let paths = std::fs::read_dir(folder).unwrap().flatten().map(|entry| entry.path());
+fn pairs_in(dir: &Path) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(dir).unwrap().flatten().map(|entry| entry.path());
     let paths = paths.flat_map(|path| if path.is_dir() { pairs_in(&path) } else { vec![path] });
     paths.filter(|path| path.extension().is_some_and(|end| end == "alloy")).collect()
 }

@@ -6,7 +6,7 @@ use super::yaml::{Node, Value};
 
 /// Converts strings with variables to expressions: `${env:HOST}:4317` becomes `coalesce(sys.env("HOST"),
 /// "") + ":4317"`. If `bare` is set, `$HOST` is also a variable.
-pub fn with_variables(node: &mut Node, bare: bool) {
+pub fn convert_variables(node: &mut Node, bare: bool) {
     match &mut node.value {
         Value::Scalar(text, _) => {
             if let Some(expression) = variables(text, bare) {
@@ -15,8 +15,8 @@ pub fn with_variables(node: &mut Node, bare: bool) {
                 *text = text.replace("$$", "$");
             }
         }
-        Value::List(items) => items.iter_mut().for_each(|node| with_variables(node, bare)),
-        Value::Map(section) => section.0.iter_mut().for_each(|(_, node)| with_variables(node, bare)),
+        Value::List(items) => items.iter_mut().for_each(|node| convert_variables(node, bare)),
+        Value::Map(section) => section.0.iter_mut().for_each(|(_, node)| convert_variables(node, bare)),
         Value::Expression(_) => {}
     }
 }
@@ -25,7 +25,8 @@ pub fn with_variables(node: &mut Node, bare: bool) {
 pub fn first_variable(node: &Node) -> Option<(&str, usize)> {
     match &node.value {
         Value::Scalar(text, _) => {
-            let names = text.split('$').skip(1).filter_map(|after| Some(with_default(in_braces(after)?.0).0));
+            let names =
+                text.split('$').skip(1).filter_map(|after| Some(split_default(in_braces(after)?.0).0));
             names.map(|name| (name, node.line)).find(|(name, _)| !name.contains(char::is_lowercase))
         }
         Value::List(items) => items.iter().find_map(first_variable),
@@ -35,14 +36,14 @@ pub fn first_variable(node: &Node) -> Option<(&str, usize)> {
 }
 
 /// Expands variables in a file to their current values, as Grafana Agent does.
-pub fn expanded(file: &str, value_of: impl Fn(&str) -> Option<String>) -> String {
+pub fn expand(file: &str, value_of: impl Fn(&str) -> Option<String>) -> String {
     let (mut out, mut rest) = (String::new(), file);
     while let Some((before, after)) = rest.split_once('$') {
         out += before;
-        if let Some((inside, behind)) = in_braces(after) {
-            let (name, default) = with_default(inside);
+        if let Some((inside, tail)) = in_braces(after) {
+            let (name, default) = split_default(inside);
             out += value_of(name).filter(|value| !value.is_empty()).as_deref().unwrap_or(default);
-            rest = behind;
+            rest = tail;
         } else {
             out.push('$');
             rest = after.strip_prefix('$').unwrap_or(after);
@@ -55,37 +56,36 @@ pub fn expanded(file: &str, value_of: impl Fn(&str) -> Option<String>) -> String
 fn in_braces(text: &str) -> Option<(&str, &str)> {
     let inside =
         text.strip_prefix('{').filter(|inside| !inside.starts_with(|one: char| one.is_ascii_digit()))?;
-    let mut open = 1;
+    let mut depth = 1;
     let end = inside.find(|one| {
-        open += i32::from(one == '{') - i32::from(one == '}');
-        open == 0
+        depth += i32::from(one == '{') - i32::from(one == '}');
+        depth == 0
     })?;
     Some((&inside[..end], &inside[end + 1..]))
 }
 
 /// `NAME:-default`, also with `:=` or `=`.
-fn with_default(variable: &str) -> (&str, &str) {
+fn split_default(variable: &str) -> (&str, &str) {
     let found = [":-", ":=", "="].into_iter().filter_map(|sign| variable.split_once(sign));
     found.min_by_key(|(name, _)| name.len()).unwrap_or((variable, ""))
 }
 
 fn variables(text: &str, bare: bool) -> Option<String> {
     let (mut parts, mut literal, mut rest, mut found) = (Vec::new(), String::new(), text, false);
-    while let Some(at) = rest.find('$') {
-        literal += &rest[..at];
-        let after = &rest[at + 1..];
+    while let Some(index) = rest.find('$') {
+        literal += &rest[..index];
+        let after = &rest[index + 1..];
         let in_braces = in_braces(after);
         let word = after.find(|one: char| !one.is_ascii_alphanumeric() && one != '_').unwrap_or(after.len());
         let is_name = word > 0 && !after.starts_with(|first: char| first.is_ascii_digit());
-        if let Some((inside, behind)) = in_braces.or_else(|| (bare && is_name).then(|| after.split_at(word)))
-        {
+        if let Some((inside, tail)) = in_braces.or_else(|| (bare && is_name).then(|| after.split_at(word))) {
             let name = inside.strip_prefix("env:").unwrap_or(inside);
-            let (name, default) = with_default(name);
+            let (name, default) = split_default(name);
             if !literal.is_empty() {
                 parts.push(quoted(&std::mem::take(&mut literal)));
             }
             parts.push(format!("coalesce(sys.env({}), {})", quoted(name), quoted(default)));
-            (rest, found) = (behind, true);
+            (rest, found) = (tail, true);
         } else {
             // `$$` and a lone `$` both produce a dollar sign.
             literal.push('$');
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn variables_become_expressions() {
-        for (text, wanted) in [
+        for (text, expected) in [
             ("plain $1 $$2", None),
             ("${A}", Some("coalesce(sys.env(\"A\"), \"\")")),
             ("${env:A:-b}:1", Some("coalesce(sys.env(\"A\"), \"b\") + \":1\"")),
@@ -114,7 +114,7 @@ mod tests {
             ("${1}:80", None),
             ("${A:-{b=c}}", Some("coalesce(sys.env(\"A\"), \"{b=c}\")")),
         ] {
-            assert_eq!(variables(text, false).as_deref(), wanted, "{text}");
+            assert_eq!(variables(text, false).as_deref(), expected, "{text}");
         }
         assert_eq!(
             variables("a-$HOST.", true).as_deref(),
@@ -126,6 +126,6 @@ mod tests {
     #[test]
     fn agent_expands_variables_before_parsing() {
         let value_of = |name: &str| (name == "A").then(|| "a".to_owned());
-        assert_eq!(expanded("${A} ${B:=b} ${C}. ${1} $${A} x$", value_of), "a b . ${1} ${A} x$");
+        assert_eq!(expand("${A} ${B:=b} ${C}. ${1} $${A} x$", value_of), "a b . ${1} ${A} x$");
     }
 }

@@ -43,7 +43,7 @@ impl Value {
 
     /// Creates a mapping.
     pub fn map<const N: usize>(pairs: [(&str, Self); N]) -> Self {
-        Self::Map(Section::of(pairs))
+        Self::Map(Section::from_pairs(pairs))
     }
 
     /// Wraps the value in a node without a source line.
@@ -54,7 +54,7 @@ impl Value {
 
 impl Section {
     /// Creates a section without source lines.
-    pub fn of<const N: usize>(pairs: [(&str, Value); N]) -> Self {
+    pub fn from_pairs<const N: usize>(pairs: [(&str, Value); N]) -> Self {
         Self(pairs.into_iter().map(|(key, value)| (key.to_owned(), value.node())).collect())
     }
 
@@ -101,8 +101,8 @@ impl Section {
 
     /// Removes and returns the value of a key. Null is treated as missing.
     pub fn take(&mut self, key: &str) -> Option<Node> {
-        let at = self.0.iter().position(|(name, _)| name == key)?;
-        Some(self.0.remove(at).1).filter(|node| !node.is_null())
+        let index = self.0.iter().position(|(name, _)| name == key)?;
+        Some(self.0.remove(index).1).filter(|node| !node.is_null())
     }
 
     /// Removes and returns the items of a list. A single value counts as one item.
@@ -144,7 +144,7 @@ impl Node {
     }
 
     /// Parses a YAML 1.1 boolean: <https://yaml.org/type/bool.html>
-    pub fn truth(&self) -> Option<bool> {
+    pub fn as_bool(&self) -> Option<bool> {
         let Value::Scalar(text, false) = &self.value else { return None };
         match text.to_lowercase().as_str() {
             "true" | "yes" | "on" | "y" => Some(true),
@@ -195,7 +195,7 @@ impl Node {
 pub fn read(text: &str) -> Result<Node, String> {
     let events =
         Parser::new_from_str(text).map(|event| event.map(|(event, span)| (event, span.start.line())));
-    let mut reader = Reader { events, anchors: HashMap::new(), left: MAX_NODES, depth: 0 };
+    let mut reader = Reader { events, anchors: HashMap::new(), nodes_left: MAX_NODES, depth: 0 };
     loop {
         match reader.next()? {
             (Event::StreamStart | Event::DocumentStart(..), _) => {}
@@ -208,7 +208,7 @@ pub fn read(text: &str) -> Result<Node, String> {
 struct Reader<E> {
     events: E,
     anchors: HashMap<usize, Node>,
-    left: usize,
+    nodes_left: usize,
     depth: usize,
 }
 
@@ -228,7 +228,7 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
     }
 
     fn inner(&mut self, event: Event<'a>, line: usize) -> Result<Node, String> {
-        self.left = self.left.checked_sub(1).ok_or("the file is too large")?;
+        self.nodes_left = self.nodes_left.checked_sub(1).ok_or("the file is too large")?;
         let (anchor, value) = match event {
             Event::Scalar(text, style, anchor, _) => {
                 (anchor, Value::Scalar(text.into_owned(), style != ScalarStyle::Plain))
@@ -247,7 +247,7 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
             Event::Alias(id) => {
                 let node =
                     self.anchors.get(&id).cloned().ok_or_else(|| format!("line {line}: unknown alias"))?;
-                self.left = self.left.checked_sub(count(&node)).ok_or("the file is too large")?;
+                self.nodes_left = self.nodes_left.checked_sub(count(&node)).ok_or("the file is too large")?;
                 return Ok(node);
             }
             other => return Err(format!("line {line}: unexpected {other:?}")),
@@ -270,8 +270,8 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
                 .node(event, line)?
                 .text()
                 .ok_or_else(|| format!("line {line}: a key must be a string"))?;
-            let (event, at) = self.next()?;
-            let node = self.node(event, at)?;
+            let (event, index) = self.next()?;
+            let node = self.node(event, index)?;
             if key == "<<" {
                 node.items().into_iter().for_each(|inherited| section.inherit(inherited.section()));
                 continue;
@@ -310,7 +310,7 @@ fn scalar(text: &str) -> String {
     let plain = Value::plain(text).node();
     let is_word = text.starts_with(char::is_alphabetic)
         && text.chars().all(|one| one.is_alphanumeric() || "_-./".contains(one));
-    if is_word && plain.truth().is_none() && !plain.is_null() {
+    if is_word && plain.as_bool().is_none() && !plain.is_null() {
         text.to_owned()
     } else if text.contains(char::is_control) {
         serde_json::Value::from(text).to_string()

@@ -26,7 +26,7 @@ pub struct Pipeline {
     /// The number of metric relabel rules. All are evaluated, but they change few labels.
     pub relabel_rules: usize,
     /// Additional blocks, appended verbatim.
-    pub more: String,
+    pub extra_blocks: String,
 }
 
 impl Pipeline {
@@ -43,7 +43,7 @@ impl Pipeline {
             batch_deadline: None,
             endpoints: 1,
             relabel_rules: 0,
-            more: String::new(),
+            extra_blocks: String::new(),
         }
     }
 }
@@ -102,7 +102,7 @@ impl fmt::Display for Pipeline {
             writeln!(f, "\t}}")?;
         }
         writeln!(f, "}}")?;
-        if self.more.is_empty() { Ok(()) } else { writeln!(f, "\n{}", self.more) }
+        if self.extra_blocks.is_empty() { Ok(()) } else { writeln!(f, "\n{}", self.extra_blocks) }
     }
 }
 
@@ -149,14 +149,18 @@ prometheus.remote_write "probe" {
         let three = Pipeline { endpoints: 3, relabel_rules: 8, ..pipeline.clone() }.to_string();
         assert_eq!((three.matches("endpoint {").count(), three.matches("rule {").count()), (3, 8), "{three}");
         assert!(three.contains("forward_to      = [prometheus.relabel.probe.receiver]"), "{three}");
-        let alone =
-            Pipeline { clustering: false, batch_deadline: None, more: "logging {}".to_owned(), ..pipeline }
-                .to_string();
+        let standalone = Pipeline {
+            clustering: false,
+            batch_deadline: None,
+            extra_blocks: "logging {}".to_owned(),
+            ..pipeline
+        }
+        .to_string();
         assert!(
-            !alone.contains("clustering")
-                && !alone.contains("queue_config")
-                && alone.ends_with("}\n\nlogging {}\n"),
-            "{alone}"
+            !standalone.contains("clustering")
+                && !standalone.contains("queue_config")
+                && standalone.ends_with("}\n\nlogging {}\n"),
+            "{standalone}"
         );
     }
 }

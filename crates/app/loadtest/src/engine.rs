@@ -1,27 +1,27 @@
 //! Runs a scenario on a cluster of real processes, with targets and a judge on this machine, and displays its
 //! progress. The `report` module evaluates the results.
 
+mod actions;
 mod config;
-mod perform;
+mod environment;
+mod monitor;
 mod screen;
-mod stage;
-mod story;
-mod watch;
+mod timeline;
 
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 
 use crate::local_cluster::{ClusterError, Launch};
-use crate::logs::flow::Flow;
+use crate::logs::flow::LogFlow;
 use crate::process::interrupted;
 use crate::report::{Report, side_by_side, table};
-use crate::scenario::{Choice, Scenario, ScenarioError, check};
+use crate::scenario::{NodeSelector, Scenario, ScenarioError, check};
 use crate::targets::TargetsError;
+use environment::TestEnvironment;
 use screen::Screen;
-use stage::Stage;
-pub use story::Event;
-pub(crate) use story::{Done, Mark, Moment};
+pub use timeline::Event;
+pub(crate) use timeline::{Checkpoint, CheckpointKind, StepResult};
 
 /// Options for running a scenario.
 #[derive(Clone, Debug)]
@@ -133,19 +133,19 @@ pub enum EngineError {
     #[error(transparent)]
     LocalCluster(#[from] ClusterError),
     /// A step selects a node that is not running.
-    #[error("{word}: {choice} is not running at that time; use --dir to keep and inspect its log")]
-    Nobody {
+    #[error("{action}: {choice} is not running at that time; use --dir to keep and inspect its log")]
+    NodeNotRunning {
         /// The action.
-        word: &'static str,
+        action: &'static str,
         /// The node selector.
-        choice: Choice,
+        choice: NodeSelector,
     },
     /// The task of a step panicked or was cancelled.
     #[error("a step was aborted: {0}")]
     Task(#[from] tokio::task::JoinError),
     /// The first samples did not arrive in time.
     #[error(
-        "only {seen} of {targets} targets were scraped and received within {within:?} after all nodes \
+        "only {seen} of {targets} targets were scraped and received within {timeout:?} after all nodes \
          were ready; log tail of the first node:\n{log}"
     )]
     NoSamples {
@@ -154,7 +154,7 @@ pub enum EngineError {
         /// The number of targets.
         targets: usize,
         /// The timeout that elapsed.
-        within: std::time::Duration,
+        timeout: std::time::Duration,
         /// The end of the first node's log.
         log: String,
     },
@@ -187,47 +187,54 @@ pub async fn run(options: EngineOptions, scenario: Scenario) -> Result<Outcome, 
     if !problems.is_empty() {
         return Err(ScenarioError { file: scenario.name, problems }.into());
     }
-    let peer = options.for_alloy()?;
+    let alloy_options = options.for_alloy()?;
     let screen = Screen::new(options.plain, options.json);
-    let mut outcome = play(options, scenario.clone(), &screen).await?;
-    let (Some(report), Some(peer), false) = (&mut outcome.report, peer, outcome.interrupted) else {
+    let mut outcome = run_once(options, scenario.clone(), &screen).await?;
+    let (Some(report), Some(alloy_options), false) =
+        (&mut outcome.report, alloy_options, outcome.interrupted)
+    else {
         outcome.report.iter().for_each(|report| screen.report(&table(report), &report.to_json()));
         return Ok(outcome);
     };
     screen.finish(&format!("{}\n\nrepeating the scenario with Alloy:", table(report)));
-    let theirs = play(peer, scenario, &screen).await;
-    let theirs = theirs.map(|theirs| {
-        outcome.interrupted = theirs.interrupted;
-        report.alloy = theirs.report.map(Box::new);
+    let alloy_outcome = run_once(alloy_options, scenario, &screen).await;
+    let alloy_outcome = alloy_outcome.map(|alloy_outcome| {
+        outcome.interrupted = alloy_outcome.interrupted;
+        report.alloy = alloy_outcome.report.map(Box::new);
     });
     let text = report
         .alloy
         .as_ref()
         .map_or_else(String::new, |alloy| format!("{}\n\n{}", table(alloy), side_by_side(report, alloy)));
     screen.report(&text, &report.to_json());
-    theirs.map_err(|error| EngineError::Alloy(Box::new(error)))?;
+    alloy_outcome.map_err(|error| EngineError::Alloy(Box::new(error)))?;
     Ok(outcome)
 }
 
 /// Runs a scenario until it finishes or is interrupted, and evaluates it.
-async fn play(options: EngineOptions, scenario: Scenario, screen: &Screen) -> Result<Outcome, EngineError> {
+async fn run_once(
+    options: EngineOptions,
+    scenario: Scenario,
+    screen: &Screen,
+) -> Result<Outcome, EngineError> {
     let mut stop = pin!(interrupted());
-    let begun = async { Ok::<_, EngineError>(Arc::new(Stage::set(options, scenario, screen).await?)) };
-    let stage = tokio::select! {
-        stage = begun => stage?,
+    let setup =
+        async { Ok::<_, EngineError>(Arc::new(TestEnvironment::start(options, scenario, screen).await?)) };
+    let env = tokio::select! {
+        env = setup => env?,
         // Dropping the setup future kills everything that it has started.
         () = &mut stop => {
             screen.finish("interrupted before the first samples: processes stopped, no report");
             return Ok(Outcome { interrupted: true, report: None });
         }
     };
-    let (broken_off, error) = tokio::select! {
-        played = stage.play() => (false, played.err()),
-        never = stage.show(screen) => match never {},
+    let (was_interrupted, error) = tokio::select! {
+        result = env.run() => (false, result.err()),
+        never = env.display_progress(screen) => match never {},
         () = &mut stop => (true, None),
     };
     tokio::select! {
-        outcome = end(&stage, screen, broken_off, error) => Ok(outcome),
+        outcome = finish(&env, screen, was_interrupted, error) => Ok(outcome),
         () = interrupted() => {
             screen.finish("interrupted: processes stopped, no report");
             Ok(Outcome { interrupted: true, report: None })
@@ -236,22 +243,27 @@ async fn play(options: EngineOptions, scenario: Scenario, screen: &Screen) -> Re
 }
 
 /// Waits for in-flight data, builds the report and stops the nodes gracefully.
-async fn end(stage: &Stage, screen: &Screen, interrupted: bool, error: Option<EngineError>) -> Outcome {
+async fn finish(
+    env: &TestEnvironment,
+    screen: &Screen,
+    interrupted: bool,
+    error: Option<EngineError>,
+) -> Outcome {
     if interrupted {
         screen.line("interrupted: stopping the nodes; interrupt again to kill them");
     }
-    let report = stage.weigh(screen).await;
-    let unwritten = match &stage.logs {
+    let report = env.build_report(screen).await;
+    let log_error = match &env.logs {
         Some(logs) => logs.drain().await.err(),
         None => None,
     };
-    for (name, stopped) in stage.stop_all().await {
+    for (name, stopped) in env.stop_all().await {
         if let Err(error) = stopped {
             screen.line(&format!("failed to stop {name}: {error}"));
         }
     }
-    let error = error.or(unwritten).map(|error| error.to_string());
-    let logs = stage.logs.as_ref().map(Flow::report);
+    let error = error.or(log_error).map(|error| error.to_string());
+    let logs = env.logs.as_ref().map(LogFlow::report);
     let passed = report.passed && error.is_none() && logs.as_ref().is_none_or(|logs| logs.passed);
     Outcome { interrupted, report: Some(Report { interrupted, passed, error, logs, ..report }) }
 }

@@ -27,13 +27,13 @@ const MAX_CONNECTIONS: usize = 16_384;
 /// The listen backlog, equal to tokio's default.
 const BACKLOG: u32 = 1024;
 /// The delay after a failed accept, which prevents a busy loop when file descriptors run out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// An ephemeral loopback port.
 pub(crate) const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// The response type of a handler.
-pub(crate) type Reply = Response<Pieces>;
+pub(crate) type Reply = Response<ChunkedBody>;
 
 /// Handles the requests of one listener.
 pub(crate) trait Handler: Send + Sync + 'static {
@@ -42,8 +42,8 @@ pub(crate) trait Handler: Send + Sync + 'static {
 }
 
 /// A type-erased handler, so that hyper's server is compiled only once.
-type Answer = Arc<dyn Fn(Request<Incoming>) -> Answering + Send + Sync>;
-type Answering = Pin<Box<dyn Future<Output = Result<Reply, Infallible>> + Send>>;
+type BoxHandler = Arc<dyn Fn(Request<Incoming>) -> ResponseFuture + Send + Sync>;
+type ResponseFuture = Pin<Box<dyn Future<Output = Result<Reply, Infallible>> + Send>>;
 
 /// An HTTP server. Dropping it closes the listener and its connections.
 #[derive(Debug)]
@@ -59,22 +59,22 @@ impl Server {
     }
 
     fn serve<H: Handler>(listener: TcpListener, handler: Arc<H>) -> io::Result<Self> {
-        let answer: Answer = Arc::new(move |request| {
+        let boxed_handler: BoxHandler = Arc::new(move |request| {
             let handler = Arc::clone(&handler);
             Box::pin(async move { Ok(handler.handle(request).await) })
         });
-        Ok(Self { address: listener.local_addr()?, accepting: tokio::spawn(accept(listener, answer)) })
+        Ok(Self { address: listener.local_addr()?, accepting: tokio::spawn(accept(listener, boxed_handler)) })
     }
 
     /// Closes the listener and its connections but keeps the port bound, so that new connections are refused.
-    pub(crate) async fn shut(mut self) -> io::Result<Shut> {
+    pub(crate) async fn suspend(mut self) -> io::Result<ReservedPort> {
         self.accepting.abort();
         // The task owns the listener and drops it only when the abort takes effect.
         let _ = (&mut self.accepting).await;
         let socket = if self.address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         socket.set_reuseaddr(true)?;
         socket.bind(self.address)?;
-        Ok(Shut(socket))
+        Ok(ReservedPort(socket))
     }
 
     /// Returns the listen address.
@@ -85,9 +85,9 @@ impl Server {
 
 /// The reserved port of a stopped server.
 #[derive(Debug)]
-pub(crate) struct Shut(TcpSocket);
+pub(crate) struct ReservedPort(TcpSocket);
 
-impl Shut {
+impl ReservedPort {
     /// Resumes serving on the port.
     pub(crate) fn open<H: Handler>(self, handler: Arc<H>) -> io::Result<Server> {
         Server::serve(self.0.listen(BACKLOG)?, handler)
@@ -101,13 +101,13 @@ impl Drop for Server {
 }
 
 /// Accepts connections until the task is aborted, which also aborts the connection tasks.
-async fn accept(listener: TcpListener, answer: Answer) {
+async fn accept(listener: TcpListener, boxed_handler: BoxHandler) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept(), if connections.len() < MAX_CONNECTIONS => match accepted {
-                Ok((stream, _)) => { connections.spawn(serve(stream, Arc::clone(&answer))); }
-                Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+                Ok((stream, _)) => { connections.spawn(serve(stream, Arc::clone(&boxed_handler))); }
+                Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
             },
             Some(_) = connections.join_next() => {}
         }
@@ -115,28 +115,28 @@ async fn accept(listener: TcpListener, answer: Answer) {
 }
 
 /// Serves one connection. Client errors are ignored.
-async fn serve(stream: TcpStream, answer: Answer) {
+async fn serve(stream: TcpStream, boxed_handler: BoxHandler) {
     // Responses are small, and Nagle's algorithm would delay some by up to 40 ms.
     let _ = stream.set_nodelay(true);
-    let service = service_fn(|request| answer(request));
+    let service = service_fn(|request| boxed_handler(request));
     let _ = auto::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
 }
 
 /// A body of prepared chunks, sent without concatenating them.
 #[derive(Debug)]
-pub(crate) struct Pieces {
-    pieces: std::vec::IntoIter<Bytes>,
-    left: u64,
+pub(crate) struct ChunkedBody {
+    chunks: std::vec::IntoIter<Bytes>,
+    remaining: u64,
 }
 
-impl From<Vec<Bytes>> for Pieces {
-    fn from(pieces: Vec<Bytes>) -> Self {
-        let left = pieces.iter().map(|p| p.len() as u64).sum();
-        Self { pieces: pieces.into_iter(), left }
+impl From<Vec<Bytes>> for ChunkedBody {
+    fn from(chunks: Vec<Bytes>) -> Self {
+        let remaining = chunks.iter().map(|p| p.len() as u64).sum();
+        Self { chunks: chunks.into_iter(), remaining }
     }
 }
 
-impl Body for Pieces {
+impl Body for ChunkedBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -144,17 +144,17 @@ impl Body for Pieces {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let piece = self.pieces.next();
-        self.left -= piece.as_ref().map_or(0, |p| p.len() as u64);
-        Poll::Ready(piece.map(|p| Ok(Frame::data(p))))
+        let chunk = self.chunks.next();
+        self.remaining -= chunk.as_ref().map_or(0, |p| p.len() as u64);
+        Poll::Ready(chunk.map(|p| Ok(Frame::data(p))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.pieces.len() == 0
+        self.chunks.len() == 0
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.left)
+        SizeHint::with_exact(self.remaining)
     }
 }
 
@@ -166,7 +166,7 @@ pub(crate) fn text(status: StatusCode, message: &str) -> Reply {
 
 /// Builds a response with a content type.
 pub(crate) fn with_type(status: StatusCode, content_type: HeaderValue, body: Vec<Bytes>) -> Reply {
-    let mut reply = Response::new(Pieces::from(body));
+    let mut reply = Response::new(ChunkedBody::from(body));
     *reply.status_mut() = status;
     reply.headers_mut().insert(header::CONTENT_TYPE, content_type);
     reply
@@ -192,12 +192,12 @@ pub enum FetchError {
         reason: String,
     },
     /// The request timed out.
-    #[error("{url}: request timed out after {within:?}")]
+    #[error("{url}: request timed out after {timeout:?}")]
     Timeout {
         /// The request URL.
         url: String,
         /// The timeout that elapsed.
-        within: Duration,
+        timeout: Duration,
     },
     /// The response had an unexpected status.
     #[error("{url}: unexpected status {status}: {body}")]
@@ -246,8 +246,8 @@ impl Client {
             let body = Limited::new(body, MAX_PAGE_BYTES).collect().await.map_err(|e| transport(url, &*e))?;
             Ok((parts.status, body.to_bytes()))
         };
-        let late = || FetchError::Timeout { url: url.to_owned(), within: self.timeout };
-        tokio::time::timeout(self.timeout, fetch).await.unwrap_or_else(|_| Err(late()))
+        let timed_out = || FetchError::Timeout { url: url.to_owned(), timeout: self.timeout };
+        tokio::time::timeout(self.timeout, fetch).await.unwrap_or_else(|_| Err(timed_out()))
     }
 
     /// Sends a GET request and fails unless the status is 200.

@@ -5,11 +5,9 @@
 //! the collector only through flags and the HTTP API, never as a library.
 
 pub mod alloy;
-pub mod alone;
 pub mod chaos;
 pub mod clock;
 pub mod engine;
-pub mod judge;
 pub mod load;
 pub mod local_cluster;
 pub mod logs;
@@ -19,7 +17,9 @@ pub mod receiver;
 pub mod relay;
 pub mod report;
 pub mod scenario;
+pub mod standalone;
 pub mod stats;
 pub mod targets;
+pub mod verifier;
 
 mod http;

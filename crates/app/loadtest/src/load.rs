@@ -62,7 +62,7 @@ pub struct Load {
 
 /// The defaults for unset load options.
 #[derive(Clone, Copy, Debug)]
-pub struct Basis {
+pub struct LoadDefaults {
     /// The number of targets.
     pub targets: usize,
     /// The number of series per target.
@@ -72,52 +72,52 @@ pub struct Basis {
 }
 
 impl Load {
-    /// Returns this load with unset options taken from `below`.
+    /// Returns this load with unset options taken from `fallback`.
     #[must_use]
-    pub fn over(&self, below: &Self) -> Self {
+    pub fn with_fallback(&self, fallback: &Self) -> Self {
         let sized = self.series.is_some() || self.mix.is_some();
         let (series, mix) =
-            if sized { (self.series, self.mix.clone()) } else { (below.series, below.mix.clone()) };
+            if sized { (self.series, self.mix.clone()) } else { (fallback.series, fallback.mix.clone()) };
         Self {
-            targets: self.targets.or(below.targets),
+            targets: self.targets.or(fallback.targets),
             series,
             mix,
-            interval: self.interval.or(below.interval),
-            churn: self.churn.or(below.churn),
-            churn_every: self.churn_every.or(below.churn_every),
-            shuffle: self.shuffle.or(below.shuffle),
-            label_bytes: self.label_bytes.or(below.label_bytes),
-            latency: self.latency.or(below.latency),
-            failure_rate: self.failure_rate.or(below.failure_rate),
-            seed: self.seed.or(below.seed),
+            interval: self.interval.or(fallback.interval),
+            churn: self.churn.or(fallback.churn),
+            churn_every: self.churn_every.or(fallback.churn_every),
+            shuffle: self.shuffle.or(fallback.shuffle),
+            label_bytes: self.label_bytes.or(fallback.label_bytes),
+            latency: self.latency.or(fallback.latency),
+            failure_rate: self.failure_rate.or(fallback.failure_rate),
+            seed: self.seed.or(fallback.seed),
         }
     }
 
     /// How often each target is scraped.
     #[must_use]
-    pub fn interval(&self, basis: Basis) -> Duration {
-        self.interval.unwrap_or(basis.interval)
+    pub fn interval(&self, defaults: LoadDefaults) -> Duration {
+        self.interval.unwrap_or(defaults.interval)
     }
 
     /// Returns the target options for this load. Values change once per interval, and the scrape log is
     /// disabled.
     #[must_use]
-    pub fn targets(&self, basis: Basis) -> TargetOptions {
-        let usual = TargetOptions::default();
+    pub fn targets(&self, defaults: LoadDefaults) -> TargetOptions {
+        let base = TargetOptions::default();
         let every = self.churn_every.unwrap_or(CHURN_EVERY);
         TargetOptions {
-            targets: self.targets.unwrap_or(basis.targets),
-            series: self.series.unwrap_or(basis.series),
+            targets: self.targets.unwrap_or(defaults.targets),
+            series: self.series.unwrap_or(defaults.series),
             mix: self.mix.clone().unwrap_or_default().0,
-            tick: self.interval(basis),
+            tick: self.interval(defaults),
             churn: self.churn.map(|share| Churn { fraction: share.0, every, targets: 1.0 }),
             shuffle: self.shuffle.unwrap_or_default(),
-            more_label_bytes: self.label_bytes.unwrap_or_default(),
+            extra_label_bytes: self.label_bytes.unwrap_or_default(),
             latency: self.latency.unwrap_or_default(),
             failure_rate: self.failure_rate.map_or(0.0, |share| share.0),
             log_per_target: 0,
-            seed: self.seed.unwrap_or(usual.seed),
-            ..usual
+            seed: self.seed.unwrap_or(base.seed),
+            ..base
         }
     }
 }
@@ -196,18 +196,18 @@ pub(crate) fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Opt
 mod tests {
     use super::*;
 
-    const BASIS: Basis = Basis { targets: 60, series: 500, interval: Duration::from_secs(2) };
+    const BASIS: LoadDefaults = LoadDefaults { targets: 60, series: 500, interval: Duration::from_secs(2) };
 
     #[test]
     fn unset_options_fall_back_to_file_then_defaults() {
-        let given = Load { series: Some(7), ..Load::default() };
+        let flags = Load { series: Some(7), ..Load::default() };
         let file = Load {
             targets: Some(9),
             mix: Some("100%:5".parse().unwrap()),
             shuffle: Some(true),
             ..Load::default()
         };
-        let load = given.over(&file);
+        let load = flags.with_fallback(&file);
         let targets = load.targets(BASIS);
         assert_eq!(
             (targets.targets, targets.series, targets.mix.len(), targets.shuffle),
@@ -218,7 +218,7 @@ mod tests {
             (load.interval(BASIS), targets.tick, targets.churn.is_none()),
             (BASIS.interval, BASIS.interval, true)
         );
-        assert_eq!(Load::default().over(&file).targets(BASIS).mix, [Size { share: 1.0, series: 5 }]);
+        assert_eq!(Load::default().with_fallback(&file).targets(BASIS).mix, [Size { share: 1.0, series: 5 }]);
     }
 
     #[test]

@@ -15,8 +15,8 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 
 use crate::process::{ProcessError, Stopped};
-pub use crate::relay::CutMode;
-use crate::relay::{Cut, Cuts};
+pub use crate::relay::PartitionMode;
+use crate::relay::{Partition, Partitions};
 pub use node::{Node, State};
 pub use status::{ActiveTarget, FetchError, Peer, metric_sum};
 
@@ -56,9 +56,9 @@ pub struct ClusterOptions {
     /// Additional environment variables for every node. `COLLECTOR_*` variables are not inherited.
     pub environment: Vec<(String, String)>,
     /// The timeout for `/-/ready` to return 200.
-    pub ready_within: Duration,
+    pub ready_timeout: Duration,
     /// The timeout for a node to exit after SIGTERM.
-    pub stop_within: Duration,
+    pub stop_timeout: Duration,
     /// The directory for configuration, logs and storage. Defaults to a temporary directory that is removed
     /// with the cluster.
     pub dir: Option<PathBuf>,
@@ -79,9 +79,9 @@ impl ClusterOptions {
             launch: Launch::Join,
             arguments: Vec::new(),
             environment: Vec::new(),
-            ready_within: Duration::from_secs(30),
+            ready_timeout: Duration::from_secs(30),
             // A graceful leave takes up to 25 s to hand over, flush and exit.
-            stop_within: Duration::from_secs(30),
+            stop_timeout: Duration::from_secs(30),
             dir: None,
         }
     }
@@ -94,10 +94,10 @@ pub enum ClusterError {
     #[error(transparent)]
     Process(#[from] ProcessError),
     /// A file, directory or port operation failed.
-    #[error("cluster: {what}: {source}")]
+    #[error("cluster: {operation}: {source}")]
     System {
         /// The operation.
-        what: String,
+        operation: String,
         /// The underlying I/O error.
         source: std::io::Error,
     },
@@ -120,7 +120,7 @@ pub enum ClusterError {
 /// A running cluster; dropping it kills all its processes.
 #[derive(Debug)]
 pub struct LocalCluster {
-    plan: Arc<Plan>,
+    shared: Arc<SharedState>,
     nodes: Mutex<Vec<Arc<Node>>>,
     started: AtomicUsize,
     /// Removed last, after the nodes.
@@ -129,12 +129,12 @@ pub struct LocalCluster {
 
 /// State shared by all nodes.
 #[derive(Debug)]
-pub(crate) struct Plan {
+pub(crate) struct SharedState {
     pub(crate) options: ClusterOptions,
     pub(crate) dir: PathBuf,
     /// The configuration for nodes that start from now on.
     pub(crate) config: Mutex<String>,
-    pub(crate) cuts: Cuts,
+    pub(crate) cuts: Partitions,
 }
 
 impl LocalCluster {
@@ -144,16 +144,16 @@ impl LocalCluster {
     ///
     /// Fails if a node does not become ready. The error includes the end of its log.
     pub async fn start(options: ClusterOptions) -> Result<Self, ClusterError> {
-        let wanted = options.nodes;
+        let requested = options.nodes;
         let (dir, temporary) = directory(options.dir.as_deref())?;
         let config = Mutex::new(options.config.clone());
-        let plan = Arc::new(Plan { options, dir, config, cuts: Cuts::default() });
+        let shared = Arc::new(SharedState { options, dir, config, cuts: Partitions::default() });
         let cluster =
-            Self { plan, nodes: Mutex::default(), started: AtomicUsize::new(0), _temporary: temporary };
-        if wanted > 0 {
+            Self { shared, nodes: Mutex::default(), started: AtomicUsize::new(0), _temporary: temporary };
+        if requested > 0 {
             cluster.join().await?;
         }
-        cluster.join_several(wanted.saturating_sub(1)).await?;
+        cluster.join_several(requested.saturating_sub(1)).await?;
         Ok(cluster)
     }
 
@@ -238,29 +238,31 @@ impl LocalCluster {
     /// Returns the directory for configuration, logs and storage.
     #[must_use]
     pub fn dir(&self) -> &Path {
-        &self.plan.dir
+        &self.shared.dir
     }
 
     /// Sets the configuration for nodes that start from now on. Use [`Node::reconfigure`] for running nodes.
     pub fn set_config(&self, text: &str) {
-        text.clone_into(&mut self.plan.config.lock());
+        text.clone_into(&mut self.shared.config.lock());
     }
 
     /// Partitions nodes from all others, if the cluster has relays. Returns an ID for [`Self::heal`].
     #[must_use]
-    pub fn cut(&self, nodes: &[Arc<Node>], mode: CutMode) -> u64 {
+    pub fn cut(&self, nodes: &[Arc<Node>], mode: PartitionMode) -> u64 {
         let pid = |node: &Arc<Node>| node.process().map_or(0, |p| p.pid());
-        self.plan.cuts.cut(Cut { nodes: nodes.iter().map(|n| (n.name().to_owned(), pid(n))).collect(), mode })
+        self.shared
+            .cuts
+            .cut(Partition { nodes: nodes.iter().map(|n| (n.name().to_owned(), pid(n))).collect(), mode })
     }
 
     /// Heals one partition.
     pub fn heal(&self, cut: u64) {
-        self.plan.cuts.heal(cut);
+        self.shared.cuts.heal(cut);
     }
 
     /// Heals all partitions.
     pub fn heal_all(&self) {
-        self.plan.cuts.heal_all();
+        self.shared.cuts.heal_all();
     }
 
     /// Returns the advertised addresses of the running nodes.
@@ -271,7 +273,7 @@ impl LocalCluster {
     /// Adds a node without starting it.
     pub(crate) fn add(&self) -> Result<Arc<Node>, ClusterError> {
         let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
-        let node = Arc::new(Node::new(&self.plan, number)?);
+        let node = Arc::new(Node::new(&self.shared, number)?);
         self.nodes.lock().push(Arc::clone(&node));
         Ok(node)
     }
@@ -284,8 +286,8 @@ impl Drop for LocalCluster {
     }
 }
 
-fn directory(wanted: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), ClusterError> {
-    if let Some(dir) = wanted {
+fn directory(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), ClusterError> {
+    if let Some(dir) = requested {
         std::fs::create_dir_all(dir)
             .map_err(|source| system(format!("failed to create {}", dir.display()), source))?;
         // The path must be absolute, because each node has its own working directory.
@@ -299,6 +301,6 @@ fn directory(wanted: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), Cluste
     Ok((temporary.path().to_owned(), Some(temporary)))
 }
 
-pub(crate) fn system(what: String, source: std::io::Error) -> ClusterError {
-    ClusterError::System { what, source }
+pub(crate) fn system(operation: String, source: std::io::Error) -> ClusterError {
+    ClusterError::System { operation, source }
 }

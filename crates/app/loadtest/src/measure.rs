@@ -11,8 +11,8 @@ mod table;
 
 pub use agent::{Agent, Job};
 pub use cases::{CASES, Case, Outcome, cases_table};
-pub use compare::{CompareError, CompareOptions, Measured, compare};
-pub use logs::{LogAgent, LogFigures, LogLoad, read_logs};
-pub use otlp::{OtlpAgent, OtlpCase, OtlpFigures, OtlpLoad, pass_otlp};
-pub use outage::{Withstood, withstand};
+pub use compare::{CompareError, CompareOptions, Measurement, compare};
+pub use logs::{LogAgent, LogLoad, LogMeasurement, measure_logs};
+pub use otlp::{OtlpAgent, OtlpCase, OtlpLoad, OtlpMeasurement, measure_otlp};
+pub use outage::{OutageMeasurement, measure_outage};
 pub use table::table;

@@ -44,7 +44,7 @@ pub enum ProcessError {
     },
     /// The process exited before it was ready.
     #[error("{name}: exited before it was ready ({status}); log tail:\n{log}")]
-    Ended {
+    Exited {
         /// The process.
         name: String,
         /// The exit status.
@@ -53,26 +53,26 @@ pub enum ProcessError {
         log: String,
     },
     /// It was not ready in time.
-    #[error("{name}: not ready within {within:?} at {url}: {last}; log tail:\n{log}")]
+    #[error("{name}: not ready within {timeout:?} at {url}: {last}; log tail:\n{log}")]
     NotReady {
         /// The process.
         name: String,
         /// The request URL.
         url: String,
         /// The timeout that elapsed.
-        within: Duration,
+        timeout: Duration,
         /// The last response or error.
         last: String,
         /// The end of its output.
         log: String,
     },
     /// The process did not exit after SIGTERM.
-    #[error("{name}: still running {within:?} after SIGTERM, so it was killed; log tail:\n{log}")]
+    #[error("{name}: still running {timeout:?} after SIGTERM, so it was killed; log tail:\n{log}")]
     Stuck {
         /// The process.
         name: String,
         /// The timeout that elapsed.
-        within: Duration,
+        timeout: Duration,
         /// The end of its output.
         log: String,
     },
@@ -106,7 +106,7 @@ pub struct Process {
     name: String,
     pid: u32,
     log: PathBuf,
-    ended: watch::Receiver<Option<ExitStatus>>,
+    exited: watch::Receiver<Option<ExitStatus>>,
     reaper: JoinHandle<()>,
 }
 
@@ -126,9 +126,9 @@ impl Process {
         let start_error = |source| ProcessError::Start { name: name.to_owned(), program, source };
         let child = command.spawn().map_err(start_error)?;
         let pid = child.id().unwrap_or_default();
-        let (tell, ended) = watch::channel(None);
-        let reaper = tokio::spawn(reap(child, tell));
-        Ok(Self { name: name.to_owned(), pid, log: log.to_owned(), ended, reaper })
+        let (status_sender, exited) = watch::channel(None);
+        let reaper = tokio::spawn(reap(child, status_sender));
+        Ok(Self { name: name.to_owned(), pid, log: log.to_owned(), exited, reaper })
     }
 
     /// Returns the name used in messages.
@@ -152,7 +152,7 @@ impl Process {
     /// Returns the exit status, or `None` while the process runs.
     #[must_use]
     pub fn exit_status(&self) -> Option<ExitStatus> {
-        *self.ended.borrow()
+        *self.exited.borrow()
     }
 
     /// Sends a signal, unless it has ended.
@@ -173,26 +173,26 @@ impl Process {
     }
 
     /// Waits for the process to exit.
-    pub async fn ended(&self) -> ExitStatus {
-        let mut ended = self.ended.clone();
-        let status = ended.wait_for(Option::is_some).await.ok().and_then(|s| *s);
+    pub async fn exited(&self) -> ExitStatus {
+        let mut exited = self.exited.clone();
+        let status = exited.wait_for(Option::is_some).await.ok().and_then(|s| *s);
         status.unwrap_or_default()
     }
 
-    /// Sends SIGTERM, then SIGKILL if the process is still running after `within`.
+    /// Sends SIGTERM, then SIGKILL if the process is still running after `timeout`.
     ///
     /// # Errors
     ///
     /// Fails if the process had to be killed.
-    pub async fn stop(&self, within: Duration) -> Result<Stopped, ProcessError> {
-        let begun = Instant::now();
+    pub async fn stop(&self, timeout: Duration) -> Result<Stopped, ProcessError> {
+        let started = Instant::now();
         self.signal(Signal::Terminate);
-        match tokio::time::timeout(within, self.ended()).await {
-            Ok(status) => Ok(Stopped { took: begun.elapsed(), status }),
+        match tokio::time::timeout(timeout, self.exited()).await {
+            Ok(status) => Ok(Stopped { took: started.elapsed(), status }),
             Err(_) => {
                 self.signal(Signal::Kill);
-                self.ended().await;
-                Err(ProcessError::Stuck { name: self.name.clone(), within, log: self.log_tail() })
+                self.exited().await;
+                Err(ProcessError::Stuck { name: self.name.clone(), timeout, log: self.log_tail() })
             }
         }
     }
@@ -201,13 +201,13 @@ impl Process {
     ///
     /// # Errors
     ///
-    /// Fails if the process exits first or `within` elapses.
-    pub async fn ready(&self, url: &str, within: Duration) -> Result<(), ProcessError> {
+    /// Fails if the process exits first or `timeout` elapses.
+    pub async fn ready(&self, url: &str, timeout: Duration) -> Result<(), ProcessError> {
         let client = Client::new(Duration::from_secs(2));
-        let deadline = Instant::now() + within;
+        let deadline = Instant::now() + timeout;
         loop {
             if let Some(status) = self.exit_status() {
-                return Err(ProcessError::Ended {
+                return Err(ProcessError::Exited {
                     name: self.name.clone(),
                     status: status.to_string(),
                     log: self.log_tail(),
@@ -224,13 +224,13 @@ impl Process {
                 return Err(ProcessError::NotReady {
                     name: self.name.clone(),
                     url: url.to_owned(),
-                    within,
+                    timeout,
                     last,
                     log: self.log_tail(),
                 });
             }
             tokio::select! {
-                _ = self.ended() => {}
+                _ = self.exited() => {}
                 () = tokio::time::sleep(READY_POLL) => {}
             }
         }
@@ -252,9 +252,9 @@ impl Drop for Process {
 }
 
 /// Owns the child, waits for it to exit and publishes the status.
-async fn reap(mut child: Child, tell: watch::Sender<Option<ExitStatus>>) {
+async fn reap(mut child: Child, status_sender: watch::Sender<Option<ExitStatus>>) {
     let status = child.wait().await.unwrap_or_default();
-    tell.send_replace(Some(status));
+    status_sender.send_replace(Some(status));
 }
 
 fn tail(path: &Path) -> std::io::Result<String> {
@@ -305,16 +305,16 @@ pub async fn interrupted() {
 /// A reserved loopback port. Drop it immediately before a process binds the port.
 #[derive(Debug)]
 pub(crate) struct Port {
-    _held: TcpListener,
+    _listener: TcpListener,
     number: u16,
 }
 
 impl Port {
     /// Reserves an ephemeral port.
-    pub(crate) fn hold() -> std::io::Result<Self> {
-        let held = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let number = held.local_addr()?.port();
-        Ok(Self { _held: held, number })
+    pub(crate) fn reserve() -> std::io::Result<Self> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let number = listener.local_addr()?.port();
+        Ok(Self { _listener: listener, number })
     }
 
     /// Its number.
@@ -363,7 +363,7 @@ mod tests {
         let (_dir, process) = shell("echo first; echo 'the port is taken' >&2; exit 3");
         let error = process.ready("http://127.0.0.1:1/-/ready", Duration::from_secs(20)).await.unwrap_err();
         assert!(
-            matches!(&error, ProcessError::Ended { log, .. } if log.contains("the port is taken")),
+            matches!(&error, ProcessError::Exited { log, .. } if log.contains("the port is taken")),
             "{error}"
         );
     }
@@ -371,7 +371,7 @@ mod tests {
     #[tokio::test]
     async fn readiness_timeout_error_has_the_last_response() {
         let (_dir, process) = shell("sleep 60");
-        let port = Port::hold().unwrap().number();
+        let port = Port::reserve().unwrap().number();
         let error = process.ready(&format!("http://127.0.0.1:{port}/"), Duration::ZERO).await.unwrap_err();
         assert!(matches!(&error, ProcessError::NotReady { last, .. } if last.contains("refused")), "{error}");
     }
@@ -379,11 +379,11 @@ mod tests {
     #[tokio::test]
     async fn drop_kills_the_process() {
         let (_dir, process) = shell("sleep 60");
-        let mut ended = process.ended.clone();
+        let mut exited = process.exited.clone();
         let pid = Pid::from_raw(i32::try_from(process.pid()).unwrap()).unwrap();
         drop(process);
         // The channel closes after the kill was sent, whether the reaper saw the exit or was aborted first.
-        while ended.changed().await.is_ok() {}
+        while exited.changed().await.is_ok() {}
         while rustix::process::test_kill_process(pid).is_ok() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }

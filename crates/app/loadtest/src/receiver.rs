@@ -19,20 +19,20 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::clock::now_ms;
-use crate::http::{Handler, LOOPBACK, Reply, Server, Shut, text, with_type};
+use crate::http::{Handler, LOOPBACK, Reply, ReservedPort, Server, text, with_type};
 use crate::targets::NODE_HEADER;
-pub use faults::{Failure, Faults, Lasts};
+pub use faults::{Failure, FaultDuration, Faults};
 use wire::{Counts, Malformed};
 
 /// The maximum request size, compressed or decompressed. Prometheus has used this limit since its remote-read
 /// advisory.
 const MAX_REQUEST_BYTES: usize = 32 << 20;
 /// The number of responses kept in the log.
-const MAX_ANSWERS: usize = 4096;
+const MAX_LOGGED_RESPONSES: usize = 4096;
 
 /// The reason for rejecting a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum WriteRejection {
     /// The request could not be decoded.
     #[error(transparent)]
     Malformed(#[from] Malformed),
@@ -56,14 +56,19 @@ pub trait Accept: Send + Sync + 'static {
     /// # Errors
     ///
     /// The error is returned to the sender with status 400, which is not retried.
-    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, Refused>;
+    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, WriteRejection>;
 
     /// Like [`Self::accept`], for implementations that record the sender or deduplicate replicas. `sender` is
     /// the value of the [`NODE_HEADER`] header, or empty.
     ///
     /// # Errors
     /// The same as for [`Self::accept`].
-    fn accept_from(&self, _sender: &str, request: &[u8], arrival_ms: i64) -> Result<Accepted, Refused> {
+    fn accept_from(
+        &self,
+        _sender: &str,
+        request: &[u8],
+        arrival_ms: i64,
+    ) -> Result<Accepted, WriteRejection> {
         Ok(Accepted { counts: self.accept(request, arrival_ms)?, deduplicated: false })
     }
 }
@@ -82,7 +87,7 @@ pub struct Accepted {
 pub struct Sink;
 
 impl Accept for Sink {
-    fn accept(&self, request: &[u8], _: i64) -> Result<Counts, Refused> {
+    fn accept(&self, request: &[u8], _: i64) -> Result<Counts, WriteRejection> {
         Ok(wire::count(request)?)
     }
 }
@@ -108,7 +113,7 @@ pub struct Received {
 
 /// The time and response status of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Answer {
+pub struct ResponseRecord {
     /// When the request arrived, in Unix milliseconds.
     pub at_ms: i64,
     /// The HTTP status.
@@ -120,26 +125,26 @@ pub struct Answer {
 pub struct Receiver {
     shared: Arc<Shared>,
     address: SocketAddr,
-    door: tokio::sync::Mutex<Door>,
+    listener: tokio::sync::Mutex<ListenerState>,
 }
 
 #[derive(Debug)]
-enum Door {
+enum ListenerState {
     Open(Server),
-    Shut(Shut),
+    Suspended(ReservedPort),
     /// The port was lost while stopping or restarting the listener.
-    Gone,
+    Lost,
 }
 
 /// Serves additional GET endpoints. Maps a path and query to JSON, or to `None` for an unknown path.
-pub type Pages = Arc<dyn Fn(&str, &str) -> Option<serde_json::Value> + Send + Sync>;
+pub type ExtraRoutes = Arc<dyn Fn(&str, &str) -> Option<serde_json::Value> + Send + Sync>;
 
 struct Shared {
     accept: Arc<dyn Accept>,
-    pages: Option<Pages>,
+    pages: Option<ExtraRoutes>,
     faults: Faults,
     received: Counters,
-    answers: Mutex<VecDeque<Answer>>,
+    responses: Mutex<VecDeque<ResponseRecord>>,
 }
 
 #[derive(Debug, Default)]
@@ -168,20 +173,28 @@ impl Receiver {
     /// # Errors
     ///
     /// Fails if the address cannot be bound.
-    pub async fn listen(address: SocketAddr, accept: Arc<dyn Accept>, pages: Pages) -> std::io::Result<Self> {
+    pub async fn listen(
+        address: SocketAddr,
+        accept: Arc<dyn Accept>,
+        pages: ExtraRoutes,
+    ) -> std::io::Result<Self> {
         Self::bind(address, accept, Some(pages)).await
     }
 
     async fn bind(
         address: SocketAddr,
         accept: Arc<dyn Accept>,
-        pages: Option<Pages>,
+        pages: Option<ExtraRoutes>,
     ) -> std::io::Result<Self> {
         let received = Counters::default();
-        let answers = Mutex::default();
-        let shared = Arc::new(Shared { accept, pages, faults: Faults::default(), received, answers });
+        let responses = Mutex::default();
+        let shared = Arc::new(Shared { accept, pages, faults: Faults::default(), received, responses });
         let server = Server::bind(address, Arc::clone(&shared)).await?;
-        Ok(Self { shared, address: server.address(), door: tokio::sync::Mutex::new(Door::Open(server)) })
+        Ok(Self {
+            shared,
+            address: server.address(),
+            listener: tokio::sync::Mutex::new(ListenerState::Open(server)),
+        })
     }
 
     /// Returns the listen address.
@@ -195,11 +208,11 @@ impl Receiver {
     /// # Errors
     ///
     /// Fails if another process has bound the port.
-    pub async fn shut(&self) -> std::io::Result<()> {
-        let mut door = self.door.lock().await;
-        *door = match std::mem::replace(&mut *door, Door::Gone) {
-            Door::Open(server) => Door::Shut(server.shut().await?),
-            shut => shut,
+    pub async fn suspend(&self) -> std::io::Result<()> {
+        let mut listener = self.listener.lock().await;
+        *listener = match std::mem::replace(&mut *listener, ListenerState::Lost) {
+            ListenerState::Open(server) => ListenerState::Suspended(server.suspend().await?),
+            other => other,
         };
         Ok(())
     }
@@ -210,9 +223,9 @@ impl Receiver {
     ///
     /// Fails if the socket cannot listen.
     pub async fn open(&self) -> std::io::Result<()> {
-        let mut door = self.door.lock().await;
-        *door = match std::mem::replace(&mut *door, Door::Gone) {
-            Door::Shut(shut) => Door::Open(shut.open(Arc::clone(&self.shared))?),
+        let mut listener = self.listener.lock().await;
+        *listener = match std::mem::replace(&mut *listener, ListenerState::Lost) {
+            ListenerState::Suspended(suspend) => ListenerState::Open(suspend.open(Arc::clone(&self.shared))?),
             open => open,
         };
         Ok(())
@@ -232,8 +245,8 @@ impl Receiver {
 
     /// Returns up to 4096 of the latest responses, oldest first.
     #[must_use]
-    pub fn answers(&self) -> Vec<Answer> {
-        self.shared.answers.lock().iter().copied().collect()
+    pub fn responses(&self) -> Vec<ResponseRecord> {
+        self.shared.responses.lock().iter().copied().collect()
     }
 
     /// Returns the fault injector.
@@ -284,13 +297,13 @@ impl Handler for Shared {
             return page;
         }
         self.received.requests.fetch_add(1, Ordering::Relaxed);
-        let reply = self.answer(request, at_ms).await;
-        let mut answers = self.answers.lock();
-        if answers.len() >= MAX_ANSWERS {
-            answers.pop_front();
+        let reply = self.respond(request, at_ms).await;
+        let mut responses = self.responses.lock();
+        if responses.len() >= MAX_LOGGED_RESPONSES {
+            responses.pop_front();
         }
-        answers.push_back(Answer { at_ms, status: reply.status().as_u16() });
-        drop(answers);
+        responses.push_back(ResponseRecord { at_ms, status: reply.status().as_u16() });
+        drop(responses);
         reply
     }
 }
@@ -307,9 +320,9 @@ impl Shared {
         ))
     }
 
-    async fn answer(&self, request: Request<Incoming>, at_ms: i64) -> Reply {
-        if let Some(refusal) = check_head(&request, self.accept.path()) {
-            return refusal;
+    async fn respond(&self, request: Request<Incoming>, at_ms: i64) -> Reply {
+        if let Some(rejection) = check_head(&request, self.accept.path()) {
+            return rejection;
         }
         let (head, body) = request.into_parts();
         let sender = head.headers.get(NODE_HEADER).and_then(|name| name.to_str().ok()).unwrap_or_default();
@@ -322,7 +335,7 @@ impl Shared {
         if let Some(failure) = self.faults.next() {
             return fail(failure);
         }
-        let reply = self.take(sender, &body, at_ms);
+        let reply = self.decode_and_accept(sender, &body, at_ms);
         let delay = self.faults.delay_now();
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
@@ -331,11 +344,11 @@ impl Shared {
     }
 
     /// Decompresses a body and passes it to the handler.
-    fn take(&self, sender: &str, body: &Bytes, at_ms: i64) -> Reply {
+    fn decode_and_accept(&self, sender: &str, body: &Bytes, at_ms: i64) -> Reply {
         // One buffer per worker thread, grown to the largest request.
-        thread_local!(static UNPACKED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
-        UNPACKED.with_borrow_mut(|buffer| {
-            let len = match unpack(body, buffer) {
+        thread_local!(static DECOMPRESSED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
+        DECOMPRESSED.with_borrow_mut(|buffer| {
+            let len = match decompress(body, buffer) {
                 Ok(len) => len,
                 Err(message) => return text(StatusCode::BAD_REQUEST, &message),
             };
@@ -344,14 +357,14 @@ impl Shared {
                     self.received.accepted(body.len(), len, counts);
                     text(if deduplicated { StatusCode::ACCEPTED } else { StatusCode::NO_CONTENT }, "")
                 }
-                Err(refused) => text(StatusCode::BAD_REQUEST, &refused.to_string()),
+                Err(rejected) => text(StatusCode::BAD_REQUEST, &rejected.to_string()),
             }
         })
     }
 }
 
 /// Decompresses a Snappy block into `buffer`. The declared length is checked before allocating.
-fn unpack(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
+fn decompress(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
     let declared = snap::raw::decompress_len(body).map_err(|e| format!("not a snappy block: {e}"))?;
     if declared > MAX_REQUEST_BYTES {
         return Err(format!(

@@ -2,7 +2,7 @@
 //! between nodes passes through a relay. Partitioned connections either stall, as if packets were dropped, or
 //! are reset. Traffic to targets and the receiver is unaffected.
 
-mod dialler;
+mod socket_owner;
 
 use std::collections::HashSet;
 use std::net::SocketAddr;
@@ -21,11 +21,11 @@ use crate::http::LOOPBACK;
 /// The maximum number of connections per relay. A node has a few per peer.
 const MAX_CONNECTIONS: usize = 4096;
 /// The delay after a failed accept, which prevents a busy loop when file descriptors run out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// How a partition affects the connections that cross it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CutMode {
+pub enum PartitionMode {
     /// Connections stall silently.
     Stall,
     /// Existing and new connections are reset.
@@ -34,26 +34,26 @@ pub enum CutMode {
 
 /// A partition between some nodes and all others.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cut {
+pub struct Partition {
     /// The names and PIDs of the nodes on one side.
     pub nodes: Vec<(String, u32)>,
     /// How a partition affects the connections that cross it.
-    pub mode: CutMode,
+    pub mode: PartitionMode,
 }
 
 /// The active partitions of a cluster, shared by its relays.
 #[derive(Clone, Debug)]
-pub(crate) struct Cuts(watch::Sender<Arc<Vec<(u64, Cut)>>>);
+pub(crate) struct Partitions(watch::Sender<Arc<Vec<(u64, Partition)>>>);
 
-impl Default for Cuts {
+impl Default for Partitions {
     fn default() -> Self {
         Self(watch::Sender::new(Arc::default()))
     }
 }
 
-impl Cuts {
+impl Partitions {
     /// Adds a partition and returns an ID for [`Self::heal`].
-    pub(crate) fn cut(&self, cut: Cut) -> u64 {
+    pub(crate) fn cut(&self, cut: Partition) -> u64 {
         let mut number = 0;
         self.0.send_modify(|cuts| {
             number = cuts.iter().map(|(number, _)| number + 1).max().unwrap_or(0);
@@ -82,20 +82,20 @@ pub(crate) struct Relay {
 }
 
 impl Relay {
-    /// Starts the relay of `node` on an ephemeral loopback port. Set its upstream with [`Self::lead_to`].
-    pub(crate) fn start(node: &str, cuts: &Cuts) -> std::io::Result<Self> {
+    /// Starts the relay of `node` on an ephemeral loopback port. Set its upstream with [`Self::set_upstream`].
+    pub(crate) fn start(node: &str, cuts: &Partitions) -> std::io::Result<Self> {
         let listener = std::net::TcpListener::bind(LOOPBACK)?;
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
         let address = listener.local_addr()?;
         let upstream = Arc::new(Mutex::new(address));
-        let way = Way {
+        let context = RelayContext {
             node: node.to_owned(),
             relay: address,
             upstream: Arc::clone(&upstream),
             cuts: cuts.0.subscribe(),
         };
-        Ok(Self { address, upstream, accepting: tokio::spawn(accept(listener, way)) })
+        Ok(Self { address, upstream, accepting: tokio::spawn(accept(listener, context)) })
     }
 
     /// The address that its node advertises.
@@ -104,7 +104,7 @@ impl Relay {
     }
 
     /// Sets the upstream address for new connections.
-    pub(crate) fn lead_to(&self, upstream: SocketAddr) {
+    pub(crate) fn set_upstream(&self, upstream: SocketAddr) {
         *self.upstream.lock() = upstream;
     }
 }
@@ -117,70 +117,75 @@ impl Drop for Relay {
 
 /// The context of a relayed connection.
 #[derive(Clone, Debug)]
-struct Way {
+struct RelayContext {
     node: String,
     relay: SocketAddr,
     upstream: Arc<Mutex<SocketAddr>>,
-    cuts: watch::Receiver<Arc<Vec<(u64, Cut)>>>,
+    cuts: watch::Receiver<Arc<Vec<(u64, Partition)>>>,
 }
 
-async fn accept(listener: TcpListener, way: Way) {
-    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+async fn accept(listener: TcpListener, context: RelayContext) {
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let mut connections = JoinSet::new();
     loop {
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, from)) => {
-                let way = way.clone();
+                let context = context.clone();
                 connections.spawn(async move {
-                    carry(stream, from, way).await;
-                    drop(place);
+                    relay_connection(stream, from, context).await;
+                    drop(permit);
                 });
             }
-            Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+            Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
         }
         while connections.try_join_next().is_some() {}
     }
 }
 
 /// Relays one connection. I/O errors on either side are ignored.
-async fn carry(mut near: TcpStream, from: SocketAddr, mut way: Way) {
-    if !way.opened(from).await {
-        let _ = near.set_zero_linger();
+async fn relay_connection(mut client: TcpStream, from: SocketAddr, mut context: RelayContext) {
+    if !context.wait_until_open(from).await {
+        let _ = client.set_zero_linger();
         return;
     }
-    let upstream = *way.upstream.lock();
-    let Ok(mut far) = TcpStream::connect(upstream).await else { return };
-    let _ = near.set_nodelay(true).and(far.set_nodelay(true));
-    if !flow(&mut near, &mut far, from, &mut way).await {
-        let _ = near.set_zero_linger().and(far.set_zero_linger());
+    let upstream = *context.upstream.lock();
+    let Ok(mut server) = TcpStream::connect(upstream).await else { return };
+    let _ = client.set_nodelay(true).and(server.set_nodelay(true));
+    if !copy_unless_partitioned(&mut client, &mut server, from, &mut context).await {
+        let _ = client.set_zero_linger().and(server.set_zero_linger());
     }
 }
 
 /// Copies in both directions while there is no partition. Returns `false` if the connection must be reset.
-async fn flow(near: &mut TcpStream, far: &mut TcpStream, from: SocketAddr, way: &mut Way) -> bool {
+async fn copy_unless_partitioned(
+    client: &mut TcpStream,
+    server: &mut TcpStream,
+    from: SocketAddr,
+    context: &mut RelayContext,
+) -> bool {
     // Keep the same future across stalls, so that data it has buffered is not lost.
-    let mut copied = pin!(copy_bidirectional(near, far));
+    let mut copied = pin!(copy_bidirectional(client, server));
     loop {
-        if !way.opened(from).await {
+        if !context.wait_until_open(from).await {
             return false;
         }
         tokio::select! {
             _ = &mut copied => return true,
-            changed = way.cuts.changed() => if changed.is_err() { return true },
+            changed = context.cuts.changed() => if changed.is_err() { return true },
         }
     }
 }
 
-impl Way {
+impl RelayContext {
     /// Waits until the connection from `from` is not stalled. Returns `false` if it must be reset.
-    async fn opened(&mut self, from: SocketAddr) -> bool {
+    async fn wait_until_open(&mut self, from: SocketAddr) -> bool {
         loop {
             let cuts = self.cuts.borrow_and_update().clone();
-            match self.between(&cuts, from).await {
+            match self.partition_mode(&cuts, from).await {
                 None => return true,
-                Some(CutMode::Reset) => return false,
-                Some(CutMode::Stall) => {
+                Some(PartitionMode::Reset) => return false,
+                Some(PartitionMode::Stall) => {
                     if self.cuts.changed().await.is_err() {
                         return false;
                     }
@@ -191,14 +196,15 @@ impl Way {
 
     /// Returns the mode of a partition between this relay's node and the client at `from`, if any. A client
     /// that is not a node counts as outside the isolated group.
-    async fn between(&self, cuts: &[(u64, Cut)], from: SocketAddr) -> Option<CutMode> {
+    async fn partition_mode(&self, cuts: &[(u64, Partition)], from: SocketAddr) -> Option<PartitionMode> {
         for (_, cut) in cuts {
-            let here = cut.nodes.iter().any(|(name, _)| *name == self.node);
+            let is_node_inside = cut.nodes.iter().any(|(name, _)| *name == self.node);
             let pids: HashSet<u32> = cut.nodes.iter().map(|(_, pid)| *pid).collect();
             let relay = self.relay;
             // This reads `/proc`, which takes milliseconds if processes have thousands of descriptors.
-            let looked = tokio::task::spawn_blocking(move || dialler::is_one_of(&pids, from, relay)).await;
-            if looked.unwrap_or(false) != here {
+            let is_client_inside =
+                tokio::task::spawn_blocking(move || socket_owner::is_owned_by(&pids, from, relay)).await;
+            if is_client_inside.unwrap_or(false) != is_node_inside {
                 return Some(cut.mode);
             }
         }
@@ -213,11 +219,11 @@ mod tests {
     use super::*;
 
     /// Starts an echo server behind a relay.
-    async fn echo() -> (Relay, Cuts) {
-        let cuts = Cuts::default();
+    async fn echo() -> (Relay, Partitions) {
+        let cuts = Partitions::default();
         let relay = Relay::start("node-1", &cuts).unwrap();
         let listener = TcpListener::bind(LOOPBACK).await.unwrap();
-        relay.lead_to(listener.local_addr().unwrap());
+        relay.set_upstream(listener.local_addr().unwrap());
         tokio::spawn(async move {
             while let Ok((mut stream, _)) = listener.accept().await {
                 tokio::spawn(async move {
@@ -229,52 +235,52 @@ mod tests {
         (relay, cuts)
     }
 
-    async fn say(stream: &mut TcpStream, word: &[u8; 4]) -> std::io::Result<[u8; 4]> {
+    async fn round_trip(stream: &mut TcpStream, word: &[u8; 4]) -> std::io::Result<[u8; 4]> {
         stream.write_all(word).await?;
-        let mut heard = [0; 4];
-        stream.read_exact(&mut heard).await?;
-        Ok(heard)
+        let mut received = [0; 4];
+        stream.read_exact(&mut received).await?;
+        Ok(received)
     }
 
-    fn cut(name: &str, pid: u32, mode: CutMode) -> Cut {
-        Cut { nodes: vec![(name.to_owned(), pid)], mode }
+    fn cut(name: &str, pid: u32, mode: PartitionMode) -> Partition {
+        Partition { nodes: vec![(name.to_owned(), pid)], mode }
     }
 
     #[tokio::test]
     async fn stalled_connection_resumes_after_healing() {
         let (relay, cuts) = echo().await;
         let mut stream = TcpStream::connect(relay.address()).await.unwrap();
-        assert_eq!(&say(&mut stream, b"ping").await.unwrap(), b"ping");
-        let number = cuts.cut(cut("node-1", u32::MAX, CutMode::Stall));
+        assert_eq!(&round_trip(&mut stream, b"ping").await.unwrap(), b"ping");
+        let number = cuts.cut(cut("node-1", u32::MAX, PartitionMode::Stall));
         stream.write_all(b"late").await.unwrap();
-        let mut heard = [0; 4];
+        let mut received = [0; 4];
         let silence = Duration::from_millis(100);
         assert!(
-            tokio::time::timeout(silence, stream.read_exact(&mut heard)).await.is_err(),
+            tokio::time::timeout(silence, stream.read_exact(&mut received)).await.is_err(),
             "no data passes"
         );
         let mut another = TcpStream::connect(relay.address()).await.unwrap();
         assert!(
-            tokio::time::timeout(silence, say(&mut another, b"new!")).await.is_err(),
+            tokio::time::timeout(silence, round_trip(&mut another, b"new!")).await.is_err(),
             "new connections stall too"
         );
         cuts.heal(number);
-        stream.read_exact(&mut heard).await.unwrap();
-        assert_eq!(&heard, b"late");
+        stream.read_exact(&mut received).await.unwrap();
+        assert_eq!(&received, b"late");
     }
 
     #[tokio::test]
     async fn reset_partition_closes_and_rejects_connections() {
         let (relay, cuts) = echo().await;
         let mut stream = TcpStream::connect(relay.address()).await.unwrap();
-        say(&mut stream, b"ping").await.unwrap();
-        let number = cuts.cut(cut("node-1", u32::MAX, CutMode::Reset));
-        let mut heard = [0; 4];
-        assert!(stream.read_exact(&mut heard).await.is_err());
-        assert!(say(&mut TcpStream::connect(relay.address()).await.unwrap(), b"ping").await.is_err());
+        round_trip(&mut stream, b"ping").await.unwrap();
+        let number = cuts.cut(cut("node-1", u32::MAX, PartitionMode::Reset));
+        let mut received = [0; 4];
+        assert!(stream.read_exact(&mut received).await.is_err());
+        assert!(round_trip(&mut TcpStream::connect(relay.address()).await.unwrap(), b"ping").await.is_err());
         cuts.heal(number);
         assert_eq!(
-            &say(&mut TcpStream::connect(relay.address()).await.unwrap(), b"ping").await.unwrap(),
+            &round_trip(&mut TcpStream::connect(relay.address()).await.unwrap(), b"ping").await.unwrap(),
             b"ping"
         );
     }
@@ -283,15 +289,15 @@ mod tests {
     async fn nodes_on_the_same_side_stay_connected() {
         let (relay, cuts) = echo().await;
         // This process is the client, and it is isolated together with node-1.
-        cuts.cut(Cut {
+        cuts.cut(Partition {
             nodes: vec![("node-1".to_owned(), u32::MAX), ("node-2".to_owned(), std::process::id())],
-            mode: CutMode::Reset,
+            mode: PartitionMode::Reset,
         });
         let mut stream = TcpStream::connect(relay.address()).await.unwrap();
-        assert_eq!(&say(&mut stream, b"ping").await.unwrap(), b"ping");
+        assert_eq!(&round_trip(&mut stream, b"ping").await.unwrap(), b"ping");
         // Once isolated on its own, it can no longer reach node-1.
-        cuts.cut(cut("node-2", std::process::id(), CutMode::Reset));
-        let mut heard = [0; 4];
-        assert!(stream.read_exact(&mut heard).await.is_err());
+        cuts.cut(cut("node-2", std::process::id(), PartitionMode::Reset));
+        let mut received = [0; 4];
+        assert!(stream.read_exact(&mut received).await.is_err());
     }
 }

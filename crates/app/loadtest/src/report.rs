@@ -1,26 +1,26 @@
 //! The report of a scenario: expected and received data and guarantee checks per step and in total, and the
 //! cost of each node. It serializes to JSON (see docs/operate/load-tests.md), and `table` renders it as text.
 
-mod figures;
+mod counts;
+mod evaluate;
 mod growth;
 mod side_by_side;
 mod table;
-mod weigh;
 
 use serde::Serialize;
 
 use crate::engine::Event;
-use crate::judge::TargetScore;
 use crate::logs::LogReport;
 use crate::receiver::Received;
 use crate::scenario::Limit;
-pub use figures::Figures;
+use crate::verifier::TargetScore;
+pub use counts::PeriodCounts;
+pub(crate) use evaluate::RunData;
 pub(crate) use growth::Footprints;
 pub use growth::{Footprint, Growth};
 pub use side_by_side::side_by_side;
 pub use table::table;
-pub(crate) use table::{clock, columns, short};
-pub(crate) use weigh::Evidence;
+pub(crate) use table::{columns, mm_ss, short_rate};
 
 /// The report of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -44,7 +44,7 @@ pub struct Report {
     /// Samples of series beyond the judge's limit, which were counted but not verified.
     pub unjudged_samples: u64,
     /// The totals over all steps.
-    pub total: Figures,
+    pub total: PeriodCounts,
     /// The time before the first step, then each step with the time until the next.
     pub steps: Vec<StepReport>,
     /// The nodes, in join order.
@@ -89,14 +89,14 @@ pub struct StepReport {
     /// Milliseconds until all affected targets had been scraped again.
     pub all_scraped_ms: Option<i64>,
     /// The counts from this step until the next.
-    pub figures: Figures,
+    pub figures: PeriodCounts,
     /// The guarantees and their results.
-    pub promises: Vec<Promise>,
+    pub promises: Vec<GuaranteeCheck>,
 }
 
 /// The check of one guarantee.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Promise {
+pub struct GuaranteeCheck {
     /// The limited quantity: `gaps`, `duplicates`, `refused`, `markers` or `moved`. If the step allows gaps,
     /// `gaps` is split into `gaps of a target that is hit` and `gaps of all other targets`.
     pub of: &'static str,
@@ -140,8 +140,8 @@ pub struct NodeCost {
 impl StepReport {
     /// Returns whether all guarantees of the step held.
     #[must_use]
-    pub fn kept(&self) -> bool {
-        self.promises.iter().all(|promise| promise.kept)
+    pub fn all_held(&self) -> bool {
+        self.promises.iter().all(|check| check.kept)
     }
 }
 

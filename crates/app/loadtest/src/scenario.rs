@@ -2,32 +2,33 @@
 //! anything starts, and `engine` runs them.
 
 mod check;
-mod choice;
 mod endurance;
 mod file;
-mod promise;
+mod guarantee;
+mod selector;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub(crate) use check::check;
 pub use check::{Problem, ScenarioError};
-pub use choice::{Choice, Picked};
 pub use file::{parse, read};
-pub use promise::{Allow, Limit, Override};
+pub use guarantee::{Allowance, AllowanceOverride, Limit};
+pub use selector::{NodeSelection, NodeSelector};
 
-use crate::load::{Basis, Load};
+use crate::load::{Load, LoadDefaults};
 use crate::logs::flow::LogLoad;
-use crate::relay::CutMode;
+use crate::relay::PartitionMode;
 
 /// The default load.
-pub const BASIS: Basis = Basis { targets: 60, series: 500, interval: Duration::from_secs(2) };
+pub const DEFAULT_LOAD: LoadDefaults =
+    LoadDefaults { targets: 60, series: 500, interval: Duration::from_secs(2) };
 /// The default number of nodes.
 pub const NODES: usize = 3;
 /// The duration of the default scenario.
-const STORY: Duration = Duration::from_secs(60);
+const DEFAULT_LENGTH: Duration = Duration::from_secs(60);
 /// The default observation time after the last step, in addition to the step's duration and four intervals.
-const AFTERMATH: Duration = Duration::from_secs(15);
+const OBSERVATION_TIME: Duration = Duration::from_secs(15);
 
 /// A scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -35,7 +36,7 @@ pub struct Scenario {
     /// The name in the report.
     pub name: String,
     /// The nodes.
-    pub cluster: ClusterPart,
+    pub cluster: ClusterSpec,
     /// The load.
     pub load: Load,
     /// Log lines that the initial nodes tail during the run, each from its own files.
@@ -52,7 +53,7 @@ pub struct Scenario {
 
 /// The nodes of a scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct ClusterPart {
+pub struct ClusterSpec {
     /// The initial number of nodes. Defaults to [`NODES`].
     pub nodes: Option<usize>,
     /// Additional arguments for every node.
@@ -71,7 +72,7 @@ pub struct Step {
     /// The action.
     pub action: Action,
     /// The overrides of the default allowance.
-    pub allow: Override,
+    pub allow: AllowanceOverride,
     /// The override of the detection time.
     pub detection: Option<Duration>,
     /// The line of the file, from 1; 0 for steps that are not from a file.
@@ -84,17 +85,17 @@ pub enum Action {
     /// Starts this many nodes concurrently.
     Join(usize),
     /// Stops nodes gracefully (SIGTERM).
-    Leave(Picked),
+    Leave(NodeSelection),
     /// Kills nodes (SIGKILL).
-    Kill(Picked),
+    Kill(NodeSelection),
     /// Starts the stopped or killed node with this number again, on its existing storage.
     Start(usize),
     /// Suspends nodes (SIGSTOP) for a time, then resumes them (SIGCONT).
-    Pause(Picked, Duration),
+    Pause(NodeSelection, Duration),
     /// Partitions nodes from the others for a time. Targets and the receiver remain reachable.
-    Cut(Picked, Duration, CutMode),
+    Cut(NodeSelection, Duration, PartitionMode),
     /// Restarts the selected node, or all nodes one at a time with a delay between them.
-    Restart(Option<Choice>, Duration),
+    Restart(Option<NodeSelector>, Duration),
     /// Injects a receiver fault for a time.
     Receiver(ReceiverFault, Duration),
     /// Adds, removes or changes targets.
@@ -140,21 +141,21 @@ impl Scenario {
     /// Returns the default scenario: a node joins, one leaves gracefully and one is killed, at successive
     /// quarters of the duration.
     #[must_use]
-    pub fn story(nodes: usize, length: Option<Duration>) -> Self {
-        let length = length.unwrap_or(STORY);
+    pub fn join_leave_kill(nodes: usize, length: Option<Duration>) -> Self {
+        let length = length.unwrap_or(DEFAULT_LENGTH);
         let step = |quarter, action| Step {
             at: length * quarter / 4,
             action,
-            allow: Override::default(),
+            allow: AllowanceOverride::default(),
             detection: None,
             line: 0,
         };
         let steps = vec![
             step(1, Action::Join(1)),
-            step(2, Action::Leave(Picked::one(Choice::Node(nodes)))),
-            step(3, Action::Kill(Picked::one(Choice::Oldest))),
+            step(2, Action::Leave(NodeSelection::one(NodeSelector::Node(nodes)))),
+            step(3, Action::Kill(NodeSelection::one(NodeSelector::Oldest))),
         ];
-        let cluster = ClusterPart { nodes: Some(nodes), ..ClusterPart::default() };
+        let cluster = ClusterSpec { nodes: Some(nodes), ..ClusterSpec::default() };
         Self { name: "join, leave, kill".to_owned(), cluster, length: Some(length), steps, ..Self::default() }
     }
 
@@ -167,46 +168,46 @@ impl Scenario {
     /// How often each target is scraped.
     #[must_use]
     pub fn interval(&self) -> Duration {
-        self.load.interval(BASIS)
+        self.load.interval(DEFAULT_LOAD)
     }
 
     /// Returns the total duration.
     #[must_use]
     pub fn length(&self) -> Duration {
-        let end = |step: &Step| step.at + step.action.lasts() + AFTERMATH + 4 * self.interval();
-        self.length.unwrap_or_else(|| self.steps.iter().map(end).max().unwrap_or(STORY))
+        let end = |step: &Step| step.at + step.action.duration() + OBSERVATION_TIME + 4 * self.interval();
+        self.length.unwrap_or_else(|| self.steps.iter().map(end).max().unwrap_or(DEFAULT_LENGTH))
     }
 
     /// Returns whether the scenario has partitions and therefore needs relays.
     #[must_use]
-    pub fn cuts(&self) -> bool {
+    pub fn has_partitions(&self) -> bool {
         self.steps.iter().any(|step| matches!(step.action, Action::Cut(..)))
     }
 
     /// Returns the maximum number of targets, including those added later.
     #[must_use]
-    pub fn most_targets(&self) -> usize {
-        let first = self.load.targets.unwrap_or(BASIS.targets);
+    pub fn max_targets(&self) -> usize {
+        let first = self.load.targets.unwrap_or(DEFAULT_LOAD.targets);
         let mut now = first;
-        let mut most = first;
+        let mut max = first;
         for step in &self.steps {
             match step.action {
-                Action::Targets(TargetChange::Add(more) | TargetChange::Replace(more)) => now += more,
-                Action::Targets(TargetChange::Remove(fewer)) => now = now.saturating_sub(fewer),
+                Action::Targets(TargetChange::Add(added) | TargetChange::Replace(added)) => now += added,
+                Action::Targets(TargetChange::Remove(removed)) => now = now.saturating_sub(removed),
                 _ => {}
             }
-            most = most.max(now);
+            max = max.max(now);
         }
-        most
+        max
     }
 }
 
 impl Action {
     /// Returns the scheduled duration of the action, excluding the time that nodes need to react.
     #[must_use]
-    pub fn lasts(&self) -> Duration {
+    pub fn duration(&self) -> Duration {
         match self {
-            Self::Pause(_, lasts) | Self::Cut(_, lasts, _) | Self::Receiver(_, lasts) => *lasts,
+            Self::Pause(_, duration) | Self::Cut(_, duration, _) | Self::Receiver(_, duration) => *duration,
             Self::Leave(picked) | Self::Kill(picked) => {
                 picked.apart * u32::try_from(picked.count.saturating_sub(1)).unwrap_or(u32::MAX)
             }
@@ -225,23 +226,23 @@ impl Action {
 
     /// Returns a short description for the report.
     #[must_use]
-    pub fn what(&self) -> String {
-        let word = self.word();
+    pub fn description(&self) -> String {
+        let keyword = self.keyword();
         match self {
-            Self::Receiver(ReceiverFault::Down, _) => format!("{word} down"),
-            Self::Receiver(ReceiverFault::Fails(status), _) => format!("{word} {status}"),
-            Self::Receiver(ReceiverFault::Slow(_), _) => format!("{word} slow"),
-            Self::Targets(TargetChange::Add(more)) => format!("{word} +{more}"),
-            Self::Targets(TargetChange::Remove(fewer)) => format!("{word} -{fewer}"),
-            Self::Targets(TargetChange::Replace(some)) => format!("{word} ±{some}"),
-            Self::Targets(TargetChange::Churn) => format!("{word} churn"),
-            _ => word.to_owned(),
+            Self::Receiver(ReceiverFault::Down, _) => format!("{keyword} down"),
+            Self::Receiver(ReceiverFault::Fails(status), _) => format!("{keyword} {status}"),
+            Self::Receiver(ReceiverFault::Slow(_), _) => format!("{keyword} slow"),
+            Self::Targets(TargetChange::Add(added)) => format!("{keyword} +{added}"),
+            Self::Targets(TargetChange::Remove(removed)) => format!("{keyword} -{removed}"),
+            Self::Targets(TargetChange::Replace(replaced)) => format!("{keyword} ±{replaced}"),
+            Self::Targets(TargetChange::Churn) => format!("{keyword} churn"),
+            _ => keyword.to_owned(),
         }
     }
 
     /// Returns the key of the action in scenario files.
     #[must_use]
-    pub fn word(&self) -> &'static str {
+    pub fn keyword(&self) -> &'static str {
         match self {
             Self::Join(_) => "join",
             Self::Leave(_) => "leave",

@@ -29,26 +29,26 @@ impl ProcessStats {
     pub fn read(pid: u32) -> io::Result<Self> {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
         let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let strange =
+        let missing =
             |what| io::Error::new(io::ErrorKind::InvalidData, format!("/proc/{pid}: missing {what}"));
-        let ticks = cpu_ticks(&stat).ok_or_else(|| strange("CPU times"))?;
+        let ticks = cpu_ticks(&stat).ok_or_else(|| missing("CPU times"))?;
         Ok(Self {
             cpu_seconds: ticks as f64 / rustix::param::clock_ticks_per_second() as f64,
-            rss_bytes: kilobytes(&status, "VmRSS:").ok_or_else(|| strange("VmRSS"))?,
-            anonymous_bytes: kilobytes(&status, "RssAnon:").ok_or_else(|| strange("RssAnon"))?,
-            peak_rss_bytes: kilobytes(&status, "VmHWM:").ok_or_else(|| strange("VmHWM"))?,
+            rss_bytes: kilobytes(&status, "VmRSS:").ok_or_else(|| missing("VmRSS"))?,
+            anonymous_bytes: kilobytes(&status, "RssAnon:").ok_or_else(|| missing("RssAnon"))?,
+            peak_rss_bytes: kilobytes(&status, "VmHWM:").ok_or_else(|| missing("VmHWM"))?,
             cpu_wait_seconds: thread_waits(pid).map(|(_, waited)| waited).sum::<Duration>().as_secs_f64(),
         })
     }
 }
 
 /// Returns the total size of the files in a directory, recursively.
-pub(crate) fn bytes_below(folder: &Path) -> u64 {
+pub(crate) fn dir_size(dir: &Path) -> u64 {
     let size = |entry: std::fs::DirEntry| {
-        let about = entry.metadata().ok()?;
-        Some(if about.is_dir() { bytes_below(&entry.path()) } else { about.len() })
+        let metadata = entry.metadata().ok()?;
+        Some(if metadata.is_dir() { dir_size(&entry.path()) } else { metadata.len() })
     };
-    std::fs::read_dir(folder).into_iter().flatten().flatten().filter_map(size).sum()
+    std::fs::read_dir(dir).into_iter().flatten().flatten().filter_map(size).sum()
 }
 
 /// The ID of each thread and how long it has waited for a CPU: the second field of its `schedstat`

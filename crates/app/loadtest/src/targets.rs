@@ -5,7 +5,7 @@
 //! The `receiver` and `judge` modules process the samples.
 
 mod body;
-mod catalogue;
+mod catalog;
 mod classes;
 mod log;
 mod options;
@@ -25,13 +25,13 @@ use serde_json::json;
 
 use crate::clock::now_ms;
 use crate::http::{Handler, LOOPBACK, Reply, Server, text, with_type};
-use body::Rest;
+use body::SharedBody;
 use classes::Classes;
 pub use log::Scrape;
-use log::{Clients, Log};
+use log::{Clients, ScrapeLog};
 use options::check;
 pub use options::{Churn, Size, TargetOptions, TargetsError};
-use render::Edition;
+use render::TextVersion;
 pub(crate) use render::mix;
 
 /// The series that counts the scrapes that a target has served.
@@ -55,7 +55,7 @@ struct Shared {
     /// The targets in service discovery.
     listed: parking_lot::Mutex<Range<usize>>,
     /// The number of churn events triggered explicitly, in addition to the periodic ones.
-    turns: AtomicU64,
+    manual_churns: AtomicU64,
     addresses: OnceLock<Addresses>,
     clients: Clients,
     body_bytes: AtomicU64,
@@ -68,14 +68,14 @@ enum Addresses {
     /// The listener addresses, round-robin.
     Listeners(Vec<SocketAddr>),
     /// A fixed `host:port`.
-    Given(String),
+    Fixed(String),
     /// The `Host` header of the discovery request.
-    AsAsked,
+    FromHostHeader,
 }
 
 #[derive(Debug, Default)]
 struct Target {
-    log: Log,
+    log: ScrapeLog,
     down: AtomicBool,
     delay: Delay,
 }
@@ -129,7 +129,7 @@ impl Targets {
         check(&options)?;
         let shared = Arc::new(Shared::new(options));
         let servers = vec![listen(address, &shared).await?];
-        shared.addresses.get_or_init(|| advertised.map_or(Addresses::AsAsked, Addresses::Given));
+        shared.addresses.get_or_init(|| advertised.map_or(Addresses::FromHostHeader, Addresses::Fixed));
         Ok(Self { shared, servers })
     }
 
@@ -159,7 +159,7 @@ impl Targets {
 
     /// Gives all churning series another identity now.
     pub fn churn(&self) {
-        self.shared.turns.fetch_add(1, Ordering::Relaxed);
+        self.shared.manual_churns.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Series of a target, `probe_seq` included.
@@ -265,7 +265,7 @@ impl Shared {
             started: Instant::now(),
             targets: (0..options.targets).map(|_| Target::default()).collect(),
             listed: (0..options.targets).into(),
-            turns: AtomicU64::new(0),
+            manual_churns: AtomicU64::new(0),
             addresses: OnceLock::new(),
             clients: Clients::default(),
             body_bytes: AtomicU64::new(0),
@@ -275,7 +275,7 @@ impl Shared {
     }
 
     /// The list for service discovery: one group per target, since each has its own path and instance.
-    fn discovery(&self, asked: &str) -> Reply {
+    fn discovery(&self, host: &str) -> Reply {
         let Some(addresses) = self.addresses.get() else {
             return text(StatusCode::SERVICE_UNAVAILABLE, "the targets are starting");
         };
@@ -283,8 +283,8 @@ impl Shared {
         let groups = listed.map(|target| {
             let address = match addresses {
                 Addresses::Listeners(all) => all[target % all.len()].to_string(),
-                Addresses::Given(one) => one.clone(),
-                Addresses::AsAsked => asked.to_owned(),
+                Addresses::Fixed(one) => one.clone(),
+                Addresses::FromHostHeader => host.to_owned(),
             };
             json!({
                 "targets": [address],
@@ -309,17 +309,17 @@ impl Shared {
             return text(StatusCode::SERVICE_UNAVAILABLE, "injected failure: this target is down");
         }
         let client = if self.options.log_per_target > 0 { self.clients.number(client(headers)) } else { 0 };
-        let seq = target.log.answered(at_ms, client, self.options.log_per_target);
-        let rest = self.rest(number);
+        let seq = target.log.record_served(at_ms, client, self.options.log_per_target);
+        let shared_body = self.shared_body(number);
         let head = Bytes::from(format!(
             "# HELP {PROBE_SEQ} Scrapes that this target has served, including this one.\n# TYPE \
              {PROBE_SEQ} counter\n{PROBE_SEQ} {seq}\n"
         ));
-        self.answer(accepts_gzip(headers), head, &rest)
+        self.respond(accepts_gzip(headers), head, &shared_body)
     }
 
-    fn answer(&self, gzip: bool, head: Bytes, rest: &Rest) -> Reply {
-        let pieces = if gzip { rest.gzip(head) } else { rest.plain(head) };
+    fn respond(&self, gzip: bool, head: Bytes, shared_body: &SharedBody) -> Reply {
+        let pieces = if gzip { shared_body.gzip(head) } else { shared_body.plain(head) };
         self.body_bytes.fetch_add(pieces.iter().map(|p| p.len() as u64).sum(), Ordering::Relaxed);
         let content_type = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
         let mut reply = with_type(StatusCode::OK, content_type, pieces);
@@ -331,26 +331,26 @@ impl Shared {
 
     /// Whether this scrape is one of those that fail at random.
     fn fails(&self, number: usize, target: &Target) -> bool {
-        let (answered, failed) = target.log.counts();
-        let random = mix(self.options.seed ^ number as u64, answered + failed) >> 11;
+        let (served, failed) = target.log.counts();
+        let random = mix(self.options.seed ^ number as u64, served + failed) >> 11;
         (random as f64 / (1_u64 << 53) as f64) < self.options.failure_rate
     }
 
     /// The text that a target shares with its group at this time.
-    fn rest(&self, target: usize) -> Arc<Rest> {
+    fn shared_body(&self, target: usize) -> Arc<SharedBody> {
         let elapsed = self.started.elapsed();
         let options = &self.options;
         self.classes.text(target, |group| {
             let churns = |churn: &Churn| (group as f64) < (churn.targets * options.groups as f64).ceil();
-            let turns = self.turns.load(Ordering::Relaxed);
-            Edition {
+            let manual_churns = self.manual_churns.load(Ordering::Relaxed);
+            TextVersion {
                 seed: options.seed,
                 group: group as u64,
                 tick: (elapsed.as_nanos() / options.tick.as_nanos()) as u64,
                 generation: options
                     .churn
                     .filter(churns)
-                    .map(|c| (elapsed.as_nanos() / c.every.as_nanos()) as u64 + turns),
+                    .map(|c| (elapsed.as_nanos() / c.every.as_nanos()) as u64 + manual_churns),
                 shuffle: options.shuffle,
             }
         })
@@ -368,7 +368,7 @@ impl Handler for Shared {
         match (path, target) {
             ("/sd", _) => {
                 self.discovery_delay.wait().await;
-                self.discovery(asked_host(&request))
+                self.discovery(request_host(&request))
             }
             (_, Some(target)) => self.scrape(target, request.headers()).await,
             _ => text(StatusCode::NOT_FOUND, "not found; valid paths are /sd and /t/{target}/metrics"),
@@ -381,7 +381,7 @@ async fn listen(address: SocketAddr, shared: &Arc<Shared>) -> Result<Server, Tar
 }
 
 /// Returns the host of an HTTP/1.1 or HTTP/2 request.
-fn asked_host(request: &Request<Incoming>) -> &str {
+fn request_host(request: &Request<Incoming>) -> &str {
     let header = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     header.or(request.uri().authority().map(|a| a.as_str())).unwrap_or_default()
 }
@@ -397,7 +397,7 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
     let values = headers.get_all(header::ACCEPT_ENCODING).into_iter().filter_map(|v| v.to_str().ok());
     values.flat_map(|v| v.split(',')).any(|encoding| {
         let mut parts = encoding.split(';').map(str::trim);
-        let refused = |p: &str| p.strip_prefix("q=").is_some_and(|q| q.parse() == Ok(0.0));
-        parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip")) && !parts.any(refused)
+        let is_zero_weight = |p: &str| p.strip_prefix("q=").is_some_and(|q| q.parse() == Ok(0.0));
+        parts.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip")) && !parts.any(is_zero_weight)
     })
 }

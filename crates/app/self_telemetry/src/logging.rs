@@ -1,7 +1,7 @@
 //! The collector's own log on stderr. The `logging` block sets the level and format, and the level can be
 //! overridden at run time. Lines logged before the block is read are buffered, so that they use its format.
 
-mod forwarded;
+mod forwarder;
 mod line;
 mod recent;
 pub mod stderr;
@@ -23,14 +23,14 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, reload};
 
 use crate::spans::{self, Spans};
-use forwarded::Forwarded;
+use forwarder::LogForwarder;
 use line::Record;
-use recent::Recent;
-pub use recent::Said;
+pub use recent::LogEntry;
+use recent::RecentLogs;
 
 /// The workspace crates, to which the log level applies. Other crates log only warnings and errors, because
 /// their routine messages do not help an operator.
-const OURS: &[&str] = &[
+const WORKSPACE_CRATES: &[&str] = &[
     "adjtimex",
     "admin",
     "cluster",
@@ -75,14 +75,14 @@ const OURS: &[&str] = &[
 
 /// A crate that warns about every invalid peer message, which would let a peer flood the log. `cluster`
 /// reports those messages instead.
-const SILENT: &str = "chitchat";
+const NOISY_CRATE: &str = "chitchat";
 
 /// How long lines are buffered for the `logging` block, so that a hanging startup still produces output.
-const HOLD: Duration = Duration::from_secs(10);
+const BUFFER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of buffered lines.
-const MAX_HELD: usize = 10_000;
+const MAX_BUFFERED: usize = 10_000;
 /// The number of recent lines kept for support bundles.
-const LATEST: usize = 2_000;
+const MAX_LATEST_LINES: usize = 2_000;
 
 /// A handle for configuring the log.
 #[derive(Clone)]
@@ -97,17 +97,17 @@ struct Levels {
     /// The level of the `logging` block.
     configured: Level,
     /// The run-time override, with its expiry if it has one.
-    set: Option<(Level, Option<Instant>)>,
+    temporary: Option<(Level, Option<Instant>)>,
 }
 
 /// A snapshot of the log level.
-pub struct LevelNow {
+pub struct LevelStatus {
     /// The effective level.
     pub level: &'static str,
     /// The level of the `logging` block.
     pub configured: &'static str,
     /// The remaining duration of the override, if it expires.
-    pub left: Option<Duration>,
+    pub remaining: Option<Duration>,
 }
 
 impl Logging {
@@ -119,12 +119,12 @@ impl Logging {
         let (filter, handle) = reload::Layer::new(targets(Level::DEBUG));
         let logging = Self::new(handle);
         // This fails only if a subscriber is already installed.
-        let log = tracing_subscriber::registry().with(filter).with(Lines(logging.output.clone()));
+        let log = tracing_subscriber::registry().with(filter).with(OutputLayer(logging.output.clone()));
         let _ = log.with(spans).try_init();
-        let held = logging.output.clone();
+        let buffered = logging.output.clone();
         let report = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
-            held.release(Level::INFO);
+            buffered.release(Level::INFO);
             if !stderr::report_panic(panic) {
                 report(panic);
             }
@@ -133,7 +133,7 @@ impl Logging {
     }
 
     /// Creates a handle that is not installed.
-    pub fn silent() -> Self {
+    pub fn uninstalled() -> Self {
         Self::new(reload::Layer::new(targets(Level::DEBUG)).1)
     }
 
@@ -141,14 +141,14 @@ impl Logging {
         Self {
             filter,
             output: Arc::default(),
-            level: Arc::new(Mutex::new(Levels { configured: Level::INFO, set: None })),
+            level: Arc::new(Mutex::new(Levels { configured: Level::INFO, temporary: None })),
         }
     }
 
     /// Applies a `logging` block. A run-time override stays until it expires.
     pub fn apply(&self, config: &LoggingConfig) {
         self.output.json.store(config.format == LogFormat::Json, Ordering::Relaxed);
-        self.output.forwarded.set(&config.write_to);
+        self.output.forwarder.set(&config.write_to);
         self.level.lock().configured = match config.level {
             LogLevel::Error => Level::ERROR,
             LogLevel::Warn => Level::WARN,
@@ -161,29 +161,29 @@ impl Logging {
     /// Writes the buffered lines, even without a `logging` block.
     pub fn release(&self) {
         self.refresh();
-        self.output.release(self.level.lock().now());
+        self.output.release(self.level.lock().effective());
     }
 
     /// Writes the buffered lines after the buffering timeout.
-    pub async fn release_in_time(self) {
-        tokio::time::sleep(HOLD).await;
-        if self.output.holds.load(Ordering::Acquire) {
+    pub async fn release_after_timeout(self) {
+        tokio::time::sleep(BUFFER_TIMEOUT).await;
+        if self.output.is_buffering.load(Ordering::Acquire) {
             self.release();
         }
     }
 
     /// Overrides the level for a duration, or until the next restart. Requires a tokio runtime.
-    pub fn set_level(&self, level: Level, lasting: Option<Duration>) {
-        let end = lasting.map(|lasting| Instant::now() + lasting);
-        self.level.lock().set = Some((level, end));
+    pub fn set_level(&self, level: Level, duration: Option<Duration>) {
+        let end = duration.map(|duration| Instant::now() + duration);
+        self.level.lock().temporary = Some((level, end));
         self.refresh();
         if let Some(end) = end {
             let this = self.clone();
             tokio::spawn(async move {
                 tokio::time::sleep_until(end).await;
                 // Skip this if another override has replaced this one.
-                let over = this.level.lock().set.take_if(|(_, set)| *set == Some(end)).is_some();
-                if over {
+                let expired = this.level.lock().temporary.take_if(|(_, set)| *set == Some(end)).is_some();
+                if expired {
                     this.refresh();
                     tracing::info!("log level reset to the configured level");
                 }
@@ -193,7 +193,7 @@ impl Logging {
 
     /// Removes the run-time override.
     pub fn reset_level(&self) {
-        self.level.lock().set = None;
+        self.level.lock().temporary = None;
         self.refresh();
     }
 
@@ -203,17 +203,17 @@ impl Logging {
     /// A counter is already registered.
     pub fn register(&self, registry: &prometheus::Registry) -> Result<(), prometheus::Error> {
         stderr::register(registry)?;
-        self.output.forwarded.register(registry)
+        self.output.forwarder.register(registry)
     }
 
     /// Forwards lines to the `write_to` receivers. Never returns.
     pub async fn forward(self) {
-        self.output.forwarded.run().await;
+        self.output.forwarder.run().await;
     }
 
     /// Forwards the queued lines now.
-    pub fn hand_on(&self) {
-        self.output.forwarded.hand_on();
+    pub fn flush_forwarded(&self) {
+        self.output.forwarder.flush();
     }
 
     /// The last lines, the newest last.
@@ -222,24 +222,26 @@ impl Logging {
     }
 
     /// Returns a component's recent lines, newest first.
-    pub fn of_component(&self, id: &str) -> Vec<Said> {
-        self.output.recent.of(id)
+    pub fn component_entries(&self, id: &str) -> Vec<LogEntry> {
+        self.output.recent.for_component(id)
     }
 
     /// Returns the current level.
-    pub fn level(&self) -> LevelNow {
+    pub fn level(&self) -> LevelStatus {
         let levels = self.level.lock();
-        let left =
-            levels.set.and_then(|(_, end)| end).map(|end| end.saturating_duration_since(Instant::now()));
-        LevelNow {
-            level: line::level_name(levels.now()),
+        let remaining = levels
+            .temporary
+            .and_then(|(_, end)| end)
+            .map(|end| end.saturating_duration_since(Instant::now()));
+        LevelStatus {
+            level: line::level_name(levels.effective()),
             configured: line::level_name(levels.configured),
-            left,
+            remaining,
         }
     }
 
     fn refresh(&self) {
-        let level = self.level.lock().now();
+        let level = self.level.lock().effective();
         if let Err(error) = self.filter.reload(targets(level)) {
             tracing::warn!(%error, "failed to change the log level");
         }
@@ -247,8 +249,8 @@ impl Logging {
 }
 
 impl Levels {
-    fn now(&self) -> Level {
-        self.set.map_or(self.configured, |(level, _)| level)
+    fn effective(&self) -> Level {
+        self.temporary.map_or(self.configured, |(level, _)| level)
     }
 }
 
@@ -256,8 +258,8 @@ fn targets(level: Level) -> Targets {
     let others = LevelFilter::from_level(level.min(Level::WARN));
     Targets::new()
         .with_default(others)
-        .with_targets(OURS.iter().map(|&name| (name, level)))
-        .with_target(SILENT, LevelFilter::ERROR)
+        .with_targets(WORKSPACE_CRATES.iter().map(|&name| (name, level)))
+        .with_target(NOISY_CRATE, LevelFilter::ERROR)
         .with_target(spans::TARGET, LevelFilter::INFO)
 }
 
@@ -265,10 +267,10 @@ fn targets(level: Level) -> Targets {
 struct Output {
     json: AtomicBool,
     /// Whether lines are being buffered.
-    holds: AtomicBool,
-    held: Mutex<Vec<Record>>,
-    recent: Recent,
-    forwarded: Forwarded,
+    is_buffering: AtomicBool,
+    buffered: Mutex<Vec<Record>>,
+    recent: RecentLogs,
+    forwarder: LogForwarder,
     /// The last lines.
     latest: Mutex<VecDeque<String>>,
 }
@@ -277,23 +279,23 @@ impl Default for Output {
     fn default() -> Self {
         Self {
             json: AtomicBool::new(false),
-            holds: AtomicBool::new(true),
-            held: Mutex::default(),
-            recent: Recent::default(),
-            forwarded: Forwarded::default(),
+            is_buffering: AtomicBool::new(true),
+            buffered: Mutex::default(),
+            recent: RecentLogs::default(),
+            forwarder: LogForwarder::default(),
             latest: Mutex::default(),
         }
     }
 }
 
 impl Output {
-    fn take(&self, record: Record) {
+    fn accept(&self, record: Record) {
         self.recent.add(&record);
-        if self.holds.load(Ordering::Acquire) {
-            let mut held = self.held.lock();
+        if self.is_buffering.load(Ordering::Acquire) {
+            let mut buffered = self.buffered.lock();
             // The buffer may have been released while this thread waited for the lock.
-            if self.holds.load(Ordering::Acquire) && held.len() < MAX_HELD {
-                held.push(record);
+            if self.is_buffering.load(Ordering::Acquire) && buffered.len() < MAX_BUFFERED {
+                buffered.push(record);
                 return;
             }
         }
@@ -304,32 +306,32 @@ impl Output {
     /// order.
     fn release(&self, level: Level) {
         // A thread that panics while it holds the lock must not deadlock.
-        let Some(mut held) = self.held.try_lock_for(Duration::from_secs(1)) else { return };
+        let Some(mut buffered) = self.buffered.try_lock_for(Duration::from_secs(1)) else { return };
         let targets = targets(level);
-        for record in held
+        for record in buffered
             .drain(..)
             .filter(|record| targets.would_enable(record.origin.target(), record.origin.level()))
         {
             self.write(&record);
         }
-        self.holds.store(false, Ordering::Release);
+        self.is_buffering.store(false, Ordering::Release);
     }
 
     /// Keeps a line in the recent history, unless it contains user data.
     fn remember(&self, record: &Record, line: &str) {
-        if record.origin.target() == recent::DATA {
+        if record.origin.target() == recent::USER_DATA_TARGET {
             return;
         }
         let mut latest = self.latest.lock();
-        if latest.len() == LATEST {
+        if latest.len() == MAX_LATEST_LINES {
             latest.pop_front();
         }
-        latest.push_back(line.chars().take(recent::LENGTH).collect());
+        latest.push_back(line.chars().take(recent::MAX_LINE_CHARS).collect());
     }
 
     fn write(&self, record: &Record) {
         let mut line = record.line(self.json.load(Ordering::Relaxed));
-        self.forwarded.add(record, &line);
+        self.forwarder.add(record, &line);
         self.remember(record, &line);
         line.push('\n');
         stderr::write(line);
@@ -337,26 +339,27 @@ impl Output {
 }
 
 /// A layer that passes each event to the output.
-struct Lines(Arc<Output>);
+struct OutputLayer(Arc<Output>);
 
 /// The component that a span is about.
-struct About(String);
+struct SpanComponent(String);
 
-impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Lines {
+impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for OutputLayer {
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
         if let (Some(component), Some(span)) = (line::component(attributes), context.span(id)) {
-            span.extensions_mut().insert(About(component));
+            span.extensions_mut().insert(SpanComponent(component));
         }
     }
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
-        let mut record = Record::of(event);
+        let mut record = Record::from_event(event);
         if record.component().is_none() {
-            let about = context.event_scope(event).into_iter().flatten();
-            let about = about.filter_map(|span| Some(span.extensions().get::<About>()?.0.clone()));
-            record.add_component(about.into_iter().next());
+            let span_components = context.event_scope(event).into_iter().flatten();
+            let span_components =
+                span_components.filter_map(|span| Some(span.extensions().get::<SpanComponent>()?.0.clone()));
+            record.add_component(span_components.into_iter().next());
         }
-        self.0.take(record);
+        self.0.accept(record);
     }
 }
 
@@ -376,17 +379,18 @@ mod tests {
     #[test]
     fn component_logs_are_kept_under_its_id() {
         let output = Arc::new(Output::default());
-        let log = tracing_subscriber::registry().with(Lines(output.clone()));
+        let log = tracing_subscriber::registry().with(OutputLayer(output.clone()));
         tracing::subscriber::with_default(log, || {
             tracing::error_span!("component", component_id = "a").in_scope(|| tracing::warn!(n = 1, "full"));
             tracing::info!(component_id = "a", "works again");
             tracing::debug!(component_id = "a", "a detail");
             tracing::info!("of none");
         });
-        let said = output.recent.of("a");
-        let said: Vec<(&str, &str)> = said.iter().map(|said| (said.level, &*said.text)).collect();
-        assert_eq!(said, [("info", "works again"), ("warn", "full n=1")]);
-        assert!(output.held.lock()[0].line(false).ends_with("level=warn msg=full n=1 component_id=a"));
+        let entries = output.recent.for_component("a");
+        let entries: Vec<(&str, &str)> =
+            entries.iter().map(|entries| (entries.level, &*entries.text)).collect();
+        assert_eq!(entries, [("info", "works again"), ("warn", "full n=1")]);
+        assert!(output.buffered.lock()[0].line(false).ends_with("level=warn msg=full n=1 component_id=a"));
     }
 
     #[test]
@@ -405,7 +409,10 @@ mod tests {
             ]
             .contains(&name.as_str())
         }) {
-            assert!(OURS.contains(&name.as_str()), "{name} is missing from the list of workspace crates");
+            assert!(
+                WORKSPACE_CRATES.contains(&name.as_str()),
+                "{name} is missing from the list of workspace crates"
+            );
         }
         let debug = targets(Level::DEBUG);
         assert!(debug.would_enable("cluster::node", &Level::DEBUG));

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::flow::{Consume as _, Downstream as _, Room};
+use model::flow::{Capacity, Consume as _, Downstream as _};
 use otlp::span::{Attributes, Span, write_attributes};
-use otlp::{Kind, Part, Telemetry, make, now};
+use otlp::{Kind, Part, Telemetry, encode, now};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, Registry};
 use runtime::{Controller, TracingConfig};
@@ -23,9 +23,9 @@ use tracing_subscriber::registry::LookupSpan;
 pub const TARGET: &str = "trace";
 /// The queue's capacity, the batch size and the export interval. These are the defaults of OpenTelemetry's
 /// SDKs: <https://opentelemetry.io/docs/specs/otel/trace/sdk/#batching-processor>.
-const MAX_WAITING: usize = 2048;
-const BATCH: usize = 512;
-const PAUSE: Duration = Duration::from_secs(5);
+const QUEUE_CAPACITY: usize = 2048;
+const BATCH_SIZE: usize = 512;
+const EXPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// `SpanKind` (opentelemetry/proto/trace/v1/trace.proto).
 const INTERNAL: u64 = 1;
 const SERVER: u64 = 2;
@@ -39,13 +39,13 @@ pub struct Spans(Arc<Shared>);
 
 struct Shared {
     config: Mutex<Option<TracingConfig>>,
-    waiting: Mutex<Waiting>,
-    enough: Notify,
+    pending: Mutex<PendingSpans>,
+    batch_ready: Notify,
     dropped: IntCounter,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct PendingSpans {
     /// Fields `spans` of a `ScopeSpans`.
     bytes: Vec<u8>,
     count: usize,
@@ -62,8 +62,8 @@ impl Spans {
             "Spans of the collector's own traces that were dropped because the queue or a receiver was \
              full.",
         )?;
-        let (config, waiting) = (Mutex::default(), Mutex::default());
-        Ok(Self(Arc::new(Shared { config, waiting, enough: Notify::new(), dropped })))
+        let (config, pending) = (Mutex::default(), Mutex::default());
+        Ok(Self(Arc::new(Shared { config, pending, batch_ready: Notify::new(), dropped })))
     }
 
     /// Registers the metric.
@@ -79,37 +79,37 @@ impl Spans {
         let mut loads = controller.loads();
         loop {
             self.configure(controller.tracing());
-            self.hand_on();
+            self.flush();
             tokio::select! {
-                () = tokio::time::sleep(PAUSE) => {}
-                () = self.0.enough.notified() => {}
+                () = tokio::time::sleep(EXPORT_INTERVAL) => {}
+                () = self.0.batch_ready.notified() => {}
                 changed = loads.changed() => if changed.is_err() { return },
             }
         }
     }
 
     fn configure(&self, config: Option<TracingConfig>) {
-        let was_taken = self.is_taken();
+        let had_destination = self.has_destination();
         *self.0.config.lock() = config;
-        if self.is_taken() != was_taken {
+        if self.has_destination() != had_destination {
             tracing::callsite::rebuild_interest_cache();
         }
     }
 
     /// Whether spans have a destination.
-    fn is_taken(&self) -> bool {
+    fn has_destination(&self) -> bool {
         self.0.config.lock().as_ref().is_some_and(|config| !config.write_to.is_empty())
     }
 
     /// Forwards the queued spans.
-    pub fn hand_on(&self) {
-        let Waiting { bytes, count } = std::mem::take(&mut *self.0.waiting.lock());
+    pub fn flush(&self) {
+        let PendingSpans { bytes, count } = std::mem::take(&mut *self.0.pending.lock());
         let config = self.0.config.lock().clone();
         let Some(config) = config.filter(|_| count > 0) else { return };
         let part = Part { bytes: resource(&bytes).into(), items: count, ..Part::default() };
-        let telemetry = Telemetry::of(Kind::Traces, part);
+        let telemetry = Telemetry::from_part(Kind::Traces, part);
         for receiver in &config.write_to {
-            if receiver.room(Kind::Traces) == Room::Free {
+            if receiver.capacity(Kind::Traces) == Capacity::Available {
                 receiver.consume(telemetry.clone());
             } else {
                 self.0.dropped.inc_by(count as u64);
@@ -118,7 +118,7 @@ impl Spans {
     }
 
     /// Makes the sampling decision for a new trace.
-    fn is_kept(&self) -> bool {
+    fn is_sampled(&self) -> bool {
         let config = self.0.config.lock();
         config.as_ref().is_some_and(|config| {
             !config.write_to.is_empty() && rand::random::<f64>() < config.sampling_fraction
@@ -126,15 +126,15 @@ impl Spans {
     }
 
     fn add(&self, span: &Span<'_>) {
-        let mut waiting = self.0.waiting.lock();
-        if waiting.count == MAX_WAITING {
+        let mut pending = self.0.pending.lock();
+        if pending.count == QUEUE_CAPACITY {
             self.0.dropped.inc();
             return;
         }
-        span.write(&mut waiting.bytes);
-        waiting.count += 1;
-        if waiting.count == BATCH {
-            self.0.enough.notify_one();
+        span.write(&mut pending.bytes);
+        pending.count += 1;
+        if pending.count == BATCH_SIZE {
+            self.0.batch_ready.notify_one();
         }
     }
 }
@@ -143,16 +143,16 @@ impl Spans {
 fn resource(spans: &[u8]) -> Vec<u8> {
     let service = [("service.name", "alloy"), ("service.version", env!("CARGO_PKG_VERSION"))];
     let service: Attributes<'_> = service.map(|(name, value)| (name.into(), value.into())).into();
-    let (mut about, mut out) = (Vec::new(), Vec::with_capacity(spans.len() + 128));
-    write_attributes(1, &service, &mut about);
-    make::resource(&about, "collector", &mut out, |out| out.extend_from_slice(spans));
+    let (mut attributes, mut out) = (Vec::new(), Vec::with_capacity(spans.len() + 128));
+    write_attributes(1, &service, &mut attributes);
+    encode::resource(&attributes, "collector", &mut out, |out| out.extend_from_slice(spans));
     out
 }
 
 /// An unfinished span, stored in the extensions of its `tracing` span.
-struct Open(Span<'static>);
+struct OpenSpan(Span<'static>);
 
-impl Visit for Open {
+impl Visit for OpenSpan {
     fn record_str(&mut self, field: &Field, value: &str) {
         let Self(span) = self;
         match field.name() {
@@ -179,35 +179,37 @@ impl Visit for Open {
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
     /// Disables traced callsites while spans have no destination, so that per-request spans cost nothing.
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        if is_traced(metadata) && !self.is_taken() { Interest::never() } else { Interest::always() }
+        if is_traced(metadata) && !self.has_destination() { Interest::never() } else { Interest::always() }
     }
 
     fn on_new_span(&self, attributes: &tracing::span::Attributes<'_>, id: &Id, context: Context<'_, S>) {
         let Some(span) = context.span(id).filter(|_| is_traced(attributes.metadata())) else { return };
         let outer = span.scope().skip(1).find(|outer| is_traced(outer.metadata()));
-        let place = match &outer {
-            Some(outer) => outer.extensions().get::<Open>().map(|Open(outer)| (outer.trace, outer.id)),
-            None => self.is_kept().then(|| (rand::random(), 0)),
+        let ids = match &outer {
+            Some(outer) => {
+                outer.extensions().get::<OpenSpan>().map(|OpenSpan(outer)| (outer.trace, outer.id))
+            }
+            None => self.is_sampled().then(|| (rand::random(), 0)),
         };
-        let Some((trace, parent)) = place else { return };
+        let Some((trace, parent)) = ids else { return };
         let (name, id) = (span.name().into(), rand::random());
         let mut open =
-            Open(Span { trace, id, parent, name, kind: INTERNAL, start: now(), ..Span::default() });
+            OpenSpan(Span { trace, id, parent, name, kind: INTERNAL, start: now(), ..Span::default() });
         attributes.record(&mut open);
         span.extensions_mut().insert(open);
     }
 
     fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
         let Some(span) = context.span(id) else { return };
-        if let Some(open) = span.extensions_mut().get_mut::<Open>() {
+        if let Some(open) = span.extensions_mut().get_mut::<OpenSpan>() {
             values.record(open);
         }
     }
 
     fn on_close(&self, id: Id, context: Context<'_, S>) {
         let Some(span) = context.span(&id) else { return };
-        let open = span.extensions_mut().remove::<Open>();
-        if let Some(Open(ended)) = open {
+        let open = span.extensions_mut().remove::<OpenSpan>();
+        if let Some(OpenSpan(ended)) = open {
             self.add(&Span { end: now(), ..ended });
         }
     }

@@ -25,43 +25,43 @@ static SUBSCRIBERS: LazyLock<Mutex<HashMap<PathBuf, Vec<Arc<Subscriber>>>>> = La
 
 /// The watcher. It is created on first use, and creation is retried after a failure because limits may have
 /// been raised.
-static FACILITY: LazyLock<Mutex<Option<RecommendedWatcher>>> = LazyLock::new(Mutex::default);
+static WATCHER: LazyLock<Mutex<Option<RecommendedWatcher>>> = LazyLock::new(Mutex::default);
 
-/// Subscribes to changes in `folder`.
-pub(crate) fn subscribe(folder: &Path, subscriber: &Arc<Subscriber>) -> Result<(), String> {
+/// Subscribes to changes in `dir`.
+pub(crate) fn subscribe(dir: &Path, subscriber: &Arc<Subscriber>) -> Result<(), String> {
     {
         let mut all = SUBSCRIBERS.lock();
-        let list = all.entry(folder.to_owned()).or_default();
-        if !list.iter().any(|known| Arc::ptr_eq(known, subscriber)) {
+        let list = all.entry(dir.to_owned()).or_default();
+        if !list.iter().any(|existing| Arc::ptr_eq(existing, subscriber)) {
             list.push(subscriber.clone());
         }
     }
-    let mut facility = FACILITY.lock();
-    let watcher = match &mut *facility {
+    let mut shared_watcher = WATCHER.lock();
+    let watcher = match &mut *shared_watcher {
         Some(watcher) => watcher,
         none => none.insert(notify::recommended_watcher(on_event).map_err(|error| error.to_string())?),
     };
-    watcher.watch(folder, RecursiveMode::NonRecursive).map_err(|error| error.to_string())
+    watcher.watch(dir, RecursiveMode::NonRecursive).map_err(|error| error.to_string())
 }
 
-/// Unsubscribes from changes in `folder`.
-pub(crate) fn unsubscribe(folder: &Path, subscriber: &Arc<Subscriber>) {
+/// Unsubscribes from changes in `dir`.
+pub(crate) fn unsubscribe(dir: &Path, subscriber: &Arc<Subscriber>) {
     // Hold the lock throughout. Otherwise another subscriber could add the directory between the two steps
     // and then lose its watch.
-    let mut facility = FACILITY.lock();
+    let mut shared_watcher = WATCHER.lock();
     let is_last = {
         let mut all = SUBSCRIBERS.lock();
-        let Some(list) = all.get_mut(folder) else { return };
-        list.retain(|known| !Arc::ptr_eq(known, subscriber));
+        let Some(list) = all.get_mut(dir) else { return };
+        list.retain(|existing| !Arc::ptr_eq(existing, subscriber));
         let is_last = list.is_empty();
         if is_last {
-            all.remove(folder);
+            all.remove(dir);
         }
         is_last
     };
-    if let Some(watcher) = facility.as_mut().filter(|_| is_last) {
+    if let Some(watcher) = shared_watcher.as_mut().filter(|_| is_last) {
         // A removed directory is no longer watched, so the error can be ignored.
-        let _ = watcher.unwatch(folder);
+        let _ = watcher.unwatch(dir);
     }
 }
 
@@ -72,18 +72,18 @@ fn on_event(event: notify::Result<Event>) {
         // Unknown events were lost, so notify all subscribers.
         _ => return all.values().flatten().for_each(|subscriber| subscriber.0.notify_one()),
     };
-    if is_reading(event.kind) {
+    if is_read_only(event.kind) {
         return;
     }
     for path in &event.paths {
-        for folder in [Some(path.as_path()), path.parent()].into_iter().flatten() {
-            all.get(folder).into_iter().flatten().for_each(|subscriber| subscriber.0.notify_one());
+        for dir in [Some(path.as_path()), path.parent()].into_iter().flatten() {
+            all.get(dir).into_iter().flatten().for_each(|subscriber| subscriber.0.notify_one());
         }
     }
 }
 
 /// Returns whether the event is only a read. Reads must not count as changes, or a subscriber that reads the
 /// file would loop forever.
-fn is_reading(kind: EventKind) -> bool {
+fn is_read_only(kind: EventKind) -> bool {
     matches!(kind, EventKind::Access(access) if access != AccessKind::Close(AccessMode::Write))
 }

@@ -18,9 +18,9 @@ use hub::Subscriber;
 
 /// A directory that could not be watched.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Blind {
+pub struct WatchFailure {
     /// The directory.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The cause of the failure.
     pub cause: String,
 }
@@ -29,7 +29,7 @@ pub struct Blind {
 #[derive(Debug)]
 pub struct Watcher {
     subscriber: Arc<Subscriber>,
-    folders: BTreeSet<PathBuf>,
+    dirs: BTreeSet<PathBuf>,
 }
 
 impl Default for Watcher {
@@ -42,24 +42,24 @@ impl Watcher {
     /// A watcher that watches nothing yet.
     #[must_use]
     pub fn new() -> Self {
-        Self { subscriber: Arc::default(), folders: BTreeSet::new() }
+        Self { subscriber: Arc::default(), dirs: BTreeSet::new() }
     }
 
     /// Watches exactly these directories, non-recursively, and returns those that could not be watched.
     /// Existing watches are renewed, because a directory may have been removed and recreated.
-    pub fn watch(&mut self, folders: impl IntoIterator<Item = PathBuf>) -> Vec<Blind> {
+    pub fn watch(&mut self, dirs: impl IntoIterator<Item = PathBuf>) -> Vec<WatchFailure> {
         // Events contain absolute paths. A path that cannot be made absolute is rejected below.
-        let whole = |folder: PathBuf| std::path::absolute(&folder).unwrap_or(folder);
-        let folders: BTreeSet<PathBuf> = folders.into_iter().map(whole).collect();
-        for gone in self.folders.difference(&folders) {
-            hub::unsubscribe(gone, &self.subscriber);
+        let to_absolute = |dir: PathBuf| std::path::absolute(&dir).unwrap_or(dir);
+        let dirs: BTreeSet<PathBuf> = dirs.into_iter().map(to_absolute).collect();
+        for removed in self.dirs.difference(&dirs) {
+            hub::unsubscribe(removed, &self.subscriber);
         }
-        let failed = |folder: &PathBuf| {
-            Some(Blind { cause: hub::subscribe(folder, &self.subscriber).err()?, folder: folder.clone() })
+        let failed = |dir: &PathBuf| {
+            Some(WatchFailure { cause: hub::subscribe(dir, &self.subscriber).err()?, dir: dir.clone() })
         };
-        let blind = folders.iter().filter_map(failed).collect();
-        self.folders = folders;
-        blind
+        let failures = dirs.iter().filter_map(failed).collect();
+        self.dirs = dirs;
+        failures
     }
 
     /// Waits until something has changed since the last call. Several changes may be coalesced. Cancel-safe.
@@ -70,17 +70,17 @@ impl Watcher {
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        for folder in &self.folders {
-            hub::unsubscribe(folder, &self.subscriber);
+        for dir in &self.dirs {
+            hub::unsubscribe(dir, &self.subscriber);
         }
     }
 }
 
 /// Returns the directory to watch for changes to a file.
 #[must_use]
-pub fn folder_of(file: &Path) -> PathBuf {
+pub fn parent_dir(file: &Path) -> PathBuf {
     match file.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder.to_owned(),
+        Some(dir) if !dir.as_os_str().is_empty() => dir.to_owned(),
         _ => PathBuf::from("."),
     }
 }

@@ -32,7 +32,7 @@ pub struct Batch {
     /// For a batch of staleness markers, the layouts of the samples from the same scrape. A component that
     /// edits labels must also edit these, and drop the markers of series that have become equal to a live
     /// series.
-    pub living: Option<Arc<[Arc<Layout>]>>,
+    pub live_layouts: Option<Arc<[Arc<Layout>]>>,
 }
 
 impl Batch {
@@ -42,7 +42,7 @@ impl Batch {
     pub fn new(source: u64, layout: Arc<Layout>, timestamp: i64, values: impl Into<Arc<[f64]>>) -> Self {
         let values = values.into();
         debug_assert_eq!(values.len(), layout.len());
-        Self { source, layout, timestamp, values, timestamps: None, details: None, living: None }
+        Self { source, layout, timestamp, values, timestamps: None, details: None, live_layouts: None }
     }
 
     /// Staleness markers for all series of a layout.
@@ -93,36 +93,43 @@ impl Batch {
 
     /// Removes `rows`, which must be in ascending order. `layout` is the batch's layout without those rows.
     #[must_use]
-    pub fn without(self, rows: &[u32], layout: Arc<Layout>) -> Self {
-        let kept = |row: usize| rows.binary_search(&(row as u32)).is_err();
+    pub fn without_rows(self, rows: &[u32], layout: Arc<Layout>) -> Self {
+        let is_retained = |row: usize| rows.binary_search(&(row as u32)).is_err();
         let rank = |row: u32| rows.binary_search(&row).err().map(|before| row - before as u32);
-        let details =
-            self.details.as_deref().map(|details| details.moved(rank)).filter(|details| !details.is_empty());
+        let details = self
+            .details
+            .as_deref()
+            .map(|details| details.remap_rows(rank))
+            .filter(|details| !details.is_empty());
         Self {
             values: self
                 .values
                 .iter()
                 .enumerate()
-                .filter(|(row, _)| kept(*row))
+                .filter(|(row, _)| is_retained(*row))
                 .map(|(_, value)| *value)
                 .collect(),
-            timestamps: self
-                .timestamps
-                .map(|all| all.iter().enumerate().filter(|(row, _)| kept(*row)).map(|(_, at)| *at).collect()),
+            timestamps: self.timestamps.map(|all| {
+                all.iter()
+                    .enumerate()
+                    .filter(|(row, _)| is_retained(*row))
+                    .map(|(_, timestamp)| *timestamp)
+                    .collect()
+            }),
             details: details.map(Arc::new),
             layout,
             ..self
         }
     }
 
-    /// The timestamp of sample `at`, in milliseconds since the epoch.
+    /// The timestamp of sample `row`, in milliseconds since the epoch.
     #[must_use]
-    pub fn timestamp_of(&self, at: usize) -> i64 {
-        self.timestamps.as_ref().map_or(self.timestamp, |all| all[at])
+    pub fn timestamp_of(&self, row: usize) -> i64 {
+        self.timestamps.as_ref().map_or(self.timestamp, |all| all[row])
     }
 
     /// Iterates over the samples as (labels, timestamp, value). Intended for tests and slow paths.
     pub fn iter(&self) -> impl Iterator<Item = (crate::SeriesRef<'_>, i64, f64)> {
-        self.layout.iter().enumerate().map(|(at, series)| (series, self.timestamp_of(at), self.values[at]))
+        self.layout.iter().enumerate().map(|(row, series)| (series, self.timestamp_of(row), self.values[row]))
     }
 }

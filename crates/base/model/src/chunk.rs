@@ -16,9 +16,9 @@ pub const MAX_CHUNK_SERIES: usize = 512;
 /// The maximum number of symbols in a chunk, because symbols are 16-bit indexes.
 const MAX_SYMBOLS: usize = u16::MAX as usize;
 /// The maximum text capacity that a builder retains for the next chunk.
-const MAX_KEPT_TEXT: usize = 256 << 10;
+const MAX_RETAINED_TEXT_BYTES: usize = 256 << 10;
 /// The maximum pair capacity that a builder retains: about twice what 512 series with 30 labels need.
-const MAX_KEPT_PAIRS: usize = 32 << 10;
+const MAX_RETAINED_PAIRS: usize = 32 << 10;
 
 /// Chunk IDs are unique within the process, so a cache can use them as keys without keeping the chunk alive.
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
@@ -35,7 +35,7 @@ pub struct Chunk {
     /// The metadata of the series' families.
     families: Box<[Arc<Metadata>]>,
     /// For each row, the index in `families` plus one, or 0 without metadata. Empty if no row has metadata.
-    family_of: Box<[u16]>,
+    row_families: Box<[u16]>,
     hashes: OnceLock<Box<[u32]>>,
 }
 
@@ -72,7 +72,7 @@ impl Chunk {
     /// Returns the family metadata of the series in `row`, if the target exposed any.
     #[must_use]
     pub fn metadata(&self, row: usize) -> Option<&Arc<Metadata>> {
-        let number = usize::from(*self.family_of.get(row)?);
+        let number = usize::from(*self.row_families.get(row)?);
         self.families.get(number.checked_sub(1)?)
     }
 
@@ -102,9 +102,9 @@ impl Chunk {
     /// Returns the text of a symbol. Panics if the symbol is out of bounds.
     #[must_use]
     pub fn symbol(&self, symbol: u16) -> &str {
-        let at = usize::from(symbol);
-        let start = if at == 0 { 0 } else { self.symbol_ends[at - 1] };
-        &self.text[start as usize..self.symbol_ends[at] as usize]
+        let index = usize::from(symbol);
+        let start = if index == 0 { 0 } else { self.symbol_ends[index - 1] };
+        &self.text[start as usize..self.symbol_ends[index] as usize]
     }
 
     /// Returns the heap usage in bytes, excluding the shared metadata.
@@ -115,7 +115,7 @@ impl Chunk {
         self.text.len()
             + words
             + size_of::<Arc<Metadata>>() * self.families.len()
-            + 2 * self.family_of.len()
+            + 2 * self.row_families.len()
             + hashes
     }
 }
@@ -180,7 +180,7 @@ impl<'a> SeriesRef<'a> {
 
 /// The chunk is full. The caller must finish it and add the series to the next one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Full;
+pub struct ChunkFull;
 
 /// Builds a chunk series by series.
 #[derive(Default)]
@@ -194,19 +194,22 @@ pub struct ChunkBuilder {
     series_ends: Vec<u32>,
     families: Vec<Arc<Metadata>>,
     /// Shorter than the list of series if the last ones have no metadata.
-    family_of: Vec<u16>,
+    row_families: Vec<u16>,
 }
 
 impl ChunkBuilder {
     /// Adds a series. The labels must be sorted by name, with unique names and non-empty values.
     ///
     /// # Errors
-    /// Returns [`Full`] and adds nothing if the chunk lacks capacity. A series with more than 32,767 labels
+    /// Returns [`ChunkFull`] and adds nothing if the chunk lacks capacity. A series with more than 32,767 labels
     /// does not fit even in an empty chunk, so callers must limit the label count first.
-    pub fn push<'a>(&mut self, labels: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Result<(), Full> {
+    pub fn push<'a>(
+        &mut self,
+        labels: impl Iterator<Item = (&'a str, &'a str)> + Clone,
+    ) -> Result<(), ChunkFull> {
         let new_symbols = 2 * labels.clone().count();
         if self.series_ends.len() >= MAX_CHUNK_SERIES || self.symbol_ends.len() + new_symbols > MAX_SYMBOLS {
-            return Err(Full);
+            return Err(ChunkFull);
         }
         for (name, value) in labels {
             let pair = (self.symbol(name), self.symbol(value));
@@ -220,16 +223,16 @@ impl ChunkBuilder {
     ///
     /// # Errors
     /// See [`ChunkBuilder::push`].
-    pub fn push_with<'a>(
+    pub fn push_with_metadata<'a>(
         &mut self,
         labels: impl Iterator<Item = (&'a str, &'a str)> + Clone,
         metadata: Option<&Arc<Metadata>>,
-    ) -> Result<(), Full> {
+    ) -> Result<(), ChunkFull> {
         self.push(labels)?;
         if let Some(metadata) = metadata {
             let family = self.family(metadata);
-            self.family_of.resize(self.series_ends.len() - 1, 0);
-            self.family_of.push(family);
+            self.row_families.resize(self.series_ends.len() - 1, 0);
+            self.row_families.push(family);
         }
         Ok(())
     }
@@ -249,7 +252,7 @@ impl ChunkBuilder {
     /// Builds the chunk and leaves the builder empty for reuse.
     pub fn finish(&mut self) -> Chunk {
         if !self.families.is_empty() {
-            self.family_of.resize(self.series_ends.len(), 0);
+            self.row_families.resize(self.series_ends.len(), 0);
         }
         // The buffers are copied instead of boxed, because an allocator need not release a vector's spare
         // capacity, and the next chunk can reuse the buffers.
@@ -260,7 +263,7 @@ impl ChunkBuilder {
             pairs: self.pairs.as_slice().into(),
             series_ends: self.series_ends.as_slice().into(),
             families: self.families.drain(..).collect(),
-            family_of: self.family_of.as_slice().into(),
+            row_families: self.row_families.as_slice().into(),
             hashes: OnceLock::new(),
         };
         self.clear();
@@ -270,7 +273,7 @@ impl ChunkBuilder {
     /// Resets the builder. The buffers are kept unless unusually long or numerous labels enlarged them.
     fn clear(&mut self) {
         let largest = self.pairs.capacity().max(self.symbol_ends.capacity());
-        if self.text.capacity() > MAX_KEPT_TEXT || largest > MAX_KEPT_PAIRS {
+        if self.text.capacity() > MAX_RETAINED_TEXT_BYTES || largest > MAX_RETAINED_PAIRS {
             *self = Self::default();
         }
         self.text.clear();
@@ -278,17 +281,18 @@ impl ChunkBuilder {
         self.lookup.clear();
         self.pairs.clear();
         self.series_ends.clear();
-        self.family_of.clear();
+        self.row_families.clear();
     }
 
     /// Returns a family's index plus one. The series of a family are usually adjacent, so the search starts
     /// at the end.
     fn family(&mut self, metadata: &Arc<Metadata>) -> u16 {
-        let at = self.families.iter().rposition(|known| Arc::ptr_eq(known, metadata)).unwrap_or_else(|| {
-            self.families.push(metadata.clone());
-            self.families.len() - 1
-        });
-        at as u16 + 1 // at most 512 series, and so at most 512 families
+        let index =
+            self.families.iter().rposition(|existing| Arc::ptr_eq(existing, metadata)).unwrap_or_else(|| {
+                self.families.push(metadata.clone());
+                self.families.len() - 1
+            });
+        index as u16 + 1 // at most 512 series, and so at most 512 families
     }
 
     fn symbol(&mut self, text: &str) -> u16 {
@@ -335,7 +339,7 @@ mod tests {
         for _ in 0..MAX_CHUNK_SERIES {
             builder.push(A.into_iter()).unwrap();
         }
-        assert_eq!(builder.push(B.into_iter()), Err(Full));
+        assert_eq!(builder.push(B.into_iter()), Err(ChunkFull));
         assert_eq!(builder.finish().len(), MAX_CHUNK_SERIES);
     }
 
@@ -346,7 +350,7 @@ mod tests {
             (0..20_000).map(|i| (format!("n{i:05}"), format!("v{i}"))).collect();
         let series = || wide.iter().map(|(n, v)| (n.as_str(), v.as_str()));
         builder.push(series()).unwrap();
-        assert_eq!(builder.push(series()), Err(Full), "the limit assumes that all symbols are new");
+        assert_eq!(builder.push(series()), Err(ChunkFull), "the limit assumes that all symbols are new");
         assert_eq!(builder.finish().series(0).iter().count(), 20_000);
     }
 
@@ -356,14 +360,15 @@ mod tests {
         let (up, cpu) = (family("up"), family("cpu"));
         let mut builder = ChunkBuilder::default();
         builder.push(A.into_iter()).unwrap();
-        builder.push_with(B.into_iter(), Some(&cpu)).unwrap();
-        builder.push_with(B.into_iter(), None).unwrap();
-        builder.push_with(A.into_iter(), Some(&up)).unwrap();
-        builder.push_with(B.into_iter(), Some(&cpu)).unwrap();
+        builder.push_with_metadata(B.into_iter(), Some(&cpu)).unwrap();
+        builder.push_with_metadata(B.into_iter(), None).unwrap();
+        builder.push_with_metadata(A.into_iter(), Some(&up)).unwrap();
+        builder.push_with_metadata(B.into_iter(), Some(&cpu)).unwrap();
         builder.push(A.into_iter()).unwrap();
         let chunk = builder.finish();
-        let told: Vec<Option<&str>> = chunk.iter().map(|series| Some(&*series.metadata()?.family)).collect();
-        assert_eq!(told, [None, Some("cpu"), None, Some("up"), Some("cpu"), None]);
+        let families: Vec<Option<&str>> =
+            chunk.iter().map(|series| Some(&*series.metadata()?.family)).collect();
+        assert_eq!(families, [None, Some("cpu"), None, Some("up"), Some("cpu"), None]);
         assert_eq!(chunk.families().len(), 2);
         builder.push(A.into_iter()).unwrap();
         assert!(builder.finish().metadata(0).is_none(), "finish resets the builder");

@@ -38,24 +38,27 @@ impl Details {
     /// Returns the details after rows are removed or reordered. `new_row` maps a row to its new index, or to
     /// `None` if it is removed.
     #[must_use]
-    pub fn moved(&self, mut new_row: impl FnMut(u32) -> Option<u32>) -> Self {
+    pub fn remap_rows(&self, mut new_row: impl FnMut(u32) -> Option<u32>) -> Self {
         Self {
-            histograms: moved(&self.histograms, &mut new_row),
-            exemplars: moved(&self.exemplars, &mut new_row),
-            created: moved(&self.created, &mut new_row),
+            histograms: remapped(&self.histograms, &mut new_row),
+            exemplars: remapped(&self.exemplars, &mut new_row),
+            created: remapped(&self.created, &mut new_row),
         }
     }
 
     /// The histogram of a row.
     #[must_use]
     pub fn histogram(&self, row: u32) -> Option<&Histogram> {
-        self.histograms.binary_search_by_key(&row, |(row, _)| *row).ok().map(|at| &self.histograms[at].1)
+        self.histograms
+            .binary_search_by_key(&row, |(row, _)| *row)
+            .ok()
+            .map(|index| &self.histograms[index].1)
     }
 
     /// Returns the start timestamp of a row, in milliseconds since the epoch.
     #[must_use]
     pub fn created(&self, row: u32) -> Option<i64> {
-        self.created.binary_search_by_key(&row, |(row, _)| *row).ok().map(|at| self.created[at].1)
+        self.created.binary_search_by_key(&row, |(row, _)| *row).ok().map(|index| self.created[index].1)
     }
 
     /// The exemplars of a row.
@@ -77,11 +80,11 @@ impl Details {
     }
 }
 
-fn moved<T: Clone>(rows: &[(u32, T)], new_row: &mut impl FnMut(u32) -> Option<u32>) -> Box<[(u32, T)]> {
-    let mut moved: Vec<(u32, T)> =
-        rows.iter().filter_map(|(row, what)| Some((new_row(*row)?, what.clone()))).collect();
-    moved.sort_by_key(|(row, _)| *row);
-    moved.into_boxed_slice()
+fn remapped<T: Clone>(rows: &[(u32, T)], new_row: &mut impl FnMut(u32) -> Option<u32>) -> Box<[(u32, T)]> {
+    let mut remapped: Vec<(u32, T)> =
+        rows.iter().filter_map(|(row, detail)| Some((new_row(*row)?, detail.clone()))).collect();
+    remapped.sort_by_key(|(row, _)| *row);
+    remapped.into_boxed_slice()
 }
 
 fn label_bytes(labels: &Labels) -> usize {
@@ -103,11 +106,11 @@ mod tests {
             created: Box::new([(0, 10), (3, 30)]),
             ..Details::default()
         };
-        let moved = details.moved(|row| [None, Some(7), None, Some(2)][row as usize]);
-        assert_eq!(moved.exemplars(7), [(7, exemplar(1.0)), (7, exemplar(1.5))]);
-        assert_eq!(moved.exemplars(2), [(2, exemplar(3.0))]);
-        assert_eq!((moved.created(2), moved.created(7)), (Some(30), None));
-        assert!(moved.exemplars(3).is_empty());
-        assert!(!moved.is_empty() && details.moved(|_| None).is_empty());
+        let remapped = details.remap_rows(|row| [None, Some(7), None, Some(2)][row as usize]);
+        assert_eq!(remapped.exemplars(7), [(7, exemplar(1.0)), (7, exemplar(1.5))]);
+        assert_eq!(remapped.exemplars(2), [(2, exemplar(3.0))]);
+        assert_eq!((remapped.created(2), remapped.created(7)), (Some(30), None));
+        assert!(remapped.exemplars(3).is_empty());
+        assert!(!remapped.is_empty() && details.remap_rows(|_| None).is_empty());
     }
 }

@@ -13,10 +13,10 @@ pub trait Signal: Sized + 'static {
     /// The name of the signal's items in messages, such as `samples`.
     const ITEMS: &'static str;
     /// The item name for each kind of the signal. The web UI counts the kinds separately.
-    const ITEMS_BY_WAY: &'static [&'static str] = &[Self::ITEMS];
+    const ITEMS_BY_KIND: &'static [&'static str] = &[Self::ITEMS];
     /// The names of the fan-out metrics: latency, forwarded items, and items for receivers that have stopped.
     /// They match Alloy's names where Alloy has the metric.
-    const FANOUT: [&'static str; 3];
+    const FANOUT_METRICS: [&'static str; 3];
     /// The unit of data that is forwarded. Clones share the content.
     type Data<'a>: Clone;
     /// Selects one of the signal's pipelines, or `()` if it has only one.
@@ -25,8 +25,8 @@ pub trait Signal: Sized + 'static {
     /// Returns the kind of the data.
     fn kind(data: &Self::Data<'_>) -> Self::Kind;
 
-    /// Returns the index of a kind in [`Signal::ITEMS_BY_WAY`].
-    fn way(_kind: Self::Kind) -> usize {
+    /// Returns the index of a kind in [`Signal::ITEMS_BY_KIND`].
+    fn kind_index(_kind: Self::Kind) -> usize {
         0
     }
 
@@ -40,27 +40,27 @@ pub trait Signal: Sized + 'static {
 
     /// Splits the data into the items before an index, the item itself and the items after it. Returns `None`
     /// if splitting would be costly.
-    fn around<'a: 'a>(_data: &Self::Data<'a>, _at: usize) -> Option<[Self::Data<'a>; 3]> {
+    fn split_around<'a: 'a>(_data: &Self::Data<'a>, _index: usize) -> Option<[Self::Data<'a>; 3]> {
         None
     }
 
     /// Discards data that has no consumer, and acknowledges its receipts.
-    fn settle(data: Self::Data<'_>) {
+    fn acknowledge(data: Self::Data<'_>) {
         drop(data);
     }
 
     /// Discards data that cannot be accepted now, and fails its receipts.
-    fn lose(data: Self::Data<'_>) {
+    fn discard_as_lost(data: Self::Data<'_>) {
         drop(data);
     }
 }
 
 /// A signal whose data borrows nothing from the sender and so can be stored.
-pub trait Owned: for<'a> Signal<Data<'a> = <Self as Owned>::Kept> {
+pub trait Owned: for<'a> Signal<Data<'a> = <Self as Owned>::OwnedData> {
     /// All kinds of the signal.
     const KINDS: &'static [Self::Kind];
     /// The owned data type.
-    type Kept: Clone + Send + 'static;
+    type OwnedData: Clone + Send + 'static;
 }
 
 /// A consumer of a signal.
@@ -76,7 +76,7 @@ pub trait Consume<S: Signal>: Send + Sync {
 /// The control interface of a queue. Only types that buffer data implement it.
 pub trait QueueControl {
     /// Returns whether the queue has capacity.
-    fn room(&self) -> Room;
+    fn capacity(&self) -> Capacity;
 
     /// Returns whether the queue acknowledges a receipt only once the data is delivered or on disk.
     fn is_durable(&self) -> bool;
@@ -96,8 +96,8 @@ pub trait QueueControl {
     /// [`QueueControl::pause`]. Always true after the queue has stopped.
     fn is_acknowledged(&self, source: u64) -> bool;
 
-    /// Whether this is a [`Passage`], whose [`Room::Full`] does not describe a queue.
-    fn is_passage(&self) -> bool {
+    /// Whether this is a [`TransientBuffer`], whose [`Capacity::Full`] does not describe a queue.
+    fn is_transient_buffer(&self) -> bool {
         false
     }
 
@@ -107,10 +107,10 @@ pub trait QueueControl {
 
 /// A placeholder for an unavailable queue, which always reports the same capacity.
 #[derive(Clone, Copy, Debug)]
-pub struct NoQueue(pub Room);
+pub struct NoQueue(pub Capacity);
 
 impl QueueControl for NoQueue {
-    fn room(&self) -> Room {
+    fn capacity(&self) -> Capacity {
         self.0
     }
 
@@ -131,35 +131,35 @@ impl QueueControl for NoQueue {
 
 /// A transient buffer in front of queues, such as a batch that is being filled. It adds no capacity:
 /// backpressure is determined by the downstream queues.
-pub struct Passage<'a> {
+pub struct TransientBuffer<'a> {
     /// Whether the buffer blocks all sources.
     pub is_blocked: bool,
     /// Forwards the buffered data.
     pub flush: &'a dyn Fn(),
 }
 
-impl Passage<'_> {
-    /// Implements [`Consume::queues`] for the buffer and the consumer `behind` it.
+impl TransientBuffer<'_> {
+    /// Implements [`Consume::queues`] for the buffer and the consumer `downstream` it.
     pub fn queues<S: Signal>(
         &self,
-        behind: &(impl Consume<S> + ?Sized),
+        downstream: &(impl Consume<S> + ?Sized),
         kind: S::Kind,
         visit: &mut dyn FnMut(&dyn QueueControl),
     ) {
         // Visit the buffer before the queues, because flushing it fills them. Without queues, skip it unless
         // it is blocked, because it would count as the only queue.
-        let mut unseen = Some(self);
-        behind.queues(kind, &mut |queue| {
-            unseen.take().inspect(|passage| visit(*passage));
+        let mut unvisited = Some(self);
+        downstream.queues(kind, &mut |queue| {
+            unvisited.take().inspect(|buffer| visit(*buffer));
             visit(queue);
         });
-        unseen.filter(|passage| passage.is_blocked).inspect(|passage| visit(*passage));
+        unvisited.filter(|buffer| buffer.is_blocked).inspect(|buffer| visit(*buffer));
     }
 }
 
-impl QueueControl for Passage<'_> {
-    fn room(&self) -> Room {
-        if self.is_blocked { Room::Blocked } else { Room::Full }
+impl QueueControl for TransientBuffer<'_> {
+    fn capacity(&self) -> Capacity {
+        if self.is_blocked { Capacity::Blocked } else { Capacity::Full }
     }
 
     fn is_durable(&self) -> bool {
@@ -170,7 +170,7 @@ impl QueueControl for Passage<'_> {
         (self.flush)();
     }
 
-    fn is_passage(&self) -> bool {
+    fn is_transient_buffer(&self) -> bool {
         true
     }
 
@@ -185,10 +185,10 @@ impl QueueControl for Passage<'_> {
 
 /// The capacity state of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Room {
+pub enum Capacity {
     /// The queue accepts more data.
     #[error("capacity is available")]
-    Free,
+    Available,
     /// The queue would drop and count further data. This does not block other queues.
     #[error("a downstream queue is full")]
     Full,
@@ -197,17 +197,17 @@ pub enum Room {
     Blocked,
 }
 
-impl Room {
+impl Capacity {
     /// Combines the states of parallel queues: blocked if any is blocked, and full only if all are full.
-    pub fn of_all(rooms: impl IntoIterator<Item = Self>) -> Self {
-        rooms.into_iter().reduce(Self::beside).unwrap_or(Self::Free)
+    pub fn combine_all(capacities: impl IntoIterator<Item = Self>) -> Self {
+        capacities.into_iter().reduce(Self::combine).unwrap_or(Self::Available)
     }
 
-    fn beside(self, other: Self) -> Self {
+    fn combine(self, other: Self) -> Self {
         match (self, other) {
             (Self::Blocked, _) | (_, Self::Blocked) => Self::Blocked,
             (Self::Full, Self::Full) => Self::Full,
-            _ => Self::Free,
+            _ => Self::Available,
         }
     }
 }
@@ -215,14 +215,14 @@ impl Room {
 /// Queries over all queues downstream of a consumer. The blanket implementation ensures that all consumers
 /// aggregate them in the same way.
 pub trait Downstream<S: Signal>: Consume<S> {
-    /// [`Room::Blocked`] if any queue is blocked, [`Room::Full`] only if all are full, else [`Room::Free`].
-    fn room(&self, kind: S::Kind) -> Room {
-        let mut all: Option<Room> = None;
+    /// [`Capacity::Blocked`] if any queue is blocked, [`Capacity::Full`] only if all are full, else [`Capacity::Available`].
+    fn capacity(&self, kind: S::Kind) -> Capacity {
+        let mut all: Option<Capacity> = None;
         self.queues(kind, &mut |queue| {
-            let room = queue.room();
-            all = Some(all.map_or(room, |all| all.beside(room)));
+            let capacity = queue.capacity();
+            all = Some(all.map_or(capacity, |all| all.combine(capacity)));
         });
-        all.unwrap_or(Room::Free)
+        all.unwrap_or(Capacity::Available)
     }
 
     /// Whether any queue is durable.
@@ -239,9 +239,9 @@ pub trait Downstream<S: Signal>: Consume<S> {
         all
     }
 
-    /// Calls `act` for every queue, for example to flush, pause or resume it.
-    fn each(&self, kind: S::Kind, mut act: impl FnMut(&dyn QueueControl)) {
-        self.queues(kind, &mut |queue| act(queue));
+    /// Calls `action` for every queue, for example to flush, pause or resume it.
+    fn for_each_queue(&self, kind: S::Kind, mut action: impl FnMut(&dyn QueueControl)) {
+        self.queues(kind, &mut |queue| action(queue));
     }
 }
 
@@ -253,7 +253,7 @@ pub struct Samples;
 impl Signal for Samples {
     const RECEIVER: &'static str = "MetricsReceiver";
     const ITEMS: &'static str = "samples";
-    const FANOUT: [&'static str; 3] = [
+    const FANOUT_METRICS: [&'static str; 3] = [
         "prometheus_fanout_latency",
         "prometheus_forwarded_samples_total",
         "collector_refused_samples_total",
@@ -282,17 +282,17 @@ impl Signal for Samples {
 
 impl Owned for Samples {
     const KINDS: &'static [()] = &[()];
-    type Kept = Batch;
+    type OwnedData = Batch;
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    struct Queue(Room, bool);
+    struct Queue(Capacity, bool);
 
     impl QueueControl for Queue {
-        fn room(&self) -> Room {
+        fn capacity(&self) -> Capacity {
             self.0
         }
 
@@ -311,9 +311,9 @@ mod tests {
         }
     }
 
-    struct Way(Vec<Queue>);
+    struct Pipeline(Vec<Queue>);
 
-    impl Consume<Samples> for Way {
+    impl Consume<Samples> for Pipeline {
         fn consume(&self, _: Batch) {}
 
         fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
@@ -323,34 +323,48 @@ mod tests {
 
     #[test]
     fn capacity_is_full_if_all_are_full_and_blocked_if_any_is() {
-        let room = |rooms: &[Room]| Way(rooms.iter().map(|room| Queue(*room, false)).collect()).room(());
-        assert_eq!(room(&[]), Room::Free);
-        assert_eq!(room(&[Room::Full, Room::Free]), Room::Free);
-        assert_eq!(room(&[Room::Full, Room::Full]), Room::Full);
-        assert_eq!(room(&[Room::Free, Room::Blocked, Room::Full]), Room::Blocked);
+        let capacity = |capacities: &[Capacity]| {
+            Pipeline(capacities.iter().map(|capacity| Queue(*capacity, false)).collect()).capacity(())
+        };
+        assert_eq!(capacity(&[]), Capacity::Available);
+        assert_eq!(capacity(&[Capacity::Full, Capacity::Available]), Capacity::Available);
+        assert_eq!(capacity(&[Capacity::Full, Capacity::Full]), Capacity::Full);
+        assert_eq!(capacity(&[Capacity::Available, Capacity::Blocked, Capacity::Full]), Capacity::Blocked);
     }
 
     #[test]
     fn transient_buffer_reports_downstream_capacity() {
-        struct Through(bool, Way);
-        impl Consume<Samples> for Through {
+        struct BufferedPipeline(bool, Pipeline);
+        impl Consume<Samples> for BufferedPipeline {
             fn consume(&self, _: Batch) {}
 
             fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-                Passage { is_blocked: self.0, flush: &|| {} }.queues(&self.1, (), visit);
+                TransientBuffer { is_blocked: self.0, flush: &|| {} }.queues(&self.1, (), visit);
             }
         }
-        let way = |rooms: &[Room]| Way(rooms.iter().map(|room| Queue(*room, false)).collect());
-        for rooms in [&[][..], &[Room::Free], &[Room::Full], &[Room::Full, Room::Free], &[Room::Blocked]] {
-            assert_eq!(Through(false, way(rooms)).room(()), way(rooms).room(()), "{rooms:?}");
-            assert_eq!(Through(true, way(rooms)).room(()), Room::Blocked);
+        let pipeline = |capacities: &[Capacity]| {
+            Pipeline(capacities.iter().map(|capacity| Queue(*capacity, false)).collect())
+        };
+        for capacities in [
+            &[][..],
+            &[Capacity::Available],
+            &[Capacity::Full],
+            &[Capacity::Full, Capacity::Available],
+            &[Capacity::Blocked],
+        ] {
+            assert_eq!(
+                BufferedPipeline(false, pipeline(capacities)).capacity(()),
+                pipeline(capacities).capacity(()),
+                "{capacities:?}"
+            );
+            assert_eq!(BufferedPipeline(true, pipeline(capacities)).capacity(()), Capacity::Blocked);
         }
     }
 
     #[test]
     fn durability_needs_one_queue_and_acknowledgment_needs_all() {
-        let way = Way(vec![Queue(Room::Free, true), Queue(Room::Free, false)]);
-        assert!(way.is_durable(()) && !way.is_acknowledged((), 1));
-        assert!(!Way(vec![]).is_durable(()) && Way(vec![]).is_acknowledged((), 1));
+        let pipeline = Pipeline(vec![Queue(Capacity::Available, true), Queue(Capacity::Available, false)]);
+        assert!(pipeline.is_durable(()) && !pipeline.is_acknowledged((), 1));
+        assert!(!Pipeline(vec![]).is_durable(()) && Pipeline(vec![]).is_acknowledged((), 1));
     }
 }

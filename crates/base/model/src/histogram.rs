@@ -6,7 +6,7 @@ mod compact;
 mod resolution;
 mod validate;
 
-pub use resolution::{BucketLimit, max_schema};
+pub use resolution::{BucketLimitError, max_schema};
 pub use validate::InvalidHistogram;
 
 /// The schema number of histograms whose bucket bounds are listed ([`Histogram::custom_values`]) instead of

@@ -7,7 +7,7 @@ use crate::stale::is_stale;
 use crate::{Labels, LabelsBuilder};
 
 /// The maximum number of bytes of a line that are kept.
-const LENGTH: usize = 16 << 10;
+const MAX_LINE_BYTES: usize = 16 << 10;
 
 /// A borrowed item.
 #[derive(Debug)]
@@ -53,9 +53,9 @@ pub struct Item {
 
 /// Returns whether `text` occurs in the line or in any value. Text of the form `name=value` also matches if
 /// `value` occurs in the value of `name`.
-fn found<'a>(text: &str, line: &str, pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> bool {
-    let is_named = |(name, wanted): (&str, &str)| {
-        pairs.clone().any(|(known, value)| known == name && value.contains(wanted))
+fn matches_text<'a>(text: &str, line: &str, pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> bool {
+    let is_named = |(name, needle): (&str, &str)| {
+        pairs.clone().any(|(label_name, value)| label_name == name && value.contains(needle))
     };
     line.contains(text)
         || pairs.clone().any(|(_, value)| value.contains(text))
@@ -66,9 +66,9 @@ impl Item {
     /// Returns whether `text` occurs in the line or in a label. `name=value` searches the label with that
     /// name.
     #[must_use]
-    pub fn has(&self, text: &str) -> bool {
+    pub fn contains_text(&self, text: &str) -> bool {
         let metadata = self.metadata.iter().map(|(name, value)| (&**name, &**value));
-        found(text, &self.text, self.labels.iter().chain(metadata))
+        matches_text(text, &self.text, self.labels.iter().chain(metadata))
     }
 }
 
@@ -84,23 +84,23 @@ impl<'a> ItemRef<'a> {
         Self { time, labels, metadata, content }
     }
 
-    /// See [`Item::has`].
+    /// See [`Item::contains_text`].
     #[must_use]
-    pub fn has(&self, text: &str) -> bool {
+    pub fn contains_text(&self, text: &str) -> bool {
         let line = if let Content::Text(line) = &self.content { line } else { "" };
         let labels = self.labels.iter().map(|(name, value)| (&**name, &**value));
-        found(text, line, labels.chain(self.metadata.iter().copied()))
+        matches_text(text, line, labels.chain(self.metadata.iter().copied()))
     }
 
     /// Returns an owned copy.
     #[must_use]
     pub fn to_item(&self) -> Item {
-        let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        let to_owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let text = match &self.content {
             Content::Value(value) if is_stale(*value) => "stale".to_owned(),
             Content::Value(value) => value.to_string(),
             Content::Histogram { count, sum } => format!("count {count}, sum {sum}"),
-            Content::Text(line) => cut(line),
+            Content::Text(line) => truncate(line),
         };
         Item {
             time: self.time,
@@ -110,15 +110,15 @@ impl<'a> ItemRef<'a> {
                 .map(|(name, value)| (&**name, &**value))
                 .collect::<LabelsBuilder>()
                 .build(),
-            metadata: self.metadata.iter().map(own).collect(),
+            metadata: self.metadata.iter().map(to_owned).collect(),
             text,
         }
     }
 }
 
 /// Truncates a line for display. Lines can be a megabyte long.
-fn cut(line: &str) -> String {
-    let end = line.floor_char_boundary(LENGTH);
+fn truncate(line: &str) -> String {
+    let end = line.floor_char_boundary(MAX_LINE_BYTES);
     if end < line.len() { format!("{}…", &line[..end]) } else { line.to_owned() }
 }
 
@@ -134,11 +134,11 @@ mod tests {
     #[test]
     fn items_are_found_by_text_and_by_label() {
         let line = item(Content::Text("GET /index".into()));
-        for wanted in ["", "index", "car", "job=cart", "trace=7", "7a"] {
-            assert!(line.has(wanted) && line.to_item().has(wanted), "{wanted}");
+        for needle in ["", "index", "car", "job=cart", "trace=7", "7a"] {
+            assert!(line.contains_text(needle) && line.to_item().contains_text(needle), "{needle}");
         }
         for other in ["POST", "job=web", "trace=cart"] {
-            assert!(!line.has(other) && !line.to_item().has(other), "{other}");
+            assert!(!line.contains_text(other) && !line.to_item().contains_text(other), "{other}");
         }
     }
 

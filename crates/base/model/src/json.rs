@@ -3,21 +3,21 @@
 
 /// Replaces invalid UTF-8 and unpaired `\u` surrogates, which JavaScript can emit, with U+FFFD.
 #[must_use]
-pub fn mended_json(json: &[u8]) -> Vec<u8> {
+pub fn repair_json(json: &[u8]) -> Vec<u8> {
     let mut json = String::from_utf8_lossy(json).into_owned().into_bytes();
-    let unit = |json: &[u8], at: usize| {
-        let digits = json.get(at..at + 6)?.strip_prefix(b"\\u")?;
+    let unit = |json: &[u8], offset: usize| {
+        let digits = json.get(offset..offset + 6)?.strip_prefix(b"\\u")?;
         u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
     };
-    let mut at = 0;
-    while at < json.len() {
-        at += match unit(&json, at) {
-            Some(0xd800..=0xdbff) if matches!(unit(&json, at + 6), Some(0xdc00..=0xdfff)) => 12,
+    let mut offset = 0;
+    while offset < json.len() {
+        offset += match unit(&json, offset) {
+            Some(0xd800..=0xdbff) if matches!(unit(&json, offset + 6), Some(0xdc00..=0xdfff)) => 12,
             Some(0xd800..=0xdfff) => {
-                json[at..at + 6].copy_from_slice(b"\\ufffd");
+                json[offset..offset + 6].copy_from_slice(b"\\ufffd");
                 6
             }
-            _ => 1 + usize::from(json[at] == b'\\'),
+            _ => 1 + usize::from(json[offset] == b'\\'),
         };
     }
     json

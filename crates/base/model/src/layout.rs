@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
 
-use crate::chunk::{Chunk, ChunkBuilder, Full, SeriesRef};
-use crate::equal;
+use crate::chunk::{Chunk, ChunkBuilder, ChunkFull, SeriesRef};
+use crate::duplicates;
 use crate::metadata::Metadata;
 
 /// An immutable list of series. Cloning shares the chunks.
@@ -14,12 +14,12 @@ use crate::metadata::Metadata;
 pub struct Layout {
     chunks: Box<[Arc<Chunk>]>,
     len: usize,
-    repeated: OnceLock<Option<Repeated>>,
+    duplicates: OnceLock<Option<DuplicateRows>>,
 }
 
 /// The rows of a layout whose labels equal those of an earlier row.
 #[derive(Clone, Debug)]
-pub struct Repeated {
+pub struct DuplicateRows {
     /// The duplicate rows, in ascending order.
     pub rows: Box<[u32]>,
     /// For each duplicate row, the first row with the same labels.
@@ -28,16 +28,17 @@ pub struct Repeated {
     pub unique: Arc<Layout>,
 }
 
-impl Repeated {
+impl DuplicateRows {
     /// Returns the duplicate rows whose timestamp equals that of an earlier sample with the same labels.
     /// `timestamps` is set if samples have their own timestamps.
     #[must_use]
-    pub fn void(&self, timestamps: Option<&[i64]>) -> Cow<'_, [u32]> {
+    pub fn redundant_rows(&self, timestamps: Option<&[i64]>) -> Cow<'_, [u32]> {
         let Some(timestamps) = timestamps else { return Cow::Borrowed(&self.rows) };
-        let at = |row: u32| timestamps[row as usize];
-        let mut taken: HashSet<(u32, i64)> = self.first.iter().map(|first| (*first, at(*first))).collect();
-        let is_void = |(row, first): &(&u32, &u32)| !taken.insert((**first, at(**row)));
-        Cow::Owned(self.rows.iter().zip(&self.first).filter(is_void).map(|(row, _)| *row).collect())
+        let timestamp_of = |row: u32| timestamps[row as usize];
+        let mut seen: HashSet<(u32, i64)> =
+            self.first.iter().map(|first| (*first, timestamp_of(*first))).collect();
+        let is_redundant = |(row, first): &(&u32, &u32)| !seen.insert((**first, timestamp_of(**row)));
+        Cow::Owned(self.rows.iter().zip(&self.first).filter(is_redundant).map(|(row, _)| *row).collect())
     }
 
     /// Iterates over the duplicate rows whose value differs from that of the first row. Receivers accept a
@@ -55,7 +56,7 @@ impl Layout {
     #[must_use]
     pub fn new(chunks: Vec<Arc<Chunk>>) -> Self {
         let len = chunks.iter().map(|chunk| chunk.len()).sum();
-        Self { chunks: chunks.into_boxed_slice(), len, repeated: OnceLock::new() }
+        Self { chunks: chunks.into_boxed_slice(), len, duplicates: OnceLock::new() }
     }
 
     /// Returns the number of series.
@@ -78,7 +79,7 @@ impl Layout {
 
     /// Returns the layout without `rows`, which must be in ascending order. Unaffected chunks are shared.
     #[must_use]
-    pub fn without(self: &Arc<Self>, rows: &[u32]) -> Arc<Self> {
+    pub fn without_rows(self: &Arc<Self>, rows: &[u32]) -> Arc<Self> {
         if rows.is_empty() {
             return self.clone();
         }
@@ -87,14 +88,15 @@ impl Layout {
         let mut rest = rows;
         for chunk in self.chunks() {
             let end = start + chunk.len();
-            let (here, after) = rest.split_at(rest.partition_point(|row| (*row as usize) < end));
+            let (removed, after) = rest.split_at(rest.partition_point(|row| (*row as usize) < end));
             rest = after;
-            if here.is_empty() {
+            if removed.is_empty() {
                 builder.push_chunk(chunk.clone());
             } else {
-                let keep = (0..chunk.len()).filter(|at| here.binary_search(&((start + at) as u32)).is_err());
-                keep.for_each(|at| builder.push_known(chunk.series(at)));
-                builder.cut();
+                let keep = (0..chunk.len())
+                    .filter(|index| removed.binary_search(&((start + index) as u32)).is_err());
+                keep.for_each(|index| builder.push_existing(chunk.series(index)));
+                builder.finish_chunk();
             }
             start = end;
         }
@@ -103,16 +105,16 @@ impl Layout {
 
     /// Returns the duplicate rows, or `None` if all series are distinct. The result is cached.
     #[must_use]
-    pub fn repeated(self: &Arc<Self>) -> Option<&Repeated> {
+    pub fn duplicates(self: &Arc<Self>) -> Option<&DuplicateRows> {
         let find = || {
-            let (rows, first): (Vec<u32>, Vec<u32>) = equal::repeated(self).into_iter().unzip();
-            (!rows.is_empty()).then(|| Repeated {
-                unique: self.without(&rows),
+            let (rows, first): (Vec<u32>, Vec<u32>) = duplicates::duplicate_rows(self).into_iter().unzip();
+            (!rows.is_empty()).then(|| DuplicateRows {
+                unique: self.without_rows(&rows),
                 rows: rows.into(),
                 first: first.into(),
             })
         };
-        self.repeated.get_or_init(find).as_ref()
+        self.duplicates.get_or_init(find).as_ref()
     }
 
     /// All series in order.
@@ -132,41 +134,44 @@ impl LayoutBuilder {
     /// Adds a series. The labels must be sorted by name, with unique names and non-empty values.
     ///
     /// # Errors
-    /// Returns [`Full`] if the series does not fit in an empty chunk (more than 32,767 labels).
-    pub fn push<'a>(&mut self, labels: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Result<(), Full> {
-        self.push_with(labels, None)
+    /// Returns [`ChunkFull`] if the series does not fit in an empty chunk (more than 32,767 labels).
+    pub fn push<'a>(
+        &mut self,
+        labels: impl Iterator<Item = (&'a str, &'a str)> + Clone,
+    ) -> Result<(), ChunkFull> {
+        self.push_with_metadata(labels, None)
     }
 
     /// Like [`LayoutBuilder::push`], with the metadata of the series' family.
     ///
     /// # Errors
     /// See [`LayoutBuilder::push`].
-    pub fn push_with<'a>(
+    pub fn push_with_metadata<'a>(
         &mut self,
         labels: impl Iterator<Item = (&'a str, &'a str)> + Clone,
         metadata: Option<&Arc<Metadata>>,
-    ) -> Result<(), Full> {
-        if self.open.push_with(labels.clone(), metadata).is_ok() {
+    ) -> Result<(), ChunkFull> {
+        if self.open.push_with_metadata(labels.clone(), metadata).is_ok() {
             return Ok(());
         }
-        self.cut();
-        self.open.push_with(labels, metadata)
+        self.finish_chunk();
+        self.open.push_with_metadata(labels, metadata)
     }
 
     /// Adds a series from an existing chunk, with its metadata. Such a series always fits.
-    pub fn push_known(&mut self, series: SeriesRef<'_>) {
-        let pushed = self.push_with(series.iter(), series.metadata());
+    pub fn push_existing(&mut self, series: SeriesRef<'_>) {
+        let pushed = self.push_with_metadata(series.iter(), series.metadata());
         debug_assert!(pushed.is_ok());
     }
 
     /// Appends an existing chunk after the series added so far.
     pub fn push_chunk(&mut self, chunk: Arc<Chunk>) {
-        self.cut();
+        self.finish_chunk();
         self.chunks.push(chunk);
     }
 
     /// Ends the open chunk, so that the next series starts a new one.
-    pub fn cut(&mut self) {
+    pub fn finish_chunk(&mut self) {
         if !self.open.is_empty() {
             self.chunks.push(Arc::new(self.open.finish()));
         }
@@ -174,7 +179,7 @@ impl LayoutBuilder {
 
     /// Builds the layout and leaves the builder empty.
     pub fn finish(&mut self) -> Layout {
-        self.cut();
+        self.finish_chunk();
         Layout::new(std::mem::take(&mut self.chunks))
     }
 }
@@ -202,14 +207,14 @@ mod tests {
         let mut builder = LayoutBuilder::default();
         for names in [&["a", "b"][..], &["c"], &["d", "e"]] {
             names.iter().for_each(|name| builder.push([("__name__", *name)].into_iter()).unwrap());
-            builder.cut();
+            builder.finish_chunk();
         }
         let before = Arc::new(builder.finish());
-        let after = before.without(&[1, 2]);
+        let after = before.without_rows(&[1, 2]);
         assert!(after.iter().map(|series| series.metric_name()).eq(["a", "d", "e"]));
         assert_eq!(after.chunks().len(), 2);
         assert!(Arc::ptr_eq(&after.chunks()[1], &before.chunks()[2]));
-        assert!(Arc::ptr_eq(&before.without(&[]), &before));
+        assert!(Arc::ptr_eq(&before.without_rows(&[]), &before));
     }
 
     #[test]

@@ -7,8 +7,8 @@
 mod batch;
 mod chunk;
 mod details;
+mod duplicates;
 pub mod duration;
-mod equal;
 pub mod flow;
 mod histogram;
 mod item;
@@ -21,23 +21,23 @@ pub mod profiles;
 pub mod re2;
 mod receipt;
 pub mod relabel;
-mod short;
 pub mod stale;
 mod throttle;
 pub mod transform;
+mod truncated;
 
 pub use batch::Batch;
-pub use chunk::{Chunk, ChunkBuilder, Full, MAX_CHUNK_SERIES, SeriesRef};
+pub use chunk::{Chunk, ChunkBuilder, ChunkFull, MAX_CHUNK_SERIES, SeriesRef};
 pub use details::{Details, Exemplar};
 pub use histogram::{
-    BucketLimit, CUSTOM_BUCKETS_SCHEMA, Counts, EXPONENTIAL_SCHEMAS, Histogram, InvalidHistogram, ResetHint,
-    Span, max_schema,
+    BucketLimitError, CUSTOM_BUCKETS_SCHEMA, Counts, EXPONENTIAL_SCHEMAS, Histogram, InvalidHistogram,
+    ResetHint, Span, max_schema,
 };
 pub use item::{Content, Item, ItemRef};
-pub use json::mended_json;
+pub use json::repair_json;
 pub use labels::{Labels, LabelsBuilder};
-pub use layout::{Layout, LayoutBuilder, Repeated};
+pub use layout::{DuplicateRows, Layout, LayoutBuilder};
 pub use metadata::{Metadata, MetricType};
 pub use receipt::{Receipt, Rejection};
-pub use short::Short;
-pub use throttle::{Pause, Throttle};
+pub use throttle::{PauseGuard, Throttle};
+pub use truncated::Truncated;

@@ -42,8 +42,8 @@ impl<'a> Lines<'a> {
     /// The structured metadata of a line.
     #[must_use]
     pub fn metadata_of(&self, entry: &Entry<'_>) -> Pairs<'a> {
-        let at = (entry.metadata as usize).checked_sub(1);
-        at.and_then(|at| self.metadata.get(at)).copied().unwrap_or_default()
+        let index = (entry.metadata as usize).checked_sub(1);
+        index.and_then(|index| self.metadata.get(index)).copied().unwrap_or_default()
     }
 }
 
@@ -53,7 +53,7 @@ pub enum Logs {}
 impl Signal for Logs {
     const RECEIVER: &'static str = "LogsReceiver";
     const ITEMS: &'static str = "log entries";
-    const FANOUT: [&'static str; 3] = [
+    const FANOUT_METRICS: [&'static str; 3] = [
         "collector_logs_fanout_latency",
         "collector_forwarded_entries_total",
         "collector_refused_entries_total",
@@ -75,13 +75,13 @@ impl Signal for Logs {
         })
     }
 
-    fn around<'a: 'a>(lines: &Lines<'a>, at: usize) -> Option<[Lines<'a>; 3]> {
-        let (before, rest) = lines.entries.split_at_checked(at)?;
+    fn split_around<'a: 'a>(lines: &Lines<'a>, index: usize) -> Option<[Lines<'a>; 3]> {
+        let (before, rest) = lines.entries.split_at_checked(index)?;
         let (one, after) = rest.split_at_checked(1)?;
         Some([before, one, after].map(|entries| Lines { entries, ..*lines }))
     }
 
-    fn lose(lines: Lines<'_>) {
+    fn discard_as_lost(lines: Lines<'_>) {
         drop(lines.receipt.clone());
     }
 }
@@ -95,10 +95,10 @@ mod tests {
     #[test]
     fn discarding_lines_fails_their_receipt() {
         let safe = Arc::new(AtomicBool::new(true));
-        let told = safe.clone();
-        let receipt = Receipt::new(move |is_safe| told.store(is_safe, Ordering::Relaxed));
-        Logs::lose(Lines { entries: &[], streams: &[], metadata: &[], receipt: &receipt });
-        receipt.settle();
+        let result = safe.clone();
+        let receipt = Receipt::new(move |is_safe| result.store(is_safe, Ordering::Relaxed));
+        Logs::discard_as_lost(Lines { entries: &[], streams: &[], metadata: &[], receipt: &receipt });
+        receipt.acknowledge();
         assert!(!safe.load(Ordering::Relaxed));
     }
 
@@ -109,14 +109,17 @@ mod tests {
         let streams = [Labels::empty()];
         let lines =
             Lines { entries: &entries, streams: &streams, metadata: &[], receipt: &Receipt::default() };
-        let parts = Logs::around(&lines, 1).unwrap();
+        let parts = Logs::split_around(&lines, 1).unwrap();
         assert_eq!(
             parts.map(|part| part.entries.iter().map(|entry| entry.line).collect::<String>()),
             ["a", "b", "c"]
         );
-        assert!(Logs::around(&lines, 3).is_none());
-        let lost = Lines { streams: &[], ..lines };
-        assert!(Logs::items(&lost).all(|item| item.labels.is_empty()), "a missing stream yields no labels");
+        assert!(Logs::split_around(&lines, 3).is_none());
+        let without_streams = Lines { streams: &[], ..lines };
+        assert!(
+            Logs::items(&without_streams).all(|item| item.labels.is_empty()),
+            "a missing stream yields no labels"
+        );
         assert_eq!(Logs::items(&lines).map(|item| item.to_item().time).collect::<Vec<_>>(), [5, 5, 5]);
     }
 

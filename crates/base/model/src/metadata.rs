@@ -67,22 +67,22 @@ const MIN_SWEEP: usize = 1024;
 struct Interned {
     hasher: RandomState,
     /// The interned values by hash. On a collision, the later value is not shared.
-    known: HashMap<u64, Weak<Metadata>>,
+    by_hash: HashMap<u64, Weak<Metadata>>,
     sweep_at: usize,
 }
 
 impl Interned {
     fn intern(&mut self, metadata: Metadata) -> Arc<Metadata> {
         let hash = self.hasher.hash_one(&metadata);
-        if let Some(known) = self.known.get(&hash).and_then(Weak::upgrade) {
-            return if *known == metadata { known } else { Arc::new(metadata) };
+        if let Some(by_hash) = self.by_hash.get(&hash).and_then(Weak::upgrade) {
+            return if *by_hash == metadata { by_hash } else { Arc::new(metadata) };
         }
-        if self.known.len() >= self.sweep_at.max(MIN_SWEEP) {
-            self.known.retain(|_, weak| weak.strong_count() > 0);
-            self.sweep_at = 2 * self.known.len();
+        if self.by_hash.len() >= self.sweep_at.max(MIN_SWEEP) {
+            self.by_hash.retain(|_, weak| weak.strong_count() > 0);
+            self.sweep_at = 2 * self.by_hash.len();
         }
         let new = Arc::new(metadata);
-        self.known.insert(hash, Arc::downgrade(&new));
+        self.by_hash.insert(hash, Arc::downgrade(&new));
         new
     }
 }
@@ -107,6 +107,6 @@ mod tests {
         for n in 0..10 * MIN_SWEEP {
             drop(table.intern(named(&n.to_string())));
         }
-        assert!(table.known.len() <= MIN_SWEEP + 1, "{}", table.known.len());
+        assert!(table.by_hash.len() <= MIN_SWEEP + 1, "{}", table.by_hash.len());
     }
 }

@@ -38,7 +38,7 @@ pub enum Profiles {}
 impl Signal for Profiles {
     const RECEIVER: &'static str = "ProfilesReceiver";
     const ITEMS: &'static str = "profiles";
-    const FANOUT: [&'static str; 3] =
+    const FANOUT_METRICS: [&'static str; 3] =
         ["pyroscope_fanout_latency", "pyroscope_forwarded_entries_total", "collector_refused_profiles_total"];
     type Data<'a> = Profile;
     type Kind = ();
@@ -57,7 +57,7 @@ impl Signal for Profiles {
 
 impl Owned for Profiles {
     const KINDS: &'static [()] = &[()];
-    type Kept = Profile;
+    type OwnedData = Profile;
 }
 
 #[cfg(test)]

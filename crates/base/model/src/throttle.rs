@@ -1,6 +1,6 @@
 //! Backpressure on a single source, such as one file or one connection.
 //!
-//! [`Room`](crate::flow::Room) applies to all sources of a component. A stage that delays the data of one
+//! [`Capacity`](crate::flow::Capacity) applies to all sources of a component. A stage that delays the data of one
 //! source pauses only that source, through the [`Receipt`](crate::Receipt) of the data.
 
 use std::sync::{Arc, Weak};
@@ -10,31 +10,31 @@ use std::sync::{Arc, Weak};
 pub struct Throttle(Arc<()>);
 
 impl Throttle {
-    /// Whether a [`Pause`] for this source exists.
+    /// Whether a [`PauseGuard`] for this source exists.
     #[must_use]
     pub fn is_paused(&self) -> bool {
         Arc::strong_count(&self.0) > 1
     }
 
-    pub(crate) fn handle(&self) -> Handle {
-        Handle(Arc::downgrade(&self.0))
+    pub(crate) fn handle(&self) -> ThrottleHandle {
+        ThrottleHandle(Arc::downgrade(&self.0))
     }
 }
 
 /// Pauses a source until it is dropped.
 #[derive(Debug)]
-pub struct Pause {
+pub struct PauseGuard {
     _throttle: Arc<()>,
 }
 
 /// A receipt's reference to the throttle of its source.
 #[derive(Clone)]
-pub(crate) struct Handle(Weak<()>);
+pub(crate) struct ThrottleHandle(Weak<()>);
 
-impl Handle {
+impl ThrottleHandle {
     /// Returns `None` if the source no longer exists.
-    pub fn pause(&self) -> Option<Pause> {
-        self.0.upgrade().map(|throttle| Pause { _throttle: throttle })
+    pub fn pause(&self) -> Option<PauseGuard> {
+        self.0.upgrade().map(|throttle| PauseGuard { _throttle: throttle })
     }
 
     pub fn is_paused(&self) -> bool {

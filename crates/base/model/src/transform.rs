@@ -11,16 +11,16 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
-use crate::chunk::{Chunk, ChunkBuilder, Full};
-use crate::layout::Repeated;
-use crate::{Batch, Details, Labels, LabelsBuilder, Layout, Metadata, equal};
+use crate::chunk::{Chunk, ChunkBuilder, ChunkFull};
+use crate::layout::DuplicateRows;
+use crate::{Batch, Details, Labels, LabelsBuilder, Layout, Metadata, duplicates};
 
 /// An edit of one label set; `false` drops the series.
 pub type Edit<'e> = dyn FnMut(&mut LabelsBuilder) -> bool + 'e;
 
 /// The result of editing a chunk.
 #[derive(Clone, Debug)]
-pub struct Mapped {
+pub struct MappedChunk {
     /// The edited series. Empty if all were dropped. There are several chunks only if the edit created more
     /// strings than one chunk can hold.
     pub chunks: Box<[Arc<Chunk>]>,
@@ -34,8 +34,8 @@ pub struct Mapped {
 
 /// Applies `edit` to every series of `chunk`.
 #[must_use]
-pub fn map_chunk(chunk: &Arc<Chunk>, edit: &mut Edit<'_>) -> Mapped {
-    let mut output = Output::default();
+pub fn map_chunk(chunk: &Arc<Chunk>, edit: &mut Edit<'_>) -> MappedChunk {
+    let mut output = ChunkOutput::default();
     let mut labels = LabelsBuilder::default();
     let mut unchanged = true;
     for (row, series) in chunk.iter().enumerate() {
@@ -49,41 +49,41 @@ pub fn map_chunk(chunk: &Arc<Chunk>, edit: &mut Edit<'_>) -> Mapped {
         }
     }
     if unchanged && output.rows.len() == chunk.len() {
-        return Mapped { chunks: Box::new([chunk.clone()]), rows: None, unchanged: true, too_wide: 0 };
+        return MappedChunk { chunks: Box::new([chunk.clone()]), rows: None, unchanged: true, too_wide: 0 };
     }
     output.finish(chunk.len())
 }
 
 #[derive(Default)]
-struct Output {
+struct ChunkOutput {
     done: Vec<Arc<Chunk>>,
     open: ChunkBuilder,
     rows: Vec<u16>,
     too_wide: u32,
 }
 
-impl Output {
+impl ChunkOutput {
     fn push(&mut self, row: u16, labels: &LabelsBuilder, metadata: Option<&Arc<Metadata>>) {
-        let added = self.open.push_with(labels.iter(), metadata).or_else(|Full| {
-            self.cut();
-            self.open.push_with(labels.iter(), metadata)
+        let added = self.open.push_with_metadata(labels.iter(), metadata).or_else(|ChunkFull| {
+            self.finish_chunk();
+            self.open.push_with_metadata(labels.iter(), metadata)
         });
         match added {
             Ok(()) => self.rows.push(row),
-            Err(Full) => self.too_wide += 1,
+            Err(ChunkFull) => self.too_wide += 1,
         }
     }
 
-    fn cut(&mut self) {
+    fn finish_chunk(&mut self) {
         if !self.open.is_empty() {
             self.done.push(Arc::new(self.open.finish()));
         }
     }
 
-    fn finish(mut self, len: usize) -> Mapped {
-        self.cut();
+    fn finish(mut self, len: usize) -> MappedChunk {
+        self.finish_chunk();
         let rows = (self.rows.len() < len).then(|| self.rows.into_boxed_slice());
-        Mapped { chunks: self.done.into_boxed_slice(), rows, unchanged: false, too_wide: self.too_wide }
+        MappedChunk { chunks: self.done.into_boxed_slice(), rows, unchanged: false, too_wide: self.too_wide }
     }
 }
 
@@ -122,30 +122,30 @@ pub struct LayoutMapper {
 #[derive(Default)]
 struct State {
     /// Keyed by chunk ID, which is never reused.
-    chunks: HashMap<u64, KnownChunk>,
+    chunks: HashMap<u64, CachedChunk>,
     /// Keyed by address. The weak reference prevents the address from being reused.
-    layouts: HashMap<usize, KnownLayout>,
+    layouts: HashMap<usize, CachedLayout>,
     sweep_chunks_at: usize,
     sweep_layouts_at: usize,
     /// The number of further chunks to reject for lack of capacity before the next sweep.
-    refusals_to_sweep: usize,
+    rejections_until_sweep: usize,
     stats: MapperStats,
 }
 
-struct KnownChunk {
+struct CachedChunk {
     chunk: Weak<Chunk>,
     len: usize,
-    edited: Edited,
+    edited: ChunkEdit,
 }
 
 /// The cached result for a chunk. An unchanged chunk is not referenced, because that would keep it alive.
 #[derive(Clone)]
-enum Edited {
+enum ChunkEdit {
     Unchanged,
-    Changed(Arc<Mapped>),
+    Changed(Arc<MappedChunk>),
 }
 
-impl Edited {
+impl ChunkEdit {
     /// Returns the remaining rows, or `None` if all remain.
     fn rows(&self) -> Option<&[u16]> {
         match self {
@@ -155,7 +155,7 @@ impl Edited {
     }
 }
 
-struct KnownLayout {
+struct CachedLayout {
     layout: Weak<Layout>,
     mapped: Arc<MappedLayout>,
 }
@@ -164,7 +164,7 @@ struct KnownLayout {
 struct MappedLayout {
     layout: Arc<Layout>,
     /// The length and result of each chunk, or `None` if all rows remain.
-    gather: Option<Box<[(usize, Edited)]>>,
+    gather: Option<Box<[(usize, ChunkEdit)]>>,
     unchanged: bool,
     /// The rows of the original that are duplicates after the edit, and the original without them.
     distinct: OnceLock<(Box<[u32]>, Arc<Layout>)>,
@@ -177,22 +177,22 @@ impl MappedLayout {
     }
 
     /// Maps rows of the edited layout to rows of the original.
-    fn originals(&self, rows: &[u32]) -> Vec<u32> {
+    fn original_rows(&self, rows: &[u32]) -> Vec<u32> {
         let Some(gather) = self.gather.as_deref().filter(|_| !rows.is_empty()) else { return rows.to_vec() };
-        let mut left: Vec<u32> = Vec::with_capacity(self.layout.len());
+        let mut remaining: Vec<u32> = Vec::with_capacity(self.layout.len());
         let mut start = 0;
         for (chunk_len, edited) in gather {
             match edited.rows() {
-                None => left.extend(start..start + *chunk_len as u32),
-                Some(rows) => left.extend(rows.iter().map(|row| start + u32::from(*row))),
+                None => remaining.extend(start..start + *chunk_len as u32),
+                Some(rows) => remaining.extend(rows.iter().map(|row| start + u32::from(*row))),
             }
             start += *chunk_len as u32;
         }
-        rows.iter().map(|row| left[*row as usize]).collect()
+        rows.iter().map(|row| remaining[*row as usize]).collect()
     }
 
     /// Returns the batch with only the remaining rows, or `None` if no rows remain.
-    fn gathered(&self, batch: Batch) -> Option<Batch> {
+    fn gather_rows(&self, batch: Batch) -> Option<Batch> {
         if self.unchanged {
             return Some(batch);
         }
@@ -201,12 +201,12 @@ impl MappedLayout {
         }
         let Some(gather) = &self.gather else { return Some(Batch { layout: self.layout.clone(), ..batch }) };
         let len = self.layout.len();
-        let timestamps = batch.timestamps.as_deref().map(|all| gathered(all, gather, len));
-        let values = gathered(&batch.values, gather, len);
+        let timestamps = batch.timestamps.as_deref().map(|all| gather_rows(all, gather, len));
+        let values = gather_rows(&batch.values, gather, len);
         let details = batch
             .details
             .as_deref()
-            .map(|details| moved(details, gather))
+            .map(|details| remap_details(details, gather))
             .filter(|details| !details.is_empty());
         Some(Batch {
             values,
@@ -232,56 +232,60 @@ impl LayoutMapper {
     /// Returns the edited batch, or `None` if no series remain. `edit` must be deterministic: if the rules
     /// change, [`clear`](Self::clear) the mapper or create a new one.
     pub fn map(&self, mut batch: Batch, edit: &mut Edit<'_>) -> Option<Batch> {
-        if let Some(living) = batch.living.take() {
-            return self.map_markers(batch, &living, edit);
+        if let Some(live_layouts) = batch.live_layouts.take() {
+            return self.map_markers(batch, &live_layouts, edit);
         }
         let mapped = self.mapped(&batch.layout, edit);
-        let batch = mapped.gathered(batch)?;
-        let Some(repeated) = mapped.layout.repeated().filter(|_| !mapped.unchanged) else {
+        let batch = mapped.gather_rows(batch)?;
+        let Some(duplicates) = mapped.layout.duplicates().filter(|_| !mapped.unchanged) else {
             return Some(batch);
         };
-        let void = repeated.void(batch.timestamps.as_deref());
-        if void.is_empty() {
+        let redundant = duplicates.redundant_rows(batch.timestamps.as_deref());
+        if redundant.is_empty() {
             return Some(batch);
         }
-        self.note_merged(repeated, &void, &batch.values, &mapped.layout);
-        let layout = if void.len() == repeated.rows.len() {
-            repeated.unique.clone()
+        self.record_merged(duplicates, &redundant, &batch.values, &mapped.layout);
+        let layout = if redundant.len() == duplicates.rows.len() {
+            duplicates.unique.clone()
         } else {
-            mapped.layout.without(&void)
+            mapped.layout.without_rows(&redundant)
         };
-        Some(batch.without(&void, layout))
+        Some(batch.without_rows(&redundant, layout))
     }
 
     /// Removes the samples that [`map`](Self::map) would drop as duplicates, but keeps the original labels.
     /// This is for an edit that is applied later. Returns `None` if no samples remain.
     pub fn distinct(&self, mut batch: Batch, edit: &mut Edit<'_>) -> Option<Batch> {
-        let own = self.mapped(&batch.layout, edit);
-        if let Some(living) = batch.living.take() {
+        let batch_mapping = self.mapped(&batch.layout, edit);
+        if let Some(live_layouts) = batch.live_layouts.take() {
             let edited: Vec<_> =
-                living.iter().map(|layout| self.mapped(layout, edit).edited(layout).clone()).collect();
-            let void = own.originals(&equal::shared(own.edited(&batch.layout), &edited));
-            let layout = batch.layout.without(&void);
-            return (void.len() < batch.len())
-                .then(|| if void.is_empty() { batch } else { batch.without(&void, layout) });
+                live_layouts.iter().map(|layout| self.mapped(layout, edit).edited(layout).clone()).collect();
+            let redundant = batch_mapping
+                .original_rows(&duplicates::shared_rows(batch_mapping.edited(&batch.layout), &edited));
+            let layout = batch.layout.without_rows(&redundant);
+            return (redundant.len() < batch.len())
+                .then(|| if redundant.is_empty() { batch } else { batch.without_rows(&redundant, layout) });
         }
-        let Some(repeated) = own.layout.repeated().filter(|_| !own.unchanged) else { return Some(batch) };
-        let after = own.gathered(batch.clone())?;
-        let void = repeated.void(after.timestamps.as_deref());
-        self.note_merged(repeated, &void, &after.values, &own.layout);
-        if void.len() == repeated.rows.len() {
-            let without = |rows: Vec<u32>| (rows.clone().into(), batch.layout.without(&rows));
-            let (rows, layout) = own.distinct.get_or_init(|| without(own.originals(&void)));
-            return Some(batch.without(rows, layout.clone()));
+        let Some(duplicates) = batch_mapping.layout.duplicates().filter(|_| !batch_mapping.unchanged) else {
+            return Some(batch);
+        };
+        let after = batch_mapping.gather_rows(batch.clone())?;
+        let redundant = duplicates.redundant_rows(after.timestamps.as_deref());
+        self.record_merged(duplicates, &redundant, &after.values, &batch_mapping.layout);
+        if redundant.len() == duplicates.rows.len() {
+            let without = |rows: Vec<u32>| (rows.clone().into(), batch.layout.without_rows(&rows));
+            let (rows, layout) =
+                batch_mapping.distinct.get_or_init(|| without(batch_mapping.original_rows(&redundant)));
+            return Some(batch.without_rows(rows, layout.clone()));
         }
-        let void = own.originals(&void);
-        let layout = batch.layout.without(&void);
-        Some(if void.is_empty() { batch } else { batch.without(&void, layout) })
+        let redundant = batch_mapping.original_rows(&redundant);
+        let layout = batch.layout.without_rows(&redundant);
+        Some(if redundant.is_empty() { batch } else { batch.without_rows(&redundant, layout) })
     }
 
     /// Counts dropped duplicates whose value differs from that of the retained sample.
-    fn note_merged(&self, repeated: &Repeated, void: &[u32], values: &[f64], layout: &Layout) {
-        let conflicts = || repeated.conflicts(values).filter(|row| void.binary_search(row).is_ok());
+    fn record_merged(&self, duplicates: &DuplicateRows, redundant: &[u32], values: &[f64], layout: &Layout) {
+        let conflicts = || duplicates.conflicts(values).filter(|row| redundant.binary_search(row).is_ok());
         if let Some(first) = conflicts().next() {
             self.state().stats.merged += conflicts().count() as u64;
             self.merged.get_or_init(|| {
@@ -290,28 +294,28 @@ impl LayoutMapper {
         }
     }
 
-    /// Edits staleness markers, and drops those of series that equal a `living` series after the edit.
-    fn map_markers(&self, batch: Batch, living: &[Arc<Layout>], edit: &mut Edit<'_>) -> Option<Batch> {
-        let mapped: Vec<_> = living.iter().map(|layout| self.mapped(layout, edit)).collect();
-        let own = self.mapped(&batch.layout, edit);
-        let mut batch = own.gathered(batch)?;
-        let edited = living.iter().zip(&mapped).map(|(layout, mapped)| mapped.edited(layout));
+    /// Edits staleness markers, and drops those of series that equal a `live_layouts` series after the edit.
+    fn map_markers(&self, batch: Batch, live_layouts: &[Arc<Layout>], edit: &mut Edit<'_>) -> Option<Batch> {
+        let mapped: Vec<_> = live_layouts.iter().map(|layout| self.mapped(layout, edit)).collect();
+        let batch_mapping = self.mapped(&batch.layout, edit);
+        let mut batch = batch_mapping.gather_rows(batch)?;
+        let edited = live_layouts.iter().zip(&mapped).map(|(layout, mapped)| mapped.edited(layout));
         let edited: Arc<[Arc<Layout>]> = edited.cloned().collect();
-        if !own.unchanged || mapped.iter().any(|mapped| !mapped.unchanged) {
-            let void = equal::shared(&batch.layout, &edited);
-            if void.len() == batch.len() {
+        if !batch_mapping.unchanged || mapped.iter().any(|mapped| !mapped.unchanged) {
+            let redundant = duplicates::shared_rows(&batch.layout, &edited);
+            if redundant.len() == batch.len() {
                 return None;
             }
-            if !void.is_empty() {
-                let layout = batch.layout.without(&void);
-                batch = batch.without(&void, layout);
+            if !redundant.is_empty() {
+                let layout = batch.layout.without_rows(&redundant);
+                batch = batch.without_rows(&redundant, layout);
             }
         }
-        Some(Batch { living: Some(edited), ..batch })
+        Some(Batch { live_layouts: Some(edited), ..batch })
     }
 
     fn mapped(&self, layout: &Arc<Layout>, edit: &mut Edit<'_>) -> Arc<MappedLayout> {
-        self.known_layout(layout).unwrap_or_else(|| self.map_layout(layout, edit))
+        self.cached_layout(layout).unwrap_or_else(|| self.map_layout(layout, edit))
     }
 
     /// Returns the first series that lost samples because the edit merged series with different values.
@@ -346,7 +350,7 @@ impl LayoutMapper {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn known_layout(&self, layout: &Arc<Layout>) -> Option<Arc<MappedLayout>> {
+    fn cached_layout(&self, layout: &Arc<Layout>) -> Option<Arc<MappedLayout>> {
         let mut state = self.state();
         let mapped = state.layouts.get(&address(layout))?.mapped.clone();
         state.stats.hits += layout.len() as u64;
@@ -357,82 +361,83 @@ impl LayoutMapper {
         let mut parts = Vec::with_capacity(layout.chunks().len());
         let mut admitted = true;
         for chunk in layout.chunks() {
-            let (edited, known) = self.edited(chunk, edit);
-            admitted &= known;
+            let (edited, cached) = self.edited(chunk, edit);
+            admitted &= cached;
             parts.push((chunk.len(), edited));
         }
         let mapped = Arc::new(assemble(layout, parts));
         if admitted {
-            self.state().remember_layout(layout, &mapped);
+            self.state().cache_layout(layout, &mapped);
         }
         mapped
     }
 
     /// Returns the result for a chunk, and whether it is cached.
-    fn edited(&self, chunk: &Arc<Chunk>, edit: &mut Edit<'_>) -> (Edited, bool) {
-        if let Some(edited) = self.state().known_chunk(chunk) {
+    fn edited(&self, chunk: &Arc<Chunk>, edit: &mut Edit<'_>) -> (ChunkEdit, bool) {
+        if let Some(edited) = self.state().cached_chunk(chunk) {
             return (edited, true);
         }
         let mapped = map_chunk(chunk, edit);
         let mut state = self.state();
         state.stats.misses += chunk.len() as u64;
         state.stats.too_wide += u64::from(mapped.too_wide);
-        let edited = if mapped.unchanged { Edited::Unchanged } else { Edited::Changed(Arc::new(mapped)) };
-        state.remember_chunk(chunk, edited, self.max_series)
+        let edited =
+            if mapped.unchanged { ChunkEdit::Unchanged } else { ChunkEdit::Changed(Arc::new(mapped)) };
+        state.cache_chunk(chunk, edited, self.max_series)
     }
 }
 
 impl State {
-    fn known_chunk(&mut self, chunk: &Arc<Chunk>) -> Option<Edited> {
+    fn cached_chunk(&mut self, chunk: &Arc<Chunk>) -> Option<ChunkEdit> {
         let edited = self.chunks.get(&chunk.id())?.edited.clone();
         self.stats.hits += chunk.len() as u64;
         Some(edited)
     }
 
-    fn remember_chunk(&mut self, chunk: &Arc<Chunk>, edited: Edited, max_series: usize) -> (Edited, bool) {
-        if let Some(known) = self.chunks.get(&chunk.id()) {
-            return (known.edited.clone(), true); // another thread was first; share its chunks
+    fn cache_chunk(&mut self, chunk: &Arc<Chunk>, edited: ChunkEdit, max_series: usize) -> (ChunkEdit, bool) {
+        if let Some(cached) = self.chunks.get(&chunk.id()) {
+            return (cached.edited.clone(), true); // another thread was first; share its chunks
         }
-        let has_room = |state: &Self| state.stats.size + chunk.len() <= max_series;
+        let has_capacity = |state: &Self| state.stats.size + chunk.len() <= max_series;
         if self.chunks.len() >= self.sweep_chunks_at {
             self.sweep();
         }
-        if !has_room(self) {
-            self.refusals_to_sweep = self.refusals_to_sweep.saturating_sub(1);
-            if self.refusals_to_sweep == 0 {
+        if !has_capacity(self) {
+            self.rejections_until_sweep = self.rejections_until_sweep.saturating_sub(1);
+            if self.rejections_until_sweep == 0 {
                 self.sweep();
-                self.refusals_to_sweep = self.chunks.len();
+                self.rejections_until_sweep = self.chunks.len();
             }
         }
-        if !has_room(self) {
+        if !has_capacity(self) {
             return (edited, false);
         }
         self.stats.size += chunk.len();
         self.chunks.insert(
             chunk.id(),
-            KnownChunk { chunk: Arc::downgrade(chunk), len: chunk.len(), edited: edited.clone() },
+            CachedChunk { chunk: Arc::downgrade(chunk), len: chunk.len(), edited: edited.clone() },
         );
         (edited, true)
     }
 
-    fn remember_layout(&mut self, layout: &Arc<Layout>, mapped: &Arc<MappedLayout>) {
+    fn cache_layout(&mut self, layout: &Arc<Layout>, mapped: &Arc<MappedLayout>) {
         if self.layouts.len() >= self.sweep_layouts_at {
             self.sweep();
         }
         self.layouts
-            .insert(address(layout), KnownLayout { layout: Arc::downgrade(layout), mapped: mapped.clone() });
+            .insert(address(layout), CachedLayout { layout: Arc::downgrade(layout), mapped: mapped.clone() });
     }
 
     fn sweep(&mut self) {
-        self.layouts.retain(|_, known| known.layout.strong_count() > 0);
+        self.layouts.retain(|_, cached| cached.layout.strong_count() > 0);
         let stats = &mut self.stats;
-        self.chunks.retain(|_, known| {
-            let lives = known.chunk.strong_count() > 0;
-            if !lives {
-                stats.size -= known.len;
-                stats.deletes += known.len as u64;
+        self.chunks.retain(|_, cached| {
+            let is_alive = cached.chunk.strong_count() > 0;
+            if !is_alive {
+                stats.size -= cached.len;
+                stats.deletes += cached.len as u64;
             }
-            lives
+            is_alive
         });
         self.sweep_chunks_at = (2 * self.chunks.len()).max(MIN_SWEEP);
         self.sweep_layouts_at = (2 * self.layouts.len()).max(MIN_SWEEP);
@@ -443,8 +448,8 @@ fn address(layout: &Arc<Layout>) -> usize {
     Arc::as_ptr(layout).addr()
 }
 
-fn assemble(layout: &Layout, parts: Vec<(usize, Edited)>) -> MappedLayout {
-    if parts.iter().all(|(_, edited)| matches!(edited, Edited::Unchanged)) {
+fn assemble(layout: &Layout, parts: Vec<(usize, ChunkEdit)>) -> MappedLayout {
+    if parts.iter().all(|(_, edited)| matches!(edited, ChunkEdit::Unchanged)) {
         return MappedLayout {
             layout: Arc::new(Layout::default()),
             gather: None,
@@ -455,12 +460,12 @@ fn assemble(layout: &Layout, parts: Vec<(usize, Edited)>) -> MappedLayout {
     let mut chunks = Vec::with_capacity(parts.len());
     for (chunk, (_, edited)) in layout.chunks().iter().zip(&parts) {
         match edited {
-            Edited::Unchanged => chunks.push(chunk.clone()),
-            Edited::Changed(mapped) => chunks.extend_from_slice(&mapped.chunks),
+            ChunkEdit::Unchanged => chunks.push(chunk.clone()),
+            ChunkEdit::Changed(mapped) => chunks.extend_from_slice(&mapped.chunks),
         }
     }
-    let all_left = parts.iter().all(|(_, edited)| edited.rows().is_none());
-    let gather = (!all_left).then(|| parts.into_boxed_slice());
+    let all_rows_remain = parts.iter().all(|(_, edited)| edited.rows().is_none());
+    let gather = (!all_rows_remain).then(|| parts.into_boxed_slice());
     MappedLayout {
         layout: Arc::new(Layout::new(chunks)),
         gather,
@@ -470,15 +475,15 @@ fn assemble(layout: &Layout, parts: Vec<(usize, Edited)>) -> MappedLayout {
 }
 
 /// Returns the details of the remaining rows.
-fn moved(details: &Details, gather: &[(usize, Edited)]) -> Details {
+fn remap_details(details: &Details, gather: &[(usize, ChunkEdit)]) -> Details {
     let starts: Vec<(usize, usize)> = gather
         .iter()
         .scan((0, 0), |next, (chunk_len, edited)| {
-            let left = edited.rows().map_or(*chunk_len, <[u16]>::len);
-            Some(std::mem::replace(next, (next.0 + chunk_len, next.1 + left)))
+            let remaining = edited.rows().map_or(*chunk_len, <[u16]>::len);
+            Some(std::mem::replace(next, (next.0 + chunk_len, next.1 + remaining)))
         })
         .collect();
-    details.moved(|row| {
+    details.remap_rows(|row| {
         let chunk = starts.partition_point(|(start, _)| *start <= row as usize).checked_sub(1)?;
         let (old_start, new_start) = starts[chunk];
         let within = row as usize - old_start;
@@ -491,16 +496,16 @@ fn moved(details: &Details, gather: &[(usize, Edited)]) -> Details {
 }
 
 /// Returns the values of the remaining rows, in order.
-fn gathered<T: Copy>(all: &[T], gather: &[(usize, Edited)], len: usize) -> Arc<[T]> {
-    let mut kept = Vec::with_capacity(len);
+fn gather_rows<T: Copy>(all: &[T], gather: &[(usize, ChunkEdit)], len: usize) -> Arc<[T]> {
+    let mut remaining = Vec::with_capacity(len);
     let mut rest = all;
     for (chunk_len, edited) in gather {
         let (column, after) = rest.split_at(*chunk_len);
         match edited.rows() {
-            None => kept.extend_from_slice(column),
-            Some(rows) => kept.extend(rows.iter().map(|row| column[usize::from(*row)])),
+            None => remaining.extend_from_slice(column),
+            Some(rows) => remaining.extend(rows.iter().map(|row| column[usize::from(*row)])),
         }
         rest = after;
     }
-    kept.into()
+    remaining.into()
 }

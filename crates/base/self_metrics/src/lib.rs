@@ -30,15 +30,15 @@ use prometheus::{
 /// A set of metrics with common labels. Clones share the set, and dropping the last clone unregisters its
 /// metrics.
 #[derive(Clone)]
-pub struct Metrics(Arc<Set>);
+pub struct Metrics(Arc<MetricSet>);
 
-struct Set {
+struct MetricSet {
     registry: Registry,
     labels: HashMap<String, String>,
-    known: Mutex<BTreeMap<String, Known>>,
+    registered: Mutex<BTreeMap<String, RegisteredMetric>>,
 }
 
-struct Known {
+struct RegisteredMetric {
     metric: Box<dyn Any + Send>,
     collector: Box<dyn Collector>,
 }
@@ -47,7 +47,7 @@ impl Metrics {
     /// Creates a set that registers its metrics in `registry`.
     #[must_use]
     pub fn new(registry: Registry) -> Self {
-        Self(Arc::new(Set { registry, labels: HashMap::new(), known: Mutex::default() }))
+        Self(Arc::new(MetricSet { registry, labels: HashMap::new(), registered: Mutex::default() }))
     }
 
     /// Creates a set with a private registry, for tests.
@@ -60,9 +60,9 @@ impl Metrics {
     /// unregistered when it is dropped.
     #[must_use]
     pub fn with_labels<'a>(&self, labels: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        let own = labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let labels = self.0.labels.clone().into_iter().chain(own).collect();
-        Self(Arc::new(Set { registry: self.0.registry.clone(), labels, known: Mutex::default() }))
+        let extra = labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let labels = self.0.labels.clone().into_iter().chain(extra).collect();
+        Self(Arc::new(MetricSet { registry: self.0.registry.clone(), labels, registered: Mutex::default() }))
     }
 
     /// Returns the registry that exposes the metrics.
@@ -144,7 +144,8 @@ impl Metrics {
             counter.inc_by(now.saturating_sub(last));
             last = now;
         };
-        self.custom(name, help, |opts| Read::new(IntCounter::with_opts(opts)?))?.change(Box::new(update));
+        self.custom(name, help, |opts| CallbackMetric::new(IntCounter::with_opts(opts)?))?
+            .set_callback(Box::new(update));
         Ok(())
     }
 
@@ -159,7 +160,8 @@ impl Metrics {
         read: impl Fn() -> i64 + Send + 'static,
     ) -> Result<(), Error> {
         let update = move |gauge: &IntGauge| gauge.set(read());
-        self.custom(name, help, |opts| Read::new(IntGauge::with_opts(opts)?))?.change(Box::new(update));
+        self.custom(name, help, |opts| CallbackMetric::new(IntGauge::with_opts(opts)?))?
+            .set_callback(Box::new(update));
         Ok(())
     }
 
@@ -183,23 +185,24 @@ impl Metrics {
         help: &str,
         make: impl FnOnce(Opts) -> Result<M, Error>,
     ) -> Result<M, Error> {
-        let mut known = self.0.known.lock();
-        if let Some(known) = known.get(name) {
-            let taken = || Error::Msg(format!("{name} is already registered as a different metric type"));
-            return known.metric.downcast_ref::<M>().cloned().ok_or_else(taken);
+        let mut registered = self.0.registered.lock();
+        if let Some(registered) = registered.get(name) {
+            let type_conflict =
+                || Error::Msg(format!("{name} is already registered as a different metric type"));
+            return registered.metric.downcast_ref::<M>().cloned().ok_or_else(type_conflict);
         }
         let metric = make(Opts::new(name, help).const_labels(self.0.labels.clone()))?;
         self.0.registry.register(Box::new(metric.clone()))?;
-        let (shown, collector) = (Box::new(metric.clone()), Box::new(metric.clone()));
-        known.insert(name.to_owned(), Known { metric: shown, collector });
+        let (boxed, collector) = (Box::new(metric.clone()), Box::new(metric.clone()));
+        registered.insert(name.to_owned(), RegisteredMetric { metric: boxed, collector });
         Ok(metric)
     }
 }
 
-impl Drop for Set {
+impl Drop for MetricSet {
     fn drop(&mut self) {
-        for (_, known) in std::mem::take(self.known.get_mut()) {
-            let _ = self.registry.unregister(known.collector); // it was registered above
+        for (_, registered) in std::mem::take(self.registered.get_mut()) {
+            let _ = self.registry.unregister(registered.collector); // it was registered above
         }
     }
 }
@@ -209,24 +212,24 @@ type Update<M> = Box<dyn FnMut(&M) + Send>;
 
 /// A metric that is updated at collection time.
 #[derive(Clone)]
-struct Read<M> {
+struct CallbackMetric<M> {
     metric: M,
     update: Arc<Mutex<Update<M>>>,
 }
 
-impl<M: Collector> Read<M> {
+impl<M: Collector> CallbackMetric<M> {
     fn new(metric: M) -> Result<Self, Error> {
         Ok(Self { metric, update: Arc::new(Mutex::new(Box::new(|_| {}))) })
     }
 
-    fn change(&self, update: Update<M>) {
-        let mut present = self.update.lock();
-        present(&self.metric); // apply changes since the last collection
-        *present = update;
+    fn set_callback(&self, update: Update<M>) {
+        let mut current = self.update.lock();
+        current(&self.metric); // apply changes since the last collection
+        *current = update;
     }
 }
 
-impl<M: Collector> Collector for Read<M> {
+impl<M: Collector> Collector for CallbackMetric<M> {
     fn desc(&self) -> Vec<&Desc> {
         self.metric.desc()
     }

@@ -47,7 +47,7 @@ impl Container {
             return Err(Error::new_spanned(&input.generics, "blocks cannot be generic"));
         }
         let mut this = Self::default();
-        each_option(&input.attrs, |meta| {
+        for_each_option(&input.attrs, |meta| {
             if meta.path.is_ident("validate") {
                 this.validate = Some(meta.value()?.parse::<LitStr>()?.parse()?);
             } else if meta.path.is_ident("prefix") {
@@ -89,8 +89,8 @@ impl<'a> FieldSpec<'a> {
             required: false,
             default: None,
         };
-        each_option(&field.attrs, |meta| this.option(&meta))?;
-        this.checked()
+        for_each_option(&field.attrs, |meta| this.option(&meta))?;
+        this.validated()
     }
 
     fn option(&mut self, meta: &ParseNestedMeta<'_>) -> Result<()> {
@@ -115,7 +115,7 @@ impl<'a> FieldSpec<'a> {
         Ok(())
     }
 
-    fn checked(self) -> Result<Self> {
+    fn validated(self) -> Result<Self> {
         if self.required && self.default.is_some() {
             return Err(Error::new_spanned(self.ident, "a required field cannot have a default"));
         }
@@ -150,7 +150,7 @@ pub fn doc(attributes: &[Attribute]) -> String {
 }
 
 /// Calls `visit` for each option in each `#[syntax(…)]`.
-pub fn each_option(
+pub fn for_each_option(
     attributes: &[Attribute],
     mut visit: impl FnMut(ParseNestedMeta<'_>) -> Result<()>,
 ) -> Result<()> {

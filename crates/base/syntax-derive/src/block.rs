@@ -9,7 +9,7 @@ use crate::attributes::{Container, FieldSpec, Kind, doc, fields, inner};
 pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
     let container = Container::parse(input)?;
     let specs = fields(input)?;
-    let parts = specs.iter().map(Part::new).collect::<Result<Vec<_>>>()?;
+    let parts = specs.iter().map(FieldCode::new).collect::<Result<Vec<_>>>()?;
 
     let ident = &input.ident;
     let doc = doc(&input.attrs);
@@ -58,7 +58,7 @@ pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
 }
 
 /// The code that one field contributes.
-struct Part {
+struct FieldCode {
     /// Code that adds the field to `fields`.
     schema: TokenStream,
     /// An expression that reads the input of `build` from `decoder`, as an `Option`.
@@ -73,7 +73,7 @@ struct Part {
     object: TokenStream,
 }
 
-impl Part {
+impl FieldCode {
     fn new(spec: &FieldSpec<'_>) -> Result<Self> {
         match spec.kind {
             Kind::Attribute => Ok(Self::attribute(spec)),
@@ -156,7 +156,7 @@ impl Part {
             }
             None => (quote!(decoder.block::<#ty>(#name, #required)), quote!(#variable?)),
         };
-        let shown_default =
+        let omitted_default =
             if *required { quote!(::core::option::Option::<#ty>::None) } else { default.clone() };
         Self {
             schema: quote! {
@@ -165,7 +165,7 @@ impl Part {
             decode,
             build,
             default: (!required).then(|| quote!(#default?)),
-            statements: quote!(::syntax::derived::push_block(body, #name, &self.#ident, #shown_default);),
+            statements: quote!(::syntax::derived::push_block(body, #name, &self.#ident, #omitted_default);),
             object: quote!(object.insert(#name, ::syntax::Block::to_value(&self.#ident));),
         }
     }
@@ -237,7 +237,7 @@ fn variable(spec: &FieldSpec<'_>) -> syn::Ident {
 
 /// Generates the decoder. All fields are decoded before the first failure returns, so that every error is
 /// recorded.
-fn decode(container: &Container, specs: &[FieldSpec<'_>], parts: &[Part]) -> TokenStream {
+fn decode(container: &Container, specs: &[FieldSpec<'_>], parts: &[FieldCode]) -> TokenStream {
     let variables = specs.iter().map(variable);
     let decoded = parts.iter().map(|part| &part.decode);
     let idents = specs.iter().map(|spec| spec.ident);
@@ -259,7 +259,7 @@ fn decode(container: &Container, specs: &[FieldSpec<'_>], parts: &[Part]) -> Tok
     }
 }
 
-fn defaults(specs: &[FieldSpec<'_>], parts: &[Part]) -> TokenStream {
+fn defaults(specs: &[FieldSpec<'_>], parts: &[FieldCode]) -> TokenStream {
     if parts.iter().any(|part| part.default.is_none()) {
         return quote!(::core::option::Option::None);
     }

@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 use syn::{Data, DeriveInput, Error, Fields, LitStr, Result, Type, Variant};
 
-use crate::attributes::{Container, doc, each_option};
+use crate::attributes::{Container, doc, for_each_option};
 
 pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
     let container = Container::parse(input)?;
@@ -15,7 +15,9 @@ pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
     let variants = data
         .variants
         .iter()
-        .map(|variant| Ok((&variant.ident, name(variant, &container)?, held(variant)?, doc(&variant.attrs))))
+        .map(|variant| {
+            Ok((&variant.ident, name(variant, &container)?, variant_type(variant)?, doc(&variant.attrs)))
+        })
         .collect::<Result<Vec<_>>>()?;
 
     let fields =
@@ -65,15 +67,15 @@ pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
 /// `#[syntax(name = "…")]`, else the prefix and the variant's name in snake case.
 fn name(variant: &Variant, container: &Container) -> Result<String> {
     let mut name = None;
-    each_option(&variant.attrs, |meta| {
+    for_each_option(&variant.attrs, |meta| {
         if !meta.path.is_ident("name") {
             return Err(meta.error("expected name"));
         }
         name = Some(meta.value()?.parse::<LitStr>()?.value());
         Ok(())
     })?;
-    let own = name.unwrap_or_else(|| snake_case(&variant.ident.to_string()));
-    Ok(container.prefix.as_ref().map_or_else(|| own.clone(), |prefix| format!("{prefix}.{own}")))
+    let base_name = name.unwrap_or_else(|| snake_case(&variant.ident.to_string()));
+    Ok(container.prefix.as_ref().map_or_else(|| base_name.clone(), |prefix| format!("{prefix}.{base_name}")))
 }
 
 fn snake_case(camel: &str) -> String {
@@ -87,7 +89,7 @@ fn snake_case(camel: &str) -> String {
     snake
 }
 
-fn held(variant: &Variant) -> Result<&Type> {
+fn variant_type(variant: &Variant) -> Result<&Type> {
     match &variant.fields {
         Fields::Unnamed(fields) if fields.unnamed.len() == 1 => Ok(&fields.unnamed[0].ty),
         _ => Err(Error::new_spanned(variant, "each variant must hold one block: Variant(Block)")),

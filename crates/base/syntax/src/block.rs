@@ -3,10 +3,10 @@
 //! `#[derive(syntax::Block)]` implements [`Block`]. The other items in this module support the generated
 //! code.
 
-mod awaited;
 mod check;
 mod decoder;
 mod map;
+mod pending;
 mod schema;
 mod statement;
 mod structure;
@@ -14,9 +14,9 @@ mod unset;
 
 use std::sync::Arc;
 
-pub use awaited::example;
 pub use check::{check, check_block, check_component};
 pub use decoder::Decoder;
+pub use pending::example_value;
 pub use schema::{Field, FieldKind, Schema};
 pub use statement::Statement;
 pub use unset::unset_variables;

@@ -59,12 +59,12 @@ impl Diagnostic {
 /// Formats as `file:line:col: message`, omitting unknown parts.
 impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.place(), self.message)
+        write!(f, "{}{}", self.location_prefix(), self.message)
     }
 }
 
 impl Diagnostic {
-    fn place(&self) -> String {
+    fn location_prefix(&self) -> String {
         match (self.file.is_empty(), self.span.start.line) {
             (true, 0) => String::new(),
             (false, 0) => format!("{}: ", self.file),
@@ -93,9 +93,9 @@ impl Diagnostics {
     }
 
     /// Sets the help of the diagnostic at `index`, if it exists and has none.
-    pub(crate) fn explain(&mut self, index: usize, help: impl FnOnce() -> Option<String>) {
-        if let Some(finding) = self.0.get_mut(index).filter(|finding| finding.help.is_none()) {
-            finding.help = help();
+    pub(crate) fn set_help(&mut self, index: usize, help: impl FnOnce() -> Option<String>) {
+        if let Some(diagnostic) = self.0.get_mut(index).filter(|diagnostic| diagnostic.help.is_none()) {
+            diagnostic.help = help();
         }
     }
 
@@ -131,7 +131,7 @@ impl Diagnostics {
 
     /// Sorts by position within each file and removes duplicates. Files are ordered by their first
     /// diagnostic.
-    pub fn sort_by_place(&mut self) {
+    pub fn sort_by_position(&mut self) {
         let mut order: BTreeMap<Arc<str>, usize> = BTreeMap::new();
         for diagnostic in &self.0 {
             let next = order.len();
@@ -152,8 +152,8 @@ impl Diagnostics {
     /// Renders every diagnostic with a source excerpt that has one line of context on each side, separated by
     /// blank lines (`spec/language.md` §1.5). Files that are not in `sources` get no excerpt.
     #[must_use]
-    pub fn render(&self, sources: &Sources, colour: bool) -> String {
-        crate::excerpt::render(self, sources, colour)
+    pub fn render(&self, sources: &Sources, color: bool) -> String {
+        crate::excerpt::render(self, sources, color)
     }
 }
 

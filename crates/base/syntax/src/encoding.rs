@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 /// The byte-order marks of encodings other than UTF-8. UTF-32 comes first, because its mark starts with that
 /// of UTF-16.
-const MARKS: [(&[u8], Encoding); 4] = [
+const BYTE_ORDER_MARKS: [(&[u8], Encoding); 4] = [
     (&[0xff, 0xfe, 0x00, 0x00], Encoding::Utf32),
     (&[0x00, 0x00, 0xfe, 0xff], Encoding::Utf32),
     (&[0xff, 0xfe], Encoding::Utf16(u16::from_le_bytes)),
@@ -45,7 +45,7 @@ pub enum EncodingError {
 /// # Errors
 /// Returns an error if the bytes are not valid in one of these encodings.
 pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
-    let text = decode_marked(bytes)?;
+    let text = decode_keeping_bom(bytes)?;
     Ok(match text {
         Cow::Borrowed(text) => Cow::Borrowed(text.strip_prefix('\u{feff}').unwrap_or(text)),
         owned => owned,
@@ -53,11 +53,11 @@ pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
 }
 
 /// Like [`decode_text`], but keeps a UTF-8 byte-order mark.
-pub(crate) fn decode_marked(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
-    if let Some(unit) = unmarked_utf16(bytes) {
+pub(crate) fn decode_keeping_bom(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
+    if let Some(unit) = detect_utf16_without_bom(bytes) {
         return utf16(bytes, unit);
     }
-    match MARKS.iter().find(|(mark, _)| bytes.starts_with(mark)) {
+    match BYTE_ORDER_MARKS.iter().find(|(mark, _)| bytes.starts_with(mark)) {
         None => std::str::from_utf8(bytes)
             .map(Cow::Borrowed)
             .map_err(|error| EncodingError::Utf8(error.valid_up_to())),
@@ -67,11 +67,11 @@ pub(crate) fn decode_marked(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError>
 }
 
 /// Converts two bytes to a UTF-16 code unit.
-type Unit = fn([u8; 2]) -> u16;
+type CodeUnitDecoder = fn([u8; 2]) -> u16;
 
 /// Detects UTF-16 without a byte-order mark, as `iconv` writes it, from the NUL bytes in its first two
 /// characters. UTF-8 text contains no NULs.
-const fn unmarked_utf16(bytes: &[u8]) -> Option<Unit> {
+const fn detect_utf16_without_bom(bytes: &[u8]) -> Option<CodeUnitDecoder> {
     match bytes {
         [1..=255, 0, 1..=255, 0, ..] => Some(u16::from_le_bytes),
         [0, 1..=255, 0, 1..=255, ..] => Some(u16::from_be_bytes),
@@ -79,7 +79,7 @@ const fn unmarked_utf16(bytes: &[u8]) -> Option<Unit> {
     }
 }
 
-fn utf16(bytes: &[u8], unit: Unit) -> Result<Cow<'_, str>, EncodingError> {
+fn utf16(bytes: &[u8], unit: CodeUnitDecoder) -> Result<Cow<'_, str>, EncodingError> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
     let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());

@@ -110,13 +110,13 @@ fn unary(operator: UnaryOp, operand: &Expr, value: &Value) -> Result<Value, Fail
 }
 
 fn call(function: &Expr, arguments: &[Expr], scope: &Scope) -> Result<Value, Failure> {
-    let called = match evaluate(function, scope)? {
-        Value::Function(called) => called,
+    let callee = match evaluate(function, scope)? {
+        Value::Function(callee) => callee,
         other => return Err(fail_on(function, &format!("should be function, got {}", other.kind()))),
     };
     let values: Vec<Value> =
         arguments.iter().map(|argument| evaluate(argument, scope)).collect::<Result<_, Failure>>()?;
-    called.call(&values).map_err(|error| match error {
+    callee.call(&values).map_err(|error| match error {
         CallError::Argument { index, error } => match arguments.get(index) {
             Some(argument) => Box::new(conversion_error(argument, &error)),
             None => fail_on(function, &error.to_string()),

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::fmt::{self, Write};
 
 use crate::diagnostics::{Diagnostic, Diagnostics, Severity, Sources};
-use crate::mask::{masked, without_headers};
+use crate::mask::{mask_secret_attributes, masked};
 
 /// How many lines to show before and after the offending ones.
 const CONTEXT_LINES: usize = 1;
@@ -18,7 +18,7 @@ const TAB: &str = "    ";
 const MAX_LINE_BYTES: usize = 400;
 
 /// See [`Diagnostics::render`].
-pub(crate) fn render(diagnostics: &Diagnostics, sources: &Sources, colour: bool) -> String {
+pub(crate) fn render(diagnostics: &Diagnostics, sources: &Sources, color: bool) -> String {
     // Mask and split each file once, regardless of its number of diagnostics.
     let named = diagnostics.iter().filter_map(|diagnostic| {
         let source = sources.get(&diagnostic.file)?;
@@ -26,8 +26,9 @@ pub(crate) fn render(diagnostics: &Diagnostics, sources: &Sources, colour: bool)
     });
     let texts: HashMap<&str, &str> = named.collect();
     let texts: HashMap<&str, Cow<'_, str>> =
-        texts.into_iter().map(|(name, source)| (name, without_headers(source))).collect();
-    let lines: HashMap<&str, Vec<&str>> = texts.iter().map(|(name, text)| (*name, lines_of(text))).collect();
+        texts.into_iter().map(|(name, source)| (name, mask_secret_attributes(source))).collect();
+    let lines: HashMap<&str, Vec<&str>> =
+        texts.iter().map(|(name, text)| (*name, split_lines(text))).collect();
     let mut text = String::new();
     for (index, diagnostic) in diagnostics.iter().enumerate() {
         if index > 0 {
@@ -35,13 +36,13 @@ pub(crate) fn render(diagnostics: &Diagnostics, sources: &Sources, colour: bool)
         }
         let excerpt = lines.get(&*diagnostic.file).and_then(|lines| Excerpt::new(diagnostic, lines));
         // Writing to a string cannot fail.
-        let _ = write_diagnostic(&mut text, diagnostic, excerpt.as_ref(), colour);
+        let _ = write_diagnostic(&mut text, diagnostic, excerpt.as_ref(), color);
     }
     text
 }
 
 /// Splits the source into lines as the parser does.
-fn lines_of(source: &str) -> Vec<&str> {
+fn split_lines(source: &str) -> Vec<&str> {
     source.split(if source.contains('\n') { '\n' } else { '\r' }).collect()
 }
 
@@ -49,16 +50,16 @@ fn write_diagnostic(
     out: &mut String,
     diagnostic: &Diagnostic,
     excerpt: Option<&Excerpt<'_>>,
-    colour: bool,
+    color: bool,
 ) -> fmt::Result {
-    let (word, code) = match diagnostic.severity {
+    let (severity, code) = match diagnostic.severity {
         Severity::Error => ("Error", 31),
         Severity::Warning => ("Warning", 33),
     };
-    if colour {
-        writeln!(out, "\u{1b}[{code};1m{word}: \u{1b}[0m\u{1b}[1m{diagnostic}\u{1b}[0m")?;
+    if color {
+        writeln!(out, "\u{1b}[{code};1m{severity}: \u{1b}[0m\u{1b}[1m{diagnostic}\u{1b}[0m")?;
     } else {
-        writeln!(out, "{word}: {diagnostic}")?;
+        writeln!(out, "{severity}: {diagnostic}")?;
     }
     if let Some(excerpt) = excerpt {
         excerpt.write(out)?;
@@ -113,9 +114,9 @@ impl<'a> Excerpt<'a> {
                 true if *number > self.start.0 && *number <= self.end.0 => "| ",
                 true => "  ",
             };
-            let shown = shown(line);
-            let padding = if shown.is_empty() { gutter.trim_end() } else { gutter };
-            let text = format!("{number:width$} | {padding}{shown}", width = self.number_width);
+            let rendered = render_line(line);
+            let padding = if rendered.is_empty() { gutter.trim_end() } else { gutter };
+            let text = format!("{number:width$} | {padding}{rendered}", width = self.number_width);
             writeln!(out, "{}", text.trim_end())?;
             if *number == self.start.0 || (self.multiline() && *number == self.end.0) {
                 self.write_marks(out, *number, line)?;
@@ -134,7 +135,7 @@ impl<'a> Excerpt<'a> {
         let from = if number == self.start.0 { self.start.1 } else { 1 };
         let to = if number == self.end.0 { self.end.1 } else { usize::MAX };
         let mut marks = String::new();
-        for (index, character) in clipped(line).char_indices().take_while(|(index, _)| *index < to) {
+        for (index, character) in truncate_line(line).char_indices().take_while(|(index, _)| *index < to) {
             match character {
                 '\r' => {}
                 '\t' | '\u{b}' => marks.extend(std::iter::repeat_n(blank, TAB.len())),
@@ -151,12 +152,12 @@ impl<'a> Excerpt<'a> {
 }
 
 /// Returns a line as it is printed: masked, truncated and with tabs expanded.
-fn shown(line: &str) -> String {
-    let text = masked(clipped(line)).replace('\r', "").replace(['\t', '\u{b}'], TAB);
-    if clipped(line).len() < line.len() { format!("{text} …") } else { text }
+fn render_line(line: &str) -> String {
+    let text = masked(truncate_line(line)).replace('\r', "").replace(['\t', '\u{b}'], TAB);
+    if truncate_line(line).len() < line.len() { format!("{text} …") } else { text }
 }
 
-fn clipped(line: &str) -> &str {
+fn truncate_line(line: &str) -> &str {
     let mut end = line.len().min(MAX_LINE_BYTES);
     while !line.is_char_boundary(end) {
         end -= 1;

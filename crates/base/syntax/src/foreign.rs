@@ -3,7 +3,7 @@
 
 /// A file format that users pass to the collector by mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Foreign {
+pub(crate) enum ForeignFormat {
     Binary,
     Html,
     Json,
@@ -12,10 +12,10 @@ pub(crate) enum Foreign {
     Hcl,
 }
 
-impl Foreign {
+impl ForeignFormat {
     /// Detects the format of text that does not parse. Returns `None` if it is more likely a configuration
     /// with errors.
-    pub fn of(text: &str) -> Option<Self> {
+    pub fn detect(text: &str) -> Option<Self> {
         // A single NUL may be an accident in a text file.
         if text.matches('\0').count() * 20 > text.len() {
             return Some(Self::Binary);
@@ -100,22 +100,22 @@ fn has_two_labels(line: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Foreign;
+    use super::ForeignFormat;
 
     #[test]
     fn detects_format_from_first_lines() {
         for (text, kind) in [
-            ("# Ansible\n---\nglobal:\n  scrape_interval: 15s\n", Foreign::Yaml),
-            ("- job_name: a\n", Foreign::Yaml),
-            ("\u{feff}{\"a\": 1}", Foreign::Json),
-            ("[\n  {\"targets\": []}\n]", Foreign::Json),
-            ("[[inputs.cpu]]\n  percpu = true\n", Foreign::Toml),
-            ("[Service]\nExecStart=x\n", Foreign::Toml),
-            ("<!DOCTYPE html>", Foreign::Html),
-            ("resource \"aws_instance\" \"web\" {\n}", Foreign::Hcl),
-            ("\u{1}\0\0", Foreign::Binary),
+            ("# Ansible\n---\nglobal:\n  scrape_interval: 15s\n", ForeignFormat::Yaml),
+            ("- job_name: a\n", ForeignFormat::Yaml),
+            ("\u{feff}{\"a\": 1}", ForeignFormat::Json),
+            ("[\n  {\"targets\": []}\n]", ForeignFormat::Json),
+            ("[[inputs.cpu]]\n  percpu = true\n", ForeignFormat::Toml),
+            ("[Service]\nExecStart=x\n", ForeignFormat::Toml),
+            ("<!DOCTYPE html>", ForeignFormat::Html),
+            ("resource \"aws_instance\" \"web\" {\n}", ForeignFormat::Hcl),
+            ("\u{1}\0\0", ForeignFormat::Binary),
         ] {
-            assert_eq!(Foreign::of(text), Some(kind), "{text:?}");
+            assert_eq!(ForeignFormat::detect(text), Some(kind), "{text:?}");
         }
     }
 
@@ -128,13 +128,13 @@ mod tests {
             "// note: none\nlogging {",
             "logging { level: \"info\" }",
         ] {
-            assert_eq!(Foreign::of(text), None, "{text:?}");
+            assert_eq!(ForeignFormat::detect(text), None, "{text:?}");
         }
     }
 
     #[test]
     fn yaml_help_suggests_convert_command() {
-        let help = |text| Foreign::Yaml.help(text).unwrap_or_default();
+        let help = |text| ForeignFormat::Yaml.help(text).unwrap_or_default();
         assert!(help("global:\nscrape_configs:\n").contains("--source-format=prometheus"));
         assert!(help("server:\nmetrics:\n  global:\n").contains("--source-format=static"));
         assert!(help("receivers:\n").contains("--source-format=otelcol"));

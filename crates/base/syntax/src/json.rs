@@ -13,8 +13,8 @@ pub fn statements(body: &[Statement]) -> Json {
 
 fn statement(statement: &Statement) -> Json {
     match statement {
-        Statement::Attribute { name, value: of } => {
-            json!({ "name": name, "type": "attr", "value": value(of) })
+        Statement::Attribute { name, value: input } => {
+            json!({ "name": name, "type": "attr", "value": value(input) })
         }
         Statement::Block { name, label: None, body } => {
             json!({ "name": name, "type": "block", "body": statements(body) })
@@ -28,13 +28,13 @@ fn statement(statement: &Statement) -> Json {
 /// Converts a value to `{type, value}`. Secrets become redacted strings. Capsules also become strings, unless
 /// they can be read as objects, as targets can.
 #[must_use]
-pub fn value(of: &Value) -> Json {
-    if let Value::Capsule(capsule) = of
+pub fn value(input: &Value) -> Json {
+    if let Value::Capsule(capsule) = input
         && let Some(object) = capsule.to_object()
     {
         return value(&Value::object(object));
     }
-    let content = match of {
+    let content = match input {
         Value::Null => Json::Null,
         Value::Number(Number::Int(number)) => json!(number),
         Value::Number(Number::Uint(number)) => json!(number),
@@ -49,10 +49,10 @@ pub fn value(of: &Value) -> Json {
         Value::Function(_) => json!("function"),
         Value::Capsule(capsule) => json!(capsule.display()),
         Value::Secret(secret) => json!(secret.to_string()),
-        Value::OptionalSecret(optional) => match optional.shown() {
+        Value::OptionalSecret(optional) => match optional.as_plain() {
             Some(text) => return json!({ "type": "string", "value": text }),
             None => json!(optional.to_string()),
         },
     };
-    json!({ "type": of.kind(), "value": content })
+    json!({ "type": input.kind(), "value": content })
 }

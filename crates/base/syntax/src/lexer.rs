@@ -257,7 +257,7 @@ impl<'a> Lexer<'a> {
             '.' => TokenKind::Dot,
             '\0' | BYTE_ORDER_MARK => TokenKind::Illegal,
             other => {
-                self.error(start, format!("illegal character {}", described(other)));
+                self.error(start, format!("illegal character {}", describe_char(other)));
                 TokenKind::Illegal
             }
         }
@@ -276,7 +276,7 @@ impl<'a> Lexer<'a> {
 }
 
 /// `U+0040 '@'`
-fn described(character: char) -> String {
+fn describe_char(character: char) -> String {
     let code = u32::from(character);
     if character.is_control() { format!("U+{code:04X}") } else { format!("U+{code:04X} '{character}'") }
 }

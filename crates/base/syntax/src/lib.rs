@@ -13,10 +13,10 @@
 //! /// Fetches a page now and then.
 //! #[derive(syntax::Block, Clone, Debug, PartialEq)]
 //! struct Arguments {
-//!     /// Where from.
+//!     /// JobOptions from.
 //!     #[syntax(required)]
 //!     url: String,
-//!     /// How often.
+//!     /// ResolverKind often.
 //!     #[syntax(default = Duration::from_secs(60))]
 //!     interval: Duration,
 //!     #[syntax(block)]
@@ -110,7 +110,7 @@ mod yaml;
 
 pub use block::{
     Block, BlockEnum, Decoder, Field, FieldKind, Schema, Statement, check, check_block, check_component,
-    decode_str, example, unset_variables,
+    decode_str, example_value, unset_variables,
 };
 pub use convert::{
     ByteSize, Choice, FromValue, PathSegment, Shape, ToValue, TypeInfo, ValueError, capsule_from_value,
@@ -122,7 +122,7 @@ pub use eval::eval;
 pub use format::format;
 pub use lexer::{is_identifier, string_value};
 pub use literal::quoted;
-pub use mask::{names_secret, names_secret_parameter, redact_urls, redacted, without_passwords};
+pub use mask::{is_secret_name, is_secret_parameter, mask_passwords, redact_urls, redacted};
 pub use parser::parse;
 pub use position::{Position, Span};
 pub use references::{Reference, references, references_in_body};

@@ -32,7 +32,7 @@ pub(crate) fn write_value(f: &mut Formatter<'_>, value: &Value) -> fmt::Result {
         Value::Function(function) => write!(f, "function({:?})", function.name()),
         Value::Capsule(capsule) => f.write_str(&capsule.display()),
         Value::Secret(secret) => write!(f, "{secret}"),
-        Value::OptionalSecret(optional) => match optional.shown() {
+        Value::OptionalSecret(optional) => match optional.as_plain() {
             Some(text) => f.write_str(&quoted(text)),
             None => write!(f, "{optional}"),
         },

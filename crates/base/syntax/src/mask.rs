@@ -47,9 +47,9 @@ const PLACEHOLDER: &str = "xxxxx";
 /// All header values are masked, because only their recipient knows which are secret. This needs the syntax
 /// tree, because a single line does not show whether it belongs to headers or parameters. Secret arguments
 /// are also masked here, because their values can span several lines.
-pub(crate) fn without_headers(source: &str) -> Cow<'_, str> {
+pub(crate) fn mask_secret_attributes(source: &str) -> Cow<'_, str> {
     let mut values = Vec::new();
-    headers_in(&crate::parse("", source).0.body, false, &mut values);
+    collect_secret_ranges(&crate::parse("", source).0.body, false, &mut values);
     if values.is_empty() {
         return source.into();
     }
@@ -70,28 +70,28 @@ pub fn redacted(source: &str, secrets: &[Range<usize>]) -> String {
     for secret in secrets.iter().filter(|secret| source.get((*secret).clone()).is_some()) {
         text.replace_range(secret.clone(), &"x".repeat(secret.len()));
     }
-    let text = without_headers(&text).into_owned();
-    let lines: Vec<String> = text.split('\n').map(|line| hidden(line, char::len_utf8)).collect();
+    let text = mask_secret_attributes(&text).into_owned();
+    let lines: Vec<String> = text.split('\n').map(|line| mask_secrets(line, char::len_utf8)).collect();
     lines.join("\n")
 }
 
 /// Collects the ranges to mask. `is_header` is set for the body of a `header` block, whose `value` is a
 /// header value.
-fn headers_in(body: &Body, is_header: bool, values: &mut Vec<Range<usize>>) {
+fn collect_secret_ranges(body: &Body, is_header: bool, values: &mut Vec<Range<usize>>) {
     for statement in &body.statements {
         match statement {
-            Stmt::Block(block) => headers_in(&block.body, block.full_name() == "header", values),
+            Stmt::Block(block) => collect_secret_ranges(&block.body, block.full_name() == "header", values),
             Stmt::Attribute(attribute) => {
                 let name = &*attribute.name.name;
                 let is_header_value =
                     name.trim_end_matches('s').ends_with("header") || is_header && name == "value";
-                if is_header_value || may_name_secret(name) || is_private_key(&attribute.value) {
-                    literals_in(&attribute.value, values);
+                if is_header_value || may_be_secret_name(name) || is_private_key(&attribute.value) {
+                    collect_literal_ranges(&attribute.value, values);
                 } else if name.ends_with("params")
                     && let ExprKind::Object(fields) = &attribute.value.kind
                 {
-                    let secrets = fields.iter().filter(|field| names_secret_parameter(&field.key.name));
-                    secrets.for_each(|field| literals_in(&field.value, values));
+                    let secrets = fields.iter().filter(|field| is_secret_parameter(&field.key.name));
+                    secrets.for_each(|field| collect_literal_ranges(&field.value, values));
                 }
             }
         }
@@ -103,13 +103,15 @@ fn is_private_key(value: &Expr) -> bool {
 }
 
 /// Collects the ranges of string literals, without their quotes.
-fn literals_in(value: &Expr, values: &mut Vec<Range<usize>>) {
+fn collect_literal_ranges(value: &Expr, values: &mut Vec<Range<usize>>) {
     match &value.kind {
-        ExprKind::Object(fields) => fields.iter().for_each(|field| literals_in(&field.value, values)),
-        ExprKind::Array(items) => items.iter().for_each(|item| literals_in(item, values)),
+        ExprKind::Object(fields) => {
+            fields.iter().for_each(|field| collect_literal_ranges(&field.value, values))
+        }
+        ExprKind::Array(items) => items.iter().for_each(|item| collect_literal_ranges(item, values)),
         ExprKind::Binary(binary) => {
-            literals_in(&binary.left, values);
-            literals_in(&binary.right, values);
+            collect_literal_ranges(&binary.left, values);
+            collect_literal_ranges(&binary.right, values);
         }
         ExprKind::Literal(literal) if literal.text.starts_with(['"', '`']) => {
             let quoted = value.span.range();
@@ -121,21 +123,26 @@ fn literals_in(value: &Expr, values: &mut Vec<Range<usize>>) {
 
 /// Replaces each character of a secret with `x`, so that columns are preserved.
 pub(crate) fn masked(line: &str) -> String {
-    hidden(line, |_| 1)
+    mask_secrets(line, |_| 1)
 }
 
 /// Masks the passwords in a string that may contain one or more addresses.
 #[must_use]
-pub fn without_passwords(text: &str) -> Cow<'_, str> {
+pub fn mask_passwords(text: &str) -> Cow<'_, str> {
     if !text.contains(['@', '=']) {
         return text.into();
     }
     let line = format!("\"{}\"", text.replace('"', "'"));
-    let secrets =
-        [passwords_of_urls(&line), passwords_in_texts(&line), logins(&line), keys_in_queries(&line)].concat();
-    let within: Vec<Range<usize>> =
+    let secrets = [
+        find_url_passwords(&line),
+        find_dsn_passwords(&line),
+        find_userinfo_secrets(&line),
+        find_query_secrets(&line),
+    ]
+    .concat();
+    let ranges: Vec<Range<usize>> =
         secrets.into_iter().map(|secret| secret.start - 1..secret.end - 1).collect();
-    without(text, &within, |_| 1).into()
+    mask_ranges(text, &ranges, |_| 1).into()
 }
 
 /// Redacts the credentials and the secret query parameters of every URL in `text`, which can be a single URL
@@ -151,7 +158,7 @@ pub fn redact_urls(text: &str) -> Cow<'_, str> {
     if !text.contains("://") {
         return text.into();
     }
-    let mut secrets = [passwords_of_urls(text), keys_in_queries(text)].concat();
+    let mut secrets = [find_url_passwords(text), find_query_secrets(text)].concat();
     secrets.retain(|secret| !secret.is_empty());
     if secrets.is_empty() {
         return text.into();
@@ -171,27 +178,32 @@ pub fn redact_urls(text: &str) -> Cow<'_, str> {
 }
 
 /// Masks the secrets in a line. `width` returns the number of `x`s for a character.
-fn hidden(line: &str, width: fn(char) -> usize) -> String {
-    let in_texts = [passwords_of_urls(line), passwords_in_texts(line), logins(line), keys_in_queries(line)];
-    let secrets = [in_texts.concat(), named(line)].concat();
-    without(line, &secrets, width)
+fn mask_secrets(line: &str, width: fn(char) -> usize) -> String {
+    let embedded = [
+        find_url_passwords(line),
+        find_dsn_passwords(line),
+        find_userinfo_secrets(line),
+        find_query_secrets(line),
+    ];
+    let secrets = [embedded.concat(), find_named_secrets(line)].concat();
+    mask_ranges(line, &secrets, width)
 }
 
-fn without(line: &str, secrets: &[Range<usize>], width: fn(char) -> usize) -> String {
-    let mut shown = String::with_capacity(line.len());
+fn mask_ranges(line: &str, secrets: &[Range<usize>], width: fn(char) -> usize) -> String {
+    let mut output = String::with_capacity(line.len());
     for (index, character) in line.char_indices() {
         if secrets.iter().any(|secret| secret.contains(&index)) {
-            shown.extend(std::iter::repeat_n('x', width(character)));
+            output.extend(std::iter::repeat_n('x', width(character)));
         } else {
-            shown.push(character);
+            output.push(character);
         }
     }
-    shown
+    output
 }
 
 /// Finds `"user:THIS@host:1"`. In a URL, the userinfo may contain any characters or consist of only the
 /// secret.
-fn logins(line: &str) -> Vec<Range<usize>> {
+fn find_userinfo_secrets(line: &str) -> Vec<Range<usize>> {
     let mut secrets = Vec::new();
     let mut rest = 0;
     while let Some(open) = line[rest..].find(['"', '`']).map(|at| rest + at) {
@@ -204,7 +216,7 @@ fn logins(line: &str) -> Vec<Range<usize>> {
         let is_login =
             |login: &&str| is_url || login.contains(':') && !login.contains([' ', '(', '\\', '|', '"']);
         if let Some(login) = login.filter(is_login) {
-            secrets.push(secret_of_userinfo(login, open + 1 + start));
+            secrets.push(userinfo_secret_range(login, open + 1 + start));
         }
         rest = (end + 1).min(line.len());
     }
@@ -213,7 +225,7 @@ fn logins(line: &str) -> Vec<Range<usize>> {
 
 /// The range of the secret in `userinfo`, which begins at `start`. Without a real password, the user name is
 /// a token.
-fn secret_of_userinfo(userinfo: &str, start: usize) -> Range<usize> {
+fn userinfo_secret_range(userinfo: &str, start: usize) -> Range<usize> {
     match userinfo.split_once(':') {
         Some((user, "" | "x-oauth-basic")) => start..start + user.len(),
         Some((user, _)) => start + user.len() + 1..start + userinfo.len(),
@@ -222,35 +234,35 @@ fn secret_of_userinfo(userinfo: &str, start: usize) -> Range<usize> {
 }
 
 /// `http://user:THIS@host` and `http://THIS@host`.
-fn passwords_of_urls(line: &str) -> Vec<Range<usize>> {
+fn find_url_passwords(line: &str) -> Vec<Range<usize>> {
     let password = |(scheme, separator): (usize, &str)| {
         let start = scheme + separator.len();
         let authority = line[start..].split(['/', '?', '#', '"', '`', ' ', '\t', '\r', '\n']).next()?;
         let (userinfo, _) = authority.rsplit_once('@')?;
-        Some(secret_of_userinfo(userinfo, start))
+        Some(userinfo_secret_range(userinfo, start))
     };
     line.match_indices("://").filter_map(password).collect()
 }
 
 /// `"host=db password=THIS"`, and `"user:THIS@tcp(host)/"` of MySQL.
-fn passwords_in_texts(line: &str) -> Vec<Range<usize>> {
-    let given = line.match_indices("password=").map(|(at, name)| {
+fn find_dsn_passwords(line: &str) -> Vec<Range<usize>> {
+    let key_value_passwords = line.match_indices("password=").map(|(at, name)| {
         let start = at + name.len();
         let end = line[start..].find([' ', '&', ';', '"', '`']).map_or(line.len(), |end| start + end);
         start..end
     });
-    let of_mysql =
+    let mysql_passwords =
         ["@tcp(", "@unix("].into_iter().flat_map(|end| line.match_indices(end)).filter_map(|(end, _)| {
             let start = line[..end].rfind(['"', '`', ' ', ',']).map_or(0, |quote| quote + 1);
             let colon = line[start..end].find(':')?;
             Some(start + colon + 1..end)
         });
-    given.chain(of_mysql).collect()
+    key_value_passwords.chain(mysql_passwords).collect()
 }
 
 /// Finds `password = "THIS"` and `{ "Authorization" = "THIS" }`. Names of variables and files are not
 /// secrets.
-fn named(line: &str) -> Vec<Range<usize>> {
+fn find_named_secrets(line: &str) -> Vec<Range<usize>> {
     let mut secrets = Vec::new();
     let mut rest = 0;
     // Tracks the last word, whether the name before the last `=` is secret, and the bracket depth after it.
@@ -262,14 +274,14 @@ fn named(line: &str) -> Vec<Range<usize>> {
             '"' | '`' | '\'' => {
                 let text = rest..end_of_literal(line, rest, character);
                 rest = (text.end + 1).min(line.len());
-                if is_secret && !names_variable(&line[..start]) {
+                if is_secret && !is_env_argument(&line[..start]) {
                     secrets.push(text.clone());
                 }
                 word = text;
             }
             '=' => {
                 let name = line[word.clone()].to_ascii_lowercase();
-                (is_secret, depth) = (may_name_secret(&name), 0);
+                (is_secret, depth) = (may_be_secret_name(&name), 0);
             }
             '(' | '[' => depth += 1,
             ')' | ']' => depth -= 1,
@@ -285,7 +297,7 @@ fn named(line: &str) -> Vec<Range<usize>> {
 
 /// Returns whether the value of an argument, header or parameter with this name is a secret.
 #[must_use]
-pub fn names_secret(name: &str) -> bool {
+pub fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let is_key = name.rsplit_once("_param_").is_some_and(|(_, parameter)| QUERY_KEYS.contains(&parameter));
     SECRET_NAMES.iter().any(|secret| name.ends_with(secret)) && name != ROUTING_KEY
@@ -294,8 +306,8 @@ pub fn names_secret(name: &str) -> bool {
         || is_key
 }
 
-/// Like [`names_secret`], for source text that may be invalid: also matches misspelled names.
-fn may_name_secret(name: &str) -> bool {
+/// Like [`is_secret_name`], for source text that may be invalid: also matches misspelled names.
+fn may_be_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let last_word = name.rsplit('_').next().unwrap_or_default();
     let is_misspelled = |(known, limit): &(&str, usize)| {
@@ -305,7 +317,7 @@ fn may_name_secret(name: &str) -> bool {
         let is_plural = written.strip_suffix('s') == Some(*known);
         !is_plural && written.len().abs_diff(known.len()) <= *limit && distance(written, known) <= *limit
     };
-    names_secret(&name)
+    is_secret_name(&name)
         || OTHER_SECRET_ARGUMENTS.contains(&&*name)
         || ABBREVIATIONS.contains(&last_word)
         || MISSPELLABLE.iter().any(is_misspelled)
@@ -313,18 +325,18 @@ fn may_name_secret(name: &str) -> bool {
 
 /// Returns whether a URL query parameter with this name is a secret. In a query, `config` is only a name.
 #[must_use]
-pub fn names_secret_parameter(name: &str) -> bool {
-    names_secret(name) && ![CONFIG, BODY].contains(&name)
+pub fn is_secret_parameter(name: &str) -> bool {
+    is_secret_name(name) && ![CONFIG, BODY].contains(&name)
         || QUERY_KEYS.iter().any(|key| name.eq_ignore_ascii_case(key))
 }
 
 /// `"http://host/path?api_key=THIS&x=1"`
-fn keys_in_queries(line: &str) -> Vec<Range<usize>> {
+fn find_query_secrets(line: &str) -> Vec<Range<usize>> {
     let first_apostrophe = line.find('\'');
     let value = |(at, _): (usize, &str)| {
         let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "_-.".contains(letter);
         let (name, rest) = line[at + 1..].split_at(line[at + 1..].find(|letter| !is_in_name(letter))?);
-        let rest = rest.strip_prefix('=').filter(|_| names_secret_parameter(name) || name == CONFIG)?;
+        let rest = rest.strip_prefix('=').filter(|_| is_secret_parameter(name) || name == CONFIG)?;
         // An apostrophe is valid in a query, so it ends the value only if it can be a closing quote.
         let may_be_quoted = first_apostrophe.is_some_and(|apostrophe| apostrophe < at);
         let ends = |letter: char| {
@@ -339,7 +351,7 @@ fn keys_in_queries(line: &str) -> Vec<Range<usize>> {
 }
 
 /// Returns whether the literal that follows `before` is the name of an environment variable.
-fn names_variable(before: &str) -> bool {
+fn is_env_argument(before: &str) -> bool {
     before.trim_end().strip_suffix('(').is_some_and(|call| call.trim_end().ends_with("env"))
 }
 
@@ -356,17 +368,17 @@ fn end_of_literal(line: &str, start: usize, quote: char) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{masked, redact_urls, redacted, without_headers, without_passwords};
+    use super::{mask_passwords, mask_secret_attributes, masked, redact_urls, redacted};
 
     #[test]
     fn masks_header_values_on_all_lines() {
         let text =
             "a {\n\theaders = {\n\t\t\"X-Key\" = \"éa\",\n\t\ty = [\"b\", env(\"C\")],\n\t}\n\tn = \"d\"\n}";
-        let shown =
+        let expected =
             "a {\n\theaders = {\n\t\t\"X-Key\" = \"xxx\",\n\t\ty = [\"x\", env(\"C\")],\n\t}\n\tn = \"d\"\n}";
-        assert_eq!(without_headers(text), shown);
+        assert_eq!(mask_secret_attributes(text), expected);
         assert_eq!(
-            without_headers("proxy_connect_header = {\"x\" = \"1\"}"),
+            mask_secret_attributes("proxy_connect_header = {\"x\" = \"1\"}"),
             "proxy_connect_header = {\"x\" = \"x\"}"
         );
     }
@@ -374,12 +386,12 @@ mod tests {
     #[test]
     fn masks_secret_params() {
         let text = "params = {\nkey = [\"ab\"],\nmodule = [\"m\"],\n}\nkey = \"env\"";
-        assert_eq!(without_headers(text), text.replace("ab", "xx"));
+        assert_eq!(mask_secret_attributes(text), text.replace("ab", "xx"));
     }
 
     #[test]
     fn masking_preserves_columns() {
-        for (line, shown) in [
+        for (line, expected) in [
             ("\tpassword = \"hunter2\"", "\tpassword = \"xxxxxxx\""),
             ("\trouting_key = \"traceID\"", "\trouting_key = \"traceID\""),
             ("  \"Authorization\" = \"Bearer é\",", "  \"Authorization\" = \"xxxxxxxx\","),
@@ -403,7 +415,7 @@ mod tests {
             ("data_source_names = [\"ab\", \"c\"]", "data_source_names = [\"xx\", \"x\"]"),
             ("key_pem = `-----BEGIN PRIVATE KEY-----", "key_pem = `xxxxxxxxxxxxxxxxxxxxxxxxxxx"),
         ] {
-            assert_eq!(masked(line), shown);
+            assert_eq!(masked(line), expected);
         }
     }
 
@@ -411,8 +423,8 @@ mod tests {
     fn redaction_preserves_byte_offsets() {
         let text = "password = \"größe\"\nurl = \"http://a\"";
         assert_eq!(redacted(text, &[]), "password = \"xxxxxxx\"\nurl = \"http://a\"");
-        assert_eq!(without_passwords("http://me:hunter2@es:9200"), "http://me:xxxxxxx@es:9200");
-        assert_eq!(without_passwords("me@example.com"), "me@example.com");
+        assert_eq!(mask_passwords("http://me:hunter2@es:9200"), "http://me:xxxxxxx@es:9200");
+        assert_eq!(mask_passwords("me@example.com"), "me@example.com");
     }
 
     #[test]
@@ -451,7 +463,7 @@ mod tests {
         ] {
             assert_eq!(redact_urls(text), expected);
             assert_eq!(redact_urls(expected), expected);
-            assert!(!without_passwords(text).contains("ter2") && !redacted(text, &[]).contains("ter2"));
+            assert!(!mask_passwords(text).contains("ter2") && !redacted(text, &[]).contains("ter2"));
         }
         for text in ["http://h/a?db=1&token=", "http://h rejected me@example.org", "://", "http://h?"] {
             assert_eq!(redact_urls(text), text);
@@ -478,6 +490,6 @@ mod tests {
             "a {\n\tconfig = `a:\n b: c` + \"d\"\n\tkey = `PRIVATE KEY-----\nab`\n\tuse_token = true\n}";
         let expected =
             "a {\n\tconfig = `xx\nxxxxx` + \"x\"\n\tkey = `xxxxxxxxxxxxxxxx\nxx`\n\tuse_token = true\n}";
-        assert_eq!(without_headers(text), expected);
+        assert_eq!(mask_secret_attributes(text), expected);
     }
 }

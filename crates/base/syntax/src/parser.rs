@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use crate::ast::{Body, Comment, File};
 use crate::diagnostics::{Diagnostic, Diagnostics, Severity};
-use crate::foreign::Foreign;
+use crate::foreign::ForeignFormat;
 use crate::lexer::Lexer;
 use crate::position::{Position, Span};
-use crate::source::too_long;
+use crate::source::check_length;
 use crate::token::{Token, TokenKind};
 
 /// The maximum nesting depth of blocks, brackets and operators. Handwritten configurations stay below 20, and
@@ -32,22 +32,22 @@ const MAX_DIAGNOSTICS: usize = 1000;
 #[must_use]
 pub fn parse(file_name: &str, source: &str) -> (File, Diagnostics) {
     let file: Arc<str> = file_name.into();
-    if let Err(diagnostics) = too_long(&file, source.len()) {
+    if let Err(diagnostics) = check_length(&file, source.len()) {
         return (File { body: Body::empty(file.clone()), name: file, comments: Vec::new() }, diagnostics);
     }
     if source.contains('\r') && !source.contains('\n') {
-        return with_lone_returns(file, source);
+        return parse_with_cr_line_endings(file, source);
     }
     let (parsed, diagnostics) = Parser::new(file, source).file();
-    match Foreign::of(source).filter(|_| diagnostics.has_errors()) {
-        Some(foreign) => (parsed, instead_of(diagnostics, foreign, source)),
+    match ForeignFormat::detect(source).filter(|_| diagnostics.has_errors()) {
+        Some(foreign) => (parsed, foreign_format_error(diagnostics, foreign, source)),
         None => (parsed, diagnostics),
     }
 }
 
 /// Parses a file with CR-only line endings, as on classic Mac OS. All statements would otherwise be on one
 /// line or inside a comment.
-fn with_lone_returns(file: Arc<str>, source: &str) -> (File, Diagnostics) {
+fn parse_with_cr_line_endings(file: Arc<str>, source: &str) -> (File, Diagnostics) {
     let (parsed, mut diagnostics) = parse(&file, &source.replace('\r', "\n"));
     let warning = Diagnostic::warning(
         &file,
@@ -59,11 +59,11 @@ fn with_lone_returns(file: Arc<str>, source: &str) -> (File, Diagnostics) {
 }
 
 /// Replaces the errors for each line with a single error that names the file's format.
-fn instead_of(diagnostics: Diagnostics, foreign: Foreign, source: &str) -> Diagnostics {
+fn foreign_format_error(diagnostics: Diagnostics, foreign: ForeignFormat, source: &str) -> Diagnostics {
     let first = diagnostics.into_iter().find(|diagnostic| diagnostic.severity == Severity::Error);
     // Binary data gets no excerpt.
     let first = first.map(|first| {
-        if foreign == Foreign::Binary { Diagnostic { span: Span::default(), ..first } } else { first }
+        if foreign == ForeignFormat::Binary { Diagnostic { span: Span::default(), ..first } } else { first }
     });
     let error = first.map(|first| {
         Diagnostic { message: foreign.message().to_owned(), ..first }.with_help(foreign.help(source))
@@ -109,18 +109,18 @@ impl<'a> Parser<'a> {
         let span = Span::new(start, self.token.span.end);
         let body = Body { file: self.file.clone(), statements, span };
         let mut diagnostics: Diagnostics = self.lexer.diagnostics.into_iter().chain(self.errors).collect();
-        diagnostics.sort_by_place();
-        (File { name: self.file, body, comments: self.comments }, bounded(diagnostics))
+        diagnostics.sort_by_position();
+        (File { name: self.file, body, comments: self.comments }, limit_diagnostics(diagnostics))
     }
 
     /// Advances to the next token that is not a comment.
     fn advance(&mut self) -> Token {
-        let taken = self.token;
-        self.previous_end = taken.span.end.max(self.previous_end);
+        let consumed = self.token;
+        self.previous_end = consumed.span.end.max(self.previous_end);
         loop {
             self.token = self.lexer.next_token();
             if self.token.kind != TokenKind::Comment {
-                return taken;
+                return consumed;
             }
             let text = self.lexer.text(self.token).replace('\r', "");
             self.comments.push(Comment { span: self.token.span, text: text.into() });
@@ -157,10 +157,14 @@ impl<'a> Parser<'a> {
     }
 
     /// Runs `parse` and attaches `help` to the first error that it records, if any.
-    fn helped<T>(&mut self, help: impl FnOnce() -> Option<String>, parse: impl FnOnce(&mut Self) -> T) -> T {
+    fn with_help<T>(
+        &mut self,
+        help: impl FnOnce() -> Option<String>,
+        parse: impl FnOnce(&mut Self) -> T,
+    ) -> T {
         let before = self.errors.len();
         let parsed = parse(self);
-        self.errors.explain(before, help);
+        self.errors.set_help(before, help);
         parsed
     }
 
@@ -169,12 +173,12 @@ impl<'a> Parser<'a> {
     }
 
     /// Runs `parse` one level deeper, or skips the nested input if the depth limit is reached.
-    fn nested<T>(&mut self, otherwise: impl FnOnce(&Self) -> T, parse: impl FnOnce(&mut Self) -> T) -> T {
+    fn nested<T>(&mut self, fallback: impl FnOnce(&Self) -> T, parse: impl FnOnce(&mut Self) -> T) -> T {
         if self.depth >= MAX_DEPTH {
             self.error_here(format!("nested too deeply: more than {MAX_DEPTH} levels"));
-            let otherwise = otherwise(self);
+            let fallback = fallback(self);
             self.skip_balanced();
-            return otherwise;
+            return fallback;
         }
         self.depth += 1;
         let parsed = parse(self);
@@ -206,7 +210,7 @@ impl<'a> Parser<'a> {
     }
 }
 
-fn bounded(diagnostics: Diagnostics) -> Diagnostics {
+fn limit_diagnostics(diagnostics: Diagnostics) -> Diagnostics {
     let surplus = diagnostics.len().saturating_sub(MAX_DIAGNOSTICS);
     if surplus == 0 {
         return diagnostics;

@@ -35,60 +35,60 @@ impl Reference {
 /// The references in an expression, in source order.
 #[must_use]
 pub fn references(expr: &Expr) -> Vec<Reference> {
-    let mut found = Vec::new();
-    walk(expr, &mut found);
-    found
+    let mut collected = Vec::new();
+    walk(expr, &mut collected);
+    collected
 }
 
 /// The references in all expressions of a body and its blocks, in source order.
 #[must_use]
 pub fn references_in_body(body: &Body) -> Vec<Reference> {
-    let mut found = Vec::new();
-    walk_body(body, &mut found);
-    found
+    let mut collected = Vec::new();
+    walk_body(body, &mut collected);
+    collected
 }
 
-fn walk_body(body: &Body, found: &mut Vec<Reference>) {
+fn walk_body(body: &Body, collected: &mut Vec<Reference>) {
     for statement in &body.statements {
         match statement {
-            Stmt::Attribute(attribute) => walk(&attribute.value, found),
-            Stmt::Block(block) => walk_body(&block.body, found),
+            Stmt::Attribute(attribute) => walk(&attribute.value, collected),
+            Stmt::Block(block) => walk_body(&block.body, collected),
         }
     }
 }
 
-fn walk(expr: &Expr, found: &mut Vec<Reference>) {
+fn walk(expr: &Expr, collected: &mut Vec<Reference>) {
     match &expr.kind {
         ExprKind::Literal(_) => {}
-        ExprKind::Identifier(_) | ExprKind::Access(..) => walk_chain(expr, found),
-        ExprKind::Array(items) => items.iter().for_each(|item| walk(item, found)),
-        ExprKind::Object(fields) => fields.iter().for_each(|field| walk(&field.value, found)),
-        ExprKind::Unary(_, inner) | ExprKind::Paren(inner) => walk(inner, found),
+        ExprKind::Identifier(_) | ExprKind::Access(..) => walk_chain(expr, collected),
+        ExprKind::Array(items) => items.iter().for_each(|item| walk(item, collected)),
+        ExprKind::Object(fields) => fields.iter().for_each(|field| walk(&field.value, collected)),
+        ExprKind::Unary(_, inner) | ExprKind::Paren(inner) => walk(inner, collected),
         ExprKind::Index(value, index) => {
-            walk(value, found);
-            walk(index, found);
+            walk(value, collected);
+            walk(index, collected);
         }
         ExprKind::Call(function, arguments) => {
-            walk(function, found);
-            arguments.iter().for_each(|argument| walk(argument, found));
+            walk(function, collected);
+            arguments.iter().for_each(|argument| walk(argument, collected));
         }
         ExprKind::Binary(binary) => {
-            walk(&binary.left, found);
-            walk(&binary.right, found);
+            walk(&binary.left, collected);
+            walk(&binary.right, collected);
         }
     }
 }
 
 /// Follows `a.b.c` to its head. A head that is not a name, as in `f(x).b`, is traversed separately.
-fn walk_chain(expr: &Expr, found: &mut Vec<Reference>) {
+fn walk_chain(expr: &Expr, collected: &mut Vec<Reference>) {
     let mut fields: Vec<&Ident> = Vec::new();
     let mut current = expr;
     while let ExprKind::Access(inner, name) = &current.kind {
         fields.push(name);
         current = inner;
     }
-    let ExprKind::Identifier(head) = &current.kind else { return walk(current, found) };
+    let ExprKind::Identifier(head) = &current.kind else { return walk(current, collected) };
     let mut path = vec![(head.to_string(), current.span)];
     path.extend(fields.into_iter().rev().map(|field| (field.name.to_string(), field.span)));
-    found.push(Reference { file: expr.file.clone(), path });
+    collected.push(Reference { file: expr.file.clone(), path });
 }

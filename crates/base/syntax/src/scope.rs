@@ -40,18 +40,18 @@ impl Scope {
     /// Marks dotted names, such as `prometheus.remote_write.default`, as pending: their values are not known
     /// yet.
     ///
-    /// Blocks can still be decoded; see [`crate::FromValue::stand_in`]. The scope's value for a pending name
-    /// is only a placeholder that conveys its type, or null if there is none ([`crate::Schema::stand_in`]).
+    /// Blocks can still be decoded; see [`crate::FromValue::placeholder`]. The scope's value for a pending name
+    /// is only a placeholder that conveys its type, or null if there is none ([`crate::Schema::placeholder`]).
     #[must_use]
-    pub fn awaiting(mut self, names: impl IntoIterator<Item = Arc<str>>) -> Self {
+    pub fn with_pending(mut self, names: impl IntoIterator<Item = Arc<str>>) -> Self {
         self.pending = Some(Arc::new(names.into_iter().collect()));
         self
     }
 
     /// Returns whether an expression depends on a pending value.
-    pub(crate) fn awaits(&self, expr: &Expr) -> bool {
+    pub(crate) fn depends_on_pending(&self, expr: &Expr) -> bool {
         let Some(pending) = &self.pending else {
-            return self.parent.as_ref().is_some_and(|parent| parent.awaits(expr));
+            return self.parent.as_ref().is_some_and(|parent| parent.depends_on_pending(expr));
         };
         references(expr).iter().any(|reference| {
             let dotted = reference.dotted();
@@ -61,10 +61,10 @@ impl Scope {
     }
 
     /// Returns whether exactly this name is pending, as opposed to a prefix of it.
-    pub(crate) fn awaits_all_of(&self, dotted: &str) -> bool {
+    pub(crate) fn is_pending(&self, dotted: &str) -> bool {
         match &self.pending {
             Some(pending) => pending.contains(dotted),
-            None => self.parent.as_ref().is_some_and(|parent| parent.awaits_all_of(dotted)),
+            None => self.parent.as_ref().is_some_and(|parent| parent.is_pending(dotted)),
         }
     }
 
@@ -77,7 +77,7 @@ impl Scope {
 
     /// Adds or replaces a name.
     pub fn insert(&mut self, name: impl Into<Arc<str>>, value: Value) {
-        self.put(name.into(), Entry { value, replacement: None });
+        self.insert_entry(name.into(), Entry { value, replacement: None });
     }
 
     /// Inserts a value at a path, so that the exports of `prometheus.remote_write.default` become a nested
@@ -87,14 +87,14 @@ impl Scope {
         let Some((head, rest)) = path.split_first() else { return };
         // Remove the value instead of cloning it, so that an unshared object is extended in place.
         let old = Arc::make_mut(&mut self.names).remove(*head).map_or(Value::Null, |entry| entry.value);
-        self.insert(*head, nested(old, rest, value));
+        self.insert(*head, insert_nested(old, rest, value));
     }
 
     pub(crate) fn insert_deprecated(&mut self, name: &'static str, value: Value, replacement: &'static str) {
-        self.put(name.into(), Entry { value, replacement: Some(replacement) });
+        self.insert_entry(name.into(), Entry { value, replacement: Some(replacement) });
     }
 
-    fn put(&mut self, name: Arc<str>, entry: Entry) {
+    fn insert_entry(&mut self, name: Arc<str>, entry: Entry) {
         Arc::make_mut(&mut self.names).insert(name, entry);
     }
 
@@ -125,7 +125,7 @@ impl Scope {
 
     /// Collects the warnings of evaluations in this scope and its children in `warnings`.
     #[must_use]
-    pub fn collecting(mut self, warnings: &Warnings) -> Self {
+    pub fn with_warnings(mut self, warnings: &Warnings) -> Self {
         self.warnings = Some(warnings.clone());
         self
     }
@@ -140,14 +140,14 @@ impl Scope {
 }
 
 /// Returns `old` with `value` inserted at `path`.
-fn nested(old: Value, path: &[&str], value: Value) -> Value {
+fn insert_nested(old: Value, path: &[&str], value: Value) -> Value {
     let Some((head, rest)) = path.split_first() else { return value };
     let mut object = match old {
         Value::Object(object) => Arc::unwrap_or_clone(object),
         _ => Object::new(),
     };
     let inner = object.remove(head).unwrap_or_default();
-    object.insert(*head, nested(inner, rest, value));
+    object.insert(*head, insert_nested(inner, rest, value));
     Value::object(object)
 }
 

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::diagnostics::{Diagnostic, Diagnostics};
-use crate::encoding::{EncodingError, decode_marked};
-use crate::foreign::Foreign;
+use crate::encoding::{EncodingError, decode_keeping_bom};
+use crate::foreign::ForeignFormat;
 use crate::position::{Position, Span};
 
 /// The maximum size of a source text. It is far above any real configuration and far below the range of
@@ -18,21 +18,23 @@ pub const MAX_SOURCE_BYTES: usize = 64 * 1024 * 1024;
 /// Returns an error if the file is larger than [`MAX_SOURCE_BYTES`] or is not valid in its encoding.
 pub fn source_from_bytes<'a>(file_name: &str, bytes: &'a [u8]) -> Result<Cow<'a, str>, Diagnostics> {
     let file: Arc<str> = file_name.into();
-    too_long(&file, bytes.len())?;
-    decode_marked(bytes).map_err(|error| {
-        let (place, message) = match error {
-            EncodingError::Utf8(_) if bytes.contains(&0) => (Position::default(), Foreign::Binary.message()),
+    check_length(&file, bytes.len())?;
+    decode_keeping_bom(bytes).map_err(|error| {
+        let (position, message) = match error {
+            EncodingError::Utf8(_) if bytes.contains(&0) => {
+                (Position::default(), ForeignFormat::Binary.message())
+            }
             EncodingError::Utf8(at) => (position_at(bytes, at), "illegal UTF-8 encoding"),
             EncodingError::Utf16 => (Position::default(), "illegal UTF-16 encoding"),
             EncodingError::Utf32 => (Position::default(), "the file is encoded in UTF-32"),
         };
-        let is_text = message != Foreign::Binary.message();
-        let error = Diagnostic::error(&file, Span::new(place, place), message);
+        let is_text = message != ForeignFormat::Binary.message();
+        let error = Diagnostic::error(&file, Span::new(position, position), message);
         error.with_help(is_text.then_some("save the file as UTF-8")).into()
     })
 }
 
-pub(crate) fn too_long(file: &Arc<str>, length: usize) -> Result<(), Diagnostics> {
+pub(crate) fn check_length(file: &Arc<str>, length: usize) -> Result<(), Diagnostics> {
     if length <= MAX_SOURCE_BYTES {
         return Ok(());
     }

@@ -105,14 +105,14 @@ pub fn root(options: &StdlibOptions) -> Scope {
 }
 
 fn function(name: &'static str, body: Body, minimum: Stability) -> Function {
-    match gate_of(name, minimum) {
+    match function_stability_error(name, minimum) {
         Some(message) => Function::new(name, move |_| Err(CallError::Other(message.clone()))),
         None => Function::new(name, move |arguments| body(Arguments(arguments))),
     }
 }
 
 /// Returns the error message if a function, such as `array.group_by`, is below the `minimum` stability level.
-fn gate_of(name: &str, minimum: Stability) -> Option<String> {
+fn function_stability_error(name: &str, minimum: Stability) -> Option<String> {
     let level =
         if EXPERIMENTAL.contains(&name) { Stability::Experimental } else { Stability::GenerallyAvailable };
     level.gate(&format!("function {name:?}"), minimum)
@@ -135,9 +135,9 @@ pub fn replacement(name: &str) -> Option<&'static str> {
 /// Returns the error message if a reference names a function below the `minimum` stability level. This allows
 /// reporting it at load time, before evaluation.
 #[must_use]
-pub fn gate(reference: &Reference, minimum: Stability) -> Option<String> {
+pub fn stability_error(reference: &Reference, minimum: Stability) -> Option<String> {
     let [(namespace, _), (name, _), ..] = reference.path.as_slice() else { return None };
-    gate_of(&format!("{namespace}.{name}"), minimum)
+    function_stability_error(&format!("{namespace}.{name}"), minimum)
 }
 
 /// Builds an object value from fields.

@@ -93,7 +93,7 @@ impl Value {
 
     /// Like [`Value::kind`], but capsules with their own name: `capsule("secret")`.
     #[must_use]
-    pub fn described(&self) -> String {
+    pub fn describe_type(&self) -> String {
         match self {
             Self::Capsule(capsule) => format!("capsule({:?})", capsule.type_name()),
             Self::Secret(_) => "capsule(\"alloytypes.Secret\")".to_owned(),

@@ -43,11 +43,11 @@ pub(crate) fn with_options<T: DeserializeOwned>(
     };
     let mut rest = text.as_bytes();
     let first = read_with_options::<_, T>(&mut rest, options).next();
-    first.transpose().map_err(|error| described(&error))
+    first.transpose().map_err(|error| describe_error(&error))
 }
 
-fn described(error: &Error) -> String {
-    let what = match error.without_snippet() {
+fn describe_error(error: &Error) -> String {
+    let reason = match error.without_snippet() {
         Error::DuplicateMappingKey { key: Some(key), .. } => {
             format!("duplicate key {key}; remove one of them")
         }
@@ -57,8 +57,8 @@ fn described(error: &Error) -> String {
         other => return one_line(&other.render_with_formatter(&UserMessageFormatter)),
     };
     match error.location() {
-        Some(at) => format!("line {}, column {}: {what}", at.line(), at.column()),
-        None => what,
+        Some(location) => format!("line {}, column {}: {reason}", location.line(), location.column()),
+        None => reason,
     }
 }
 

@@ -15,24 +15,24 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{Request, Response, StatusCode};
 use http_body_util::Full;
-use net::{AnswerBody, Client, ClientOptions, Http2Use, HttpClientConfig, read_body};
+use net::{Client, ClientOptions, Http2Use, HttpClientConfig, ResponseBody, read_body};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
 use url::Url;
 
-pub use frames::{Frames, Piece};
+pub use frames::{LogChunk, LogStream};
 pub use objects::{
-    Config, Container, Details, GraphDriver, Health, HostConfig, Info, Network, NetworkSettings, Networks,
-    Port, State,
+    Config, Container, ContainerDetails, GraphDriver, Health, HostConfig, Info, Network, NetworkSettings,
+    Networks, Port, State,
 };
 
 /// The timeout for the response headers, and separately for reading a non-streaming body.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a response, which fits a list of tens of thousands of containers.
-const MAX_ANSWER: usize = 256 << 20;
+const MAX_RESPONSE_SIZE: usize = 256 << 20;
 /// The maximum number of characters of an error response to include in a message.
-const MAX_SHOWN: usize = 300;
+const MAX_ERROR_CHARS: usize = 300;
 
 /// A client for one Docker Engine.
 #[derive(Clone, Debug)]
@@ -49,19 +49,20 @@ impl Engine {
     /// # Errors
     /// Returns an error if the host or the client configuration is invalid.
     pub fn new(host: &str, config: &HttpClientConfig) -> Result<Self, String> {
-        let wrong = || format!("invalid host {host:?}: use unix:///var/run/docker.sock or tcp://host:2375");
+        let invalid_host =
+            || format!("invalid host {host:?}: use unix:///var/run/docker.sock or tcp://host:2375");
         let mut options = ClientOptions { http2: Http2Use::Never, ..ClientOptions::default() };
-        let url = match host.split_once("://").ok_or_else(wrong)? {
+        let url = match host.split_once("://").ok_or_else(invalid_host)? {
             ("unix", path) if path.starts_with('/') => {
                 options.socket = Some(PathBuf::from(path));
                 "http://docker".to_owned()
             }
             ("tcp", address) => format!("http://{address}"),
             ("http" | "https", _) => host.to_owned(),
-            _ => return Err(wrong()),
+            _ => return Err(invalid_host()),
         };
         let client = Client::new(config, options).map_err(|error| error.to_string())?;
-        Ok(Self { client, host: host.into(), url: Url::parse(&url).map_err(|_| wrong())? })
+        Ok(Self { client, host: host.into(), url: Url::parse(&url).map_err(|_| invalid_host())? })
     }
 
     /// Lists the running containers, or those that match `filters`, which maps filter names to values.
@@ -73,9 +74,9 @@ impl Engine {
         filters: &BTreeMap<String, Vec<String>>,
     ) -> BoxFuture<'a, Result<Vec<Container>, String>> {
         let filters = serde_json::to_string(filters).unwrap_or_default(); // strings always serialize
-        Box::pin(
-            async move { self.get(&["containers", "json"], &[("filters", &filters)]).await.and_then(found) },
-        )
+        Box::pin(async move {
+            self.get(&["containers", "json"], &[("filters", &filters)]).await.and_then(require_found)
+        })
     }
 
     /// Lists the `nodes`, `services` or `tasks` of a swarm.
@@ -88,7 +89,7 @@ impl Engine {
         filters: &BTreeMap<String, Vec<String>>,
     ) -> BoxFuture<'a, Result<Vec<Value>, String>> {
         let filters = serde_json::to_string(filters).unwrap_or_default(); // strings always serialize
-        Box::pin(async move { self.get(&[list], &[("filters", &filters)]).await.and_then(found) })
+        Box::pin(async move { self.get(&[list], &[("filters", &filters)]).await.and_then(require_found) })
     }
 
     /// Returns information about the engine's host.
@@ -96,7 +97,7 @@ impl Engine {
     /// # Errors
     /// See [`Engine::containers`].
     pub fn info(&self) -> BoxFuture<'_, Result<Info, String>> {
-        Box::pin(async move { self.get(&["info"], &[]).await.and_then(found) })
+        Box::pin(async move { self.get(&["info"], &[]).await.and_then(require_found) })
     }
 
     /// Lists all networks.
@@ -104,14 +105,14 @@ impl Engine {
     /// # Errors
     /// See [`Engine::containers`].
     pub fn networks(&self) -> BoxFuture<'_, Result<Vec<Network>, String>> {
-        Box::pin(async move { self.get(&["networks"], &[]).await.and_then(found) })
+        Box::pin(async move { self.get(&["networks"], &[]).await.and_then(require_found) })
     }
 
     /// Inspects a container. Returns `None` if it no longer exists.
     ///
     /// # Errors
     /// See [`Engine::containers`].
-    pub fn container<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Option<Details>, String>> {
+    pub fn container<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Option<ContainerDetails>, String>> {
         Box::pin(async move { self.get(&["containers", id, "json"], &[]).await })
     }
 
@@ -125,13 +126,13 @@ impl Engine {
         id: &'a str,
         has_terminal: bool,
         since: i64,
-    ) -> BoxFuture<'a, Result<Option<Frames>, String>> {
+    ) -> BoxFuture<'a, Result<Option<LogStream>, String>> {
         Box::pin(async move {
             let since = since.max(0).to_string();
             let parameters =
                 [("follow", "1"), ("stdout", "1"), ("stderr", "1"), ("timestamps", "1"), ("since", &since)];
-            let response = self.ask(&["containers", id, "logs"], &parameters).await?;
-            Ok(response.map(|response| Frames::new(response.into_body(), has_terminal)))
+            let response = self.send(&["containers", id, "logs"], &parameters).await?;
+            Ok(response.map(|response| LogStream::new(response.into_body(), has_terminal)))
         })
     }
 
@@ -143,11 +144,11 @@ impl Engine {
         &'a self,
         id: &'a str,
         has_terminal: bool,
-    ) -> BoxFuture<'a, Result<Option<Frames>, String>> {
+    ) -> BoxFuture<'a, Result<Option<LogStream>, String>> {
         Box::pin(async move {
             let parameters = [("stdout", "1"), ("stderr", "1"), ("timestamps", "1"), ("tail", "1")];
-            let response = self.ask(&["containers", id, "logs"], &parameters).await?;
-            Ok(response.map(|response| Frames::new(response.into_body(), has_terminal)))
+            let response = self.send(&["containers", id, "logs"], &parameters).await?;
+            Ok(response.map(|response| LogStream::new(response.into_body(), has_terminal)))
         })
     }
 
@@ -156,22 +157,22 @@ impl Engine {
         path: &[&str],
         parameters: &[(&str, &str)],
     ) -> Result<Option<T>, String> {
-        let Some(response) = self.ask(path, parameters).await? else { return Ok(None) };
-        let body = timeout(PATIENCE, read_body(response, MAX_ANSWER)).await;
+        let Some(response) = self.send(path, parameters).await? else { return Ok(None) };
+        let body = timeout(TIMEOUT, read_body(response, MAX_RESPONSE_SIZE)).await;
         let body = body.map_err(|_| format!("{}: timed out reading the response", self.host))?;
         let body = body.map_err(|error| format!("{}: {error}", self.host))?;
-        let answer = serde_json::from_slice(&body);
-        answer
+        let parsed = serde_json::from_slice(&body);
+        parsed
             .map(Some)
             .map_err(|error| format!("{}: invalid response from {}: {error}", self.host, path.join("/")))
     }
 
     /// Sends a GET request. Returns `None` if the resource does not exist.
-    async fn ask(
+    async fn send(
         &self,
         path: &[&str],
         parameters: &[(&str, &str)],
-    ) -> Result<Option<Response<AnswerBody>>, String> {
+    ) -> Result<Option<Response<ResponseBody>>, String> {
         let failed = |error: &dyn ToString| format!("{}: {}", self.host, error.to_string());
         let mut url = self.url.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
@@ -182,8 +183,8 @@ impl Engine {
         }
         let request =
             Request::get(url.as_str()).body(Full::<Bytes>::default()).map_err(|error| failed(&error))?;
-        let response = timeout(PATIENCE, self.client.send(request)).await;
-        let response = response.map_err(|_| failed(&format!("no response within {PATIENCE:?}")))?;
+        let response = timeout(TIMEOUT, self.client.send(request)).await;
+        let response = response.map_err(|_| failed(&format!("no response within {TIMEOUT:?}")))?;
         let response = response.map_err(|error| {
             let mut error = error.to_string();
             if error.contains("Permission denied") {
@@ -195,17 +196,18 @@ impl Engine {
             StatusCode::OK => Ok(Some(response)),
             StatusCode::NOT_FOUND => Ok(None),
             status => {
-                let said = timeout(PATIENCE, read_body(response, 64 << 10)).await;
-                let said = said.ok().and_then(Result::ok).unwrap_or_default();
-                let said: String = String::from_utf8_lossy(&said).trim().chars().take(MAX_SHOWN).collect();
-                Err(failed(&format!("the Docker Engine returned {status}: {said}")))
+                let body = timeout(TIMEOUT, read_body(response, 64 << 10)).await;
+                let body = body.ok().and_then(Result::ok).unwrap_or_default();
+                let body: String =
+                    String::from_utf8_lossy(&body).trim().chars().take(MAX_ERROR_CHARS).collect();
+                Err(failed(&format!("the Docker Engine returned {status}: {body}")))
             }
         }
     }
 }
 
-fn found<T>(answer: Option<T>) -> Result<T, String> {
-    answer.ok_or_else(|| {
+fn require_found<T>(value: Option<T>) -> Result<T, String> {
+    value.ok_or_else(|| {
         "the Docker API endpoint was not found; check that the host is a Docker Engine".to_owned()
     })
 }

@@ -120,7 +120,7 @@ pub struct Network {
 /// The result of inspecting a container.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-pub struct Details {
+pub struct ContainerDetails {
     /// The container's name, with a leading `/`.
     pub name: String,
     /// The creation time in RFC 3339 format.

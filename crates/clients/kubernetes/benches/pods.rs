@@ -8,8 +8,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use kubernetes::object::Pod;
-use kubernetes::target::{Find, Finder, Wanted, any_change};
-use kubernetes::{Access, Watched};
+use kubernetes::target::{FindTargets, Finder, Selection, wait_for_change};
+use kubernetes::{Access, AnyView};
 use model::Labels;
 use model::relabel::{Config, Rules};
 use testkit::kubernetes::synthetic_pod;
@@ -63,9 +63,9 @@ fn put(address: &str, path: &str, body: &str) {
     let length = body.len();
     write!(stream, "PUT {path} HTTP/1.1\r\nhost: {address}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}")
         .unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
 }
 
 /// Resident memory of this process in MiB.
@@ -112,33 +112,33 @@ fn relabelled(rules: &Rules, targets: &[Labels]) -> Vec<Labels> {
 async fn main() {
     let server = Server::start();
     let access = Access::Server { url: server.1.parse().unwrap(), client: Box::default() };
-    let (memory_before, cpu_before, began) = (memory(), cpu(), Instant::now());
-    let mut finder = Finder::<Pod>::new(&access, &Wanted::default());
+    let (memory_before, cpu_before, started) = (memory(), cpu(), Instant::now());
+    let mut finder = Finder::<Pod>::new(&access, &Selection::default());
     let targets = loop {
-        finder.watched().into_iter().map(Watched::news).for_each(drop);
+        finder.watches().into_iter().map(AnyView::take_status).for_each(drop);
         match finder.targets() {
             Some(targets) => break targets,
-            None => any_change(&mut finder).await,
+            None => wait_for_change(&mut finder).await,
         }
     };
-    let (found_cpu, found_memory) = (cpu() - cpu_before, memory() - memory_before);
-    let took = began.elapsed();
+    let (discovery_cpu, discovery_memory) = (cpu() - cpu_before, memory() - memory_before);
+    let elapsed = started.elapsed();
     let edited = relabelled(&rules(), &targets);
     let all_memory = memory() - memory_before;
     let all_cpu = cpu() - cpu_before;
-    println!("{PODS} pods, {} targets after {took:?}", targets.len());
+    println!("{PODS} pods, {} targets after {elapsed:?}", targets.len());
     println!(
-        "discovery: {found_memory:.0} MiB, {found_cpu:?} of CPU; with relabeling: {all_memory:.0} MiB, \
+        "discovery: {discovery_memory:.0} MiB, {discovery_cpu:?} of CPU; with relabeling: {all_memory:.0} MiB, \
          {all_cpu:?}"
     );
 
     let before = cpu();
     let mut last = targets;
     for refresh in 0..REFRESHES {
-        let some = CHANGES / REFRESHES;
-        (refresh * some..(refresh + 1) * some).for_each(|number| server.change(number * 97));
+        let per_refresh = CHANGES / REFRESHES;
+        (refresh * per_refresh..(refresh + 1) * per_refresh).for_each(|number| server.change(number * 97));
         tokio::time::sleep(Duration::from_millis(50)).await;
-        finder.watched().into_iter().map(Watched::news).for_each(drop);
+        finder.watches().into_iter().map(AnyView::take_status).for_each(drop);
         let targets = finder.targets().unwrap();
         assert_ne!(last, targets, "the targets reflect the changes");
         last = targets;
@@ -150,5 +150,5 @@ async fn main() {
     );
     drop((edited, last));
     assert!(all_memory <= MAX_MIB, "more than {MAX_MIB} MiB");
-    assert!(found_cpu <= MAX_CPU, "more than {MAX_CPU:?} of CPU");
+    assert!(discovery_cpu <= MAX_CPU, "more than {MAX_CPU:?} of CPU");
 }

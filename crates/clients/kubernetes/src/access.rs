@@ -30,18 +30,18 @@ pub enum Access {
 
 /// The environment variables and files from which the API server is located.
 #[derive(Clone, Debug)]
-pub struct Surroundings {
+pub struct HostEnvironment {
     /// The environment variables.
     pub environment: Environment,
     /// The directory with the pod's service account credentials.
     pub service_account: PathBuf,
 }
 
-impl Surroundings {
+impl HostEnvironment {
     /// Returns the surroundings of the current process.
     #[must_use]
-    pub fn of_process() -> Self {
-        Self { environment: Environment::of_process(), service_account: SERVICE_ACCOUNT.into() }
+    pub fn from_process() -> Self {
+        Self { environment: Environment::from_process(), service_account: SERVICE_ACCOUNT.into() }
     }
 
     /// Returns the namespace of the pod.
@@ -93,9 +93,9 @@ pub(crate) struct Server {
 
 impl Access {
     /// Resolves the server's address and credentials, without contacting it.
-    pub(crate) fn server(&self, around: &Surroundings) -> Result<Server, String> {
+    pub(crate) fn server(&self, env: &HostEnvironment) -> Result<Server, String> {
         match self {
-            Self::Pod => around.server(),
+            Self::Pod => env.server(),
             Self::Kubeconfig(path) => kubeconfig::read(std::slice::from_ref(path)),
             Self::Kubeconfigs(paths) => kubeconfig::read(paths),
             Self::Server { url, client } => {
@@ -108,21 +108,22 @@ impl Access {
     ///
     /// # Errors
     /// Describes the invalid or missing files or environment variables.
-    pub fn check(&self, around: &Surroundings) -> Result<(), String> {
-        self.server(around).map(drop)
+    pub fn check(&self, env: &HostEnvironment) -> Result<(), String> {
+        self.server(env).map(drop)
     }
 
     /// Locates the server as kubectl does: through the existing files in `KUBECONFIG`, then `~/.kube/config`,
     /// then the in-cluster configuration.
     #[must_use]
-    pub fn usual(around: &Surroundings) -> Self {
-        let home = around.environment.get("HOME").map(|home| Path::new(&home).join(".kube/config"));
-        let listed = around.environment.get("KUBECONFIG").unwrap_or_default();
-        let mut named: Vec<PathBuf> = std::env::split_paths(&listed).filter(|path| path.is_file()).collect();
-        if named.len() > 1 {
-            return Self::Kubeconfigs(named);
+    pub fn detect(env: &HostEnvironment) -> Self {
+        let home = env.environment.get("HOME").map(|home| Path::new(&home).join(".kube/config"));
+        let listed = env.environment.get("KUBECONFIG").unwrap_or_default();
+        let mut existing: Vec<PathBuf> =
+            std::env::split_paths(&listed).filter(|path| path.is_file()).collect();
+        if existing.len() > 1 {
+            return Self::Kubeconfigs(existing);
         }
-        named.pop().or(home.filter(|path| path.is_file())).map_or(Self::Pod, Self::Kubeconfig)
+        existing.pop().or(home.filter(|path| path.is_file())).map_or(Self::Pod, Self::Kubeconfig)
     }
 }
 
@@ -134,10 +135,10 @@ mod tests {
     fn first_kubeconfig_that_sets_a_value_wins() {
         let root = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| {
-            let folder = root.path().join(name);
-            std::fs::create_dir(&folder).unwrap();
-            std::fs::write(folder.join("config"), text).unwrap();
-            folder.join("config").display().to_string()
+            let dir = root.path().join(name);
+            std::fs::create_dir(&dir).unwrap();
+            std::fs::write(dir.join("config"), text).unwrap();
+            dir.join("config").display().to_string()
         };
         let listed = [
             write("empty", ""),
@@ -154,9 +155,9 @@ mod tests {
                  users: [{name: u, user: {tokenFile: token}}]\n",
             ),
         ];
-        let environment = Environment::of([("KUBECONFIG", listed.join(":").as_str())]);
-        let around = Surroundings { environment, service_account: PathBuf::new() };
-        let Server { url, client, .. } = Access::usual(&around).server(&around).unwrap();
+        let environment = Environment::from_pairs([("KUBECONFIG", listed.join(":").as_str())]);
+        let env = HostEnvironment { environment, service_account: PathBuf::new() };
+        let Server { url, client, .. } = Access::detect(&env).server(&env).unwrap();
         assert_eq!(url.as_str(), "https://a/");
         assert_eq!(Path::new(&client.tls_config.ca_file), root.path().join("a/ca"));
         assert_eq!(Path::new(&client.bearer_token_file), root.path().join("b/token"));

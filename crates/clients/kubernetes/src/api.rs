@@ -10,36 +10,36 @@ use futures_util::future::BoxFuture;
 use http::{Response, StatusCode, header};
 use http_body::Body;
 use http_body_util::Full;
-use net::{AnswerBody, Client, ClientOptions, Liveness, read_body};
+use net::{Client, ClientOptions, Liveness, ResponseBody, read_body};
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use url::Url;
 
-use crate::access::{Access, Server, Surroundings};
+use crate::access::{Access, HostEnvironment, Server};
+use crate::error::{RequestError, error_from_response};
 use crate::kubeconfig::User;
 use crate::object::{Object, Resource};
-use crate::refusal::{Refusal, refusal};
 
 /// The timeout for a response head. An API server aborts lists after a minute (`--request-timeout`), and
 /// proxies have their own limits.
-const PATIENCE: Duration = Duration::from_secs(300);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(300);
 /// The timeout for a response body. The server allows a minute for the whole request.
-const WHOLE: Duration = Duration::from_secs(90);
+const BODY_TIMEOUT: Duration = Duration::from_secs(90);
 /// The size limit of an object. etcd stores at most 1.5 MiB (`--max-request-bytes`), and JSON is larger.
 pub(crate) const MAX_OBJECT: usize = 4 << 20;
 /// How long before their expiry credentials are renewed.
-const EARLY: Duration = Duration::from_secs(10);
+const RENEWAL_MARGIN: Duration = Duration::from_secs(10);
 /// A silently dropped connection is closed after 30 s at most. client-go takes 45 s.
 const LIVENESS: Liveness = Liveness { idle: Duration::from_secs(15), timeout: Duration::from_secs(15) };
 
 /// A client for one API server and identity.
 pub struct Api {
     access: Access,
-    around: Surroundings,
+    env: HostEnvironment,
     session: Mutex<Option<Arc<Session>>>,
     /// Whether the server lacks streaming lists, so that paginated lists are used.
-    pub(crate) lists_in_pages: AtomicBool,
+    pub(crate) uses_paginated_lists: AtomicBool,
 }
 
 /// A client with credentials, until they expire.
@@ -58,8 +58,13 @@ impl fmt::Debug for Api {
 impl Api {
     /// Creates a client. It reads no files and sends no requests until it is used.
     #[must_use]
-    pub fn new(access: Access, around: Surroundings) -> Arc<Self> {
-        Arc::new(Self { access, around, session: Mutex::default(), lists_in_pages: AtomicBool::new(false) })
+    pub fn new(access: Access, env: HostEnvironment) -> Arc<Self> {
+        Arc::new(Self {
+            access,
+            env,
+            session: Mutex::default(),
+            uses_paginated_lists: AtomicBool::new(false),
+        })
     }
 
     /// Sends a GET request for a path under the server's URL.
@@ -72,15 +77,19 @@ impl Api {
         path: &'a [&str],
         parameters: &'a [(&str, &str)],
         accept: &'a str,
-    ) -> BoxFuture<'a, Result<Response<AnswerBody>, Refusal>> {
-        Box::pin(self.answer(path, parameters, accept, None))
+    ) -> BoxFuture<'a, Result<Response<ResponseBody>, RequestError>> {
+        Box::pin(self.send(path, parameters, accept, None))
     }
 
     /// Checks whether the client may list a resource in a namespace. Any authenticated client may check.
     ///
     /// # Errors
     /// The request fails, or the response is no review.
-    pub async fn may_list(self: &Arc<Self>, resource: Resource, namespace: &str) -> Result<bool, Refusal> {
+    pub async fn may_list(
+        self: &Arc<Self>,
+        resource: Resource,
+        namespace: &str,
+    ) -> Result<bool, RequestError> {
         let Resource { group, plural, .. } = resource;
         let review = serde_json::json!({
             "apiVersion": "authorization.k8s.io/v1",
@@ -91,22 +100,22 @@ impl Api {
             },
         });
         let path = ["apis", "authorization.k8s.io", "v1", "selfsubjectaccessreviews"];
-        let response = self.answer(&path, &[], "application/json", Some(review.to_string())).await?;
-        let review: serde_json::Value = decoded(response, MAX_OBJECT).await?;
+        let response = self.send(&path, &[], "application/json", Some(review.to_string())).await?;
+        let review: serde_json::Value = read_json(response, MAX_OBJECT).await?;
         Ok(review["status"]["allowed"] == true)
     }
 
-    async fn answer(
+    async fn send(
         self: &Arc<Self>,
         path: &[&str],
         parameters: &[(&str, &str)],
         accept: &str,
-        posted: Option<String>,
-    ) -> Result<Response<AnswerBody>, Refusal> {
+        post_body: Option<String>,
+    ) -> Result<Response<ResponseBody>, RequestError> {
         let api = self.clone();
         // Use a separate task, because the caller may cancel before a plugin returns the credentials, and the
         // next request needs them too.
-        let session = tokio::spawn(async move { api.session().await }).await.map_err(Refusal::new)??;
+        let session = tokio::spawn(async move { api.session().await }).await.map_err(RequestError::new)??;
         let mut url = session.url.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);
@@ -114,90 +123,96 @@ impl Api {
         if !parameters.is_empty() {
             url.query_pairs_mut().extend_pairs(parameters);
         }
-        let (request, success) = match posted {
+        let (request, success) = match post_body {
             Some(_) => {
                 let request = http::Request::post(url.as_str());
                 (request.header(header::CONTENT_TYPE, "application/json"), StatusCode::CREATED)
             }
             None => (http::Request::get(url.as_str()), StatusCode::OK),
         };
-        let body = Full::new(Bytes::from(posted.unwrap_or_default()));
+        let body = Full::new(Bytes::from(post_body.unwrap_or_default()));
         let request = request.header(header::ACCEPT, accept).body(body);
-        let response = session.client.send(request.map_err(Refusal::new)?).await;
-        let response = response.map_err(|error| Refusal { step: Some(error.step), ..Refusal::new(error) })?;
+        let response = session.client.send(request.map_err(RequestError::new)?).await;
+        let response =
+            response.map_err(|error| RequestError { step: Some(error.step), ..RequestError::new(error) })?;
         if response.status() == success {
             return Ok(response);
         }
         if response.status() == StatusCode::UNAUTHORIZED {
             // Make the next request reread the kubeconfig and rerun its plugin, unless another request has
             // already done so.
-            self.session.lock().await.take_if(|known| Arc::ptr_eq(known, &session));
+            self.session.lock().await.take_if(|cached| Arc::ptr_eq(cached, &session));
         }
-        Err(refusal(response).await)
+        Err(error_from_response(response).await)
     }
 
     /// Fetches one object.
     ///
     /// # Errors
     /// Fails if the object does not exist or cannot be read.
-    pub async fn object<O: Object>(self: &Arc<Self>, namespace: &str, name: &str) -> Result<O, Refusal> {
+    pub async fn object<O: Object>(self: &Arc<Self>, namespace: &str, name: &str) -> Result<O, RequestError> {
         let mut path = O::RESOURCE.path(namespace);
         path.push(name);
         let response = self.get(&path, &[], "application/json").await?;
-        decoded(response, MAX_OBJECT).await
+        read_json(response, MAX_OBJECT).await
     }
 
-    async fn session(&self) -> Result<Arc<Session>, Refusal> {
+    async fn session(&self) -> Result<Arc<Session>, RequestError> {
         let mut session = self.session.lock().await;
         let now = SystemTime::now();
-        let usable = session.as_ref().filter(|known| known.expires.is_none_or(|at| now + EARLY < at));
-        if let Some(known) = usable {
-            return Ok(known.clone());
+        let usable = session
+            .as_ref()
+            .filter(|cached| cached.expires.is_none_or(|expiry| now + RENEWAL_MARGIN < expiry));
+        if let Some(cached) = usable {
+            return Ok(cached.clone());
         }
-        let Server { url, mut client, user } = self.access.server(&self.around).map_err(Refusal::new)?;
+        let Server { url, mut client, user } = self.access.server(&self.env).map_err(RequestError::new)?;
         let mut expires = None;
         if let User::Plugin(plugin) = user {
-            let credentials = plugin.credentials().await.map_err(Refusal::new)?;
+            let credentials = plugin.credentials().await.map_err(RequestError::new)?;
             client.bearer_token = credentials.token;
             client.tls_config.cert_pem = credentials.certificate;
             client.tls_config.key_pem = credentials.key;
             expires = credentials.expires;
         }
         let options = ClientOptions {
-            timeout: Some(PATIENCE),
+            timeout: Some(HEAD_TIMEOUT),
             liveness: Some(LIVENESS),
-            environment: self.around.environment.clone(),
+            environment: self.env.environment.clone(),
             ..ClientOptions::default()
         };
-        let client = Client::new(&client, options).map_err(Refusal::new)?;
+        let client = Client::new(&client, options).map_err(RequestError::new)?;
         Ok(session.insert(Arc::new(Session { url, client, expires })).clone())
     }
 
-    pub(crate) fn lists_in_pages(&self) -> bool {
-        self.lists_in_pages.load(Ordering::Relaxed)
+    pub(crate) fn uses_paginated_lists(&self) -> bool {
+        self.uses_paginated_lists.load(Ordering::Relaxed)
     }
 }
 
 /// Reads a whole body with a timeout, so that a stalled response cannot block further requests.
-pub(crate) async fn whole<B>(response: Response<B>, limit: usize) -> Result<Bytes, Refusal>
+pub(crate) async fn read_full_body<B>(response: Response<B>, limit: usize) -> Result<Bytes, RequestError>
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: std::error::Error + 'static,
 {
-    match timeout(WHOLE, read_body(response, limit)).await {
-        Ok(read) => read.map_err(Refusal::new),
-        Err(_) => Err(Refusal::new(format_args!("timed out reading the response after {WHOLE:?}"))),
+    match timeout(BODY_TIMEOUT, read_body(response, limit)).await {
+        Ok(read) => read.map_err(RequestError::new),
+        Err(_) => {
+            Err(RequestError::new(format_args!("timed out reading the response after {BODY_TIMEOUT:?}")))
+        }
     }
 }
 
 /// Reads a whole body of JSON.
-pub(crate) async fn decoded<T: DeserializeOwned>(
-    response: Response<AnswerBody>,
+pub(crate) async fn read_json<T: DeserializeOwned>(
+    response: Response<ResponseBody>,
     limit: usize,
-) -> Result<T, Refusal> {
-    let body = whole(response, limit).await?;
+) -> Result<T, RequestError> {
+    let body = read_full_body(response, limit).await?;
     // The parse error is omitted, because it could quote secrets.
-    serde_json::from_slice(&body).map_err(|_| Refusal::new("the API server returned an unexpected response"))
+    serde_json::from_slice(&body)
+        .map_err(|_| RequestError::new("the API server returned an unexpected response"))
 }
 
 impl Resource {
@@ -227,9 +242,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_response_body_times_out() {
-        let begun = stream::once(async { Ok::<_, Infallible>(Frame::data(Bytes::from_static(b"{"))) });
-        let stalled = StreamBody::new(Box::pin(begun.chain(stream::pending())));
-        let error = whole(Response::new(stalled), MAX_OBJECT).await.unwrap_err();
+        let first_frame = stream::once(async { Ok::<_, Infallible>(Frame::data(Bytes::from_static(b"{"))) });
+        let stalled = StreamBody::new(Box::pin(first_frame.chain(stream::pending())));
+        let error = read_full_body(Response::new(stalled), MAX_OBJECT).await.unwrap_err();
         assert_eq!(error.message, "timed out reading the response after 90s");
     }
 }

@@ -32,11 +32,11 @@ impl ClientArguments {
             return Err("api_server and kubeconfig_file cannot be used together".to_owned());
         }
         // An explicit default value does not count as a client setting.
-        let given = HttpClientConfig {
-            enable_http2: self.client.enable_http2.filter(|is| !is),
+        let configured = HttpClientConfig {
+            enable_http2: self.client.enable_http2.filter(|enabled| !enabled),
             ..self.client.clone()
         };
-        if given == HttpClientConfig::default() {
+        if configured == HttpClientConfig::default() {
             return Ok(());
         }
         Err("HTTP client arguments, such as bearer_token_file, require api_server".to_owned())

@@ -7,21 +7,21 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::api::Api;
+use crate::error::RequestError;
 use crate::event::Event;
-use crate::lines::{End, Lines};
+use crate::lines::{Lines, StreamEnd};
 use crate::object::{Object, read};
 use crate::page::Page;
-use crate::refusal::Refusal;
 use crate::watches::Query;
 
 /// The range of watch durations in seconds: 5 to 10 minutes, as in client-go.
-const LASTS: std::ops::Range<u64> = 300..600;
+const WATCH_SECONDS: std::ops::Range<u64> = 300..600;
 /// The grace period after a watch's timeout. A watch that the server has not ended by then is dead.
-const LATE: Duration = Duration::from_secs(30);
+const WATCH_GRACE: Duration = Duration::from_secs(30);
 /// The maximum number of watch events returned at once.
-const BATCH: usize = 500;
+const MAX_BATCH: usize = 500;
 /// The delay between watches that the server ends immediately.
-const PAUSE: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// The changes since a version.
 pub struct Changes<O> {
@@ -39,7 +39,7 @@ enum State<O> {
 }
 
 /// A batch of changes.
-pub struct Part<O> {
+pub struct ChangeBatch<O> {
     /// New and changed objects.
     pub objects: Vec<O>,
     /// The resource version from which to resume after them, if there is one.
@@ -48,7 +48,7 @@ pub struct Part<O> {
 
 /// Parses a resource version, which is an increasing number (KEP 5504). A non-numeric version counts as the
 /// newest.
-fn number(version: &str) -> u64 {
+fn parse_version(version: &str) -> u64 {
     version.parse().unwrap_or(u64::MAX)
 }
 
@@ -58,10 +58,10 @@ impl<O: Object> Changes<O> {
     ///
     /// # Errors
     /// Fails if the list request fails.
-    pub async fn open(api: Arc<Api>, query: Query, version: &str) -> Result<Self, Refusal> {
+    pub async fn open(api: Arc<Api>, query: Query, version: &str) -> Result<Self, RequestError> {
         let first = query.page::<O>(&api, "").await?;
         // A server that was restored from a backup continues from an older version.
-        let is_known = !version.is_empty() && number(version) <= number(&first.version);
+        let is_known = !version.is_empty() && parse_version(version) <= parse_version(&first.version);
         let (version, state) = match is_known {
             true => (version, State::Watch(None, Instant::now())),
             false => ("", State::List(Some(first), String::new())),
@@ -73,44 +73,44 @@ impl<O: Object> Changes<O> {
     ///
     /// # Errors
     /// Fails if a request fails or its response cannot be parsed.
-    pub async fn next(&mut self) -> Result<Part<O>, Refusal> {
+    pub async fn next(&mut self) -> Result<ChangeBatch<O>, RequestError> {
         loop {
             match &mut self.state {
                 State::List(page @ Some(_), _) => {
                     if let Some(page) = page.take() {
-                        return Ok(self.listed(page));
+                        return Ok(self.process_page(page));
                     }
                 }
                 State::List(page, next) => match self.query.page(&self.api, next).await {
                     Ok(read) => *page = Some(read),
-                    Err(refusal) if refusal.is_gone() && !next.is_empty() => next.clear(),
-                    Err(refusal) => return Err(refusal),
+                    Err(error) if error.is_gone() && !next.is_empty() => next.clear(),
+                    Err(error) => return Err(error),
                 },
-                State::Watch(None, from) => {
-                    if from.elapsed() < PAUSE {
-                        sleep(PAUSE).await;
+                State::Watch(None, started) => {
+                    if started.elapsed() < RECONNECT_DELAY {
+                        sleep(RECONNECT_DELAY).await;
                     }
                     match self.watch().await {
                         Ok(lines) => self.state = State::Watch(Some(lines), Instant::now()),
-                        Err(refusal) => self.refused(refusal)?,
+                        Err(error) => self.handle_error(error)?,
                     }
                 }
                 State::Watch(Some(lines), _) => {
-                    let told = match lines.next().await {
-                        Ok(line) => self.told(&line),
-                        Err(End::TooLong) => {
-                            Err(Refusal::new("a watch event exceeds the maximum object size"))
+                    let result = match lines.next().await {
+                        Ok(line) => self.read_batch(&line),
+                        Err(StreamEnd::TooLong) => {
+                            Err(RequestError::new("a watch event exceeds the maximum object size"))
                         }
-                        Err(End::Over | End::Broken | End::Late) => {
+                        Err(StreamEnd::Closed | StreamEnd::Disconnected | StreamEnd::TimedOut) => {
                             if let State::Watch(lines, _) = &mut self.state {
                                 *lines = None;
                             }
                             continue;
                         }
                     };
-                    match told {
-                        Ok(part) => return Ok(part),
-                        Err(refusal) => self.refused(refusal)?,
+                    match result {
+                        Ok(batch) => return Ok(batch),
+                        Err(error) => self.handle_error(error)?,
                     }
                 }
             }
@@ -118,57 +118,57 @@ impl<O: Object> Changes<O> {
     }
 
     /// Returns the objects of a list page that were not returned before.
-    fn listed(&mut self, page: Page<O>) -> Part<O> {
-        let known = if self.version.is_empty() { 0 } else { number(&self.version) };
+    fn process_page(&mut self, page: Page<O>) -> ChangeBatch<O> {
+        let last_version = if self.version.is_empty() { 0 } else { parse_version(&self.version) };
         let mut objects = page.objects;
-        objects.retain(|object| number(&object.meta().version.0) > known);
-        objects.sort_by_key(|object| number(&object.meta().version.0));
+        objects.retain(|object| parse_version(&object.meta().version.0) > last_version);
+        objects.sort_by_key(|object| parse_version(&object.meta().version.0));
         if !page.next.is_empty() {
             self.state = State::List(None, page.next);
-            return Part { objects, version: None };
+            return ChangeBatch { objects, version: None };
         }
         self.version = page.version.clone();
-        self.state = State::Watch(None, Instant::now() - PAUSE);
-        Part { objects, version: Some(page.version) }
+        self.state = State::Watch(None, Instant::now() - RECONNECT_DELAY);
+        ChangeBatch { objects, version: Some(page.version) }
     }
 
-    async fn watch(&mut self) -> Result<Lines, Refusal> {
-        let lasts = rand::random_range(LASTS);
-        let seconds = lasts.to_string();
+    async fn watch(&mut self) -> Result<Lines, RequestError> {
+        let duration = rand::random_range(WATCH_SECONDS);
+        let seconds = duration.to_string();
         let parameters = vec![
             ("watch", "1"),
             ("allowWatchBookmarks", "true"),
             ("timeoutSeconds", &seconds),
             ("resourceVersion", &self.version),
         ];
-        let response = self.query.ask(&self.api, O::RESOURCE, parameters, "PartialObjectMetadata").await?;
-        Ok(Lines::new(response.into_body(), Duration::from_secs(lasts) + LATE))
+        let response = self.query.send(&self.api, O::RESOURCE, parameters, "PartialObjectMetadata").await?;
+        Ok(Lines::new(response.into_body(), Duration::from_secs(duration) + WATCH_GRACE))
     }
 
     /// Processes a line of the watch, and any further lines that are already buffered.
-    fn told(&mut self, first: &[u8]) -> Result<Part<O>, Refusal> {
+    fn read_batch(&mut self, first: &[u8]) -> Result<ChangeBatch<O>, RequestError> {
         let mut objects = Vec::new();
-        self.take(first, &mut objects)?;
-        while objects.len() < BATCH
+        self.process_event(first, &mut objects)?;
+        while objects.len() < MAX_BATCH
             && let State::Watch(Some(lines), _) = &mut self.state
-            && let Some(line) = lines.ready()
+            && let Some(line) = lines.next_buffered()
         {
-            if let Err(refusal) = self.take(&line, &mut objects) {
-                self.refused(refusal)?;
+            if let Err(error) = self.process_event(&line, &mut objects) {
+                self.handle_error(error)?;
                 break;
             }
         }
-        Ok(Part { objects, version: Some(self.version.clone()) })
+        Ok(ChangeBatch { objects, version: Some(self.version.clone()) })
     }
 
-    fn take(&mut self, line: &[u8], objects: &mut Vec<O>) -> Result<(), Refusal> {
+    fn process_event(&mut self, line: &[u8], objects: &mut Vec<O>) -> Result<(), RequestError> {
         let version = match Event::read(line, read::<O>)? {
-            Event::Put(object) => {
+            Event::Applied(object) => {
                 let version = object.meta().version.0.clone();
                 objects.push(object);
                 version
             }
-            Event::Gone(meta) | Event::Bookmark(meta) => meta.version.0,
+            Event::Deleted(meta) | Event::Bookmark(meta) => meta.version.0,
             Event::Unreadable => return Ok(()),
         };
         if !version.is_empty() {
@@ -178,9 +178,9 @@ impl<O: Object> Changes<O> {
     }
 
     /// Falls back to a list if the server no longer has the history. Returns other errors.
-    fn refused(&mut self, refusal: Refusal) -> Result<(), Refusal> {
-        if !refusal.is_gone() {
-            return Err(refusal);
+    fn handle_error(&mut self, error: RequestError) -> Result<(), RequestError> {
+        if !error.is_gone() {
+            return Err(error);
         }
         self.state = State::List(None, String::new());
         Ok(())

@@ -47,6 +47,10 @@ impl Selector {
     fn requirements(&self) -> Result<Vec<Requirement>, String> {
         let labels = self.match_labels.iter().map(|(key, value)| Ok(Requirement::equal(key, value)));
         let expressions = self.match_expression.iter();
-        labels.chain(expressions.map(|one| Requirement::new(&one.key, &one.operator, &one.values))).collect()
+        labels
+            .chain(expressions.map(|expression| {
+                Requirement::new(&expression.key, &expression.operator, &expression.values)
+            }))
+            .collect()
     }
 }

@@ -3,15 +3,15 @@
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::object::{Any, Meta};
-use crate::refusal::{Refusal, Status};
+use crate::error::{RequestError, Status};
+use crate::object::{AnyObject, Meta};
 
 /// A watch event.
 pub(crate) enum Event<O> {
     /// An object is new, or has changed.
-    Put(O),
+    Applied(O),
     /// An object was deleted.
-    Gone(Meta),
+    Deleted(Meta),
     /// All changes up to this version have been sent.
     Bookmark(Meta),
     /// An added or changed object cannot be parsed. Its previous version is kept.
@@ -38,18 +38,18 @@ enum Kind {
 
 impl<O> Event<O> {
     /// Parses a line, using `read` for its object. An `ERROR` event is returned as an error.
-    pub fn read(line: &[u8], read: fn(&RawValue) -> Option<O>) -> Result<Self, Refusal> {
+    pub fn read(line: &[u8], read: fn(&RawValue) -> Option<O>) -> Result<Self, RequestError> {
         let Line { kind, object } = serde_json::from_slice(line)
-            .map_err(|error| Refusal::new(format_args!("invalid watch event: {error}")))?;
-        let meta = || Any::of(object).metadata;
+            .map_err(|error| RequestError::new(format_args!("invalid watch event: {error}")))?;
+        let meta = || AnyObject::parse(object).metadata;
         Ok(match kind {
-            Kind::Added | Kind::Modified => read(object).map_or(Self::Unreadable, Self::Put),
+            Kind::Added | Kind::Modified => read(object).map_or(Self::Unreadable, Self::Applied),
             // A deletion needs only the metadata.
-            Kind::Deleted => Self::Gone(meta()),
+            Kind::Deleted => Self::Deleted(meta()),
             Kind::Bookmark => Self::Bookmark(meta()),
             Kind::Error => {
                 let status: Status = serde_json::from_str(object.get()).unwrap_or_default();
-                return Err(status.refusal(500));
+                return Err(status.into_error(500));
             }
         })
     }

@@ -15,11 +15,11 @@ use tokio::process::Command;
 use crate::object::nullable;
 
 /// The timeout of a plugin, which may have to contact its cloud provider.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The output limit of a plugin. A token and a certificate take a few kilobytes.
-const MAX_ANSWER: u64 = 1 << 20;
+const MAX_OUTPUT: u64 = 1 << 20;
 /// The maximum number of characters of a plugin's error output to report.
-const MAX_SHOWN: usize = 300;
+const MAX_ERROR_CHARS: usize = 300;
 
 /// A credential plugin with its arguments and environment.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -48,7 +48,7 @@ struct Variable {
 /// The output of a plugin.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Answer {
+struct ExecCredential {
     #[serde(deserialize_with = "nullable")]
     status: Status,
 }
@@ -76,16 +76,16 @@ pub(crate) struct Credentials {
 impl Plugin {
     /// Resolves the plugin's command. A path with a slash is relative to the kubeconfig, and a bare name is
     /// looked up in `PATH`.
-    pub fn of_file(
+    pub fn resolve(
         mut self,
-        folder: &Path,
+        dir: &Path,
         cluster: impl FnOnce() -> Result<Value, String>,
     ) -> Result<Self, String> {
         if self.command.as_os_str().is_empty() {
             return Err("the user's exec entry has no command".to_owned());
         }
         if self.command.components().count() > 1 {
-            self.command = folder.join(&self.command);
+            self.command = dir.join(&self.command);
         }
         if self.provide_cluster_info {
             self.cluster = Some(cluster()?);
@@ -96,13 +96,14 @@ impl Plugin {
     /// Runs the plugin and parses its output.
     pub async fn credentials(&self) -> Result<Credentials, String> {
         let name = self.command.display();
-        let output = tokio::time::timeout(PATIENCE, self.run()).await;
-        let output = output.unwrap_or_else(|_| Err(format!("did not finish within {PATIENCE:?}")));
+        let output = tokio::time::timeout(TIMEOUT, self.run()).await;
+        let output = output.unwrap_or_else(|_| Err(format!("did not finish within {TIMEOUT:?}")));
         let output = output.map_err(|error| format!("kubeconfig credential plugin {name}: {error}"))?;
         // The output is secret, and a parse error could quote it.
-        let answer: Answer = serde_json::from_slice(&output)
+        let credential: ExecCredential = serde_json::from_slice(&output)
             .map_err(|_| format!("kubeconfig credential plugin {name} did not return an ExecCredential"))?;
-        let Status { token, client_certificate_data, client_key_data, expiration_timestamp } = answer.status;
+        let Status { token, client_certificate_data, client_key_data, expiration_timestamp } =
+            credential.status;
         if token.is_empty() && client_certificate_data.is_empty() {
             return Err(format!(
                 "kubeconfig credential plugin {name} returned neither a token nor a certificate"
@@ -131,15 +132,15 @@ impl Plugin {
             "" => error.to_string(),
             hint => format!("{error}; {hint}"),
         })?;
-        let (output, said) = tokio::join!(read(child.stdout.take()), read(child.stderr.take()));
+        let (output, stderr) = tokio::join!(read(child.stdout.take()), read(child.stderr.take()));
         let status = child.wait().await.map_err(|error| error.to_string())?;
         if status.success() {
             return Ok(output);
         }
-        let said = String::from_utf8_lossy(&said);
-        let said: String =
-            said.trim().chars().filter(|character| !character.is_control()).take(MAX_SHOWN).collect();
-        Err(if said.is_empty() { status.to_string() } else { format!("{status}: {said}") })
+        let stderr = String::from_utf8_lossy(&stderr);
+        let stderr: String =
+            stderr.trim().chars().filter(|character| !character.is_control()).take(MAX_ERROR_CHARS).collect();
+        Err(if stderr.is_empty() { status.to_string() } else { format!("{status}: {stderr}") })
     }
 }
 
@@ -147,7 +148,7 @@ async fn read(stream: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
     let mut text = Vec::new();
     if let Some(stream) = stream {
         // A read error surfaces as incomplete output.
-        let _ = stream.take(MAX_ANSWER).read_to_end(&mut text).await;
+        let _ = stream.take(MAX_OUTPUT).read_to_end(&mut text).await;
     }
     text
 }

@@ -98,17 +98,17 @@ pub(crate) enum User {
 /// context and the first entry of each name take precedence (client-go's `clientcmd/loader.go`).
 pub(crate) fn read(paths: &[PathBuf]) -> Result<Server, String> {
     let parse =
-        |path: &PathBuf| parsed(path).map_err(|error| format!("kubeconfig {}: {error}", path.display()));
+        |path: &PathBuf| parse_file(path).map_err(|error| format!("kubeconfig {}: {error}", path.display()));
     let files: Vec<Kubeconfig> = paths.iter().map(parse).collect::<Result<_, _>>()?;
-    understood(&files).map_err(|error| {
+    resolve_context(&files).map_err(|error| {
         let paths: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
         format!("kubeconfig {}: {error}", paths.join(":"))
     })
 }
 
-fn parsed(path: &Path) -> Result<Kubeconfig, String> {
-    let found = std::fs::metadata(path).map_err(|error| error.to_string())?;
-    if found.len() > MAX_FILE {
+fn parse_file(path: &Path) -> Result<Kubeconfig, String> {
+    let metadata = std::fs::metadata(path).map_err(|error| error.to_string())?;
+    if metadata.len() > MAX_FILE {
         return Err(format!("the file is larger than {MAX_FILE} bytes; check the path"));
     }
     let content = std::fs::read(path).map_err(|error| error.to_string())?;
@@ -117,22 +117,22 @@ fn parsed(path: &Path) -> Result<Kubeconfig, String> {
         return Ok(Kubeconfig::default());
     }
     let file: Kubeconfig = serde_saphyr::from_str(&text).map_err(|error| match error.location() {
-        Some(at) => format!("invalid kubeconfig (line {})", at.line()),
+        Some(location) => format!("invalid kubeconfig (line {})", location.line()),
         None => "invalid kubeconfig".to_owned(),
     })?;
     Ok(Kubeconfig { folder: path.parent().unwrap_or(Path::new("")).to_owned(), ..file })
 }
 
-fn understood(files: &[Kubeconfig]) -> Result<Server, String> {
+fn resolve_context(files: &[Kubeconfig]) -> Result<Server, String> {
     let current = files.iter().map(|file| file.current_context.as_str()).find(|name| !name.is_empty());
-    let (context, _) = named(files, |file| file.contexts.as_deref(), current.unwrap_or_default())
+    let (context, _) = find_named(files, |file| file.contexts.as_deref(), current.unwrap_or_default())
         .ok_or("the context named by current-context was not found")?;
-    let (cluster, of_cluster) = named(files, |file| file.clusters.as_deref(), &context.cluster)
+    let (cluster, cluster_dir) = find_named(files, |file| file.clusters.as_deref(), &context.cluster)
         .ok_or("the cluster of the current context was not found")?;
-    let nobody = Identity::default();
-    let (identity, of_user) = match context.user.as_str() {
-        "" => (&nobody, of_cluster),
-        name => named(files, |file| file.users.as_deref(), name)
+    let anonymous = Identity::default();
+    let (identity, user_dir) = match context.user.as_str() {
+        "" => (&anonymous, cluster_dir),
+        name => find_named(files, |file| file.users.as_deref(), name)
             .ok_or("the user of the current context was not found")?,
     };
     if identity.auth_provider.is_some() {
@@ -154,40 +154,43 @@ fn understood(files: &[Kubeconfig]) -> Result<Server, String> {
     }
     // client-go runs no plugin for a user with static credentials (`UpdateTransportConfig` in `auth/exec`).
     let Identity { token, token_file, username, client_certificate, client_certificate_data, .. } = identity;
-    let own = [token, token_file, username, client_certificate, client_certificate_data];
-    let user = match identity.exec.as_ref().filter(|_| own.iter().all(|given| given.is_empty())) {
-        Some(plugin) => User::Plugin(Box::new(plugin.clone().of_file(of_user, || cluster.told(of_cluster))?)),
-        None => User::Configured,
-    };
-    Ok(Server { url, client: client(cluster, of_cluster, identity, of_user)?, user })
+    let static_credentials = [token, token_file, username, client_certificate, client_certificate_data];
+    let user =
+        match identity.exec.as_ref().filter(|_| static_credentials.iter().all(|value| value.is_empty())) {
+            Some(plugin) => {
+                User::Plugin(Box::new(plugin.clone().resolve(user_dir, || cluster.exec_info(cluster_dir))?))
+            }
+            None => User::Configured,
+        };
+    Ok(Server { url, client: client(cluster, cluster_dir, identity, user_dir)?, user })
 }
 
 impl Cluster {
     /// Returns the cluster information for a credential plugin, in the format of its protocol.
-    fn told(&self, folder: &Path) -> Result<Value, String> {
+    fn exec_info(&self, dir: &Path) -> Result<Value, String> {
         let authority = match (&*self.certificate_authority_data, &*self.certificate_authority) {
             ("", "") => String::new(),
             ("", file) => STANDARD.encode(
-                std::fs::read(folder.join(file))
+                std::fs::read(dir.join(file))
                     .map_err(|error| format!("cannot read the cluster's certificate-authority: {error}"))?,
             ),
             (data, _) => data.to_owned(),
         };
         let extension =
-            self.extensions.iter().find(|known| known.name == "client.authentication.k8s.io/exec");
+            self.extensions.iter().find(|entry| entry.name == "client.authentication.k8s.io/exec");
         Ok(json!({
             "server": self.server,
             "tls-server-name": self.tls_server_name,
             "insecure-skip-tls-verify": self.insecure_skip_tls_verify,
             "certificate-authority-data": authority,
             "proxy-url": self.proxy_url,
-            "config": extension.map(|known| &known.extension),
+            "config": extension.map(|entry| &entry.extension),
         }))
     }
 }
 
 /// Returns the first entry with this name, and the directory of its file.
-fn named<'a, T: 'a>(
+fn find_named<'a, T: 'a>(
     files: &'a [Kubeconfig],
     list: impl Fn(&'a Kubeconfig) -> Option<&'a [Named<T>]>,
     name: &str,
@@ -202,27 +205,28 @@ fn named<'a, T: 'a>(
 /// token. Paths are relative to the kubeconfig that contains them.
 fn client(
     cluster: &Cluster,
-    of_cluster: &Path,
+    cluster_dir: &Path,
     user: &Identity,
-    of_user: &Path,
+    user_dir: &Path,
 ) -> Result<HttpClientConfig, String> {
-    let beside = |folder: &Path, path: &str, data: &str| match (path, data) {
+    let resolve_path = |dir: &Path, path: &str, data: &str| match (path, data) {
         ("", _) => String::new(),
         (_, data) if !data.is_empty() => String::new(),
-        (path, _) => folder.join(path).display().to_string(),
+        (path, _) => dir.join(path).display().to_string(),
     };
     let mut config = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
     let tls = &mut config.tls_config;
-    tls.ca_pem = decoded("certificate-authority-data", &cluster.certificate_authority_data)?;
-    tls.ca_file = beside(of_cluster, &cluster.certificate_authority, &cluster.certificate_authority_data);
-    tls.cert_pem = decoded("client-certificate-data", &user.client_certificate_data)?;
-    tls.cert_file = beside(of_user, &user.client_certificate, &user.client_certificate_data);
-    tls.key_pem = Secret::new(decoded("client-key-data", &user.client_key_data)?);
-    tls.key_file = beside(of_user, &user.client_key, &user.client_key_data);
+    tls.ca_pem = decode_pem("certificate-authority-data", &cluster.certificate_authority_data)?;
+    tls.ca_file =
+        resolve_path(cluster_dir, &cluster.certificate_authority, &cluster.certificate_authority_data);
+    tls.cert_pem = decode_pem("client-certificate-data", &user.client_certificate_data)?;
+    tls.cert_file = resolve_path(user_dir, &user.client_certificate, &user.client_certificate_data);
+    tls.key_pem = Secret::new(decode_pem("client-key-data", &user.client_key_data)?);
+    tls.key_file = resolve_path(user_dir, &user.client_key, &user.client_key_data);
     tls.server_name.clone_from(&cluster.tls_server_name);
     tls.insecure_skip_verify = cluster.insecure_skip_tls_verify;
     if !user.token_file.is_empty() {
-        config.bearer_token_file = beside(of_user, &user.token_file, "");
+        config.bearer_token_file = resolve_path(user_dir, &user.token_file, "");
     } else if !user.token.is_empty() {
         config.bearer_token = Secret::new(user.token.as_str());
     } else if !user.username.is_empty() {
@@ -234,12 +238,12 @@ fn client(
     config.proxy.proxy_from_environment = cluster.proxy_url.is_empty();
     config.proxy.proxy_url =
         cluster.proxy_url.parse().map_err(|error| format!("the cluster's proxy-url {error}"))?;
-    let acts_as = [
+    let impersonation = [
         ("Impersonate-User", std::slice::from_ref(&user.acts_as)),
         ("Impersonate-Uid", std::slice::from_ref(&user.as_uid)),
         ("Impersonate-Group", &user.as_groups),
     ];
-    for (header, values) in acts_as {
+    for (header, values) in impersonation {
         let values: Vec<Secret> = values
             .iter()
             .filter(|value| !value.is_empty())
@@ -252,7 +256,7 @@ fn client(
     Ok(config)
 }
 
-fn decoded(field: &str, data: &str) -> Result<String, String> {
+fn decode_pem(field: &str, data: &str) -> Result<String, String> {
     let bytes = STANDARD.decode(data.trim()).map_err(|_| format!("{field} is not valid base64"))?;
     String::from_utf8(bytes).map_err(|_| format!("{field} is not PEM text"))
 }

@@ -4,70 +4,70 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use http_body_util::BodyExt as _;
-use net::AnswerBody;
+use net::ResponseBody;
 use tokio::time::{Instant, timeout_at};
 
 use crate::api::MAX_OBJECT;
 
 /// How a body ended.
-pub enum End {
+pub enum StreamEnd {
     /// The server ended it.
-    Over,
+    Closed,
     /// The connection broke.
-    Broken,
+    Disconnected,
     /// A line is longer than any object.
     TooLong,
     /// The deadline has passed.
-    Late,
+    TimedOut,
 }
 
 /// The lines of a watch, or of a log.
 pub struct Lines {
-    body: AnswerBody,
-    unread: BytesMut,
-    /// The length of the prefix of `unread` that is known to have no newline.
+    body: ResponseBody,
+    buffer: BytesMut,
+    /// The length of the prefix of `buffer` that is known to have no newline.
     searched: usize,
-    ends_at: Instant,
+    deadline: Instant,
     /// The length at which a line is split. With `None`, an overlong line is an error.
-    cut: Option<usize>,
-    is_cut: bool,
+    split_length: Option<usize>,
+    is_split: bool,
 }
 
 impl Lines {
-    /// Creates a reader that ends after `lasts`, because a dead connection is not always detected.
-    pub fn new(body: AnswerBody, lasts: Duration) -> Self {
-        let ends_at = Instant::now() + lasts;
-        Self { body, unread: BytesMut::new(), searched: 0, ends_at, cut: None, is_cut: false }
+    /// Creates a reader that ends after `duration`, because a dead connection is not always detected.
+    pub fn new(body: ResponseBody, duration: Duration) -> Self {
+        let deadline = Instant::now() + duration;
+        Self { body, buffer: BytesMut::new(), searched: 0, deadline, split_length: None, is_split: false }
     }
 
     /// Configures the reader for arbitrary text: longer lines are split at `length`, and the last line may be
     /// unterminated.
     #[must_use]
-    pub fn cut_at(self, length: usize) -> Self {
-        Self { cut: Some(length), ..self }
+    pub fn split_at(self, length: usize) -> Self {
+        Self { split_length: Some(length), ..self }
     }
 
     /// Returns whether the last line was split and continues in the next one.
     #[must_use]
-    pub fn is_cut(&self) -> bool {
-        self.is_cut
+    pub fn is_split(&self) -> bool {
+        self.is_split
     }
 
     /// Returns a line that is already buffered.
-    pub fn ready(&mut self) -> Option<BytesMut> {
-        let at = self.unread[self.searched..].iter().position(|byte| *byte == b'\n');
-        let end = at.map_or(self.unread.len(), |at| self.searched + at);
+    pub fn next_buffered(&mut self) -> Option<BytesMut> {
+        let newline = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n');
+        let end = newline.map_or(self.buffer.len(), |newline| self.searched + newline);
         // Split at a fixed position regardless of framing, because callers count the parts.
-        self.is_cut = self.cut.is_some_and(|cut| end >= cut);
-        if let Some(cut) = self.cut.filter(|_| self.is_cut) {
+        self.is_split = self.split_length.is_some_and(|split_length| end >= split_length);
+        if let Some(split_length) = self.split_length.filter(|_| self.is_split) {
             self.searched = 0;
-            return Some(self.unread.split_to(cut));
+            return Some(self.buffer.split_to(split_length));
         }
-        if at.is_none() {
+        if newline.is_none() {
             self.searched = end;
             return None;
         }
-        let mut line = self.unread.split_to(end + 1);
+        let mut line = self.buffer.split_to(end + 1);
         line.truncate(line.len() - 1);
         self.searched = 0;
         Some(line)
@@ -77,26 +77,26 @@ impl Lines {
     ///
     /// # Errors
     /// Returns the reason if there are no more lines.
-    pub async fn next(&mut self) -> Result<BytesMut, End> {
+    pub async fn next(&mut self) -> Result<BytesMut, StreamEnd> {
         loop {
-            if let Some(line) = self.ready() {
+            if let Some(line) = self.next_buffered() {
                 return Ok(line);
             }
-            if self.unread.len() > MAX_OBJECT {
-                return Err(End::TooLong);
+            if self.buffer.len() > MAX_OBJECT {
+                return Err(StreamEnd::TooLong);
             }
-            let frame = match timeout_at(self.ends_at, self.body.frame()).await {
+            let frame = match timeout_at(self.deadline, self.body.frame()).await {
                 Ok(Some(Ok(frame))) => frame,
-                Ok(None) if self.cut.is_some() && !self.unread.is_empty() => {
+                Ok(None) if self.split_length.is_some() && !self.buffer.is_empty() => {
                     self.searched = 0;
-                    return Ok(self.unread.split());
+                    return Ok(self.buffer.split());
                 }
-                Ok(None) => return Err(End::Over),
-                Err(_) => return Err(End::Late),
-                Ok(Some(Err(_))) => return Err(End::Broken),
+                Ok(None) => return Err(StreamEnd::Closed),
+                Err(_) => return Err(StreamEnd::TimedOut),
+                Ok(Some(Err(_))) => return Err(StreamEnd::Disconnected),
             };
             if let Ok(data) = frame.into_data() {
-                self.unread.extend_from_slice(&data);
+                self.buffer.extend_from_slice(&data);
             }
         }
     }

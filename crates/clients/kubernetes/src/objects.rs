@@ -11,24 +11,24 @@ use serde_json::value::RawValue;
 use crate::object::{Object, Resource, read};
 
 /// An object of any kind.
-pub(crate) type Kept = Arc<dyn Any + Send + Sync>;
+pub(crate) type ErasedObject = Arc<dyn Any + Send + Sync>;
 /// Objects by key.
-pub(crate) type All = BTreeMap<Box<str>, Kept>;
+pub(crate) type ObjectMap = BTreeMap<Box<str>, ErasedObject>;
 
 /// The operations that a watch needs for a kind of object.
 #[derive(Clone, Copy)]
 pub(crate) struct Kind {
     pub resource: Resource,
     /// Parses an object, or returns `None` if it is invalid.
-    pub read: fn(&RawValue) -> Option<Found>,
-    pub is_same: fn(&Kept, &Kept) -> bool,
+    pub read: fn(&RawValue) -> Option<ParsedObject>,
+    pub is_same: fn(&ErasedObject, &ErasedObject) -> bool,
 }
 
 /// An object that was read.
-pub(crate) struct Found {
+pub(crate) struct ParsedObject {
     pub key: Box<str>,
     pub version: Box<str>,
-    pub object: Kept,
+    pub object: ErasedObject,
 }
 
 impl Kind {
@@ -36,9 +36,10 @@ impl Kind {
         let read = |json: &RawValue| {
             let object = read::<O>(json)?;
             let (key, version) = (object.meta().key(), object.meta().version.0.clone());
-            Some(Found { key, version, object: Arc::new(object) })
+            Some(ParsedObject { key, version, object: Arc::new(object) })
         };
-        let is_same = |one: &Kept, other: &Kept| one.downcast_ref::<O>() == other.downcast_ref::<O>();
+        let is_same =
+            |one: &ErasedObject, other: &ErasedObject| one.downcast_ref::<O>() == other.downcast_ref::<O>();
         Self { resource: O::RESOURCE, read, is_same }
     }
 }
@@ -46,36 +47,36 @@ impl Kind {
 /// The objects of a query, in key order.
 #[derive(Debug)]
 pub struct Objects<O> {
-    all: Arc<All>,
+    map: Arc<ObjectMap>,
     kind: PhantomData<fn() -> O>,
 }
 
 impl<O> Clone for Objects<O> {
     fn clone(&self) -> Self {
-        Self { all: self.all.clone(), kind: PhantomData }
+        Self { map: self.map.clone(), kind: PhantomData }
     }
 }
 
 impl<O: Object> Objects<O> {
-    pub(crate) fn new(all: Arc<All>) -> Self {
-        Self { all, kind: PhantomData }
+    pub(crate) fn new(map: Arc<ObjectMap>) -> Self {
+        Self { map, kind: PhantomData }
     }
 
     /// The object of a key.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<Arc<O>> {
-        self.all.get(key)?.clone().downcast().ok()
+        self.map.get(key)?.clone().downcast().ok()
     }
 
     /// Whether there is one of this key.
     #[must_use]
     pub fn contains_key(&self, key: &str) -> bool {
-        self.all.contains_key(key)
+        self.map.contains_key(key)
     }
 
     /// Iterates over the keys and objects.
     pub fn iter(&self) -> impl Iterator<Item = (&str, Arc<O>)> {
-        self.all.iter().filter_map(|(key, kept)| Some((&**key, kept.clone().downcast().ok()?)))
+        self.map.iter().filter_map(|(key, object)| Some((&**key, object.clone().downcast().ok()?)))
     }
 
     /// Iterates over the objects.

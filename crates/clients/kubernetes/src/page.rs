@@ -5,15 +5,15 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::api::{Api, whole};
+use crate::api::{Api, read_full_body};
+use crate::error::RequestError;
 use crate::object::{Object, Resource, nullable, read};
-use crate::refusal::Refusal;
 use crate::watches::Query;
 
 /// The number of objects per page, as in kubectl.
-pub const PAGE: usize = 500;
+pub const PAGE_SIZE: usize = 500;
 /// The size limit of a page in bytes.
-const MAX_PAGE: usize = 64 << 20;
+const MAX_PAGE_BYTES: usize = 64 << 20;
 
 /// One page of a list.
 pub struct Page<O> {
@@ -46,29 +46,30 @@ impl Query {
     ///
     /// # Errors
     /// Fails if the request fails or the response is not a list.
-    pub async fn page<O: Object>(&self, api: &Arc<Api>, next: &str) -> Result<Page<O>, Refusal> {
-        self.page_of(api, O::RESOURCE, next, read::<O>).await
+    pub async fn page<O: Object>(&self, api: &Arc<Api>, next: &str) -> Result<Page<O>, RequestError> {
+        self.page_with(api, O::RESOURCE, next, read::<O>).await
     }
 
     /// Like [`Query::page`], but parses the objects with `read`.
-    pub(crate) async fn page_of<O>(
+    pub(crate) async fn page_with<O>(
         &self,
         api: &Arc<Api>,
         resource: Resource,
         next: &str,
         read: fn(&RawValue) -> Option<O>,
-    ) -> Result<Page<O>, Refusal> {
-        let limit = PAGE.to_string();
+    ) -> Result<Page<O>, RequestError> {
+        let limit = PAGE_SIZE.to_string();
         let mut parameters = vec![("limit", &*limit)];
         if !next.is_empty() {
             parameters.push(("continue", next));
         }
-        let response = self.ask(api, resource, parameters, "PartialObjectMetadataList").await?;
-        let body = whole(response, MAX_PAGE)
-            .await
-            .map_err(|error| Refusal::new(format_args!("failed to list {}: {error}", resource.plural)))?;
-        let list: List<'_> = serde_json::from_slice(&body)
-            .map_err(|_| Refusal::new(format_args!("the response is not a list of {}", resource.plural)))?;
+        let response = self.send(api, resource, parameters, "PartialObjectMetadataList").await?;
+        let body = read_full_body(response, MAX_PAGE_BYTES).await.map_err(|error| {
+            RequestError::new(format_args!("failed to list {}: {error}", resource.plural))
+        })?;
+        let list: List<'_> = serde_json::from_slice(&body).map_err(|_| {
+            RequestError::new(format_args!("the response is not a list of {}", resource.plural))
+        })?;
         Ok(Page {
             objects: list.items.unwrap_or_default().into_iter().filter_map(read).collect(),
             next: list.metadata.next,

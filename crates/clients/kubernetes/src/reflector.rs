@@ -9,103 +9,103 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::api::Api;
+use crate::backoff::Backoff;
+use crate::error::RequestError;
 use crate::event::Event;
-use crate::lines::{End, Lines};
-use crate::objects::{All, Found, Kept, Kind};
-use crate::pauses::Pauses;
-use crate::refusal::Refusal;
-use crate::watches::{Published, Query};
+use crate::lines::{Lines, StreamEnd};
+use crate::objects::{ErasedObject, Kind, ObjectMap, ParsedObject};
+use crate::watches::{Query, WatchState};
 
 /// The range of watch durations in seconds. It is randomized, so that the nodes of a cluster do not reconnect
 /// simultaneously.
-const LASTS: std::ops::Range<u64> = 300..600;
+const WATCH_SECONDS: std::ops::Range<u64> = 300..600;
 /// The grace period after a watch's timeout. A watch that the server has not ended by then is dead.
-const LATE: Duration = Duration::from_secs(30);
+const WATCH_GRACE: Duration = Duration::from_secs(30);
 /// A watch that lasted this long is restarted without backoff.
-const USEFUL: Duration = Duration::from_secs(5);
+const MIN_HEALTHY_DURATION: Duration = Duration::from_secs(5);
 /// The set is relisted after this many consecutive watches without events.
-const MAX_SILENT: u32 = 3;
+const MAX_EMPTY_WATCHES: u32 = 3;
 
 pub(crate) struct Reflector {
     api: Arc<Api>,
     kind: Kind,
     query: Query,
-    published: Arc<watch::Sender<Published>>,
+    published: Arc<watch::Sender<WatchState>>,
     /// The last seen resource version, or `None` if the set must be relisted.
     version: Option<Box<str>>,
     /// The number of consecutive watches without events.
-    silent: u32,
+    empty_watches: u32,
     /// Whether a streaming list ended before the initial set was complete.
-    in_pages: bool,
+    use_pagination: bool,
 }
 
 impl Reflector {
-    pub fn new(api: Arc<Api>, kind: Kind, query: Query, published: Arc<watch::Sender<Published>>) -> Self {
-        Self { api, kind, query, published, version: None, silent: 0, in_pages: false }
+    pub fn new(api: Arc<Api>, kind: Kind, query: Query, published: Arc<watch::Sender<WatchState>>) -> Self {
+        Self { api, kind, query, published, version: None, empty_watches: 0, use_pagination: false }
     }
 
     /// Runs forever.
     pub async fn run(mut self) {
-        let mut pauses = Pauses::default();
+        let mut backoff = Backoff::default();
         loop {
-            let began = Instant::now();
-            let pause = match self.attempt().await {
-                Ok(()) if began.elapsed() >= USEFUL => {
-                    pauses = Pauses::default();
+            let started = Instant::now();
+            let delay = match self.attempt().await {
+                Ok(()) if started.elapsed() >= MIN_HEALTHY_DURATION => {
+                    backoff = Backoff::default();
                     continue;
                 }
-                Ok(()) => pauses.next(began.elapsed()),
-                Err(refusal) => {
-                    let pause = pauses.after(&refusal, began.elapsed());
-                    self.refused(refusal);
-                    pause
+                Ok(()) => backoff.next(started.elapsed()),
+                Err(error) => {
+                    let delay = backoff.after_error(&error, started.elapsed());
+                    self.record_failure(error);
+                    delay
                 }
             };
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(delay).await;
         }
     }
 
     /// Lists the set if necessary, then processes changes until the watch ends.
-    async fn attempt(&mut self) -> Result<(), Refusal> {
-        if self.version.is_none() && (self.in_pages || self.api.lists_in_pages()) {
+    async fn attempt(&mut self) -> Result<(), RequestError> {
+        if self.version.is_none() && (self.use_pagination || self.api.uses_paginated_lists()) {
             self.list().await?;
         }
-        let goes_on = self.version.is_some();
+        let is_resuming = self.version.is_some();
         match self.watch().await {
-            Err(refusal) if !goes_on && self.version.is_none() && self.may_list_after(&refusal) => {
+            Err(error) if !is_resuming && self.version.is_none() && self.may_list_after(&error) => {
                 let resource = self.kind.resource.plural;
-                tracing::debug!(resource, error = %refusal, "streaming list failed; using a list request");
+                tracing::debug!(resource, error = %error, "streaming list failed; using a list request");
                 self.list().await?;
                 // Only now, because an invalid selector is rejected with the same status.
-                if matches!(refusal.status, Some(400 | 422)) {
-                    self.api.lists_in_pages.store(true, Ordering::Relaxed);
+                if matches!(error.status, Some(400 | 422)) {
+                    self.api.uses_paginated_lists.store(true, Ordering::Relaxed);
                 }
                 self.watch().await
             }
-            Err(refusal) if goes_on && refusal.is_gone() => {
+            Err(error) if is_resuming && error.is_gone() => {
                 self.version = None;
                 Ok(())
             }
-            ended => ended,
+            result => result,
         }
     }
 
     /// Whether a list request may succeed although the streaming list (KEP 3157) failed. Streaming depends on
     /// the server's version, its feature gates, its etcd and any proxy, and each of them fails in a different
     /// way. Like client-go, the reflector therefore falls back after almost any error.
-    fn may_list_after(&self, refusal: &Refusal) -> bool {
-        match refusal.status {
+    fn may_list_after(&self, error: &RequestError) -> bool {
+        match error.status {
             // A list request would be rejected too, or would add load to an overloaded server.
             Some(401 | 403 | 404 | 429) => false,
             Some(_) => true,
             // The stream started and ended early, or else the server is unreachable.
-            None => self.in_pages,
+            None => self.use_pagination,
         }
     }
 
-    async fn watch(&mut self) -> Result<(), Refusal> {
-        let lasts = rand::random_range(LASTS);
-        let seconds = lasts.to_string();
+    async fn watch(&mut self) -> Result<(), RequestError> {
+        let duration = rand::random_range(WATCH_SECONDS);
+        let seconds = duration.to_string();
         let mut parameters =
             vec![("watch", "1"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", &seconds)];
         match &self.version {
@@ -115,47 +115,49 @@ impl Reflector {
             }
         }
         let response =
-            self.query.ask(&self.api, self.kind.resource, parameters, "PartialObjectMetadata").await?;
-        let lasts = Duration::from_secs(lasts);
-        let lines = Lines::new(response.into_body(), lasts + LATE);
+            self.query.send(&self.api, self.kind.resource, parameters, "PartialObjectMetadata").await?;
+        let duration = Duration::from_secs(duration);
+        let lines = Lines::new(response.into_body(), duration + WATCH_GRACE);
         if self.version.is_some() {
-            self.well();
-            return self.follow(lines, lasts).await;
+            self.clear_failure();
+            return self.process_watch(lines, duration).await;
         }
-        let followed = self.follow(lines, lasts).await;
+        let result = self.process_watch(lines, duration).await;
         if self.version.is_none() {
             // A proxy ended the stream, or the server does not support it. A retry would fail too, so use a
             // list request, as client-go does.
-            self.in_pages = true;
-            followed?;
-            return Err(Refusal::new("the watch ended before the initial list was complete"));
+            self.use_pagination = true;
+            result?;
+            return Err(RequestError::new("the watch ended before the initial list was complete"));
         }
-        followed
+        result
     }
 
     /// Processes the events of a watch until it ends.
-    async fn follow(&mut self, mut lines: Lines, lasts: Duration) -> Result<(), Refusal> {
+    async fn process_watch(&mut self, mut lines: Lines, duration: Duration) -> Result<(), RequestError> {
         // Collects the initial set until it is complete.
-        let mut begun = self.version.is_none().then(All::new);
-        let began = Instant::now();
-        let mut has_told = false;
-        let refusal = loop {
+        let mut initial_set = self.version.is_none().then(ObjectMap::new);
+        let started = Instant::now();
+        let mut has_events = false;
+        let error = loop {
             match lines.next().await {
                 Ok(line) => {
-                    has_told = true;
-                    if let Err(refusal) = self.take(&line, &mut begun) {
-                        break refusal;
+                    has_events = true;
+                    if let Err(error) = self.process_event(&line, &mut initial_set) {
+                        break error;
                     }
                 }
-                Err(End::TooLong) => {
-                    break Refusal::new("a watch event exceeds the maximum object size");
+                Err(StreamEnd::TooLong) => {
+                    break RequestError::new("a watch event exceeds the maximum object size");
                 }
                 Err(end) => {
-                    let is_over = u32::from(matches!(end, End::Over));
-                    self.silent = if has_told { 0 } else { self.silent + is_over };
+                    let closed_by_server = u32::from(matches!(end, StreamEnd::Closed));
+                    self.empty_watches = if has_events { 0 } else { self.empty_watches + closed_by_server };
                     // An active server sends bookmarks at least every minute. On an idle one, a relist is
                     // cheap.
-                    if !has_told && (began.elapsed() >= lasts / 2 || self.silent >= MAX_SILENT) {
+                    if !has_events
+                        && (started.elapsed() >= duration / 2 || self.empty_watches >= MAX_EMPTY_WATCHES)
+                    {
                         self.version = None;
                     }
                     return Ok(());
@@ -164,41 +166,45 @@ impl Reflector {
         };
         // Resuming from this version would fail again, so relist, unless the server is already throttling
         // requests.
-        if refusal.status != Some(429) {
+        if error.status != Some(429) {
             self.version = None;
         }
-        Err(refusal)
+        Err(error)
     }
 
-    fn take(&mut self, line: &[u8], begun: &mut Option<All>) -> Result<(), Refusal> {
+    fn process_event(
+        &mut self,
+        line: &[u8],
+        initial_set: &mut Option<ObjectMap>,
+    ) -> Result<(), RequestError> {
         match Event::read(line, self.kind.read)? {
-            Event::Put(Found { key, version, object }) => {
-                match begun {
+            Event::Applied(ParsedObject { key, version, object }) => {
+                match initial_set {
                     Some(objects) => {
-                        let object = self.known_or(&key, object);
+                        let object = self.reuse_unchanged(&key, object);
                         objects.insert(key, object);
                     }
                     None => self.put(key, object),
                 }
-                self.seen(version, begun);
+                self.record_version(version, initial_set);
             }
-            Event::Gone(meta) => {
-                match begun {
+            Event::Deleted(meta) => {
+                match initial_set {
                     Some(objects) => drop(objects.remove(&meta.key())),
                     None => self.remove(&meta.key()),
                 }
-                self.seen(meta.version.0, begun);
+                self.record_version(meta.version.0, initial_set);
             }
             Event::Bookmark(meta) => {
-                if let Some(objects) = begun.take() {
+                if let Some(objects) = initial_set.take() {
                     if meta.annotations.get("k8s.io/initial-events-end") != Some("true") {
-                        return Err(Refusal::new(
+                        return Err(RequestError::new(
                             "the API server did not mark the end of the initial events",
                         ));
                     }
                     self.publish(objects);
                 }
-                self.seen(meta.version.0, begun);
+                self.record_version(meta.version.0, initial_set);
             }
             Event::Unreadable => {}
         }
@@ -206,20 +212,20 @@ impl Reflector {
     }
 
     /// Records the resource version, unless the initial set is still incomplete.
-    fn seen(&mut self, version: Box<str>, begun: &Option<All>) {
-        if begun.is_none() && !version.is_empty() {
+    fn record_version(&mut self, version: Box<str>, initial_set: &Option<ObjectMap>) {
+        if initial_set.is_none() && !version.is_empty() {
             self.version = Some(version);
         }
     }
 
     /// Reads the set page by page.
-    async fn list(&mut self) -> Result<(), Refusal> {
-        let mut objects = All::new();
+    async fn list(&mut self) -> Result<(), RequestError> {
+        let mut objects = ObjectMap::new();
         let mut next = String::new();
         loop {
-            let page = self.query.page_of(&self.api, self.kind.resource, &next, self.kind.read).await?;
-            for Found { key, object, .. } in page.objects {
-                let object = self.known_or(&key, object);
+            let page = self.query.page_with(&self.api, self.kind.resource, &next, self.kind.read).await?;
+            for ParsedObject { key, object, .. } in page.objects {
+                let object = self.reuse_unchanged(&key, object);
                 objects.insert(key, object);
             }
             next = page.next;
@@ -232,20 +238,20 @@ impl Reflector {
     }
 
     /// Reuses the known object if it is unchanged, so that the old and new sets share memory.
-    fn known_or(&self, key: &str, object: Kept) -> Kept {
+    fn reuse_unchanged(&self, key: &str, object: ErasedObject) -> ErasedObject {
         let published = self.published.borrow();
-        let known = published.objects.get(key).filter(|known| (self.kind.is_same)(known, &object));
-        known.cloned().unwrap_or(object)
+        let existing = published.objects.get(key).filter(|existing| (self.kind.is_same)(existing, &object));
+        existing.cloned().unwrap_or(object)
     }
 
     /// Replaces the set.
-    fn publish(&self, objects: All) {
+    fn publish(&self, objects: ObjectMap) {
         self.published.send_modify(|published| {
             let before = std::mem::take(&mut published.objects);
             for (key, object) in &objects {
                 match before.get(key) {
                     None => published.events.added += 1,
-                    Some(known) if !Arc::ptr_eq(known, object) => published.events.updated += 1,
+                    Some(existing) if !Arc::ptr_eq(existing, object) => published.events.updated += 1,
                     Some(_) => {}
                 }
             }
@@ -253,18 +259,18 @@ impl Reflector {
                 before.keys().filter(|key| !objects.contains_key(*key)).count() as u64;
             published.objects = Arc::new(objects);
             published.is_complete = true;
-            published.trouble = None;
+            published.last_error = None;
         });
     }
 
     /// Inserts an object. An unchanged object triggers no notification.
-    fn put(&self, key: Box<str>, object: Kept) {
+    fn put(&self, key: Box<str>, object: ErasedObject) {
         self.published.send_if_modified(|published| {
             match published.objects.get(&key) {
                 None => published.events.added += 1,
-                Some(known) => {
+                Some(existing) => {
                     published.events.updated += 1;
-                    if (self.kind.is_same)(known, &object) {
+                    if (self.kind.is_same)(existing, &object) {
                         return false;
                     }
                 }
@@ -276,25 +282,25 @@ impl Reflector {
 
     fn remove(&self, key: &str) {
         self.published.send_if_modified(|published| {
-            let is_known = published.objects.contains_key(key);
-            if is_known {
+            let exists = published.objects.contains_key(key);
+            if exists {
                 published.events.deleted += 1;
                 Arc::make_mut(&mut published.objects).remove(key);
             }
-            is_known
+            exists
         });
     }
 
-    fn refused(&self, refusal: Refusal) {
-        tracing::debug!(resource = self.kind.resource.plural, error = %refusal, "Kubernetes watch failed");
+    fn record_failure(&self, error: RequestError) {
+        tracing::debug!(resource = self.kind.resource.plural, error = %error, "Kubernetes watch failed");
         self.published.send_modify(|published| {
             published.failures += 1;
-            let since = published.trouble.take().map_or_else(Instant::now, |(since, _)| since);
-            published.trouble = Some((since, refusal));
+            let since = published.last_error.take().map_or_else(Instant::now, |(since, _)| since);
+            published.last_error = Some((since, error));
         });
     }
 
-    fn well(&self) {
-        self.published.send_if_modified(|published| published.trouble.take().is_some());
+    fn clear_failure(&self) {
+        self.published.send_if_modified(|published| published.last_error.take().is_some());
     }
 }

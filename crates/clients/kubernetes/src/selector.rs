@@ -10,12 +10,12 @@ pub struct Requirement {
     /// The label.
     pub key: String,
     /// The test for the label.
-    pub test: Test,
+    pub test: Operator,
 }
 
 /// The test for the label.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Test {
+pub enum Operator {
     /// The label has one of these values.
     In(Vec<String>),
     /// The label has none of these values, or is missing.
@@ -23,18 +23,18 @@ pub enum Test {
     /// The label exists, even if it is empty.
     Exists,
     /// The label is missing.
-    Absent,
+    DoesNotExist,
     /// The label is an integer above this one.
-    Above(i64),
+    GreaterThan(i64),
     /// The label is an integer below this one.
-    Below(i64),
+    LessThan(i64),
 }
 
 impl Requirement {
     /// Requires a label to have this value.
     #[must_use]
     pub fn equal(key: &str, value: &str) -> Self {
-        Self { key: key.to_owned(), test: Test::In(vec![value.to_owned()]) }
+        Self { key: key.to_owned(), test: Operator::In(vec![value.to_owned()]) }
     }
 
     /// Creates a requirement from a Kubernetes match expression.
@@ -43,16 +43,16 @@ impl Requirement {
     /// Fails if the operator is unknown or the values do not suit it.
     pub fn new(key: &str, operator: &str, values: &[String]) -> Result<Self, String> {
         let test = match (operator, values) {
-            ("Exists", []) => Test::Exists,
-            ("DoesNotExist", []) => Test::Absent,
+            ("Exists", []) => Operator::Exists,
+            ("DoesNotExist", []) => Operator::DoesNotExist,
             ("Exists" | "DoesNotExist", _) => {
                 return Err(format!("operator {operator} for label {key} does not accept values"));
             }
             ("In" | "NotIn", []) => {
                 return Err(format!("operator {operator} for label {key} requires values"));
             }
-            ("In", values) => Test::In(values.to_vec()),
-            ("NotIn", values) => Test::NotIn(values.to_vec()),
+            ("In", values) => Operator::In(values.to_vec()),
+            ("NotIn", values) => Operator::NotIn(values.to_vec()),
             _ => return Err(format!("operator {operator:?} must be one of In, NotIn, Exists, DoesNotExist")),
         };
         Ok(Self { key: key.to_owned(), test })
@@ -60,16 +60,20 @@ impl Requirement {
 
     /// Returns whether the labels satisfy the requirement.
     #[must_use]
-    pub fn fits(&self, labels: &Pairs) -> bool {
+    pub fn matches(&self, labels: &Pairs) -> bool {
         let value = labels.get(&self.key);
         let number = || value?.parse::<i64>().ok();
         match &self.test {
-            Test::In(values) => value.is_some_and(|value| values.iter().any(|one| one == value)),
-            Test::NotIn(values) => !value.is_some_and(|value| values.iter().any(|one| one == value)),
-            Test::Exists => value.is_some(),
-            Test::Absent => value.is_none(),
-            Test::Above(least) => number().is_some_and(|number| number > *least),
-            Test::Below(most) => number().is_some_and(|number| number < *most),
+            Operator::In(values) => {
+                value.is_some_and(|value| values.iter().any(|candidate| candidate == value))
+            }
+            Operator::NotIn(values) => {
+                !value.is_some_and(|value| values.iter().any(|candidate| candidate == value))
+            }
+            Operator::Exists => value.is_some(),
+            Operator::DoesNotExist => value.is_none(),
+            Operator::GreaterThan(bound) => number().is_some_and(|number| number > *bound),
+            Operator::LessThan(bound) => number().is_some_and(|number| number < *bound),
         }
     }
 }
@@ -78,12 +82,12 @@ impl fmt::Display for Requirement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { key, test } = self;
         match test {
-            Test::In(values) => write!(f, "{key} in ({})", values.join(",")),
-            Test::NotIn(values) => write!(f, "{key} notin ({})", values.join(",")),
-            Test::Exists => f.write_str(key),
-            Test::Absent => write!(f, "!{key}"),
-            Test::Above(least) => write!(f, "{key}>{least}"),
-            Test::Below(most) => write!(f, "{key}<{most}"),
+            Operator::In(values) => write!(f, "{key} in ({})", values.join(",")),
+            Operator::NotIn(values) => write!(f, "{key} notin ({})", values.join(",")),
+            Operator::Exists => f.write_str(key),
+            Operator::DoesNotExist => write!(f, "!{key}"),
+            Operator::GreaterThan(bound) => write!(f, "{key}>{bound}"),
+            Operator::LessThan(bound) => write!(f, "{key}<{bound}"),
         }
     }
 }
@@ -93,43 +97,43 @@ impl fmt::Display for Requirement {
 /// # Errors
 /// Describes the syntax error.
 pub fn parse(selector: &str) -> Result<Vec<Requirement>, String> {
-    let mut text = Text(selector.trim());
-    let mut all = Vec::new();
-    if text.0.is_empty() {
-        return Ok(all);
+    let mut parser = Parser(selector.trim());
+    let mut requirements = Vec::new();
+    if parser.0.is_empty() {
+        return Ok(requirements);
     }
     loop {
-        all.push(text.requirement()?);
-        if text.0.is_empty() {
-            return Ok(all);
+        requirements.push(parser.requirement()?);
+        if parser.0.is_empty() {
+            return Ok(requirements);
         }
-        text.expect(",")?;
+        parser.expect(",")?;
     }
 }
 
 /// The unparsed input.
-struct Text<'a>(&'a str);
+struct Parser<'a>(&'a str);
 
-impl<'a> Text<'a> {
+impl<'a> Parser<'a> {
     fn requirement(&mut self) -> Result<Requirement, String> {
-        if self.take("!") {
-            return Ok(Requirement { key: self.key()?, test: Test::Absent });
+        if self.consume("!") {
+            return Ok(Requirement { key: self.key()?, test: Operator::DoesNotExist });
         }
         let key = self.key()?;
-        let test = if self.take("!=") {
-            Test::NotIn(vec![self.value()?])
-        } else if self.take("==") || self.take("=") {
-            Test::In(vec![self.value()?])
-        } else if self.take(">") {
-            Test::Above(self.number()?)
-        } else if self.take("<") {
-            Test::Below(self.number()?)
+        let test = if self.consume("!=") {
+            Operator::NotIn(vec![self.value()?])
+        } else if self.consume("==") || self.consume("=") {
+            Operator::In(vec![self.value()?])
+        } else if self.consume(">") {
+            Operator::GreaterThan(self.number()?)
+        } else if self.consume("<") {
+            Operator::LessThan(self.number()?)
         } else if self.0.is_empty() || self.0.starts_with(',') {
-            Test::Exists
+            Operator::Exists
         } else {
             match self.word() {
-                "in" => Test::In(self.values()?),
-                "notin" => Test::NotIn(self.values()?),
+                "in" => Operator::In(self.values()?),
+                "notin" => Operator::NotIn(self.values()?),
                 other => {
                     return Err(format!("unexpected {other:?} after {key}; expected =, !=, in or notin"));
                 }
@@ -138,16 +142,16 @@ impl<'a> Text<'a> {
         Ok(Requirement { key, test })
     }
 
-    fn take(&mut self, sign: &str) -> bool {
-        let rest = self.0.strip_prefix(sign);
+    fn consume(&mut self, token: &str) -> bool {
+        let rest = self.0.strip_prefix(token);
         if let Some(rest) = rest {
             self.0 = rest.trim_start();
         }
         rest.is_some()
     }
 
-    fn expect(&mut self, sign: &str) -> Result<(), String> {
-        if self.take(sign) { Ok(()) } else { Err(format!("expected {sign:?} before {:?}", self.0)) }
+    fn expect(&mut self, token: &str) -> Result<(), String> {
+        if self.consume(token) { Ok(()) } else { Err(format!("expected {token:?} before {:?}", self.0)) }
     }
 
     fn word(&mut self) -> &'a str {
@@ -161,9 +165,9 @@ impl<'a> Text<'a> {
         let key = self.word();
         let (prefix, name) = key.rsplit_once('/').map_or((None, key), |(prefix, name)| (Some(prefix), name));
         let has_prefix = prefix.is_none_or(|prefix| {
-            let is_part =
+            let is_dns_label =
                 |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-            prefix.len() <= 253 && prefix.split('.').all(is_part)
+            prefix.len() <= 253 && prefix.split('.').all(is_dns_label)
         });
         if !name.is_empty() && is_name(name) && has_prefix {
             return Ok(key.to_owned());
@@ -192,7 +196,7 @@ impl<'a> Text<'a> {
     fn values(&mut self) -> Result<Vec<String>, String> {
         self.expect("(")?;
         let mut values = vec![self.value()?];
-        while self.take(",") {
+        while self.consume(",") {
             values.push(self.value()?);
         }
         self.expect(")")?;
@@ -225,9 +229,9 @@ pub fn check_fields(selector: &str) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn fits(selector: &str, labels: &[(&str, &str)]) -> bool {
+    fn matches(selector: &str, labels: &[(&str, &str)]) -> bool {
         let labels: Pairs = labels.iter().copied().collect();
-        parse(selector).unwrap().iter().all(|requirement| requirement.fits(&labels))
+        parse(selector).unwrap().iter().all(|requirement| requirement.matches(&labels))
     }
 
     #[test]
@@ -249,12 +253,12 @@ mod tests {
             "n>6,n<8",
             "old!=a",
         ] {
-            assert!(fits(selector, &labels), "{selector:?}");
+            assert!(matches(selector, &labels), "{selector:?}");
         }
         for selector in
             ["app=b", "app!=a", "!empty", "old", "old=", "app notin (a)", "n>7", "app<3", "empty!="]
         {
-            assert!(!fits(selector, &labels), "{selector:?}");
+            assert!(!matches(selector, &labels), "{selector:?}");
         }
     }
 

@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::access::Access;
 use crate::api::Api;
+use crate::error::RequestError;
 use crate::object::{ConfigMap, Secret};
-use crate::refusal::Refusal;
-use crate::watches::{Query, Watched, Watches};
+use crate::watches::{AnyView, Query, Watches};
 
 /// The interval between reads without a working watch.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A kind of object that holds values by key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Holder {
+pub enum DataKind {
     /// A Secret.
     Secret,
     /// A ConfigMap.
@@ -35,16 +35,16 @@ pub enum Holder {
 }
 
 /// The values of an object by key, or why they cannot be read.
-pub type Data = Result<BTreeMap<String, syntax::Secret>, Refusal>;
+pub type Data = Result<BTreeMap<String, syntax::Secret>, RequestError>;
 
 /// Tracks the data of one Secret or ConfigMap.
 pub struct Tracker {
     api: Arc<Api>,
-    holder: Holder,
+    data_kind: DataKind,
     namespace: String,
     name: String,
     /// `None` once the server has rejected the watch permanently.
-    watch: Option<Box<dyn Watched>>,
+    watch: Option<Box<dyn AnyView>>,
     is_watching: bool,
     /// The last result that was not a transient error.
     last: Option<Data>,
@@ -56,16 +56,16 @@ pub struct Tracker {
 impl Tracker {
     /// Starts the watch. Must be called inside a runtime.
     #[must_use]
-    pub fn new(access: &Access, holder: Holder, namespace: &str, name: &str) -> Self {
+    pub fn new(access: &Access, data_kind: DataKind, namespace: &str, name: &str) -> Self {
         let fields = format!("metadata.name={name}");
         let query = Query { namespace: namespace.to_owned(), fields, ..Query::default() };
-        let watch: Box<dyn Watched> = match holder {
-            Holder::Secret => Box::new(Watches::shared().view::<Secret>(access, query)),
-            Holder::ConfigMap => Box::new(Watches::shared().view::<ConfigMap>(access, query)),
+        let watch: Box<dyn AnyView> = match data_kind {
+            DataKind::Secret => Box::new(Watches::shared().view::<Secret>(access, query)),
+            DataKind::ConfigMap => Box::new(Watches::shared().view::<ConfigMap>(access, query)),
         };
         let mut tracker = Self {
             api: Watches::shared().api(access),
-            holder,
+            data_kind,
             namespace: namespace.to_owned(),
             name: name.to_owned(),
             watch: Some(watch),
@@ -81,11 +81,11 @@ impl Tracker {
     /// Reads the object now. Cancel-safe.
     pub async fn read(&mut self) -> Data {
         let (api, namespace, name) = (&self.api, &self.namespace, &self.name);
-        let holder = self.holder;
+        let data_kind = self.data_kind;
         let request = async move {
-            match holder {
-                Holder::Secret => Ok(api.object::<Secret>(namespace, name).await?.data),
-                Holder::ConfigMap => {
+            match data_kind {
+                DataKind::Secret => Ok(api.object::<Secret>(namespace, name).await?.data),
+                DataKind::ConfigMap => {
                     let data = api.object::<ConfigMap>(namespace, name).await?.data;
                     Ok(data.into_iter().map(|(key, value)| (key, syntax::Secret::new(value))).collect())
                 }
@@ -93,9 +93,9 @@ impl Tracker {
         };
         let data: Data = timeout(TIMEOUT, request)
             .await
-            .unwrap_or_else(|_| Err(Refusal::new(format_args!("no response within {TIMEOUT:?}"))));
+            .unwrap_or_else(|_| Err(RequestError::new(format_args!("no response within {TIMEOUT:?}"))));
         self.read_at = Instant::now();
-        if data.as_ref().is_err_and(Refusal::is_transient) {
+        if data.as_ref().is_err_and(RequestError::is_transient) {
             self.due = Some(self.read_at + RETRY_DELAY);
         } else {
             (self.due, self.last) = (None, Some(data.clone()));
@@ -140,14 +140,16 @@ impl Tracker {
 
     /// Schedules a read if the watch works, because it has either just started or seen a change.
     fn check_watch(&mut self) {
-        let Some(news) = self.watch.as_mut().map(|watch| watch.news()) else { return };
-        self.is_watching = news.is_complete && news.trouble.is_none();
+        let Some(status) = self.watch.as_mut().map(|watch| watch.take_status()) else { return };
+        self.is_watching = status.is_complete && status.last_error.is_none();
         if self.is_watching {
             self.expire();
         }
-        if let Some((_, refusal)) = news.trouble.filter(|(_, it)| matches!(it.status, Some(400 | 403))) {
+        if let Some((_, error)) =
+            status.last_error.filter(|(_, failure)| matches!(failure.status, Some(400 | 403)))
+        {
             let (namespace, name) = (&self.namespace, &self.name);
-            tracing::debug!(namespace, name, error = %refusal, "cannot watch referenced object; polling");
+            tracing::debug!(namespace, name, error = %error, "cannot watch referenced object; polling");
             self.watch = None;
         }
     }
@@ -159,12 +161,17 @@ mod tests {
 
     use serde_json::json;
     use testkit::kubernetes::ApiServer;
-    use testkit::server::{Server, answer};
+    use testkit::server::{Server, build_response};
 
     use super::*;
 
-    fn tracker(url: &str, holder: Holder) -> Tracker {
-        Tracker::new(&Access::Server { url: url.parse().unwrap(), client: Box::default() }, holder, "a", "s")
+    fn tracker(url: &str, data_kind: DataKind) -> Tracker {
+        Tracker::new(
+            &Access::Server { url: url.parse().unwrap(), client: Box::default() },
+            data_kind,
+            "a",
+            "s",
+        )
     }
 
     fn value(data: Data) -> String {
@@ -174,12 +181,12 @@ mod tests {
     #[tokio::test]
     async fn watch_reports_creation_update_and_deletion() {
         let kinds = [
-            (Holder::Secret, "Secret", "secrets", ["eA==", "eQ=="]),
-            (Holder::ConfigMap, "ConfigMap", "configmaps", ["x", "y"]),
+            (DataKind::Secret, "Secret", "secrets", ["eA==", "eQ=="]),
+            (DataKind::ConfigMap, "ConfigMap", "configmaps", ["x", "y"]),
         ];
-        for (holder, kind, plural, stored) in kinds {
+        for (data_kind, kind, plural, stored) in kinds {
             let server = ApiServer::start().await;
-            let mut tracker = tracker(&server.url(), holder);
+            let mut tracker = tracker(&server.url(), data_kind);
             assert_eq!(tracker.read().await.unwrap_err().status, Some(404));
             for (stored, expected) in stored.into_iter().zip(["x", "y"]) {
                 let metadata = json!({"name": "s", "namespace": "a"});
@@ -198,16 +205,16 @@ mod tests {
         let reads = AtomicU16::new(0);
         let server = Server::start(move |request| {
             if request.uri().query().is_some() {
-                return answer(403, "{}");
+                return build_response(403, "{}");
             }
             match reads.fetch_add(1, Ordering::Relaxed) {
-                0 => answer(200, r#"{"data": {"k": "x"}}"#),
-                1 => answer(503, "{}"),
-                _ => answer(200, r#"{"data": {"k": "y"}}"#),
+                0 => build_response(200, r#"{"data": {"k": "x"}}"#),
+                1 => build_response(503, "{}"),
+                _ => build_response(200, r#"{"data": {"k": "y"}}"#),
             }
         })
         .await;
-        let mut tracker = tracker(&server.url(""), Holder::ConfigMap);
+        let mut tracker = tracker(&server.url(""), DataKind::ConfigMap);
         assert_eq!(value(tracker.read().await), "x");
         while let Some(watch) = &mut tracker.watch {
             watch.change().await;

@@ -7,22 +7,22 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use http::Response;
-use net::AnswerBody;
+use net::ResponseBody;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::access::{Access, Surroundings};
+use crate::access::{Access, HostEnvironment};
 use crate::api::Api;
-use crate::news::News;
+use crate::error::RequestError;
 use crate::object::{Object, Resource};
-use crate::objects::{All, Kind, Objects};
+use crate::objects::{Kind, ObjectMap, Objects};
 use crate::reflector::Reflector;
-use crate::refusal::Refusal;
+use crate::status::WatchStatus;
 
 /// How long an unused watch keeps running, so that a reconfigured component can reuse it.
-const LINGERS: Duration = Duration::from_secs(5);
+const LINGER_TIME: Duration = Duration::from_secs(5);
 
 /// Selects objects of one kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,13 +36,13 @@ pub struct Query {
 }
 
 impl Query {
-    pub(crate) async fn ask(
+    pub(crate) async fn send(
         &self,
         api: &Arc<Api>,
         resource: Resource,
         mut parameters: Vec<(&str, &str)>,
         metadata: &str,
-    ) -> Result<Response<AnswerBody>, Refusal> {
+    ) -> Result<Response<ResponseBody>, RequestError> {
         for (name, selector) in [("labelSelector", &self.labels), ("fieldSelector", &self.fields)] {
             if !selector.is_empty() {
                 parameters.push((name, selector));
@@ -58,24 +58,24 @@ impl Query {
 
 /// The published state of a watch.
 #[derive(Debug, Default)]
-pub(crate) struct Published {
+pub(crate) struct WatchState {
     /// The objects. During a failure, these are the last known ones.
-    pub objects: Arc<All>,
+    pub objects: Arc<ObjectMap>,
     /// Whether the initial list has completed.
     pub is_complete: bool,
     /// When the watch began.
-    pub began: Option<Instant>,
+    pub started: Option<Instant>,
     /// When requests started to fail, and the latest error.
-    pub trouble: Option<(Instant, Refusal)>,
+    pub last_error: Option<(Instant, RequestError)>,
     /// The cumulative event counts.
-    pub events: Events,
+    pub events: EventCounts,
     /// How often a watch failed.
     pub failures: u64,
 }
 
 /// The numbers of added, updated and deleted objects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Events {
+pub struct EventCounts {
     /// Added objects.
     pub added: u64,
     /// Updated objects.
@@ -84,7 +84,7 @@ pub struct Events {
     pub deleted: u64,
 }
 
-impl Events {
+impl EventCounts {
     fn since(self, seen: Self) -> Self {
         Self {
             added: self.added - seen.added,
@@ -98,14 +98,14 @@ impl Events {
 #[derive(Default)]
 pub struct Watches {
     apis: Mutex<Vec<(Access, Weak<Api>)>>,
-    running: Mutex<Vec<Running>>,
+    running: Mutex<Vec<ActiveWatch>>,
 }
 
-struct Running {
+struct ActiveWatch {
     access: Access,
     resource: Resource,
     query: Query,
-    published: Weak<watch::Sender<Published>>,
+    published: Weak<watch::Sender<WatchState>>,
 }
 
 impl Watches {
@@ -121,10 +121,10 @@ impl Watches {
     pub fn api(&self, access: &Access) -> Arc<Api> {
         let mut apis = self.apis.lock();
         apis.retain(|(_, api)| api.strong_count() > 0);
-        if let Some(api) = apis.iter().find(|(known, _)| known == access).and_then(|(_, api)| api.upgrade()) {
+        if let Some(api) = apis.iter().find(|(entry, _)| entry == access).and_then(|(_, api)| api.upgrade()) {
             return api;
         }
-        let api = Api::new(access.clone(), Surroundings::of_process());
+        let api = Api::new(access.clone(), HostEnvironment::from_process());
         apis.push((access.clone(), Arc::downgrade(&api)));
         api
     }
@@ -132,7 +132,7 @@ impl Watches {
     /// Returns a view of the objects of a query. The first view starts the watch. Must be called inside a
     /// runtime.
     pub fn view<O: Object>(&'static self, access: &Access, query: Query) -> View<O> {
-        let published = self.watched(access, Kind::of::<O>(), &query);
+        let published = self.subscribe(access, Kind::of::<O>(), &query);
         // Earlier events were counted by other views.
         let seen = {
             let published = published.borrow();
@@ -141,21 +141,21 @@ impl Watches {
         View { published, query, seen, kind: PhantomData }
     }
 
-    fn watched(&'static self, access: &Access, kind: Kind, query: &Query) -> watch::Receiver<Published> {
+    fn subscribe(&'static self, access: &Access, kind: Kind, query: &Query) -> watch::Receiver<WatchState> {
         let mut running = self.running.lock();
-        let is_it = |known: &Running| {
+        let is_match = |known: &ActiveWatch| {
             (&known.access, &known.resource, &known.query) == (access, &kind.resource, query)
         };
         if let Some(published) =
-            running.iter().find(|known| is_it(known)).and_then(|it| it.published.upgrade())
+            running.iter().find(|known| is_match(known)).and_then(|entry| entry.published.upgrade())
         {
             return published.subscribe();
         }
-        running.retain(|known| !is_it(known));
+        running.retain(|known| !is_match(known));
         let (sender, receiver) =
-            watch::channel(Published { began: Some(Instant::now()), ..Published::default() });
+            watch::channel(WatchState { started: Some(Instant::now()), ..WatchState::default() });
         let published = Arc::new(sender);
-        running.push(Running {
+        running.push(ActiveWatch {
             access: access.clone(),
             resource: kind.resource,
             query: query.clone(),
@@ -167,15 +167,15 @@ impl Watches {
     }
 
     /// Runs a watch until it has had no views for a while.
-    async fn run(&self, reflector: Reflector, published: Arc<watch::Sender<Published>>) {
+    async fn run(&self, reflector: Reflector, published: Arc<watch::Sender<WatchState>>) {
         let unused = async {
             loop {
                 published.closed().await;
-                tokio::time::sleep(LINGERS).await;
+                tokio::time::sleep(LINGER_TIME).await;
                 // Views are created under the same lock, so none can attach to a watch that is ending.
                 let mut running = self.running.lock();
                 if published.is_closed() {
-                    running.retain(|known| !std::ptr::eq(known.published.as_ptr(), &*published));
+                    running.retain(|entry| !std::ptr::eq(entry.published.as_ptr(), &*published));
                     return;
                 }
             }
@@ -189,9 +189,9 @@ impl Watches {
 
 /// One consumer's view of the objects of a query.
 pub struct View<O> {
-    published: watch::Receiver<Published>,
+    published: watch::Receiver<WatchState>,
     query: Query,
-    seen: (Events, u64),
+    seen: (EventCounts, u64),
     kind: PhantomData<fn() -> O>,
 }
 
@@ -217,8 +217,8 @@ impl<O: Object> View<O> {
 
     /// Returns when requests started to fail, and the latest error.
     #[must_use]
-    pub fn trouble(&self) -> Option<(Instant, Refusal)> {
-        self.published.borrow().trouble.clone()
+    pub fn last_error(&self) -> Option<(Instant, RequestError)> {
+        self.published.borrow().last_error.clone()
     }
 
     /// Waits until the objects or the error state change. Cancel-safe.
@@ -231,31 +231,31 @@ impl<O: Object> View<O> {
 }
 
 /// A view of any kind of object.
-pub trait Watched: Send {
+pub trait AnyView: Send {
     /// Waits for a change. Cancel-safe.
     fn change(&mut self) -> BoxFuture<'_, ()>;
 
     /// Returns the activity since the last call, and marks the changes as seen.
-    fn news(&mut self) -> News;
+    fn take_status(&mut self) -> WatchStatus;
 }
 
-impl<O: Object> Watched for View<O> {
+impl<O: Object> AnyView for View<O> {
     fn change(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(self.changed())
     }
 
-    fn news(&mut self) -> News {
+    fn take_status(&mut self) -> WatchStatus {
         let published = self.published.borrow_and_update();
         let (seen, seen_failures) = std::mem::replace(&mut self.seen, (published.events, published.failures));
-        News {
+        WatchStatus {
             resource: O::RESOURCE,
             namespace: self.query.namespace.clone(),
             events: published.events.since(seen),
             failures: published.failures - seen_failures,
             objects: published.objects.len(),
             is_complete: published.is_complete,
-            began: published.began,
-            trouble: published.trouble.clone(),
+            started: published.started,
+            last_error: published.last_error.clone(),
         }
     }
 }

@@ -1,18 +1,18 @@
 //! The HTTP client. Each component or endpoint has one, which all of its requests share.
 
 pub(crate) mod api;
-pub(crate) mod ask;
 pub(crate) mod body;
 pub(crate) mod connect;
 pub(crate) mod connection;
 pub(crate) mod dial;
+pub(crate) mod fetch;
 pub(crate) mod headers;
 pub(crate) mod heads;
 pub(crate) mod http2;
+pub(crate) mod internal;
 pub(crate) mod lease;
 pub(crate) mod liveness;
-pub(crate) mod own;
-pub(crate) mod page;
+pub(crate) mod poller;
 pub(crate) mod pool;
 pub(crate) mod proxy;
 pub(crate) mod redirect;
@@ -39,17 +39,17 @@ use crate::config::{CloudAuthConfig, HttpClientConfig};
 use crate::environment::Environment;
 use crate::error::{ConfigError, Error, Step, StepError};
 use crate::tls::TlsSource;
-use crate::url::decoded;
+use crate::url::decode_userinfo;
 use body::drain;
 use connect::Connector;
-use connection::AnswerBody;
+use connection::ResponseBody;
+use internal::InternalAddress;
 use liveness::Liveness;
-use own::InternalAddress;
 use pool::{Failure, Pool};
 use proxy::{Kind, Proxy};
 use redirect::{MAX_REQUESTS, Redirect};
 use resolve::Resolver;
-use stream::Open;
+use stream::OpenConnections;
 
 /// The default scope of Google tokens. As in Prometheus, it allows writing to Cloud Monitoring.
 pub(crate) const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/monitoring.write";
@@ -58,12 +58,12 @@ pub const USER_AGENT: &str = concat!("collector/", env!("CARGO_PKG_VERSION"));
 
 /// The size and time limits for draining a redirect's body so that its connection can be reused. The size is
 /// the same as in Go.
-const MAX_DRAINED: u64 = 2 << 10;
-const MAX_DRAINING: Duration = Duration::from_millis(100);
+const MAX_DRAIN_BYTES: u64 = 2 << 10;
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The maximum number of retries of a request that the server did not process. As in Go's HTTP/2 client, the
 /// first is immediate and the others follow after 1, 2, 4 … seconds.
-const MAX_REFUSED: u32 = 6;
+const MAX_UNPROCESSED_RETRIES: u32 = 6;
 
 /// When a client uses HTTP/2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +89,7 @@ pub struct ClientOptions {
     pub max_idle_per_host: usize,
     /// While more connections than this are open, idle or not, connections are closed after their request.
     /// Defaults to 20,000, as in Prometheus.
-    pub max_kept: usize,
+    pub max_pooled: usize,
     /// The combined timeout for the DNS lookup, connecting and handshakes.
     pub connect_timeout: Duration,
     /// The timeout of [`Client::send`] until the response head arrives, including redirects. With `None`, the
@@ -126,7 +126,7 @@ impl Default for ClientOptions {
             keep_alive: true,
             idle_timeout: Duration::from_secs(300),
             max_idle_per_host: 1000,
-            max_kept: 20_000,
+            max_pooled: 20_000,
             connect_timeout: Duration::from_secs(30),
             timeout: None,
             liveness: None,
@@ -137,7 +137,7 @@ impl Default for ClientOptions {
             round_robin_dns: false,
             internal: None,
             google_scope: GOOGLE_SCOPE,
-            environment: Environment::of_process(),
+            environment: Environment::from_process(),
         }
     }
 }
@@ -183,9 +183,9 @@ impl Client {
         options: ClientOptions,
     ) -> Result<Self, ConfigError> {
         let offers_http2 = config.enable_http2.unwrap_or(options.http2 != Http2Use::Never);
-        let connector = Connector(Arc::new(connect::Parts {
+        let connector = Connector(Arc::new(connect::ConnectorState {
             tls: TlsSource::new(&config.tls_config, offers_http2)?
-                .with_system_roots(config.further.system_roots_too),
+                .with_system_roots(config.further.include_system_roots),
             socket: options.socket.clone(),
             is_http2: options.http2 == Http2Use::Always,
             proxy: Proxy::new(&config.proxy, &options.environment)?,
@@ -194,7 +194,7 @@ impl Client {
             internal: options.internal.clone(),
             round_robin_dns: options.round_robin_dns,
             resolver: Resolver::shared(),
-            open: Open::new(options.max_kept),
+            open_connections: OpenConnections::new(options.max_pooled),
         }));
         Ok(Self(Arc::new(Inner {
             connector: connector.clone(),
@@ -220,56 +220,63 @@ impl Client {
     /// # Errors
     /// Fails if no response arrives. The error names the failed step. No HTTP status is an error.
     // The future is boxed so that it is compiled once here instead of in every calling crate.
-    pub fn send(&self, request: Request<Full<Bytes>>) -> BoxFuture<'_, Result<Response<AnswerBody>, Error>> {
+    pub fn send(
+        &self,
+        request: Request<Full<Bytes>>,
+    ) -> BoxFuture<'_, Result<Response<ResponseBody>, Error>> {
         Box::pin(async move {
             let uri = request.uri().clone();
             match self.0.timeout {
-                None => self.0.follow(request).await,
-                Some(timeout) => {
-                    tokio::time::timeout(timeout, self.0.follow(request)).await.unwrap_or_else(|_| {
+                None => self.0.follow_redirects(request).await,
+                Some(timeout) => tokio::time::timeout(timeout, self.0.follow_redirects(request))
+                    .await
+                    .unwrap_or_else(|_| {
                         let error = format!("no response within {timeout:?}");
-                        Err(StepError::new(Step::Timeout, error).at(&uri))
-                    })
-                }
+                        Err(StepError::new(Step::Timeout, error).with_uri(&uri))
+                    }),
             }
         })
     }
 }
 
 impl Inner {
-    async fn follow(&self, request: Request<Full<Bytes>>) -> Result<Response<AnswerBody>, Error> {
+    async fn follow_redirects(&self, request: Request<Full<Bytes>>) -> Result<Response<ResponseBody>, Error> {
         let (mut parts, mut body) = request.into_parts();
         let mut is_trusted = true;
         let mut visited: Vec<Uri> = Vec::new();
         loop {
-            let response =
-                self.repeat(&parts, &body, is_trusted).await.map_err(|error| error.at(&parts.uri))?;
-            let next = match redirect::of(&response, &parts.uri, &parts.method) {
+            let response = self
+                .send_with_retries(&parts, &body, is_trusted)
+                .await
+                .map_err(|error| error.with_uri(&parts.uri))?;
+            let next = match redirect::next_request(&response, &parts.uri, &parts.method) {
                 Ok(Some(next))
                     if self.follows_redirects && (next.method == parts.method || !self.keeps_body) =>
                 {
                     next
                 }
-                Err(error) if self.follows_redirects => return Err(error.at(&parts.uri)),
+                Err(error) if self.follows_redirects => return Err(error.with_uri(&parts.uri)),
                 _ => return Ok(response),
             };
             visited.push(parts.uri.clone());
             // Requests to the internal address bypass authentication, so other servers must not redirect to
             // it.
-            let own = self.connector.0.internal.as_ref();
-            if own.is_some_and(|own| own.is_at(&next.uri) && !own.is_at(&visited[0])) {
+            let internal = self.connector.0.internal.as_ref();
+            if internal
+                .is_some_and(|internal| internal.matches_uri(&next.uri) && !internal.matches_uri(&visited[0]))
+            {
                 let error = StepError::new(
                     Step::Redirect,
                     "redirects to the collector's internal address are not allowed",
                 );
-                return Err(error.at(&parts.uri));
+                return Err(error.with_uri(&parts.uri));
             }
             if visited.len() >= MAX_REQUESTS {
-                return Err(too_many(&visited, &next).at(&parts.uri));
+                return Err(too_many_redirects(&visited, &next).with_uri(&parts.uri));
             }
             // If the body is not drained in time, its connection is closed.
-            let _ = tokio::time::timeout(MAX_DRAINING, drain(response.into_body(), MAX_DRAINED)).await;
-            if !redirect::may_know_secrets(&visited[0], &next.uri) {
+            let _ = tokio::time::timeout(DRAIN_TIMEOUT, drain(response.into_body(), MAX_DRAIN_BYTES)).await;
+            if !redirect::may_forward_credentials(&visited[0], &next.uri) {
                 is_trusted = false; // even if a later redirect returns to the original host
                 redirect::remove_secrets(&mut parts.headers);
             }
@@ -283,22 +290,22 @@ impl Inner {
     }
 
     /// Sends one request, retrying if the connection was stale or the server did not process the request.
-    async fn repeat(
+    async fn send_with_retries(
         &self,
         parts: &Parts,
         body: &Full<Bytes>,
         is_trusted: bool,
-    ) -> Result<Response<AnswerBody>, StepError> {
-        let mut refused = 0;
+    ) -> Result<Response<ResponseBody>, StepError> {
+        let mut retries = 0;
         loop {
             match self.exchange(parts.clone(), body.clone(), is_trusted).await {
                 Ok(response) => return Ok(response),
                 // This terminates: each attempt consumes an idle connection, and a new connection is never
                 // stale.
                 Err(failure) if failure.is_stale => {}
-                Err(failure) if failure.is_refused && refused < MAX_REFUSED => {
-                    tokio::time::sleep(Duration::from_secs((1 << refused) / 2)).await;
-                    refused += 1;
+                Err(failure) if failure.is_unprocessed && retries < MAX_UNPROCESSED_RETRIES => {
+                    tokio::time::sleep(Duration::from_secs((1 << retries) / 2)).await;
+                    retries += 1;
                 }
                 Err(failure) => return Err(failure.error),
             }
@@ -310,19 +317,19 @@ impl Inner {
         mut parts: Parts,
         body: Full<Bytes>,
         is_trusted: bool,
-    ) -> Result<Response<AnswerBody>, Failure> {
-        let own = self.connector.0.internal.as_ref().filter(|_| body.is_end_stream());
-        if let Some(answer) = own.and_then(|own| own.answer(&parts)) {
-            return Ok(answer.await.map(AnswerBody::from));
+    ) -> Result<Response<ResponseBody>, Failure> {
+        let internal = self.connector.0.internal.as_ref().filter(|_| body.is_end_stream());
+        if let Some(response) = internal.and_then(|internal| internal.handle(&parts)) {
+            return Ok(response.await.map(ResponseBody::from));
         }
-        let of_url = take_userinfo(&mut parts)?;
+        let url_credentials = take_userinfo(&mut parts)?;
         if !parts.headers.contains_key(USER_AGENT_HEADER) {
             parts.headers.insert(USER_AGENT_HEADER, self.user_agent.clone());
         }
         if !self.keep_alive {
             parts.headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        if let Some(header) = of_url.filter(|_| !parts.headers.contains_key(AUTHORIZATION)) {
+        if let Some(header) = url_credentials.filter(|_| !parts.headers.contains_key(AUTHORIZATION)) {
             parts.headers.insert(AUTHORIZATION, header);
         }
         if is_trusted {
@@ -340,9 +347,9 @@ impl Inner {
     }
 }
 
-fn too_many(visited: &[Uri], next: &Redirect) -> StepError {
-    let circle = if visited.contains(&next.uri) { " (redirect loop)" } else { "" };
-    StepError::new(Step::Redirect, format!("stopped after {MAX_REQUESTS} redirects{circle}"))
+fn too_many_redirects(visited: &[Uri], next: &Redirect) -> StepError {
+    let loop_note = if visited.contains(&next.uri) { " (redirect loop)" } else { "" };
+    StepError::new(Step::Redirect, format!("stopped after {MAX_REQUESTS} redirects{loop_note}"))
 }
 
 /// Moves `user:password@` from the URL into a header, so that it never appears in a request line.
@@ -353,10 +360,10 @@ fn take_userinfo(parts: &mut Parts) -> Result<Option<HeaderValue>, StepError> {
         return Ok(None);
     };
     let (user, password) = userinfo.split_once(':').unwrap_or((userinfo, ""));
-    let header = basic(&decoded(user), &decoded(password));
-    let broken = || StepError::new(Step::Request, "invalid userinfo in the URL");
+    let header = basic(&decode_userinfo(user), &decode_userinfo(password));
+    let invalid_userinfo = || StepError::new(Step::Request, "invalid userinfo in the URL");
     let mut uri = parts.uri.clone().into_parts();
-    uri.authority = Some(host.parse::<Authority>().map_err(|_| broken())?);
-    parts.uri = Uri::from_parts(uri).map_err(|_| broken())?;
+    uri.authority = Some(host.parse::<Authority>().map_err(|_| invalid_userinfo())?);
+    parts.uri = Uri::from_parts(uri).map_err(|_| invalid_userinfo())?;
     Ok(Some(header))
 }

@@ -3,19 +3,19 @@
 //! A decoder passes output chunks to a callback and does not retain them, so the caller must limit the body
 //! size. This module limits the decoder's own memory.
 
+mod compress;
+mod decompress;
 mod deflate;
 mod gzip;
-mod pack;
-mod pushed;
 mod zstd;
 
 use std::fmt;
 
 use http::{HeaderMap, header};
 
+pub use decompress::{BodyEncoding, DecompressError};
 use deflate::Inflate;
 use gzip::Gunzip;
-pub use pushed::{BodyEncoding, UnpackError};
 use zstd::Unzstd;
 
 /// The recommended output buffer size. Each decoding step copies 32 KiB of history, so the buffer is large
@@ -58,21 +58,21 @@ impl Encoding {
     ///
     /// # Errors
     /// Returns the header value if the encoding is unsupported or there are several.
-    pub fn of(headers: &HeaderMap) -> Result<Self, Box<str>> {
-        let given = headers
+    pub fn from_headers(headers: &HeaderMap) -> Result<Self, Box<str>> {
+        let header_value = headers
             .get_all(header::CONTENT_ENCODING)
             .iter()
             .map(|value| value.to_str().unwrap_or("?").trim());
-        let given = given.collect::<Vec<_>>().join(", ").to_ascii_lowercase();
-        let mut codings = given.split(',').map(str::trim).filter(|name| CODINGS.contains(name));
-        let found = match (codings.next(), codings.next()) {
+        let header_value = header_value.collect::<Vec<_>>().join(", ").to_ascii_lowercase();
+        let mut codings = header_value.split(',').map(str::trim).filter(|name| CODINGS.contains(name));
+        let encoding = match (codings.next(), codings.next()) {
             (None, _) => Some(Self::Identity),
             (Some("gzip" | "x-gzip"), None) => Some(Self::Gzip),
             (Some("deflate"), None) => Some(Self::Deflate),
             (Some("zstd"), None) => Some(Self::Zstd),
             _ => None,
         };
-        found.ok_or_else(|| given.chars().take(50).collect())
+        encoding.ok_or_else(|| header_value.chars().take(50).collect())
     }
 
     /// The name in `Content-Encoding` and `Accept-Encoding`.
@@ -181,13 +181,13 @@ impl Decoder {
     /// # Errors
     /// Fails if the body is truncated.
     pub fn finish(&self) -> Result<(), DecodeError> {
-        let is_whole = match &self.0 {
+        let is_complete = match &self.0 {
             State::Identity => true,
-            State::Gzip(state) => state.is_whole(),
-            State::Deflate(state) => state.is_whole(),
-            State::Zstd(state) => state.is_whole(),
+            State::Gzip(state) => state.is_complete(),
+            State::Deflate(state) => state.is_complete(),
+            State::Zstd(state) => state.is_complete(),
         };
-        if is_whole { Ok(()) } else { Err(DecodeError::Truncated(self.encoding())) }
+        if is_complete { Ok(()) } else { Err(DecodeError::Truncated(self.encoding())) }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The arguments shared by all HTTP clients, with the same names and validation as in Alloy.
 
 mod cloud;
-mod further;
+mod extra;
 mod oauth2;
 mod proxy;
 mod tls;
@@ -14,7 +14,7 @@ pub use cloud::{
     AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, CloudAuthConfig, GoogleIamConfig, ManagedIdentity,
     SigV4Config, WorkloadIdentity,
 };
-pub use further::{Assertion, Further, Grant, RoleSession};
+pub use extra::{Assertion, ExtraClientOptions, GrantOptions, RoleSession};
 pub use oauth2::OAuth2Config;
 pub use proxy::ProxyConfig;
 pub use tls::{TlsConfig, TlsVersion};
@@ -56,7 +56,7 @@ pub struct HttpClientConfig {
     pub http_headers: BTreeMap<String, Vec<Secret>>,
     /// Settings that only some components expose as arguments.
     #[syntax(squash)]
-    pub further: Further,
+    pub further: ExtraClientOptions,
 }
 
 impl Default for HttpClientConfig {
@@ -72,21 +72,21 @@ impl Default for HttpClientConfig {
             authorization: None,
             oauth2: None,
             tls_config: TlsConfig::default(),
-            further: Further::default(),
+            further: ExtraClientOptions::default(),
         }
     }
 }
 
 impl HttpClientConfig {
     fn validate(&self) -> Result<(), String> {
-        let ways = [
+        let methods = [
             self.basic_auth.is_some(),
             self.authorization.is_some(),
             self.oauth2.is_some(),
             !self.bearer_token.is_empty(),
             !self.bearer_token_file.is_empty(),
         ];
-        if ways.into_iter().filter(|given| *given).count() > 1 {
+        if methods.into_iter().filter(|is_set| *is_set).count() > 1 {
             return Err("at most one of basic_auth, authorization, oauth2, bearer_token & bearer_token_file must be configured".to_owned());
         }
         headers::parse(&self.http_headers).map(drop)

@@ -14,13 +14,13 @@ pub struct Environment(Arc<Lookup>);
 impl Environment {
     /// Returns the process environment, which is read on each lookup.
     #[must_use]
-    pub fn of_process() -> Self {
+    pub fn from_process() -> Self {
         Self(Arc::new(|name| std::env::var(name).ok()))
     }
 
     /// Returns an environment that contains only these variables.
     #[must_use]
-    pub fn of<const N: usize>(variables: [(&str, &str); N]) -> Self {
+    pub fn from_pairs<const N: usize>(variables: [(&str, &str); N]) -> Self {
         let variables: HashMap<String, String> =
             variables.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         Self(Arc::new(move |name| variables.get(name).cloned()))
@@ -41,7 +41,7 @@ impl Environment {
 
 impl Default for Environment {
     fn default() -> Self {
-        Self::of_process()
+        Self::from_process()
     }
 }
 

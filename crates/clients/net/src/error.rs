@@ -88,18 +88,18 @@ impl StepError {
         Self { step, cause: cause.to_string() }
     }
 
-    pub(crate) fn at(self, uri: &Uri) -> Error {
-        self.of(shown(uri))
+    pub(crate) fn with_uri(self, uri: &Uri) -> Error {
+        self.with_address(redacted_url(uri))
     }
 
     /// Converts to an error for a server that has an address instead of a URL.
-    pub(crate) fn of(self, place: impl fmt::Display) -> Error {
-        Error { step: self.step, url: place.to_string().into(), cause: self.cause.into() }
+    pub(crate) fn with_address(self, address: impl fmt::Display) -> Error {
+        Error { step: self.step, url: address.to_string().into(), cause: self.cause.into() }
     }
 }
 
 /// Formats an error and its sources, omitting repeated messages.
-pub(crate) fn chain(error: &dyn StdError) -> String {
+pub(crate) fn format_chain(error: &dyn StdError) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {
@@ -114,7 +114,7 @@ pub(crate) fn chain(error: &dyn StdError) -> String {
 }
 
 /// Formats a URL without userinfo and query, which may be secret.
-pub(crate) fn shown(uri: &Uri) -> String {
+pub(crate) fn redacted_url(uri: &Uri) -> String {
     let scheme = uri.scheme_str().unwrap_or("http");
     let authority = uri.authority().map_or("", |authority| authority.as_str());
     let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
@@ -129,8 +129,8 @@ mod tests {
     #[test]
     fn redacted_url_omits_userinfo_and_query() {
         let uri: Uri = "https://me:hunter2@h:1/p?token=hunter2".parse().unwrap();
-        assert_eq!(shown(&uri), "https://h:1/p?…");
-        let error = StepError::new(Step::Connect, "refused").at(&uri);
+        assert_eq!(redacted_url(&uri), "https://h:1/p?…");
+        let error = StepError::new(Step::Connect, "refused").with_uri(&uri);
         assert_eq!(error.to_string(), "https://h:1/p?…: connect: refused");
         assert!(!format!("{error:?}").contains("hunter2"));
     }

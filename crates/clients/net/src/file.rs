@@ -27,33 +27,35 @@ pub(crate) struct Stamp {
     len: u64,
     /// The inode number, which detects a replacement with the same size and time, as when Kubernetes swaps
     /// symlinks.
-    number: u64,
+    inode: u64,
 }
 
 impl Stamp {
     /// Returns the file's current stamp, following symlinks.
-    pub(crate) fn of(path: &Path) -> Result<Self, String> {
-        std::fs::metadata(path).map(|metadata| Self::from(&metadata)).map_err(|error| failed(path, &error))
+    pub(crate) fn read(path: &Path) -> Result<Self, String> {
+        std::fs::metadata(path)
+            .map(|metadata| Self::from(&metadata))
+            .map_err(|error| read_error(path, &error))
     }
 }
 
 impl From<&Metadata> for Stamp {
     fn from(metadata: &Metadata) -> Self {
         #[cfg(unix)]
-        let number = std::os::unix::fs::MetadataExt::ino(metadata);
+        let inode = std::os::unix::fs::MetadataExt::ino(metadata);
         #[cfg(not(unix))]
-        let number = 0;
-        Self { modified: metadata.modified().ok(), len: metadata.len(), number }
+        let inode = 0;
+        Self { modified: metadata.modified().ok(), len: metadata.len(), inode }
     }
 }
 
 /// Reads the text of a whole file, up to 4 MiB.
 pub(crate) fn read(path: &Path) -> Result<(Stamp, String), String> {
-    let file = File::open(path).map_err(|error| failed(path, &error))?;
+    let file = File::open(path).map_err(|error| read_error(path, &error))?;
     let stamp =
-        file.metadata().map(|metadata| Stamp::from(&metadata)).map_err(|error| failed(path, &error))?;
+        file.metadata().map(|metadata| Stamp::from(&metadata)).map_err(|error| read_error(path, &error))?;
     let mut content = Vec::new();
-    file.take(MAX_FILE + 1).read_to_end(&mut content).map_err(|error| failed(path, &error))?;
+    file.take(MAX_FILE + 1).read_to_end(&mut content).map_err(|error| read_error(path, &error))?;
     if content.len() as u64 > MAX_FILE {
         return Err(format!("{} is larger than {MAX_FILE} bytes", path.display()));
     }
@@ -83,7 +85,7 @@ fn is_unreported(path: &Path, stamp: Stamp) -> bool {
     reported.insert(path.to_owned(), stamp) != Some(stamp)
 }
 
-fn failed(path: &Path, error: &std::io::Error) -> String {
+fn read_error(path: &Path, error: &std::io::Error) -> String {
     format!("cannot read {}: {error}", path.display())
 }
 
@@ -91,23 +93,23 @@ fn failed(path: &Path, error: &std::io::Error) -> String {
 #[derive(Debug)]
 pub(crate) struct SecretFile {
     path: PathBuf,
-    known: Mutex<Option<(Stamp, Secret)>>,
+    cached: Mutex<Option<(Stamp, Secret)>>,
 }
 
 impl SecretFile {
     pub(crate) fn new(path: &str) -> Self {
-        Self { path: path.into(), known: Mutex::new(None) }
+        Self { path: path.into(), cached: Mutex::new(None) }
     }
 
     /// Returns the content without surrounding whitespace. Costs one `stat` if the file is unchanged.
     pub(crate) fn secret(&self) -> Result<Secret, String> {
-        let stamp = Stamp::of(&self.path)?;
-        let mut known = self.known.lock();
-        if let Some((_, secret)) = known.as_ref().filter(|(at, _)| *at == stamp) {
+        let stamp = Stamp::read(&self.path)?;
+        let mut cached = self.cached.lock();
+        if let Some((_, secret)) = cached.as_ref().filter(|(cached_stamp, _)| *cached_stamp == stamp) {
             return Ok(secret.clone());
         }
         let (stamp, secret) = read_secret(&self.path)?;
-        *known = Some((stamp, secret.clone()));
+        *cached = Some((stamp, secret.clone()));
         Ok(secret)
     }
 }
@@ -118,14 +120,14 @@ mod tests {
 
     #[test]
     fn secret_is_reread_when_file_changes() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("token");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("token");
         let file = SecretFile::new(path.to_str().unwrap());
         assert!(file.secret().unwrap_err().contains("cannot read"));
         std::fs::write(&path, " one\n").unwrap();
         assert_eq!(file.secret().unwrap().expose(), "one");
-        std::fs::write(folder.path().join("next"), "two").unwrap();
-        std::fs::rename(folder.path().join("next"), &path).unwrap();
+        std::fs::write(dir.path().join("next"), "two").unwrap();
+        std::fs::rename(dir.path().join("next"), &path).unwrap();
         assert_eq!(file.secret().unwrap().expose(), "two");
         std::fs::write(&path, "three!").unwrap();
         assert_eq!(file.secret().unwrap().expose(), "three!");
@@ -133,8 +135,8 @@ mod tests {
 
     #[test]
     fn secret_is_independent_of_text_encoding() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("token");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("token");
         let utf16 = "\u{feff}s3cret\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
         for saved in [&b"s3cret"[..], b"s3cret\r\n", b"\xef\xbb\xbfs3cret\r\n", &utf16] {
             std::fs::write(&path, saved).unwrap();
@@ -150,8 +152,8 @@ mod tests {
 
     #[test]
     fn rejects_oversized_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("big");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("big");
         File::create(&path).unwrap().set_len(MAX_FILE + 1).unwrap();
         assert!(read(&path).unwrap_err().contains("larger than"));
     }

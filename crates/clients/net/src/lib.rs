@@ -27,26 +27,26 @@ mod tls;
 mod url;
 pub mod xml;
 
-pub use auth::aws::{endpoint as aws_endpoint, region as aws_region, signed as aws_signed};
-pub use auth::credentials::{secret_in, secret_of, without_line_end};
+pub use auth::aws::{endpoint as aws_endpoint, region as aws_region, sign_request as aws_signed};
+pub use auth::credentials::{secret_from_env, secret_from_file, without_line_end};
 pub use auth::oauth2::JWT_BEARER;
 pub use auth::{jwt, scram};
-pub use client::api::{Api, Missing, with_parameter};
-pub use client::ask::{Answer, NoAnswer};
+pub use client::api::{Api, ApiError, with_parameter};
 pub use client::body::{BodyError, read_body};
-pub use client::connect::stay_here;
-pub use client::connection::AnswerBody;
+pub use client::connect::restrict_to_loopback;
+pub use client::connection::ResponseBody;
+pub use client::fetch::{BufferedResponse, FetchError};
 pub use client::headers::sensitive;
+pub use client::internal::{InternalAddress, InternalConnections, InternalHandler};
 pub use client::liveness::Liveness;
-pub use client::own::{InternalAddress, OwnAnswers, OwnConnections};
-pub use client::page::{Page, PageConfig};
-pub use client::wire::{Dialer, Secured, Wire};
+pub use client::poller::{UrlPoller, UrlPollerConfig};
+pub use client::wire::{Dialer, TlsInfo, Wire};
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};
-pub use compression::{BodyEncoding, DecodeError, Decoder, Encoding, OUTPUT_BUFFER, UnpackError};
+pub use compression::{BodyEncoding, DecodeError, Decoder, DecompressError, Encoding, OUTPUT_BUFFER};
 pub use config::{
     Assertion, Authorization, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, BasicAuth, CloudAuthConfig,
-    Further, GoogleIamConfig, Grant, HttpClientConfig, ManagedIdentity, OAuth2Config, ProxyConfig,
-    RoleSession, SigV4Config, TlsConfig, TlsVersion, WorkloadIdentity,
+    ExtraClientOptions, GoogleIamConfig, GrantOptions, HttpClientConfig, ManagedIdentity, OAuth2Config,
+    ProxyConfig, RoleSession, SigV4Config, TlsConfig, TlsVersion, WorkloadIdentity,
 };
 pub use environment::Environment;
 pub use error::{ConfigError, Error, Step};

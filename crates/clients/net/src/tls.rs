@@ -24,16 +24,16 @@ use crate::file::Stamp;
 pub(crate) use explain::explain;
 pub(crate) use pem::Pem;
 pub(crate) use provider::provider;
-use verify::{Anything, PinnedToo};
+use verify::{InsecureVerifier, PinningVerifier};
 
 /// Provides a TLS configuration and rebuilds it when its files change.
 pub(crate) struct TlsSource {
     config: TlsConfig,
     http2: bool,
     server_name: Option<ServerName<'static>>,
-    any_name: bool,
-    system_roots_too: bool,
-    known: Mutex<Option<(Vec<Stamp>, Material)>>,
+    skip_name_check: bool,
+    include_system_roots: bool,
+    cached: Mutex<Option<(Vec<Stamp>, Material)>>,
 }
 
 /// A TLS configuration and its generation.
@@ -59,9 +59,9 @@ impl TlsSource {
             config: config.clone(),
             http2,
             server_name,
-            any_name: false,
-            system_roots_too: false,
-            known: Mutex::new(None),
+            skip_name_check: false,
+            include_system_roots: false,
+            cached: Mutex::new(None),
         };
         if source.files().next().is_none() && !(config.ca_pem.is_empty() && config.cert_pem.is_empty()) {
             source.current()?;
@@ -70,13 +70,13 @@ impl TlsSource {
     }
 
     /// Disables host name verification. The certificate must still be signed by a trusted CA.
-    pub(crate) fn for_any_name(self) -> Self {
-        Self { any_name: true, ..self }
+    pub(crate) fn without_name_check(self) -> Self {
+        Self { skip_name_check: true, ..self }
     }
 
-    /// Trusts the system's roots in addition to the configured CA if `wanted` is true.
-    pub(crate) fn with_system_roots(self, wanted: bool) -> Self {
-        if wanted { Self { system_roots_too: true, known: Mutex::new(None), ..self } } else { self }
+    /// Trusts the system's roots in addition to the configured CA if `enabled` is true.
+    pub(crate) fn with_system_roots(self, enabled: bool) -> Self {
+        if enabled { Self { include_system_roots: true, cached: Mutex::new(None), ..self } } else { self }
     }
 
     /// Returns the name to verify the server's certificate against, if it overrides the host.
@@ -89,16 +89,16 @@ impl TlsSource {
         let stamps: Vec<Stamp> = self
             .files()
             .map(|(argument, path)| {
-                Stamp::of(Path::new(path)).map_err(|error| ConfigError::new(argument, error))
+                Stamp::read(Path::new(path)).map_err(|error| ConfigError::new(argument, error))
             })
             .collect::<Result<_, _>>()?;
-        let mut known = self.known.lock();
-        if let Some((_, material)) = known.as_ref().filter(|(at, _)| *at == stamps) {
+        let mut cached = self.cached.lock();
+        if let Some((_, material)) = cached.as_ref().filter(|(cached_stamps, _)| *cached_stamps == stamps) {
             return Ok(material.clone());
         }
-        let generation = known.as_ref().map_or(0, |(_, old)| old.generation + 1);
+        let generation = cached.as_ref().map_or(0, |(_, old)| old.generation + 1);
         let material = Material { generation, config: Arc::new(self.build()?) };
-        *known = Some((stamps, material.clone()));
+        *cached = Some((stamps, material.clone()));
         Ok(material)
     }
 
@@ -120,15 +120,15 @@ impl TlsSource {
             .with_protocol_versions(versions(config.min_version))
             .map_err(|error| ConfigError::new("tls_config.min_version", error))?;
         let builder = if config.insecure_skip_verify {
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(Anything(provider)))
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(InsecureVerifier(provider)))
         } else {
             let (roots, pinned) = self.roots()?;
             let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider).build();
             let verifier = verifier.map_err(|error| ConfigError::new("tls_config.ca_file", error))?;
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(PinnedToo {
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(PinningVerifier {
                 verifier,
                 pinned,
-                any_name: self.any_name,
+                skip_name_check: self.skip_name_check,
             }))
         };
         let mut tls = self.with_client_certificate(builder)?;
@@ -143,11 +143,11 @@ impl TlsSource {
     ) -> Result<ClientConfig, ConfigError> {
         let config = &self.config;
         let Some(chain) =
-            Pem::given("tls_config.cert_pem", &config.cert_pem, "tls_config.cert_file", &config.cert_file)?
+            Pem::load("tls_config.cert_pem", &config.cert_pem, "tls_config.cert_file", &config.cert_file)?
         else {
             return Ok(builder.with_no_client_auth());
         };
-        let key = Pem::given(
+        let key = Pem::load(
             "tls_config.key_pem",
             config.key_pem.expose(),
             "tls_config.key_file",
@@ -165,12 +165,12 @@ impl TlsSource {
     /// Returns the trusted roots and the certificates of the configured CA.
     fn roots(&self) -> Result<(Arc<RootCertStore>, Vec<CertificateDer<'static>>), ConfigError> {
         let Some(ca) =
-            Pem::given("tls_config.ca_pem", &self.config.ca_pem, "tls_config.ca_file", &self.config.ca_file)?
+            Pem::load("tls_config.ca_pem", &self.config.ca_pem, "tls_config.ca_file", &self.config.ca_file)?
         else {
             return Ok((system_roots()?, Vec::new()));
         };
-        let mut roots = ca.authorities()?;
-        if self.system_roots_too
+        let mut roots = ca.root_store()?;
+        if self.include_system_roots
             && let Ok(system) = system_roots()
         {
             roots.extend(system.roots.iter().cloned());

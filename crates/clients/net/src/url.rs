@@ -9,12 +9,12 @@ use ::url::{Url, form_urlencoded};
 
 /// An absolute URL with a supported scheme, and its original text.
 #[derive(Clone, PartialEq, Eq)]
-struct Written {
+struct SourceUrl {
     text: String,
     parsed: Url,
 }
 
-impl Written {
+impl SourceUrl {
     fn parse(text: &str, schemes: &[&str], example: &str) -> Result<Self, String> {
         // Messages omit the text, because it may contain a password.
         let parsed = Url::parse(text).map_err(|error| format!("is not a URL: {error}; write {example}"))?;
@@ -38,7 +38,7 @@ impl Written {
 /// The alternate form, `{:#}`, hides only the password and is not for output. It is the URL's value in the
 /// configuration language, from which the keys of cached modules and `__meta_url` derive, so it must stay
 /// stable.
-impl fmt::Display for Written {
+impl fmt::Display for SourceUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !f.alternate() {
             return match syntax::redact_urls(self.parsed.as_str()) {
@@ -49,16 +49,16 @@ impl fmt::Display for Written {
         if self.parsed.password().is_none() {
             return f.write_str(&self.text);
         }
-        let mut shown = self.parsed.clone();
+        let mut redacted_url = self.parsed.clone();
         // Use the same placeholder as Go's `Redacted`. This cannot fail, because the URL has a host.
-        let _ = shown.set_password(Some("xxxxx"));
-        f.write_str(shown.as_str())
+        let _ = redacted_url.set_password(Some("xxxxx"));
+        f.write_str(redacted_url.as_str())
     }
 }
 
 /// An absolute `http` or `https` URL. `Display` shows it as it was written, with secrets redacted.
 #[derive(Clone, PartialEq, Eq)]
-pub struct HttpUrl(Written);
+pub struct HttpUrl(SourceUrl);
 
 impl HttpUrl {
     /// Returns the original text, including any password. For requests, and for labels that must match it
@@ -88,7 +88,7 @@ impl FromStr for HttpUrl {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Written::parse(text, &["http", "https"], "http://host:port/path").map(Self)
+        SourceUrl::parse(text, &["http", "https"], "http://host:port/path").map(Self)
     }
 }
 
@@ -129,7 +129,7 @@ syntax::impl_text_value!(OptionalUrl);
 /// A proxy URL, which may be omitted or empty. As in Go's client, the scheme is `http`, `https`, `socks5` or
 /// `socks5h`, and a bare `host:port` means `http`. `Display` redacts secrets.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct ProxyUrl(Option<Written>);
+pub struct ProxyUrl(Option<SourceUrl>);
 
 impl ProxyUrl {
     /// The parsed URL, if there is one.
@@ -147,12 +147,12 @@ impl FromStr for ProxyUrl {
             return Ok(Self(None));
         }
         let parse =
-            |text: &str| Written::parse(text, &["http", "https", "socks5", "socks5h"], "http://host:port");
+            |text: &str| SourceUrl::parse(text, &["http", "https", "socks5", "socks5h"], "http://host:port");
         // `proxy:3128` would otherwise be parsed as a URL with the scheme `proxy`.
         let parsed = parse(text).or_else(|error| {
             if text.contains(":/") { Err(error) } else { parse(&format!("http://{text}")) }
         })?;
-        Ok(Self(Some(Written { text: text.to_owned(), ..parsed })))
+        Ok(Self(Some(SourceUrl { text: text.to_owned(), ..parsed })))
     }
 }
 
@@ -171,7 +171,7 @@ impl fmt::Debug for ProxyUrl {
 syntax::impl_text_value!(ProxyUrl);
 
 /// Percent-decodes the userinfo of a URL.
-pub(crate) fn decoded(text: &str) -> String {
+pub(crate) fn decode_userinfo(text: &str) -> String {
     // Escape `+`, `&` and `=`, which are special to the form decoder but literal in userinfo.
     let plain = text.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
     form_urlencoded::parse(plain.as_bytes()).next().map_or_else(String::new, |(name, _)| name.into_owned())
@@ -238,22 +238,22 @@ mod tests {
     #[test]
     fn decodes_userinfo() {
         for (text, expected) in [("p%40ss+", "p@ss+"), ("a&b=c", "a&b=c"), ("", ""), ("%C3%A9", "é")] {
-            assert_eq!(decoded(text), expected);
+            assert_eq!(decode_userinfo(text), expected);
         }
     }
 
     #[test]
     fn tokens_are_redacted_in_output_but_not_in_value() {
         use syntax::{ToValue as _, Value};
-        for (text, shown) in [
+        for (text, redacted_url) in [
             ("http://h/write?token=hunter2&db=a", "http://h/write?token=xxxxx&db=a"),
             ("http://hunter2@h/", "http://xxxxx@h/"),
             ("http:hunter2@h", "http://xxxxx@h/"),
         ] {
             let url: HttpUrl = text.parse().unwrap();
-            assert_eq!([url.to_string(), format!("{url:?}"), format!("{url:#?}")], [shown; 3]);
+            assert_eq!([url.to_string(), format!("{url:?}"), format!("{url:#?}")], [redacted_url; 3]);
             let optional = OptionalUrl(Some(url));
-            assert_eq!(optional.to_string(), shown);
+            assert_eq!(optional.to_string(), redacted_url);
             assert!(matches!(optional.to_value(), Value::String(value) if &*value == text));
         }
         assert_eq!("hunter2@proxy:3128".parse::<ProxyUrl>().unwrap().to_string(), "http://xxxxx@proxy:3128/");

@@ -13,21 +13,21 @@ pub fn text(body: &[u8]) -> Result<String, String> {
 }
 
 /// Parses an XML document.
-pub fn read(text: &str) -> Result<Document<'_>, String> {
+pub fn parse(text: &str) -> Result<Document<'_>, String> {
     Document::parse(text.trim_start()).map_err(|error| format!("the response is not valid XML: {error}"))
 }
 
 /// The element at a path.
 pub fn child<'a>(node: Node<'a>, path: &str) -> Option<Node<'a>> {
-    path.split('/').try_fold(node, |node, name| all(node, name).next())
+    path.split('/').try_fold(node, |node, name| children(node, name).next())
 }
 
 /// Iterates over the child elements with this name.
-pub fn all<'a>(node: Node<'a>, name: &str) -> impl Iterator<Item = Node<'a>> {
+pub fn children<'a>(node: Node<'a>, name: &str) -> impl Iterator<Item = Node<'a>> {
     node.children().filter(move |child| child.tag_name().name() == name)
 }
 
 /// The text at a path; empty if there is none.
-pub fn at<'a>(node: Node<'a>, path: &str) -> &'a str {
+pub fn text_at<'a>(node: Node<'a>, path: &str) -> &'a str {
     child(node, path).and_then(|node| node.text()).unwrap_or_default()
 }

@@ -26,7 +26,7 @@ pub enum WhenFull {
     #[default]
     DropOldest,
     /// The queue reports that it is full. Sources wait if all of their queues are full.
-    Refuse,
+    Reject,
     /// The queue blocks its sources, even if their other queues have capacity.
     StopAll,
 }
@@ -68,7 +68,7 @@ pub struct RetryLimit {
 impl RetryLimit {
     /// Limits the attempts after the first. Zero means no limit, as in `max_backoff_retries`.
     #[must_use]
-    pub fn of_retries(retries: u32) -> Self {
+    pub fn from_retries(retries: u32) -> Self {
         Self { retries: Some(retries).filter(|retries| *retries > 0), elapsed: None }
     }
 }
@@ -163,10 +163,10 @@ impl Config {
             return Err(ConfigError::Zero(name));
         }
         if queue.min_shards > queue.max_shards {
-            return Err(order("min_shards", queue.min_shards, "max_shards", queue.max_shards));
+            return Err(order_error("min_shards", queue.min_shards, "max_shards", queue.max_shards));
         }
         if queue.min_backoff > queue.max_backoff {
-            return Err(order(
+            return Err(order_error(
                 "min_backoff",
                 format!("{:?}", queue.min_backoff),
                 "max_backoff",
@@ -182,7 +182,7 @@ impl Config {
     }
 }
 
-fn order(
+fn order_error(
     low: &'static str,
     low_value: impl ToString,
     high: &'static str,

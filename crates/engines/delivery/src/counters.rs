@@ -12,9 +12,9 @@ pub struct Counters<T> {
     /// The data that is queued in memory.
     pub pending: Pending<T>,
     /// Payloads that were not accepted because the queue was full.
-    pub refused_payloads: IntCounter,
+    pub rejected_payloads: IntCounter,
     /// The rows of those payloads.
-    pub refused: IntCounter,
+    pub rejected: IntCounter,
     /// Written to disk.
     pub spilled: IntCounter,
     /// Read back from disk.
@@ -58,8 +58,8 @@ impl<T: Copy + Default + AddAssign + SubAssign> Counters<T> {
     pub(crate) fn for_partition(&self) -> Self {
         Self {
             pending: Pending { total: self.pending.total.clone(), own: Mutex::default() },
-            refused_payloads: self.refused_payloads.clone(),
-            refused: self.refused.clone(),
+            rejected_payloads: self.rejected_payloads.clone(),
+            rejected: self.rejected.clone(),
             spilled: self.spilled.clone(),
             replayed: self.replayed.clone(),
             disk_full: self.disk_full.clone(),
@@ -70,12 +70,12 @@ impl<T: Copy + Default + AddAssign + SubAssign> Counters<T> {
             adopted: self.adopted.clone(),
             unconfirmed: self.unconfirmed.clone(),
             isolated: self.isolated.clone(),
-            partitions: self.partitions.another(),
-            queue_bytes: self.queue_bytes.another(),
-            paused: self.paused.another(),
-            disk_bytes: self.disk_bytes.another(),
+            partitions: self.partitions.new_share(),
+            queue_bytes: self.queue_bytes.new_share(),
+            paused: self.paused.new_share(),
+            disk_bytes: self.disk_bytes.new_share(),
             disk_max_bytes: GaugeShare::default(),
-            disk_rows: self.disk_rows.another(),
+            disk_rows: self.disk_rows.new_share(),
             shards: GaugeShare::default(),
             shards_desired: GaugeShare::default(),
         }
@@ -89,8 +89,8 @@ impl Counters<usize> {
         let counter = || IntCounter::new("test", "test").unwrap();
         Self {
             pending: Pending::new(drop),
-            refused_payloads: counter(),
-            refused: counter(),
+            rejected_payloads: counter(),
+            rejected: counter(),
             spilled: counter(),
             replayed: counter(),
             disk_full: counter(),
@@ -134,7 +134,7 @@ impl GaugeShare {
         self.own.load(Relaxed)
     }
 
-    fn another(&self) -> Self {
+    fn new_share(&self) -> Self {
         Self { gauge: self.gauge.clone(), own: AtomicI64::new(0) }
     }
 }

@@ -11,14 +11,14 @@ use crate::budget::Quota;
 use crate::config::{Config, ConfigError, DiskConfig, MAX_SHARDS};
 use crate::counters::Counters;
 use crate::endpoint::Endpoint;
-use crate::largest::Largest;
-use crate::partitions::{Key, Opener, Partitions, Start};
+use crate::partitions::{PartitionKey, PartitionOpener, Partitions, StartFn};
 use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::queue::{Coordination, Limits, Queue, Wake};
-use crate::shards::Context;
+use crate::shards::ShardContext;
+use crate::size_limit::LearnedSizeLimit;
 use crate::spool::Log;
-use crate::worker::{Drained, Unstarted, Worker};
+use crate::worker::{DrainResult, UnstartedQueue, Worker};
 
 /// The time after which an unacknowledged batch is written to disk. It bounds the data lost in a crash.
 const SPILL_AFTER: Duration = Duration::from_millis(500);
@@ -38,16 +38,16 @@ pub struct Delivery<P: Payload> {
 }
 
 /// An endpoint whose queues are open, and that does not send yet.
-pub struct Opened<P: Payload> {
-    main: Unstarted<P>,
-    opener: Opener<P>,
-    partitions: Vec<(Key, Unstarted<P>)>,
+pub struct OpenedDelivery<P: Payload> {
+    main: UnstartedQueue<P>,
+    opener: PartitionOpener<P>,
+    partitions: Vec<(PartitionKey, UnstartedQueue<P>)>,
 }
 
 /// What an endpoint had not delivered when it stopped.
 pub struct Undelivered<P: Payload> {
     /// The amounts, over all queues.
-    pub drained: Drained,
+    pub drained: DrainResult,
     /// The log of the main queue.
     pub log: Option<Log<P>>,
     /// The logs of partitions. For each source, they hold older data than the main queue.
@@ -72,7 +72,7 @@ pub enum StartError {
     },
 }
 
-impl<P: Payload> Opened<P> {
+impl<P: Payload> OpenedDelivery<P> {
     /// Opens the queue of an endpoint. Only one endpoint may use a name, URL and directory at a time, so shut
     /// down the old endpoint before starting its replacement.
     ///
@@ -80,7 +80,7 @@ impl<P: Payload> Opened<P> {
     /// Returns [`StartError`] if the configuration is invalid or the queue directory is unusable.
     pub fn new(
         config: &Config,
-        counters: impl FnOnce(&str) -> Counters<P::Tally>,
+        counters: impl FnOnce(&str) -> Counters<P::Counts>,
     ) -> Result<Self, StartError> {
         config.validate()?;
         let mut config = config.clone();
@@ -96,8 +96,8 @@ impl<P: Payload> Opened<P> {
         let queue = Queue::new(limits(&config), config.queue.min_shards, config.queue.max_samples_per_send);
         let endpoint = Arc::new(Endpoint::new(&config, url, counters, queue));
         let quota = log.as_ref().map(|log| log.quota().clone());
-        let main = Unstarted { endpoint: endpoint.clone(), config: config.queue.clone(), log };
-        let opener = Opener { main: endpoint, config, quota };
+        let main = UnstartedQueue { endpoint: endpoint.clone(), config: config.queue.clone(), log };
+        let opener = PartitionOpener { main: endpoint, config, quota };
         let partitions = match &opener.config.buffer.disk {
             Some(DiskConfig { directory, .. }) => opener
                 .open_existing(directory)
@@ -109,10 +109,10 @@ impl<P: Payload> Opened<P> {
 
     /// Makes the endpoint keep each source in order across a cluster. The caller must then run the rounds
     /// that release held data; see [`Endpoint::begin_round`].
-    pub fn coordinate(&self) {
-        self.main.endpoint.with(|queue| queue.coordinate(Coordination::Holds));
+    pub fn enable_coordination(&self) {
+        self.main.endpoint.with_queue(|queue| queue.set_coordination(Coordination::Holds));
         for (_, partition) in &self.partitions {
-            partition.endpoint.with(|queue| queue.coordinate(Coordination::Reports));
+            partition.endpoint.with_queue(|queue| queue.set_coordination(Coordination::Reports));
         }
     }
 
@@ -125,16 +125,16 @@ impl<P: Payload> Opened<P> {
     /// Starts sending. The tasks run on `handle`.
     pub fn start<R: Protocol<Payload = P>>(self, protocol: Arc<R>, handle: &Handle) -> Delivery<P> {
         let (main, handle) = (self.main.endpoint.clone(), handle.clone());
-        let start: Start<P> =
-            Box::new(move |Unstarted { endpoint, config, log }, role, resume_at, partitions| {
-                let context = Context {
+        let start: StartFn<P> =
+            Box::new(move |UnstartedQueue { endpoint, config, log }, role, resume_at, partitions| {
+                let context = ShardContext {
                     protocol: protocol.clone(),
                     queue: endpoint,
                     main: main.clone(),
                     partitions,
                     role,
                     config,
-                    largest: Largest::default(),
+                    size_limit: LearnedSizeLimit::default(),
                     resume_at,
                     denied_since: <_>::default(),
                 };
@@ -154,22 +154,22 @@ impl<P: Payload> Delivery<P> {
 
     /// Stops accepting data and sends the rest without waiting for requests to fill. Returns when everything
     /// is sent, at the `deadline`, or early if the receiver is down and the disk keeps the rest. Requests in
-    /// flight at the deadline get [`ANSWER_PATIENCE`](crate::ANSWER_PATIENCE) more, to avoid duplicates.
-    pub async fn shutdown(self, deadline: Duration) -> Drained {
-        self.end(deadline, Queue::close).await.drained
+    /// flight at the deadline get [`FINAL_RESPONSE_TIMEOUT`](crate::FINAL_RESPONSE_TIMEOUT) more, to avoid duplicates.
+    pub async fn shutdown(self, deadline: Duration) -> DrainResult {
+        self.stop(deadline, Queue::close).await.drained
     }
 
     /// Like [`Delivery::shutdown`], for an endpoint whose backlog others can take over from its logs. Data of
     /// paused sources is not sent.
-    pub async fn shutdown_for_others(self, deadline: Duration) -> Undelivered<P> {
-        self.end(deadline, Queue::close_holding).await
+    pub async fn shutdown_for_handover(self, deadline: Duration) -> Undelivered<P> {
+        self.stop(deadline, Queue::close_holding).await
     }
 
-    async fn end(mut self, deadline: Duration, close: fn(&mut Queue<P>) -> Wake) -> Undelivered<P> {
+    async fn stop(mut self, deadline: Duration, close: fn(&mut Queue<P>) -> Wake) -> Undelivered<P> {
         let until = Instant::now() + deadline;
         // The main queue stops first, because it moves data to the partitions until then.
-        let (mut drained, log) = self.main.end(deadline, close).await;
-        let (in_partitions, partitions) = self.partitions.end(until).await;
+        let (mut drained, log) = self.main.stop(deadline, close).await;
+        let (in_partitions, partitions) = self.partitions.stop(until).await;
         drained += in_partitions;
         self.endpoint().log_suppressed_losses();
         Undelivered { drained, log, partitions }
@@ -184,10 +184,10 @@ fn open_log<P: Payload>(disk: &DiskConfig) -> Result<Log<P>, StartError> {
 
 fn limits(config: &Config) -> Limits {
     let disk = config.buffer.disk.is_some();
-    let least =
+    let min_bytes =
         config.queue.capacity.saturating_mul(config.queue.max_shards).saturating_mul(size_of::<f64>());
-    let total = config.buffer.memory_bytes.max(least);
-    let front = if disk { (config.buffer.memory_bytes / FRONT_PART).max(least) } else { total };
+    let total = config.buffer.memory_bytes.max(min_bytes);
+    let front = if disk { (config.buffer.memory_bytes / FRONT_PART).max(min_bytes) } else { total };
     let front_while_failing = front.min(FRONT_WHILE_FAILING);
     Limits {
         front,

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use model::Rejection;
-use model::flow::{QueueControl, Room};
+use model::flow::{Capacity, QueueControl};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -13,11 +13,11 @@ use tokio::time::Instant;
 use crate::budget::Account;
 use crate::config::{Config, WhenFull};
 use crate::counters::Counters;
-use crate::family::Family;
+use crate::partition_set::PartitionSet;
 use crate::payload::Payload;
-use crate::queue::{Queue, Refused, Wake};
-use crate::reports::Condition;
-use crate::shards::sizing::Observed;
+use crate::queue::{EnqueueError, Queue, Wake};
+use crate::reports::HealthState;
+use crate::shards::sizing::Observation;
 use crate::status::Status;
 
 /// The shared state of one queue.
@@ -26,20 +26,20 @@ pub struct Endpoint<P: Payload> {
     pub name: Box<str>,
     /// The URL without credentials.
     pub url: Box<str>,
-    pub(crate) counters: Counters<P::Tally>,
+    pub(crate) counters: Counters<P::Counts>,
     queue: Mutex<Queue<P>>,
     /// One per possible shard.
     lanes: Box<[Notify]>,
     pub(crate) spool: Notify,
-    idle: Notify,
+    wait_until_idle: Notify,
     pub(crate) hold_begun: Notify,
     /// When a request of this queue or one of its partitions last succeeded.
     pub(crate) delivered_at: Mutex<Option<Instant>>,
     pub(crate) progress: Progress,
     /// The health of the endpoint; see `reports`.
-    pub(crate) condition: Mutex<Condition>,
+    pub(crate) health: Mutex<HealthState>,
     /// Its partitions.
-    pub(crate) family: Family<P>,
+    pub(crate) partitions: PartitionSet<P>,
     when_full: WhenFull,
     /// The disk budget of the log, while the log is open.
     account: OnceLock<Weak<Account>>,
@@ -50,14 +50,19 @@ pub struct Endpoint<P: Payload> {
 /// The counts since the shard count was last evaluated.
 #[derive(Default)]
 pub(crate) struct Progress {
-    came: AtomicU64,
-    went: AtomicU64,
+    rows_in: AtomicU64,
+    rows_out: AtomicU64,
     busy_micros: AtomicU64,
     pub failed: AtomicBool,
 }
 
 impl<P: Payload> Endpoint<P> {
-    pub(crate) fn new(config: &Config, url: Box<str>, counters: Counters<P::Tally>, queue: Queue<P>) -> Self {
+    pub(crate) fn new(
+        config: &Config,
+        url: Box<str>,
+        counters: Counters<P::Counts>,
+        queue: Queue<P>,
+    ) -> Self {
         Self {
             name: config.name.clone(),
             url,
@@ -65,12 +70,12 @@ impl<P: Payload> Endpoint<P> {
             queue: Mutex::new(queue),
             lanes: (0..config.queue.max_shards).map(|_| Notify::new()).collect(),
             spool: Notify::new(),
-            idle: Notify::new(),
+            wait_until_idle: Notify::new(),
             hold_begun: Notify::new(),
             delivered_at: Mutex::default(),
             progress: Progress::default(),
-            condition: Mutex::default(),
-            family: Family::default(),
+            health: Mutex::default(),
+            partitions: PartitionSet::default(),
             when_full: config.when_full,
             account: OnceLock::new(),
             span: tracing::Span::current(),
@@ -78,12 +83,12 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Accesses the queue for an operation that requires no wake-up.
-    pub(crate) fn with<T>(&self, look: impl FnOnce(&mut Queue<P>) -> T) -> T {
-        look(&mut self.queue.lock())
+    pub(crate) fn with_queue<T>(&self, access: impl FnOnce(&mut Queue<P>) -> T) -> T {
+        access(&mut self.queue.lock())
     }
 
     /// Modifies the queue and wakes the affected tasks.
-    pub(crate) fn change(&self, change: impl FnOnce(&mut Queue<P>) -> Wake) {
+    pub(crate) fn update_queue(&self, change: impl FnOnce(&mut Queue<P>) -> Wake) {
         let mut queue = self.queue.lock();
         let wake = change(&mut queue);
         let usage = queue.usage();
@@ -91,9 +96,9 @@ impl<P: Payload> Endpoint<P> {
         self.counters.pending.set(usage.pending);
         self.counters.queue_bytes.set(usage.bytes as i64);
         self.counters.paused.set(usage.held_rows as i64);
-        let safe = queue.take_safe();
+        let safe = queue.take_ready_to_ack();
         drop(queue);
-        safe.iter().for_each(P::settle);
+        safe.iter().for_each(P::acknowledge);
         self.wake(&wake);
     }
 
@@ -107,21 +112,21 @@ impl<P: Payload> Endpoint<P> {
             self.spool.notify_one();
         }
         if wake.idle {
-            self.idle.notify_waiters();
+            self.wait_until_idle.notify_waiters();
         }
     }
 
     /// Waits until the shard of `lane` is woken.
-    pub(crate) async fn woken(&self, lane: usize) {
+    pub(crate) async fn wait_for_wakeup(&self, lane: usize) {
         self.lanes[lane].notified().await;
     }
 
     /// Waits until the queue is empty, or until a halted queue has no requests in flight.
-    pub(crate) async fn idle(&self) {
+    pub(crate) async fn wait_until_idle(&self) {
         loop {
-            let mut notified = std::pin::pin!(self.idle.notified());
+            let mut notified = std::pin::pin!(self.wait_until_idle.notified());
             notified.as_mut().enable();
-            if self.with(|queue| queue.is_at_rest()) {
+            if self.with_queue(|queue| queue.is_quiescent()) {
                 return;
             }
             notified.await;
@@ -129,30 +134,30 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Records that `rows` were sent or dropped, which took `busy`.
-    pub(crate) fn went(&self, rows: usize, busy: Duration) {
-        self.progress.went.fetch_add(rows as u64, Relaxed);
+    pub(crate) fn record_processed(&self, rows: usize, busy: Duration) {
+        self.progress.rows_out.fetch_add(rows as u64, Relaxed);
         self.progress.busy_micros.fetch_add(busy.as_micros() as u64, Relaxed);
     }
 
     /// Enqueues a payload, or drops and counts it if the queue has no capacity. Returns whether it was
     /// accepted.
-    pub fn take(&self, payload: P) -> bool {
+    pub fn enqueue(&self, payload: P) -> bool {
         let rows = payload.rows() as u64;
-        let unsettled = P::SETTLES.then(|| payload.clone());
-        let refused = self.try_change(|queue| queue.enqueue(payload, Instant::now()));
-        if let Some(reason) = refused {
-            self.counters.refused_payloads.inc();
-            self.counters.refused.inc_by(rows);
-            if reason == Refused::Full {
-                self.no_room(rows, None);
-                if let Some(payload) = unsettled {
+        let unacknowledged = P::NEEDS_ACK.then(|| payload.clone());
+        let rejected = self.try_update_queue(|queue| queue.enqueue(payload, Instant::now()));
+        if let Some(reason) = rejected {
+            self.counters.rejected_payloads.inc();
+            self.counters.rejected.inc_by(rows);
+            if reason == EnqueueError::Full {
+                self.report_overflow(rows, None);
+                if let Some(payload) = unacknowledged {
                     payload.reject(&Rejection { status: 503, message: "the queue is full".into() });
-                    payload.settle();
+                    payload.acknowledge();
                 }
             }
             return false;
         }
-        self.progress.came.fetch_add(rows, Relaxed);
+        self.progress.rows_in.fetch_add(rows, Relaxed);
         true
     }
 
@@ -160,53 +165,56 @@ impl<P: Payload> Endpoint<P> {
     /// it was added.
     pub(crate) fn transfer(&self, payload: P) -> bool {
         let rows = payload.rows() as u64;
-        let is_added = self.try_change(|queue| queue.enqueue(payload, Instant::now())).is_none();
-        self.progress.came.fetch_add(if is_added { rows } else { 0 }, Relaxed);
+        let is_added = self.try_update_queue(|queue| queue.enqueue(payload, Instant::now())).is_none();
+        self.progress.rows_in.fetch_add(if is_added { rows } else { 0 }, Relaxed);
         is_added
     }
 
     /// Returns the undelivered rows in memory and on disk.
     pub(crate) fn backlog_rows(&self) -> u64 {
-        self.with(|queue| queue.usage().rows) as u64 + self.counters.disk_rows.get().unsigned_abs()
+        self.with_queue(|queue| queue.usage().rows) as u64 + self.counters.disk_rows.get().unsigned_abs()
     }
 
     /// Atomically adds undelivered payloads from a departing node.
     ///
     /// # Errors
     /// Fails if the queue is full or the endpoint has stopped.
-    pub fn adopt(&self, payloads: Vec<P>) -> Result<(), Refused> {
+    pub fn adopt(&self, payloads: Vec<P>) -> Result<(), EnqueueError> {
         let rows = payloads.iter().map(P::rows).sum::<usize>() as u64;
-        if let Some(reason) = self.try_change(|queue| queue.adopt(payloads, Instant::now())) {
+        if let Some(reason) = self.try_update_queue(|queue| queue.adopt(payloads, Instant::now())) {
             return Err(reason);
         }
-        self.progress.came.fetch_add(rows, Relaxed);
+        self.progress.rows_in.fetch_add(rows, Relaxed);
         self.counters.adopted.inc_by(rows);
         self.hold_begun.notify_one();
         Ok(())
     }
 
     /// Applies a change that the queue may reject, and returns the reason for a rejection.
-    fn try_change(&self, change: impl FnOnce(&mut Queue<P>) -> Result<Wake, Refused>) -> Option<Refused> {
-        let mut refused = None;
-        self.change(|queue| {
+    fn try_update_queue(
+        &self,
+        change: impl FnOnce(&mut Queue<P>) -> Result<Wake, EnqueueError>,
+    ) -> Option<EnqueueError> {
+        let mut rejected = None;
+        self.update_queue(|queue| {
             change(queue).unwrap_or_else(|reason| {
-                refused = Some(reason);
+                rejected = Some(reason);
                 Wake::default()
             })
         });
-        refused
+        rejected
     }
 
     /// Returns the activity since the last call, for shard sizing.
-    pub(crate) fn observe(&self, max_samples: usize) -> Observed {
-        let (usage, lanes) = self.with(|queue| (queue.usage(), queue.lanes()));
+    pub(crate) fn observe(&self, max_samples: usize) -> Observation {
+        let (usage, lanes) = self.with_queue(|queue| (queue.usage(), queue.lanes()));
         let waiting = usage.rows as f64 + self.counters.disk_rows.get() as f64;
-        Observed {
-            came: self.progress.came.swap(0, Relaxed) as f64,
-            went: self.progress.went.swap(0, Relaxed) as f64,
+        Observation {
+            rows_in: self.progress.rows_in.swap(0, Relaxed) as f64,
+            rows_out: self.progress.rows_out.swap(0, Relaxed) as f64,
             busy: Duration::from_micros(self.progress.busy_micros.swap(0, Relaxed)),
             // One request in flight and one being filled per shard do not count as backlog.
-            backlog: (waiting - (2 * lanes * max_samples / P::ROW) as f64).max(0.0),
+            backlog: (waiting - (2 * lanes * max_samples / P::ROW_WEIGHT) as f64).max(0.0),
             failed: self.progress.failed.swap(false, Relaxed),
         }
     }
@@ -239,13 +247,13 @@ impl<P: Payload> Endpoint<P> {
     /// Returns the status of the endpoint, including its partitions.
     pub fn status(&self) -> Status {
         let mut status = self.own_status();
-        self.family.add_to(&mut status);
+        self.partitions.add_to_status(&mut status);
         status
     }
 
     /// Returns the status of this queue alone.
     pub(crate) fn own_status(&self) -> Status {
-        let (shards, usage) = self.with(|queue| (queue.lanes(), queue.usage()));
+        let (shards, usage) = self.with_queue(|queue| (queue.lanes(), queue.usage()));
         let (queue_bytes, pending_samples) = (usage.bytes, usage.rows);
         let disk_samples = self.counters.disk_rows.get().unsigned_abs();
         let disk_bytes = self.counters.disk_bytes.get().unsigned_abs();
@@ -255,39 +263,39 @@ impl<P: Payload> Endpoint<P> {
             queue_bytes,
             disk_samples,
             disk_bytes,
-            ..self.condition.lock().status(Instant::now())
+            ..self.health.lock().status(Instant::now())
         }
     }
 }
 
 impl<P: Payload> QueueControl for Endpoint<P> {
-    fn room(&self) -> Room {
-        let has_capacity = self.with(|queue| queue.takes_more() && !self.must_wait_for_disk(queue));
-        match has_capacity && !self.family.needs_backpressure(self.when_full == WhenFull::StopAll) {
-            true => Room::Free,
-            false if self.when_full == WhenFull::StopAll => Room::Blocked,
-            false => Room::Full,
+    fn capacity(&self) -> Capacity {
+        let has_capacity = self.with_queue(|queue| queue.has_capacity() && !self.must_wait_for_disk(queue));
+        match has_capacity && !self.partitions.needs_backpressure(self.when_full == WhenFull::StopAll) {
+            true => Capacity::Available,
+            false if self.when_full == WhenFull::StopAll => Capacity::Blocked,
+            false => Capacity::Full,
         }
     }
 
     fn is_durable(&self) -> bool {
-        self.with(|queue| queue.has_disk())
+        self.with_queue(|queue| queue.has_disk())
     }
 
     fn pause(&self, source: u64) {
-        self.with(|queue| queue.pause(source));
+        self.with_queue(|queue| queue.pause(source));
         self.hold_begun.notify_one();
     }
 
     fn resume(&self, source: u64) {
-        self.change(|queue| queue.resume(source));
+        self.update_queue(|queue| queue.resume(source));
     }
 
     fn is_acknowledged(&self, source: u64) -> bool {
-        self.with(|queue| queue.is_acknowledged(source))
+        self.with_queue(|queue| queue.is_acknowledged(source))
     }
 
     fn flush(&self) {
-        self.change(Queue::flush);
+        self.update_queue(Queue::flush);
     }
 }

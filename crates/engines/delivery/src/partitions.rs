@@ -25,8 +25,8 @@ use crate::config::{Config, WhenFull};
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
 use crate::queue::{Coordination, Limits, Queue, Resolution};
-use crate::spool::{Log, SEGMENT_BYTES, SEGMENTS_AT_LEAST};
-use crate::worker::{Drained, Unstarted, Worker};
+use crate::spool::{Log, MIN_SEGMENTS, SEGMENT_BYTES};
+use crate::worker::{DrainResult, UnstartedQueue, Worker};
 
 /// The subdirectory of a queue that contains its partitions.
 pub(crate) const DIRECTORY: &str = "partitions";
@@ -49,7 +49,7 @@ const STALE_AGE: Duration = Duration::from_secs(2 * 3600);
 
 /// The role of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum QueueRole {
     Main,
     Tenant,
     Isolation,
@@ -57,13 +57,13 @@ pub(crate) enum Role {
 
 /// Identifies a partition. Tenants with the same hash share a partition, but never a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Key {
+pub(crate) enum PartitionKey {
     Tenant(u64),
     Isolation,
 }
 
-impl Key {
-    pub fn of(payload: &impl Payload) -> Self {
+impl PartitionKey {
+    pub fn for_payload(payload: &impl Payload) -> Self {
         Self::Tenant(xxh3_64(payload.partition().as_bytes()))
     }
 
@@ -79,50 +79,51 @@ impl Key {
         }
     }
 
-    const fn role(self) -> Role {
+    const fn role(self) -> QueueRole {
         match self {
-            Self::Tenant(_) => Role::Tenant,
-            Self::Isolation => Role::Isolation,
+            Self::Tenant(_) => QueueRole::Tenant,
+            Self::Isolation => QueueRole::Isolation,
         }
     }
 }
 
 /// Starts a queue with the endpoint's protocol.
-pub(crate) type Start<P> =
-    Box<dyn Fn(Unstarted<P>, Role, Option<Instant>, Weak<Partitions<P>>) -> Worker<P> + Send + Sync>;
+pub(crate) type StartFn<P> = Box<
+    dyn Fn(UnstartedQueue<P>, QueueRole, Option<Instant>, Weak<Partitions<P>>) -> Worker<P> + Send + Sync,
+>;
 
 /// Opens the partitions of one endpoint.
-pub(crate) struct Opener<P: Payload> {
+pub(crate) struct PartitionOpener<P: Payload> {
     pub main: Arc<Endpoint<P>>,
     pub config: Config,
     /// Present if the endpoint has a disk queue.
     pub quota: Option<Quota>,
 }
 
-impl<P: Payload> Opener<P> {
-    fn directory(&self, key: Key) -> Option<PathBuf> {
+impl<P: Payload> PartitionOpener<P> {
+    fn directory(&self, key: PartitionKey) -> Option<PathBuf> {
         Some(self.config.buffer.disk.as_ref()?.directory.join(DIRECTORY).join(key.name()))
     }
 
     /// Opens the partitions that an earlier process has left in the queue directory.
-    pub fn open_existing(&self, directory: &Path) -> io::Result<Vec<(Key, Unstarted<P>)>> {
-        let mut found = Vec::new();
+    pub fn open_existing(&self, directory: &Path) -> io::Result<Vec<(PartitionKey, UnstartedQueue<P>)>> {
+        let mut partitions = Vec::new();
         for path in directories(directory)? {
-            if let Some(key) = path.file_name().and_then(|name| Key::parse(name.to_str()?)) {
-                found.push((key, self.open(key, found.len())?));
+            if let Some(key) = path.file_name().and_then(|name| PartitionKey::parse(name.to_str()?)) {
+                partitions.push((key, self.open(key, partitions.len())?));
             }
         }
-        Ok(found)
+        Ok(partitions)
     }
 
     /// Opens a partition. `others` is the number of existing partitions.
-    fn open(&self, key: Key, others: usize) -> io::Result<Unstarted<P>> {
+    fn open(&self, key: PartitionKey, others: usize) -> io::Result<UnstartedQueue<P>> {
         let fsync = self.config.buffer.disk.as_ref().is_some_and(|disk| disk.fsync);
         let on_disk = self.directory(key).zip(self.quota.as_ref());
         let log = on_disk.map(|(directory, quota)| Log::open_shared(&directory, quota, fsync)).transpose()?;
         let mut config = self.config.clone();
         config.queue.min_shards = 1;
-        if key == Key::Isolation {
+        if key == PartitionKey::Isolation {
             config.queue.max_shards = 1;
             config.when_full = WhenFull::DropOldest;
         }
@@ -138,15 +139,15 @@ impl<P: Payload> Opener<P> {
             disk: log.is_some(),
         };
         let mut queue = Queue::new(limits, 1, config.queue.max_samples_per_send);
-        queue.note_failing();
-        if self.main.with(|main| main.is_coordinated()) {
-            queue.coordinate(Coordination::Reports);
+        queue.mark_failing();
+        if self.main.with_queue(|main| main.is_coordinated()) {
+            queue.set_coordination(Coordination::Reports);
         }
         let counters = self.main.counters.for_partition();
         counters.partitions.set(1);
         let endpoint =
             self.main.span.in_scope(|| Endpoint::new(&config, self.main.url.clone(), counters, queue));
-        Ok(Unstarted { endpoint: Arc::new(endpoint), config: config.queue, log })
+        Ok(UnstartedQueue { endpoint: Arc::new(endpoint), config: config.queue, log })
     }
 }
 
@@ -163,11 +164,11 @@ pub(crate) fn directories(directory: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// The running partitions of one endpoint.
 pub(crate) struct Partitions<P: Payload> {
-    opener: Opener<P>,
-    start: Start<P>,
+    opener: PartitionOpener<P>,
+    start: StartFn<P>,
     /// Held while payloads are added and while a partition is removed, so that none is added to a partition
     /// that is closing.
-    workers: tokio::sync::Mutex<BTreeMap<Key, Worker<P>>>,
+    workers: tokio::sync::Mutex<BTreeMap<PartitionKey, Worker<P>>>,
     /// When payloads were isolated, by source and time. A restart resets these times.
     isolated_at: parking_lot::Mutex<HashMap<(u64, i64), Instant>>,
 }
@@ -175,42 +176,53 @@ pub(crate) struct Partitions<P: Payload> {
 impl<P: Payload> Partitions<P> {
     /// Starts the `existing` partitions and the main queue.
     pub fn start(
-        opener: Opener<P>,
-        start: Start<P>,
-        existing: Vec<(Key, Unstarted<P>)>,
-        main: Unstarted<P>,
+        opener: PartitionOpener<P>,
+        start: StartFn<P>,
+        existing: Vec<(PartitionKey, UnstartedQueue<P>)>,
+        main: UnstartedQueue<P>,
     ) -> (Arc<Self>, Worker<P>) {
         let partitions =
             Arc::new(Self { opener, start, workers: <_>::default(), isolated_at: <_>::default() });
         // The main queue does not run yet, so the lock is free.
         if let Ok(mut workers) = partitions.workers.try_lock() {
             workers.extend(
-                existing.into_iter().map(|(key, queue)| (key, partitions.start_one(key, queue, None))),
+                existing.into_iter().map(|(key, queue)| (key, partitions.start_partition(key, queue, None))),
             );
         }
-        let main = (partitions.start)(main, Role::Main, None, Arc::downgrade(&partitions));
+        let main = (partitions.start)(main, QueueRole::Main, None, Arc::downgrade(&partitions));
         (partitions, main)
     }
 
-    fn start_one(self: &Arc<Self>, key: Key, queue: Unstarted<P>, resume_at: Option<Instant>) -> Worker<P> {
-        self.opener.main.family.insert(key, queue.endpoint.clone());
+    fn start_partition(
+        self: &Arc<Self>,
+        key: PartitionKey,
+        queue: UnstartedQueue<P>,
+        resume_at: Option<Instant>,
+    ) -> Worker<P> {
+        self.opener.main.partitions.insert(key, queue.endpoint.clone());
         (self.start)(queue, key.role(), resume_at, Arc::downgrade(self))
     }
 
     /// Returns a partition. If it does not exist, creates one that starts sending at `resume_at`. Returns
     /// none if there are too many partitions, or if the directory cannot be created.
-    pub async fn open(self: &Arc<Self>, key: Key, resume_at: Option<Instant>) -> Option<Arc<Endpoint<P>>> {
+    pub async fn open(
+        self: &Arc<Self>,
+        key: PartitionKey,
+        resume_at: Option<Instant>,
+    ) -> Option<Arc<Endpoint<P>>> {
         let mut workers = self.workers.lock().await;
         if !workers.contains_key(&key) {
-            if key != Key::Isolation && workers.range(..Key::Isolation).count() >= MAX_TENANTS {
+            if key != PartitionKey::Isolation
+                && workers.range(..PartitionKey::Isolation).count() >= MAX_TENANTS
+            {
                 return None;
             }
             let queue = self
                 .opener
                 .open(key, workers.len())
-                .inspect_err(|error| self.opener.main.partition_failed(error))
+                .inspect_err(|error| self.opener.main.report_partition_error(error))
                 .ok()?;
-            workers.insert(key, self.start_one(key, queue, resume_at));
+            workers.insert(key, self.start_partition(key, queue, resume_at));
         }
         workers.get(&key).map(|worker| worker.endpoint().clone())
     }
@@ -220,14 +232,14 @@ impl<P: Payload> Partitions<P> {
     pub fn can_move_backlog(&self) -> bool {
         let main = self.opener.main.counters.disk_bytes.get().unsigned_abs();
         self.opener.quota.as_ref().is_none_or(|quota| {
-            let segment = SEGMENT_BYTES.min(quota.max_bytes() / SEGMENTS_AT_LEAST);
+            let segment = SEGMENT_BYTES.min(quota.max_bytes() / MIN_SEGMENTS);
             main <= segment || quota.used() + segment <= quota.limit()
         })
     }
 
     /// Returns whether a partition has undelivered data. A drained partition is removed.
-    pub async fn has_backlog(&self, key: Key) -> bool {
-        if !self.opener.main.family.contains(key) {
+    pub async fn has_backlog(&self, key: PartitionKey) -> bool {
+        if !self.opener.main.partitions.contains(key) {
             return false;
         }
         let mut workers = self.workers.lock().await;
@@ -243,21 +255,21 @@ impl<P: Payload> Partitions<P> {
         }
     }
 
-    async fn remove_if_drained(&self, workers: &mut BTreeMap<Key, Worker<P>>, key: Key) {
+    async fn remove_if_drained(&self, workers: &mut BTreeMap<PartitionKey, Worker<P>>, key: PartitionKey) {
         let is_drained =
-            workers.get(&key).is_some_and(|worker| worker.endpoint().with(|queue| queue.is_empty()));
+            workers.get(&key).is_some_and(|worker| worker.endpoint().with_queue(|queue| queue.is_empty()));
         let Some(mut worker) = is_drained.then(|| workers.remove(&key)).flatten() else { return };
-        self.opener.main.family.remove(key);
-        if key == Key::Isolation {
+        self.opener.main.partitions.remove(key);
+        if key == PartitionKey::Isolation {
             *self.isolated_at.lock() = HashMap::new();
         }
         // Without a log, the partition could not read its directory, which may hold data.
-        if let (_, Some(log)) = worker.end(Duration::ZERO, Queue::close).await {
+        if let (_, Some(log)) = worker.stop(Duration::ZERO, Queue::close).await {
             self.delete(key, log).await;
         }
     }
 
-    async fn delete(&self, key: Key, log: Log<P>) {
+    async fn delete(&self, key: PartitionKey, log: Log<P>) {
         let Some(directory) = self.opener.directory(key) else { return };
         // A directory that remains is opened as a drained partition at the next start, and deleted then.
         let _ = spawn_blocking(move || {
@@ -269,14 +281,15 @@ impl<P: Payload> Partitions<P> {
 
     /// Adds payloads to their partitions in order, and waits until they are on disk. Returns how many were
     /// added. See [`is_written`] for `was_on_disk`.
-    pub async fn store(&self, payloads: Vec<(Key, P)>, was_on_disk: bool) -> (usize, Resolution) {
-        let is_memory_full = self.opener.main.family.memory_bytes() > self.opener.config.buffer.memory_bytes;
+    pub async fn store(&self, payloads: Vec<(PartitionKey, P)>, was_on_disk: bool) -> (usize, Resolution) {
+        let is_memory_full =
+            self.opener.main.partitions.memory_bytes() > self.opener.config.buffer.memory_bytes;
         let mut used = BTreeMap::new();
         let mut added = 0;
         let workers = self.workers.lock().await;
         for (key, payload) in payloads {
             let Some(partition) = workers.get(&key).map(Worker::endpoint) else { break };
-            if key == Key::Isolation {
+            if key == PartitionKey::Isolation {
                 self.isolation_age(&payload);
             }
             if is_memory_full && !partition.disk_is_usable() || !partition.transfer(payload) {
@@ -286,9 +299,9 @@ impl<P: Payload> Partitions<P> {
             added += 1;
         }
         drop(workers);
-        let mut resolution = Resolution::Settled;
+        let mut resolution = Resolution::Final;
         for partition in used.values() {
-            if !is_written(partition, was_on_disk).await {
+            if !wait_until_written(partition, was_on_disk).await {
                 resolution = Resolution::Moved;
             }
         }
@@ -312,17 +325,17 @@ impl<P: Payload> Partitions<P> {
 
     /// Stops all partitions, which may send until `deadline`. Returns what remains, and the logs that have
     /// it.
-    pub async fn end(&self, deadline: Instant) -> (Drained, Vec<Log<P>>) {
-        let (mut total, mut logs) = (Drained::default(), Vec::new());
+    pub async fn stop(&self, deadline: Instant) -> (DrainResult, Vec<Log<P>>) {
+        let (mut total, mut logs) = (DrainResult::default(), Vec::new());
         // Tenants may isolate rows until they have stopped. Isolated rows are not worth waiting for.
-        for role in [Role::Tenant, Role::Isolation] {
-            let timeout = if role == Role::Tenant { deadline - Instant::now() } else { Duration::ZERO };
-            let mut ending = JoinSet::new();
+        for role in [QueueRole::Tenant, QueueRole::Isolation] {
+            let timeout = if role == QueueRole::Tenant { deadline - Instant::now() } else { Duration::ZERO };
+            let mut stop_tasks = JoinSet::new();
             for (key, mut worker) in self.workers.lock().await.extract_if(.., |key, _| key.role() == role) {
-                ending.spawn(async move { (key, worker.end(timeout, Queue::close).await) });
+                stop_tasks.spawn(async move { (key, worker.stop(timeout, Queue::close).await) });
             }
-            while let Some(ended) = ending.join_next().await {
-                let Ok((key, (drained, log))) = ended else { continue };
+            while let Some(joined) = stop_tasks.join_next().await {
+                let Ok((key, (drained, log))) = joined else { continue };
                 total += drained;
                 match log {
                     Some(log) if drained.on_disk == 0 && !log.is_behind() => self.delete(key, log).await,
@@ -341,27 +354,28 @@ pub(crate) async fn requeue<P: Payload>(
     was_on_disk: bool,
 ) -> Option<Resolution> {
     // The queue's only shard is the caller, and nothing else frees or takes much memory meanwhile.
-    let bytes = isolation.with(|queue| queue.usage().bytes) + payloads.iter().map(P::bytes).sum::<usize>();
+    let bytes =
+        isolation.with_queue(|queue| queue.usage().bytes) + payloads.iter().map(P::bytes).sum::<usize>();
     if bytes > MEMORY_BYTES || !isolation.disk_is_usable() && was_on_disk {
         return None;
     }
     let is_added = payloads.into_iter().all(|payload| isolation.transfer(payload));
     let resolution =
-        if is_written(isolation, was_on_disk).await { Resolution::Settled } else { Resolution::Moved };
+        if wait_until_written(isolation, was_on_disk).await { Resolution::Final } else { Resolution::Moved };
     is_added.then_some(resolution)
 }
 
 /// Waits until everything in a partition is on disk or delivered. Returns false if its disk is not usable.
 ///
 /// Data that `was_on_disk` must not lose its only stored copy, so for it the wait outlasts disk errors.
-async fn is_written<P: Payload>(partition: &Endpoint<P>, was_on_disk: bool) -> bool {
+async fn wait_until_written<P: Payload>(partition: &Endpoint<P>, was_on_disk: bool) -> bool {
     loop {
         let is_usable = partition.disk_is_usable();
-        let may_wait = is_usable || was_on_disk && partition.with(|queue| queue.has_disk());
+        let may_wait = is_usable || was_on_disk && partition.with_queue(|queue| queue.has_disk());
         if !may_wait {
             return false;
         }
-        if partition.with(|queue| queue.is_written(Instant::now())) {
+        if partition.with_queue(|queue| queue.is_written(Instant::now())) {
             return true;
         }
         sleep(if is_usable { POLL_INTERVAL } else { POLL_INTERVAL * 100 }).await;

@@ -7,13 +7,13 @@ use model::Rejection;
 /// A unit of queued data, such as a batch of samples or a block of log lines. Clones share the content.
 pub trait Payload: Clone + Send + Sync + 'static {
     /// The name of the rows in messages, such as `samples`.
-    const ROWS: &'static str;
-    /// Whether [`Payload::settle`] does anything.
-    const SETTLES: bool = false;
+    const ROW_NAME: &'static str;
+    /// Whether [`Payload::acknowledge`] does anything.
+    const NEEDS_ACK: bool = false;
     /// The average weight of a row, in the unit of [`Payload::weight`].
-    const ROW: usize = 1;
+    const ROW_WEIGHT: usize = 1;
     /// The counts that metrics report.
-    type Tally: Copy + Default + AddAssign + SubAssign + Send + Sync;
+    type Counts: Copy + Default + AddAssign + SubAssign + Send + Sync;
 
     /// The disk encoding.
     type Codec: Codec<Payload = Self>;
@@ -46,8 +46,8 @@ pub trait Payload: Clone + Send + Sync + 'static {
     }
 
     /// How much the receiver depends on the order of the source's rows.
-    fn order(&self) -> Order {
-        Order::Preferred
+    fn order(&self) -> OrderRequirement {
+        OrderRequirement::Preferred
     }
 
     /// Returns the number of samples or lines.
@@ -66,17 +66,17 @@ pub trait Payload: Clone + Send + Sync + 'static {
     fn bytes(&self) -> usize;
 
     /// Counts the contents.
-    fn tally(&self) -> Self::Tally;
+    fn counts(&self) -> Self::Counts;
 
     /// Returns whether the sources retain the data until it is settled, without blocking. If so, the disk
     /// write can be delayed.
-    fn is_kept_by_sources(&self) -> bool {
+    fn is_retained_by_sources(&self) -> bool {
         false
     }
 
     /// Acknowledges that the payload is delivered, on disk, or permanently dropped and counted. A payload
     /// that is dropped without this call counts as lost.
-    fn settle(&self) {}
+    fn acknowledge(&self) {}
 
     /// Whether its senders wait for the receiver's response, so that a copy on disk does not settle it.
     fn awaits_response(&self) -> bool {
@@ -92,7 +92,7 @@ pub trait Payload: Clone + Send + Sync + 'static {
 /// What a receiver requires of the order of a source's rows. Rows are sent in order in any case; this only
 /// limits the probes that follow repeated failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum OrderRequirement {
     /// The receiver accepts rows in any order.
     Preferred,
     /// The receiver may reject a row that arrives after a later one.
@@ -119,18 +119,18 @@ pub trait Codec: Default + Send + 'static {
     ///
     /// # Errors
     /// Fails if the record is malformed despite a valid checksum.
-    fn read(&mut self, content: &[u8]) -> Result<Option<Head>, Malformed>;
+    fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord>;
 
     /// Decodes the payload of a record that was passed to [`Codec::read`].
     ///
     /// # Errors
     /// Fails if the record is malformed or depends on a corrupt record.
-    fn unpack(&self, content: &[u8]) -> Result<Self::Payload, Malformed>;
+    fn decode(&self, content: &[u8]) -> Result<Self::Payload, MalformedRecord>;
 }
 
 /// The payload properties that are available without decoding the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Head {
+pub struct RecordHeader {
     /// The record's number, unique in a queue.
     pub record: u64,
     /// See [`Payload::source`].
@@ -145,7 +145,7 @@ pub struct Head {
 /// it.
 #[derive(Debug, thiserror::Error)]
 #[error("malformed record content")]
-pub struct Malformed;
+pub struct MalformedRecord;
 
 /// Records that are about to be written.
 #[derive(Default)]

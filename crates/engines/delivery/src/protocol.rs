@@ -23,7 +23,7 @@ pub trait Protocol: Send + Sync + 'static {
         payloads: &mut dyn Iterator<Item = (Self::Payload, usize)>,
         max_bytes: usize,
         shard: &mut Self::Shard,
-    ) -> Built<Self::Request>;
+    ) -> BuiltRequest<Self::Request>;
 
     /// Copies some rows of a payload, without its receipts. Called only after failures.
     fn slice(&self, payload: &Self::Payload, rows: Range<usize>) -> Self::Payload;
@@ -39,7 +39,7 @@ pub trait Protocol: Send + Sync + 'static {
     fn count_drop(&self, request: &Self::Request, response: &Response);
 
     /// Called once when the rows of a request leave the queue: delivered, dropped or filtered out.
-    fn done(&self, request: &Self::Request) {
+    fn on_complete(&self, request: &Self::Request) {
         let _ = request;
     }
 
@@ -48,13 +48,13 @@ pub trait Protocol: Send + Sync + 'static {
 }
 
 /// An encoded request and the rows that it covers.
-pub struct Built<R> {
+pub struct BuiltRequest<R> {
     /// The request.
     pub request: R,
     /// The rows that it covers, including those that were filtered out.
     pub rows: usize,
     /// The rows that were not filtered out.
-    pub kept: usize,
+    pub kept_rows: usize,
     /// Whether everything was filtered out. An empty request is not sent.
     pub is_empty: bool,
     /// Its size before compression.

@@ -11,113 +11,114 @@ use crate::endpoint::Endpoint;
 use crate::payload::Payload;
 use crate::response::Outcome;
 use crate::spool::{Damage, LostRows};
-use crate::status::{Failure, Occasionally, RECURS_WITHIN, Refusals, Status};
+use crate::status::{Failure, INCIDENT_WINDOW, LogRateLimiter, RejectionTracker, Status};
 
 /// The interval at which persistent failures are logged.
-const LOG_EVERY: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Rejected requests are logged this often.
-const LOG_REJECTED_EVERY: Duration = Duration::from_secs(10);
+const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The health state of an endpoint.
 #[derive(Default)]
-pub(crate) struct Condition {
+pub(crate) struct HealthState {
     /// The status, without the fields that are computed on demand.
     status: Status,
     delivered_at: Option<Instant>,
     /// When requests started to fail.
     failing_since: Option<Instant>,
-    refusals: Refusals,
-    dropping: Option<Dropping>,
+    rejections: RejectionTracker,
+    dropping: Option<OngoingLoss>,
     /// The last damage to the disk queue, and the rows lost to it and to other recent damage.
     damage: Option<(Instant, LostRows, Failure)>,
-    retry_log: Occasionally,
-    reject_log: Occasionally,
+    retry_log: LogRateLimiter,
+    reject_log: LogRateLimiter,
     /// Rows that were rejected, and rows that are unconfirmed, since `reject_log` last passed a message.
     unlogged: (usize, usize),
-    isolate_log: Occasionally,
-    warning_log: Occasionally,
-    partition_log: Occasionally,
-    disk_log: Occasionally,
-    drop_log: Occasionally,
+    isolate_log: LogRateLimiter,
+    warning_log: LogRateLimiter,
+    partition_log: LogRateLimiter,
+    disk_log: LogRateLimiter,
+    drop_log: LogRateLimiter,
 }
 
 /// An ongoing loss of data for lack of capacity.
-struct Dropping {
+struct OngoingLoss {
     since: SystemTime,
     last: Instant,
     rows: u64,
     /// The name of the rows in messages.
-    called: &'static str,
+    row_name: &'static str,
     cause: Box<str>,
     /// Whether the loss is from disk eviction. It drops one file at a time, so losses can be far apart.
-    by_file: bool,
+    is_eviction: bool,
 }
 
-impl Dropping {
+impl OngoingLoss {
     fn message(&self) -> String {
-        format!("{} are being dropped, {}: {} so far", self.called, self.cause, self.rows)
+        format!("{} are being dropped, {}: {} so far", self.row_name, self.cause, self.rows)
     }
 }
 
-impl Condition {
+impl HealthState {
     /// Returns the current status.
     pub fn status(&self, now: Instant) -> Status {
-        let is_true = |dropping: &&Dropping| dropping.by_file || now < dropping.last + RECURS_WITHIN;
-        let dropping = self.dropping.as_ref().filter(is_true);
+        let is_ongoing =
+            |dropping: &&OngoingLoss| dropping.is_eviction || now < dropping.last + INCIDENT_WINDOW;
+        let dropping = self.dropping.as_ref().filter(is_ongoing);
         let dropping =
             dropping.map(|dropping| Failure { at: dropping.since, message: dropping.message().into() });
-        let damage = self.damage.as_ref().filter(|(at, ..)| now < *at + RECURS_WITHIN);
+        let damage = self.damage.as_ref().filter(|(at, ..)| now < *at + INCIDENT_WINDOW);
         let dropping = dropping.or_else(|| damage.map(|(.., failure)| failure.clone()));
-        Status { rejected: self.refusals.current(now), dropping, ..self.status.clone() }
+        Status { rejected: self.rejections.current(now), dropping, ..self.status.clone() }
     }
 
     /// Returns when requests started to fail, provided that the disk works, so that stopping loses no data.
-    pub fn fails_safely_since(&self) -> Option<Instant> {
+    pub fn failing_with_healthy_disk_since(&self) -> Option<Instant> {
         self.failing_since.filter(|_| self.status.disk.is_none())
     }
 }
 
 impl<P: Payload> Endpoint<P> {
     /// Notes that the receiver stored data.
-    pub(crate) fn note_accepted(&self) {
-        let mut condition = self.condition.lock();
-        condition.status.delivered_at = Some(SystemTime::now());
-        condition.delivered_at = Some(Instant::now());
-        condition.refusals.taken(Instant::now());
+    pub(crate) fn record_accepted(&self) {
+        let mut health = self.health.lock();
+        health.status.delivered_at = Some(SystemTime::now());
+        health.delivered_at = Some(Instant::now());
+        health.rejections.accepted(Instant::now());
     }
 
     /// Returns when the receiver last stored data.
     pub(crate) fn accepted_at(&self) -> Option<Instant> {
-        self.condition.lock().delivered_at
+        self.health.lock().delivered_at
     }
 
     /// Notes that a request succeeded, and logs the recovery if requests were failing.
-    pub(crate) fn recovered(&self) {
-        if self.stopped_retrying() && self.condition.lock().retry_log.is_over() {
+    pub(crate) fn report_recovery(&self) {
+        if self.clear_retrying() && self.health.lock().retry_log.mark_recovered() {
             info!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "sending has recovered");
         }
     }
 
     /// Notes that the failing request has left this queue. Returns whether there was one.
-    pub(crate) fn stopped_retrying(&self) -> bool {
-        let mut condition = self.condition.lock();
-        condition.failing_since = None;
-        condition.status.retrying.take().is_some()
+    pub(crate) fn clear_retrying(&self) -> bool {
+        let mut health = self.health.lock();
+        health.failing_since = None;
+        health.status.retrying.take().is_some()
     }
 
     /// Records in the status that the queue's requests fail.
-    pub(crate) fn note_failure(&self, message: &str) {
+    pub(crate) fn record_failure(&self, message: &str) {
         self.progress.failed.store(true, Relaxed);
-        let mut condition = self.condition.lock();
-        condition.failing_since.get_or_insert_with(Instant::now);
-        let at = condition.status.retrying.as_ref().map_or_else(SystemTime::now, |failure| failure.at);
-        condition.status.retrying = Some(Failure { at, message: message.into() });
+        let mut health = self.health.lock();
+        health.failing_since.get_or_insert_with(Instant::now);
+        let at = health.status.retrying.as_ref().map_or_else(SystemTime::now, |failure| failure.at);
+        health.status.retrying = Some(Failure { at, message: message.into() });
     }
 
     /// Reports a request that failed and will be retried.
-    pub(crate) fn retrying(&self, attempt: u32, message: &str) {
-        self.note_failure(message);
-        if let Some(suppressed) = self.condition.lock().retry_log.check(Instant::now(), LOG_EVERY) {
+    pub(crate) fn report_retry(&self, attempt: u32, message: &str) {
+        self.record_failure(message);
+        if let Some(suppressed) = self.health.lock().retry_log.check(Instant::now(), LOG_INTERVAL) {
             warn!(
                 parent: &self.span,
                 remote_name = &*self.name,
@@ -131,7 +132,7 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Reports the loss of `rows` after a final `outcome`, or after the last permitted attempt.
-    pub(crate) fn dropped(&self, rows: usize, outcome: Outcome, message: &str) {
+    pub(crate) fn report_dropped(&self, rows: usize, outcome: Outcome, message: &str) {
         let event = match outcome {
             Outcome::Unsendable => "failed to build a request; dropping its data",
             Outcome::Failed => "retry limit reached; dropping the request",
@@ -142,19 +143,19 @@ impl<P: Payload> Endpoint<P> {
 
     /// Reports a request of which the receiver rejected `lost` rows, and may have rejected `unconfirmed`
     /// more.
-    pub(crate) fn partially_rejected(&self, lost: usize, unconfirmed: usize, message: &str) {
+    pub(crate) fn report_partial_rejection(&self, lost: usize, unconfirmed: usize, message: &str) {
         self.counters.unconfirmed.inc_by(unconfirmed as u64);
         self.report_loss("the receiver rejected part of a request", (lost, unconfirmed), message);
     }
 
     /// The logged amounts include those of suppressed messages.
     fn report_loss(&self, event: &str, (lost, unconfirmed): (usize, usize), message: &str) {
-        let mut condition = self.condition.lock();
-        condition.refusals.refused(Failure::now(message), Instant::now());
-        condition.unlogged.0 += lost;
-        condition.unlogged.1 += unconfirmed;
-        if let Some(suppressed) = condition.reject_log.check(Instant::now(), LOG_REJECTED_EVERY) {
-            let (lost, unconfirmed) = std::mem::take(&mut condition.unlogged);
+        let mut health = self.health.lock();
+        health.rejections.record_rejection(Failure::now(message), Instant::now());
+        health.unlogged.0 += lost;
+        health.unlogged.1 += unconfirmed;
+        if let Some(suppressed) = health.reject_log.check(Instant::now(), REJECTION_LOG_INTERVAL) {
+            let (lost, unconfirmed) = std::mem::take(&mut health.unlogged);
             error!(
                 parent: &self.span,
                 remote_name = &*self.name,
@@ -162,7 +163,7 @@ impl<P: Payload> Endpoint<P> {
                 error = message,
                 lost,
                 unconfirmed = Some(unconfirmed).filter(|rows| *rows > 0),
-                unit = P::ROWS,
+                unit = P::ROW_NAME,
                 suppressed,
                 "{event}"
             );
@@ -171,7 +172,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Logs the losses that the rate limit of the log has suppressed.
     pub(crate) fn log_suppressed_losses(&self) {
-        let (lost, unconfirmed) = std::mem::take(&mut self.condition.lock().unlogged);
+        let (lost, unconfirmed) = std::mem::take(&mut self.health.lock().unlogged);
         if lost + unconfirmed > 0 {
             error!(
                 parent: &self.span,
@@ -179,37 +180,37 @@ impl<P: Payload> Endpoint<P> {
                 url = &*self.url,
                 lost,
                 unconfirmed = Some(unconfirmed).filter(|rows| *rows > 0),
-                unit = P::ROWS,
+                unit = P::ROW_NAME,
                 "more data was dropped since the previous message"
             );
         }
     }
 
     /// Reports a warning that came with a successful response.
-    pub(crate) fn accepted_with_warning(&self, warning: &str) {
-        if let Some(suppressed) = self.condition.lock().warning_log.check(Instant::now(), LOG_EVERY) {
+    pub(crate) fn report_warning(&self, warning: &str) {
+        if let Some(suppressed) = self.health.lock().warning_log.check(Instant::now(), LOG_INTERVAL) {
             let (remote_name, url) = (&*self.name, &*self.url);
             warn!(parent: &self.span, remote_name, url, warning, suppressed, "the receiver accepted a request with a warning");
         }
     }
 
     /// Reports the first request that exceeded the receiver's size limit.
-    pub(crate) fn too_large(&self, bytes: usize, error: &str) {
+    pub(crate) fn report_too_large(&self, bytes: usize, error: &str) {
         let (remote_name, url) = (&*self.name, &*self.url);
         warn!(parent: &self.span, remote_name, url, error, bytes, "request is too large for the receiver; sending smaller requests");
     }
 
     /// Reports rows that were moved to the isolation queue.
-    pub(crate) fn isolated(&self, rows: usize, message: &str) {
+    pub(crate) fn report_isolated(&self, rows: usize, message: &str) {
         self.counters.isolated.inc_by(rows as u64);
-        if let Some(suppressed) = self.condition.lock().isolate_log.check(Instant::now(), LOG_EVERY) {
+        if let Some(suppressed) = self.health.lock().isolate_log.check(Instant::now(), LOG_INTERVAL) {
             warn!(
                 parent: &self.span,
                 remote_name = &*self.name,
                 url = &*self.url,
                 error = message,
                 isolated = rows,
-                unit = P::ROWS,
+                unit = P::ROW_NAME,
                 suppressed,
                 "isolated data that keeps failing; it is retried separately"
             );
@@ -217,9 +218,9 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Reports that the directory of a partition could not be opened.
-    pub(crate) fn partition_failed(&self, error: &io::Error) {
+    pub(crate) fn report_partition_error(&self, error: &io::Error) {
         self.counters.disk_errors.inc();
-        if let Some(suppressed) = self.condition.lock().partition_log.check(Instant::now(), LOG_EVERY) {
+        if let Some(suppressed) = self.health.lock().partition_log.check(Instant::now(), LOG_INTERVAL) {
             warn!(
                 parent: &self.span,
                 remote_name = &*self.name,
@@ -232,18 +233,18 @@ impl<P: Payload> Endpoint<P> {
     }
 
     /// Notes that a task of the queue has panicked. The panic hook logs the cause.
-    pub(crate) fn crashed(&self) {
-        self.condition.lock().status.crashed = Some(Failure::now("a delivery task panicked"));
+    pub(crate) fn record_panic(&self) {
+        self.health.lock().status.crashed = Some(Failure::now("a delivery task panicked"));
     }
 
     /// Returns whether the queue has a disk that it can write to.
     pub(crate) fn disk_is_usable(&self) -> bool {
         let is_working = |status: &Status| status.disk.is_none() && status.crashed.is_none();
-        self.with(|queue| queue.has_disk()) && is_working(&self.condition.lock().status)
+        self.with_queue(|queue| queue.has_disk()) && is_working(&self.health.lock().status)
     }
 
     /// Reports a disk error.
-    pub(crate) fn disk_failed(&self, error: &io::Error) {
+    pub(crate) fn report_disk_error(&self, error: &io::Error) {
         self.counters.disk_errors.inc();
         let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         let message = if is_full {
@@ -251,51 +252,51 @@ impl<P: Payload> Endpoint<P> {
         } else {
             format!("the disk queue is unusable ({error})")
         };
-        let mut condition = self.condition.lock();
-        let at = condition.status.disk.as_ref().map_or_else(SystemTime::now, |failure| failure.at);
-        condition.status.disk = Some(Failure { at, message: message.as_str().into() });
-        if condition.dropping.is_some() {
+        let mut health = self.health.lock();
+        let at = health.status.disk.as_ref().map_or_else(SystemTime::now, |failure| failure.at);
+        health.status.disk = Some(Failure { at, message: message.as_str().into() });
+        if health.dropping.is_some() {
             return; // the drop message includes the cause
         }
-        if let Some(suppressed) = condition.disk_log.check(Instant::now(), LOG_EVERY) {
+        if let Some(suppressed) = health.disk_log.check(Instant::now(), LOG_INTERVAL) {
             error!(
                 parent: &self.span,
                 remote_name = &*self.name,
                 url = &*self.url,
                 suppressed,
                 error = message.as_str(),
-                unit = P::ROWS,
+                unit = P::ROW_NAME,
                 "disk queue operation failed; buffering in memory up to the memory limit"
             );
         }
     }
 
     /// Logs damage to the disk queue, and shows a loss in the status.
-    pub(crate) fn damaged(&self, damage: &Damage) {
-        damage.log(&self.span, Some(&*self.name), P::ROWS);
+    pub(crate) fn report_damage(&self, damage: &Damage) {
+        damage.log(&self.span, Some(&*self.name), P::ROW_NAME);
         if damage.is_loss() {
-            let (now, mut condition) = (Instant::now(), self.condition.lock());
-            let recent = condition.damage.take().filter(|(at, ..)| now < *at + RECURS_WITHIN);
+            let (now, mut health) = (Instant::now(), self.health.lock());
+            let recent = health.damage.take().filter(|(at, ..)| now < *at + INCIDENT_WINDOW);
             let lost = recent.map_or(damage.lost, |(_, lost, _)| lost.plus(damage.lost));
             let message =
-                format!("{} ({}); lost {}: {lost}", damage.summary(), damage.file.display(), P::ROWS);
-            condition.damage = Some((now, lost, Failure::now(message)));
+                format!("{} ({}); lost {}: {lost}", damage.summary(), damage.file.display(), P::ROW_NAME);
+            health.damage = Some((now, lost, Failure::now(message)));
         }
     }
 
     /// Records that all due writes have succeeded, and logs the recovery.
-    pub(crate) fn disk_works(&self) {
-        let mut condition = self.condition.lock();
-        if condition.status.disk.take().is_some() && condition.disk_log.is_over() {
+    pub(crate) fn report_disk_recovery(&self) {
+        let mut health = self.health.lock();
+        if health.status.disk.take().is_some() && health.disk_log.mark_recovered() {
             info!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "disk queue recovered");
         }
     }
 
     /// Reports that `rows` were dropped for lack of capacity: on disk if `limit` is set, otherwise in memory.
-    pub(crate) fn no_room(&self, rows: u64, limit: Option<u64>) {
+    pub(crate) fn report_overflow(&self, rows: u64, limit: Option<u64>) {
         let max_bytes = self.account().map_or(0, |account| account.quota().max_bytes());
-        let mut condition = self.condition.lock();
-        let cause = match (limit, &condition.status.disk) {
+        let mut health = self.health.lock();
+        let cause = match (limit, &health.status.disk) {
             (Some(limit), _) if limit < max_bytes => {
                 format!("the disk queue is full (its share of the volume is {limit} bytes)").into()
             }
@@ -303,27 +304,33 @@ impl<P: Payload> Endpoint<P> {
             (None, Some(failure)) => failure.message.clone(),
             (None, None) => "the queue is full".into(),
         };
-        let before = condition.dropping.take();
-        let since = before.as_ref().map_or_else(SystemTime::now, |before| before.since);
-        let rows = rows + before.map_or(0, |before| before.rows);
-        let dropping =
-            Dropping { since, last: Instant::now(), rows, called: P::ROWS, cause, by_file: limit.is_some() };
-        if condition.drop_log.check(Instant::now(), LOG_EVERY).is_some() {
+        let previous = health.dropping.take();
+        let since = previous.as_ref().map_or_else(SystemTime::now, |previous| previous.since);
+        let rows = rows + previous.map_or(0, |previous| previous.rows);
+        let dropping = OngoingLoss {
+            since,
+            last: Instant::now(),
+            rows,
+            row_name: P::ROW_NAME,
+            cause,
+            is_eviction: limit.is_some(),
+        };
+        if health.drop_log.check(Instant::now(), LOG_INTERVAL).is_some() {
             error!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "{}", dropping.message());
         }
-        condition.dropping = Some(dropping);
+        health.dropping = Some(dropping);
     }
 
     /// Records that memory and disk have capacity again, and logs the total loss.
-    pub(crate) fn has_room(&self) {
-        let mut condition = self.condition.lock();
-        if let Some(Dropping { rows, .. }) = condition.dropping.take() {
+    pub(crate) fn report_capacity_restored(&self) {
+        let mut health = self.health.lock();
+        if let Some(OngoingLoss { rows, .. }) = health.dropping.take() {
             warn!(
                 parent: &self.span,
                 remote_name = &*self.name,
                 url = &*self.url,
                 dropped = rows,
-                unit = P::ROWS,
+                unit = P::ROW_NAME,
                 "queue has capacity again; no longer dropping data"
             );
         }

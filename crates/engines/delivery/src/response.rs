@@ -50,7 +50,7 @@ impl RejectedRows {
     /// Divides a request of `rows` into the rows that are known to be rejected, and those that the response
     /// does not account for.
     #[must_use]
-    pub fn of(self, rows: usize) -> (usize, usize) {
+    pub fn split_counts(self, rows: usize) -> (usize, usize) {
         match self {
             Self::Exactly(rejected) => (rejected.min(rows), 0),
             Self::AtLeast(rejected) => (rejected.min(rows), rows.saturating_sub(rejected)),
@@ -100,7 +100,7 @@ const WRONG_URL: [&str; 3] =
 
 /// Texts with which a 400 is about the credentials or the connection: vmauth, nginx, and Go servers that fail
 /// to read a request body.
-const NOT_ABOUT_DATA: [&str; 6] = [
+const TRANSPORT_ERRORS: [&str; 6] = [
     "cannot find the provided auth token",
     "request header",
     "plain HTTP request was sent to HTTPS port",
@@ -156,16 +156,16 @@ const CARDINALITY_LIMITS: [&str; 2] = ["active stream limit exceeded", "exceeded
 /// Classifies a response by its HTTP status and the beginning of its text.
 #[must_use]
 pub fn classify(status: u16, text: &str) -> Outcome {
-    let has = |markers: &[&str]| markers.iter().any(|marker| text.contains(marker));
+    let contains_any = |markers: &[&str]| markers.iter().any(|marker| text.contains(marker));
     match status {
         413 => Outcome::TooLarge,
         _ if is_web_page(text) || is_wrong_url(status, text) => Outcome::Failed,
         200..=299 => Outcome::Accepted,
-        400 | 429 | 500 if has(&SIZE_LIMITS) => Outcome::TooLarge,
-        400 | 409 | 422 if has(&PARTIAL_WRITES) => Outcome::Partial(RejectedRows::AtLeast(1)),
-        429 if has(&CARDINALITY_LIMITS) => Outcome::Partial(RejectedRows::AtLeast(1)),
-        429 if has(&GENERIC_SIZE_LIMITS) => Outcome::TooLarge,
-        400 if !text.contains('{') && has(&NOT_ABOUT_DATA) => Outcome::Failed,
+        400 | 429 | 500 if contains_any(&SIZE_LIMITS) => Outcome::TooLarge,
+        400 | 409 | 422 if contains_any(&PARTIAL_WRITES) => Outcome::Partial(RejectedRows::AtLeast(1)),
+        429 if contains_any(&CARDINALITY_LIMITS) => Outcome::Partial(RejectedRows::AtLeast(1)),
+        429 if contains_any(&GENERIC_SIZE_LIMITS) => Outcome::TooLarge,
+        400 if !text.contains('{') && contains_any(&TRANSPORT_ERRORS) => Outcome::Failed,
         400 | 409 | 422 => Outcome::Rejected,
         _ => Outcome::Failed,
     }
@@ -232,8 +232,8 @@ mod tests {
 
     #[test]
     fn rows_not_listed_in_response_are_unconfirmed() {
-        assert_eq!(RejectedRows::Exactly(2).of(10), (2, 0));
-        assert_eq!(RejectedRows::AtLeast(2).of(10), (2, 8));
-        assert_eq!(RejectedRows::AtLeast(20).of(10), (10, 0));
+        assert_eq!(RejectedRows::Exactly(2).split_counts(10), (2, 0));
+        assert_eq!(RejectedRows::AtLeast(2).split_counts(10), (2, 8));
+        assert_eq!(RejectedRows::AtLeast(20).split_counts(10), (10, 0));
     }
 }

@@ -35,11 +35,11 @@ impl Backoff {
         Self { next: min, max }
     }
 
-    /// Returns the next delay: at least `asked` if the receiver requested a delay, otherwise 50% to 100% of
+    /// Returns the next delay: at least `requested` if the receiver requested a delay, otherwise 50% to 100% of
     /// the current step. `random` must be between 0 and 1.
-    pub fn pause(&mut self, asked: Option<Duration>, random: f64) -> Duration {
-        if let Some(asked) = asked.filter(|asked| !asked.is_zero()) {
-            return asked.mul_f64(1.0 + RETRY_AFTER_JITTER * random);
+    pub fn next_delay(&mut self, requested: Option<Duration>, random: f64) -> Duration {
+        if let Some(requested) = requested.filter(|requested| !requested.is_zero()) {
+            return requested.mul_f64(1.0 + RETRY_AFTER_JITTER * random);
         }
         let step = self.next;
         self.next = (step * 2).min(self.max);
@@ -62,8 +62,8 @@ mod tests {
         assert_eq!(wait("Sun, 06 Nov 1994 08:50:07 GMT"), seconds(30));
         assert_eq!(wait("Sun, 06 Nov 1994 08:49:07 GMT"), seconds(0), "in the past");
         assert_eq!(wait("86400"), seconds(300));
-        for odd in ["99999999999999999999", "soon", "-5", "1.5", "", "NaN"] {
-            assert_eq!(wait(odd), None, "{odd:?}");
+        for invalid in ["99999999999999999999", "soon", "-5", "1.5", "", "NaN"] {
+            assert_eq!(wait(invalid), None, "{invalid:?}");
         }
     }
 
@@ -71,17 +71,20 @@ mod tests {
     fn backoff_doubles_up_to_maximum_with_jitter() {
         let ms = Duration::from_millis;
         let mut backoff = Backoff::new(ms(30), ms(200));
-        assert_eq!([(); 5].map(|()| backoff.pause(None, 1.0)), [ms(30), ms(60), ms(120), ms(200), ms(200)]);
-        assert_eq!(backoff.pause(None, 0.0), ms(100));
-        assert_eq!(Backoff::new(ms(30), ms(200)).pause(None, 0.0), ms(15));
+        assert_eq!(
+            [(); 5].map(|()| backoff.next_delay(None, 1.0)),
+            [ms(30), ms(60), ms(120), ms(200), ms(200)]
+        );
+        assert_eq!(backoff.next_delay(None, 0.0), ms(100));
+        assert_eq!(Backoff::new(ms(30), ms(200)).next_delay(None, 0.0), ms(15));
     }
 
     #[test]
     fn requested_delay_is_honored_and_does_not_advance_backoff() {
         let mut backoff = Backoff::new(Duration::from_millis(30), Duration::from_secs(5));
-        let asked = Some(Duration::from_secs(10));
-        assert_eq!(backoff.pause(asked, 0.0), Duration::from_secs(10));
-        assert_eq!(backoff.pause(asked, 1.0), Duration::from_secs(11));
-        assert_eq!(backoff.pause(Some(Duration::ZERO), 1.0), Duration::from_millis(30));
+        let requested = Some(Duration::from_secs(10));
+        assert_eq!(backoff.next_delay(requested, 0.0), Duration::from_secs(10));
+        assert_eq!(backoff.next_delay(requested, 1.0), Duration::from_secs(11));
+        assert_eq!(backoff.next_delay(Some(Duration::ZERO), 1.0), Duration::from_millis(30));
     }
 }

@@ -49,72 +49,72 @@ pub struct Status {
 
 /// Losses within this interval belong to one incident. It is twice the longest common scrape interval, plus
 /// time to send.
-pub(crate) const RECURS_WITHIN: Duration = Duration::from_secs(150);
+pub(crate) const INCIDENT_WINDOW: Duration = Duration::from_secs(150);
 /// A request that is rejected this soon after a success may have been in flight before it.
-const UNDER_WAY: Duration = Duration::from_secs(5);
+const IN_FLIGHT_WINDOW: Duration = Duration::from_secs(5);
 
 /// Tracks how long a rejection stays in the status. The next accepted request normally clears it. If
 /// rejections continue, as with one invalid series among valid ones, the loss is ongoing, and the status
 /// clears only after a period without rejections.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals {
+pub(crate) struct RejectionTracker {
     last: Option<(Instant, Failure)>,
     /// Whether the receiver has accepted a request since the last rejection.
-    taken: bool,
+    accepted: bool,
     /// When it first accepted a request after the first rejection.
-    taken_at: Option<Instant>,
-    recurs: bool,
+    accepted_at: Option<Instant>,
+    is_recurring: bool,
 }
 
-impl Refusals {
+impl RejectionTracker {
     /// Records a rejection.
-    pub fn refused(&mut self, failure: Failure, now: Instant) {
-        if self.last.as_ref().is_none_or(|(at, _)| now >= *at + RECURS_WITHIN) {
+    pub fn record_rejection(&mut self, failure: Failure, now: Instant) {
+        if self.last.as_ref().is_none_or(|(at, _)| now >= *at + INCIDENT_WINDOW) {
             *self = Self::default();
         }
-        self.recurs |= self.taken_at.is_some_and(|at| now >= at + UNDER_WAY);
-        (self.last, self.taken) = (Some((now, failure)), false);
+        self.is_recurring |= self.accepted_at.is_some_and(|at| now >= at + IN_FLIGHT_WINDOW);
+        (self.last, self.accepted) = (Some((now, failure)), false);
     }
 
     /// Records an accepted request.
-    pub fn taken(&mut self, now: Instant) {
+    pub fn accepted(&mut self, now: Instant) {
         if self.last.is_some() {
-            self.taken = true;
-            self.taken_at.get_or_insert(now);
+            self.accepted = true;
+            self.accepted_at.get_or_insert(now);
         }
     }
 
     /// Returns the rejection that currently applies.
     pub fn current(&self, now: Instant) -> Option<Failure> {
         let (at, failure) = self.last.as_ref()?;
-        (now < *at + RECURS_WITHIN && (self.recurs || !self.taken)).then(|| failure.clone())
+        (now < *at + INCIDENT_WINDOW && (self.is_recurring || !self.accepted)).then(|| failure.clone())
     }
 }
 
 /// A log rate limiter that counts the suppressed messages.
 #[derive(Debug, Default)]
-pub struct Occasionally {
+pub struct LogRateLimiter {
     last: Option<Instant>,
     suppressed: u64,
     /// Whether a message was logged since the condition last ended.
-    is_told: bool,
+    has_logged: bool,
 }
 
-impl Occasionally {
+impl LogRateLimiter {
     /// Returns the number of suppressed messages if this one should be logged, and `None` otherwise.
-    pub fn check(&mut self, now: Instant, every: Duration) -> Option<u64> {
-        if self.last.is_some_and(|last| now < last + every) {
+    pub fn check(&mut self, now: Instant, interval: Duration) -> Option<u64> {
+        if self.last.is_some_and(|last| now < last + interval) {
             self.suppressed += 1;
             return None;
         }
-        (self.last, self.is_told) = (Some(now), true);
+        (self.last, self.has_logged) = (Some(now), true);
         Some(std::mem::take(&mut self.suppressed))
     }
 
     /// Marks the condition as ended. Returns true if the recovery should be logged, because the failure was.
     /// A flapping condition is therefore logged no more often than a persistent one.
-    pub fn is_over(&mut self) -> bool {
-        std::mem::take(&mut self.is_told)
+    pub fn mark_recovered(&mut self) -> bool {
+        std::mem::take(&mut self.has_logged)
     }
 }
 
@@ -124,48 +124,48 @@ mod tests {
 
     #[test]
     fn first_success_clears_rejection() {
-        let mut refusals = Refusals::default();
+        let mut rejections = RejectionTracker::default();
         let now = Instant::now();
         let second = Duration::from_secs(1);
-        assert_eq!(refusals.current(now), None);
-        (0..60).for_each(|at| refusals.refused(Failure::now("no"), now + second * at));
-        assert!(refusals.current(now + second * 60).is_some());
-        refusals.taken(now + second * 61);
-        assert_eq!(refusals.current(now + second * 61), None);
-        refusals.refused(Failure::now("was in flight"), now + second * 62);
-        refusals.taken(now + second * 63);
-        assert_eq!(refusals.current(now + second * 63), None);
+        assert_eq!(rejections.current(now), None);
+        (0..60).for_each(|at| rejections.record_rejection(Failure::now("no"), now + second * at));
+        assert!(rejections.current(now + second * 60).is_some());
+        rejections.accepted(now + second * 61);
+        assert_eq!(rejections.current(now + second * 61), None);
+        rejections.record_rejection(Failure::now("was in flight"), now + second * 62);
+        rejections.accepted(now + second * 63);
+        assert_eq!(rejections.current(now + second * 63), None);
     }
 
     #[test]
     fn recurring_rejections_stay_in_status_until_they_stop() {
-        let mut refusals = Refusals::default();
+        let mut rejections = RejectionTracker::default();
         let now = Instant::now();
         let minute = Duration::from_secs(60);
         for scrape in 0..5 {
-            refusals.refused(Failure::now("one bad series"), now + minute * scrape);
-            refusals.taken(now + minute * scrape);
+            rejections.record_rejection(Failure::now("one bad series"), now + minute * scrape);
+            rejections.accepted(now + minute * scrape);
         }
-        assert!(refusals.current(now + minute * 6).is_some());
-        assert_eq!(refusals.current(now + minute * 7), None);
-        refusals.refused(Failure::now("unrelated rejection"), now + minute * 20);
-        refusals.taken(now + minute * 20);
-        assert_eq!(refusals.current(now + minute * 20), None);
+        assert!(rejections.current(now + minute * 6).is_some());
+        assert_eq!(rejections.current(now + minute * 7), None);
+        rejections.record_rejection(Failure::now("unrelated rejection"), now + minute * 20);
+        rejections.accepted(now + minute * 20);
+        assert_eq!(rejections.current(now + minute * 20), None);
     }
 
     #[test]
     fn rate_limiter_logs_once_per_interval_and_counts_suppressed() {
-        let mut occasionally = Occasionally::default();
+        let mut limiter = LogRateLimiter::default();
         let now = Instant::now();
-        let every = Duration::from_secs(10);
-        assert_eq!(occasionally.check(now, every), Some(0));
-        assert_eq!(occasionally.check(now, every), None);
-        assert_eq!(occasionally.check(now + every / 2, every), None);
-        assert_eq!(occasionally.check(now + every, every), Some(2));
-        assert!(occasionally.is_over());
-        assert!(!occasionally.is_over());
-        assert_eq!(occasionally.check(now + every, every), None, "a flapping failure is suppressed");
-        assert!(!occasionally.is_over(), "a suppressed failure logs no recovery");
-        assert_eq!(occasionally.check(now + every * 2, every), Some(1));
+        let interval = Duration::from_secs(10);
+        assert_eq!(limiter.check(now, interval), Some(0));
+        assert_eq!(limiter.check(now, interval), None);
+        assert_eq!(limiter.check(now + interval / 2, interval), None);
+        assert_eq!(limiter.check(now + interval, interval), Some(2));
+        assert!(limiter.mark_recovered());
+        assert!(!limiter.mark_recovered());
+        assert_eq!(limiter.check(now + interval, interval), None, "a flapping failure is suppressed");
+        assert!(!limiter.mark_recovered(), "a suppressed failure logs no recovery");
+        assert_eq!(limiter.check(now + interval * 2, interval), Some(1));
     }
 }

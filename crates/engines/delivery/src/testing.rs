@@ -1,11 +1,11 @@
 //! The simplest payload, for tests of the queue.
 
-use crate::payload::{Codec, Head, Malformed, Payload, Records};
+use crate::payload::{Codec, MalformedRecord, Payload, RecordHeader, Records};
 
 /// The bytes charged per payload in addition to its rows.
 pub const OVERHEAD: usize = 256;
 /// A source that retains its data until it is settled.
-pub const KEEPS: u64 = 1 << 40;
+pub const RETAINING_SOURCE: u64 = 1 << 40;
 
 /// A number of rows of a source. The time identifies the payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,9 +16,9 @@ pub struct Rows {
 }
 
 impl Payload for Rows {
-    const ROWS: &'static str = "rows";
-    type Tally = usize;
-    type Codec = Plain;
+    const ROW_NAME: &'static str = "rows";
+    type Counts = usize;
+    type Codec = PlainCodec;
 
     fn source(&self) -> u64 {
         self.source
@@ -36,20 +36,20 @@ impl Payload for Rows {
         OVERHEAD + 8 * self.rows
     }
 
-    fn tally(&self) -> usize {
+    fn counts(&self) -> usize {
         self.rows
     }
 
-    fn is_kept_by_sources(&self) -> bool {
-        self.source == KEEPS
+    fn is_retained_by_sources(&self) -> bool {
+        self.source == RETAINING_SOURCE
     }
 }
 
 /// Encodes the fields of a payload without compression.
 #[derive(Default)]
-pub struct Plain;
+pub struct PlainCodec;
 
-impl Codec for Plain {
+impl Codec for PlainCodec {
     type Payload = Rows;
 
     fn write(&mut self, record: u64, payload: &Rows, out: &mut Records) {
@@ -57,16 +57,16 @@ impl Codec for Plain {
         out.put(|out| numbers.iter().for_each(|number| out.extend_from_slice(&number.to_le_bytes())));
     }
 
-    fn read(&mut self, content: &[u8]) -> Result<Option<Head>, Malformed> {
+    fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord> {
         let (numbers, _) = content.as_chunks::<8>();
-        let [record, source, time, rows] = numbers else { return Err(Malformed) };
+        let [record, source, time, rows] = numbers else { return Err(MalformedRecord) };
         let number = |bytes: &[u8; 8]| u64::from_le_bytes(*bytes);
         let (time, rows) = (number(time) as i64, number(rows) as u32);
-        Ok(Some(Head { record: number(record), source: number(source), time, rows }))
+        Ok(Some(RecordHeader { record: number(record), source: number(source), time, rows }))
     }
 
-    fn unpack(&self, content: &[u8]) -> Result<Rows, Malformed> {
-        let head = Plain.read(content)?.ok_or(Malformed)?;
+    fn decode(&self, content: &[u8]) -> Result<Rows, MalformedRecord> {
+        let head = PlainCodec.read(content)?.ok_or(MalformedRecord)?;
         Ok(Rows { source: head.source, time: head.time, rows: head.rows as usize })
     }
 }

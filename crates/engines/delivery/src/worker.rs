@@ -12,53 +12,53 @@ use tracing::{info, warn};
 
 use crate::config::QueueConfig;
 use crate::endpoint::Endpoint;
-use crate::partitions::Role;
+use crate::partitions::QueueRole;
 use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::queue::{MAX_PAUSE, Queue, Wake};
-use crate::shards::sizing::{self, Sizing};
-use crate::shards::{Context, Shard};
+use crate::shards::sizing::{self, ShardSizer};
+use crate::shards::{Shard, ShardContext};
 use crate::spool::{Log, Spool};
 
 /// How long a change of the shard count waits for requests in flight. Without a limit, one slow request would
 /// block all shards.
-const MOVE_PATIENCE: Duration = Duration::from_secs(5);
+const RESHARD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a shutdown waits for the last responses of a healthy receiver. A slower receiver is assumed to be
 /// failing for other nodes too.
-pub const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
+pub const FINAL_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A receiver counts as down after failing for this long. Shorter failures may be a restart behind a load
 /// balancer, or a brief rate limit.
-const KNOWN_DOWN: Duration = Duration::from_secs(2);
+const RECEIVER_DOWN_AFTER: Duration = Duration::from_secs(2);
 /// How often a shutdown checks whether the receiver is down.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const DOWN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A queue that is open and does not send yet.
-pub(crate) struct Unstarted<P: Payload> {
+pub(crate) struct UnstartedQueue<P: Payload> {
     pub endpoint: Arc<Endpoint<P>>,
     pub config: QueueConfig,
     pub log: Option<Log<P>>,
 }
 
-/// A queue with its shards. Dropping it without [`Worker::end`] loses what is only in memory.
+/// A queue with its shards. Dropping it without [`Worker::stop`] loses what is only in memory.
 pub(crate) struct Worker<P: Payload> {
     endpoint: Arc<Endpoint<P>>,
     tasks: JoinSet<()>,
-    spool: Option<Spooling<P>>,
+    spool: Option<SpoolTask<P>>,
 }
 
 /// The spool task. It returns the log after the sender signals it to finish.
-type Spooling<P> = (oneshot::Sender<()>, JoinHandle<Option<Log<P>>>);
+type SpoolTask<P> = (oneshot::Sender<()>, JoinHandle<Option<Log<P>>>);
 
 /// The result of a shutdown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Drained {
+pub struct DrainResult {
     /// Samples that were only in memory and are lost.
     pub lost: u64,
     /// Samples that stay on disk and are sent after the next start.
     pub on_disk: u64,
 }
 
-impl AddAssign for Drained {
+impl AddAssign for DrainResult {
     fn add_assign(&mut self, other: Self) {
         self.lost += other.lost;
         self.on_disk += other.on_disk;
@@ -68,7 +68,7 @@ impl AddAssign for Drained {
 impl<P: Payload> Worker<P> {
     /// Starts the tasks of a queue on `handle`.
     pub fn start<R: Protocol<Payload = P>>(
-        context: Context<R>,
+        context: ShardContext<R>,
         log: Option<Log<P>>,
         handle: &Handle,
     ) -> Self {
@@ -92,24 +92,24 @@ impl<P: Payload> Worker<P> {
 
     /// Closes the queue and sends until the `deadline`. It then waits briefly for the responses of a healthy
     /// receiver.
-    pub async fn end(
+    pub async fn stop(
         &mut self,
         deadline: Duration,
         close: fn(&mut Queue<P>) -> Wake,
-    ) -> (Drained, Option<Log<P>>) {
-        self.endpoint.change(close);
+    ) -> (DrainResult, Option<Log<P>>) {
+        self.endpoint.update_queue(close);
         // A lane whose shard has panicked never drains.
         let deadline = if self.endpoint.own_status().crashed.is_some() { Duration::ZERO } else { deadline };
         let in_time = tokio::select! {
             biased;
-            () = self.endpoint.idle() => true,
+            () = self.endpoint.wait_until_idle() => true,
             () = sleep(deadline) => false,
-            () = self.waits_for_nobody(), if self.spool.is_some() => false,
+            () = self.wait_until_receiver_down(), if self.spool.is_some() => false,
         };
         if !in_time && self.endpoint.own_status().retrying.is_none() {
-            self.endpoint.with(Queue::halt);
+            self.endpoint.with_queue(Queue::halt);
             // Data that is still unsent afterwards is counted below.
-            let _answered = timeout(ANSWER_PATIENCE, self.endpoint.idle()).await;
+            let _completed = timeout(FINAL_RESPONSE_TIMEOUT, self.endpoint.wait_until_idle()).await;
         }
         self.tasks.shutdown().await;
         let log = match self.spool.take() {
@@ -121,20 +121,21 @@ impl<P: Payload> Worker<P> {
         };
         let unread = log.as_ref().map_or(0, Log::unread_samples);
         let first = log.as_ref().map_or(u64::MAX, Log::first_record);
-        let (rows, missing) = self.endpoint.with(|queue| (queue.usage().rows, queue.missing_rows(first)));
-        (Drained { lost: missing as u64, on_disk: unread + (rows - missing) as u64 }, log)
+        let (rows, missing) =
+            self.endpoint.with_queue(|queue| (queue.usage().rows, queue.missing_rows(first)));
+        (DrainResult { lost: missing as u64, on_disk: unread + (rows - missing) as u64 }, log)
     }
 
     /// Returns when the receiver is known to be down while the disk works.
-    async fn waits_for_nobody(&self) {
+    async fn wait_until_receiver_down(&self) {
         while self
             .endpoint
-            .condition
+            .health
             .lock()
-            .fails_safely_since()
-            .is_none_or(|since| since.elapsed() < KNOWN_DOWN)
+            .failing_with_healthy_disk_since()
+            .is_none_or(|since| since.elapsed() < RECEIVER_DOWN_AFTER)
         {
-            sleep(LOOK_EVERY).await;
+            sleep(DOWN_CHECK_INTERVAL).await;
         }
     }
 }
@@ -144,7 +145,7 @@ impl<P: Payload> Drop for Worker<P> {
         if let Some((_, spool)) = &self.spool {
             spool.abort();
         }
-        self.endpoint.change(Queue::close);
+        self.endpoint.update_queue(Queue::close);
     }
 }
 
@@ -155,7 +156,7 @@ async fn supervised<P: Payload, T>(endpoint: Arc<Endpoint<P>>, task: impl Future
     impl<P: Payload> Drop for Guard<P> {
         fn drop(&mut self) {
             if std::thread::panicking() {
-                self.0.crashed();
+                self.0.record_panic();
             }
         }
     }
@@ -165,35 +166,35 @@ async fn supervised<P: Payload, T>(endpoint: Arc<Endpoint<P>>, task: impl Future
 }
 
 /// Adjusts the number of shards, and runs the periodic work of the protocol and the partitions.
-async fn maintain<R: Protocol>(context: Arc<Context<R>>) {
-    let Context { queue: endpoint, protocol, config, role, partitions, .. } = &*context;
-    let mut sizing = Sizing::new(config.min_shards, config.max_shards);
+async fn maintain<R: Protocol>(context: Arc<ShardContext<R>>) {
+    let ShardContext { queue: endpoint, protocol, config, role, partitions, .. } = &*context;
+    let mut sizing = ShardSizer::new(config.min_shards, config.max_shards);
     let mut ticks = interval_at(Instant::now() + sizing::INTERVAL, sizing::INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         expire_pauses(endpoint);
-        if let Some(partitions) = partitions.upgrade().filter(|_| *role == Role::Main) {
+        if let Some(partitions) = partitions.upgrade().filter(|_| *role == QueueRole::Main) {
             protocol.tick();
             endpoint.log_suppressed_losses();
             partitions.remove_drained().await;
         }
-        let lanes = endpoint.with(|queue| queue.lanes());
-        let advice = sizing.look(lanes, endpoint.observe(config.max_samples_per_send));
-        endpoint.counters.shards_desired.set(advice.desired as i64);
-        if let Some(wanted) = advice.change {
-            endpoint.change(|queue| queue.set_lanes(wanted));
-            sleep(MOVE_PATIENCE).await;
-            let given_up = endpoint.with(Queue::cancel_move);
-            let now = endpoint.with(|queue| queue.lanes());
-            endpoint.counters.shards.set(now as i64);
-            endpoint.change(|_| Wake { all_lanes: given_up, ..Default::default() });
+        let lanes = endpoint.with_queue(|queue| queue.lanes());
+        let recommendation = sizing.evaluate(lanes, endpoint.observe(config.max_samples_per_send));
+        endpoint.counters.shards_desired.set(recommendation.desired as i64);
+        if let Some(wanted) = recommendation.change {
+            endpoint.update_queue(|queue| queue.set_lanes(wanted));
+            sleep(RESHARD_TIMEOUT).await;
+            let was_canceled = endpoint.with_queue(Queue::cancel_reshard);
+            let current = endpoint.with_queue(|queue| queue.lanes());
+            endpoint.counters.shards.set(current as i64);
+            endpoint.update_queue(|_| Wake { all_lanes: was_canceled, ..Default::default() });
             info!(
                 parent: &endpoint.span,
                 remote_name = &*endpoint.name,
                 url = &*endpoint.url,
                 from = lanes,
-                to = now,
+                to = current,
                 wanted,
                 "changed the number of shards"
             );
@@ -203,7 +204,7 @@ async fn maintain<R: Protocol>(context: Arc<Context<R>>) {
 
 /// Ends the pauses that have exceeded their time limit.
 fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
-    let overtaken = endpoint.with(Queue::take_overtaken);
+    let overtaken = endpoint.with_queue(Queue::take_overtaken);
     if overtaken > 0 {
         endpoint.counters.pauses_expired.inc_by(overtaken as u64);
         warn!(
@@ -215,7 +216,7 @@ fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
         );
     }
     let mut expired = 0;
-    endpoint.change(|queue| {
+    endpoint.update_queue(|queue| {
         let (count, wake) = queue.age_pauses(sizing::INTERVAL);
         expired = count;
         wake
@@ -228,7 +229,7 @@ fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
             url = &*endpoint.url,
             sources = expired,
             within = ?MAX_PAUSE,
-            unit = P::ROWS,
+            unit = P::ROW_NAME,
             "timed out waiting for another node to deliver older data; the receiver may reject it as out of order"
         );
     }

@@ -20,7 +20,7 @@ fn main() {
     match &arguments[..] {
         [] => {
             bytes_per_sample();
-            seldom_changes();
+            rare_changes();
             divan::main();
         }
         [count, version, timestamps, sends] if count == "count" => {
@@ -99,7 +99,7 @@ fn total(bodies: &[Bytes]) -> f64 {
 
 /// Measures the cost of rarely changing values. Each constant value changes with a fixed probability per
 /// tick.
-fn seldom_changes() {
+fn rare_changes() {
     println!("rarely changing values:");
     for every in [100, 1000, 10_000] {
         let host = Host::new(0, 0);
@@ -115,9 +115,9 @@ fn seldom_changes() {
                 *offset += f64::from(u8::from(host::mix(row as u64, tick).is_multiple_of(every)));
             }
             batch.values = batch.values.iter().zip(&offsets).map(|(value, offset)| value + offset).collect();
-            let began = Instant::now();
+            let started = Instant::now();
             bytes += request(&encoder, &batch, &mut scratch).len();
-            spent += began.elapsed();
+            spent += started.elapsed();
         }
         let usage = encoder.template_usage();
         let samples = ticks as f64 * host.layout.len() as f64;
@@ -132,13 +132,13 @@ fn seldom_changes() {
     }
 }
 
-/// Adds one to the values of the rows that `meant` selects.
-fn change(batch: &mut Batch, meant: impl Fn(usize, f64) -> bool) {
+/// Adds one to the values of the rows that `selects` selects.
+fn change(batch: &mut Batch, selects: impl Fn(usize, f64) -> bool) {
     let values = batch
         .values
         .iter()
         .enumerate()
-        .map(|(row, &value)| if meant(row, value) { value + 1.0 } else { value });
+        .map(|(row, &value)| if selects(row, value) { value + 1.0 } else { value });
     batch.values = values.collect();
 }
 
@@ -163,7 +163,9 @@ fn as_prometheus(batches: &[Batch], max_samples: usize) -> f64 {
         .collect();
     let sizes = all.chunks(max_samples).map(|timeseries| {
         let request = WriteRequest { timeseries: timeseries.to_vec(), metadata: Vec::new() };
-        snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).map_or(0, |packed| packed.len())
+        snap::raw::Encoder::new()
+            .compress_vec(&request.encode_to_vec())
+            .map_or(0, |compressed| compressed.len())
     });
     sizes.sum::<usize>() as f64 / samples(batches)
 }
@@ -214,13 +216,13 @@ fn widening_templates(bencher: Bencher<'_, '_>) {
 
 /// Encodes and compresses series without a template.
 #[divan::bench(args = [Message::V1, Message::V2])]
-fn ordinary(bencher: Bencher<'_, '_>, message: Message) {
+fn without_template(bencher: Bencher<'_, '_>, message: Message) {
     bench_ticks(bencher, message, |batch| batch.timestamp = 1 << 43); // outside the template range
 }
 
 /// Measures the second scrape of a target, which builds its templates.
 #[divan::bench(args = [Message::V1, Message::V2])]
-fn making_templates(bencher: Bencher<'_, '_>, message: Message) {
+fn building_templates(bencher: Bencher<'_, '_>, message: Message) {
     let host = Host::new(0, 0);
     let mut scratch = Scratch::default();
     let batch = host.batch(1);
@@ -263,7 +265,7 @@ fn encoder(message: Message) -> Encoder {
 
 #[inline(never)] // keeps the symbol for `callgrind --toggle-collect`
 fn request(encoder: &Encoder, batch: &Batch, scratch: &mut Scratch) -> Bytes {
-    let mut request = encoder.request(32 << 10, scratch);
+    let mut request = encoder.new_request(32 << 10, scratch);
     let row = encoder.add(&mut request, batch, 0, i64::MIN, scratch);
     assert_eq!(row, batch.len());
     request.finish(scratch)
@@ -273,14 +275,14 @@ fn request(encoder: &Encoder, batch: &Batch, scratch: &mut Scratch) -> Bytes {
 fn requests(encoder: &Encoder, batches: &[Batch]) -> Vec<Bytes> {
     let mut done = Vec::new();
     let mut scratch = Scratch::default();
-    let mut open = encoder.request(0, &mut scratch);
+    let mut open = encoder.new_request(0, &mut scratch);
     for batch in batches {
         let mut row = 0;
         while row < batch.len() {
             row = encoder.add(&mut open, batch, row, i64::MIN, &mut scratch);
             if row < batch.len() {
                 done.push(
-                    std::mem::replace(&mut open, encoder.request(0, &mut scratch)).finish(&mut scratch),
+                    std::mem::replace(&mut open, encoder.new_request(0, &mut scratch)).finish(&mut scratch),
                 );
             }
         }

@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use delivery::{Order, Payload};
+use delivery::{OrderRequirement, Payload};
 use model::Batch;
 
-use crate::codec::Columns;
+use crate::codec::ColumnCodec;
 use crate::encode::Tally;
 
 /// The bytes charged per batch in addition to its columns, for queue entries and allocation headers.
@@ -18,20 +18,20 @@ pub const FIRST_PUSH_SOURCE: u64 = 0x7265_6365_6976_6500;
 
 /// A queued batch.
 #[derive(Clone, Debug)]
-pub struct Queued(pub Batch);
+pub struct QueuedBatch(pub Batch);
 
-impl Queued {
+impl QueuedBatch {
     /// Returns the samples in `rows`.
     pub(crate) fn slice(&self, rows: Range<usize>) -> Self {
         let others: Vec<u32> = (0..rows.start).chain(rows.end..self.0.len()).map(|row| row as u32).collect();
-        Self(self.0.clone().without(&others, self.0.layout.without(&others)))
+        Self(self.0.clone().without_rows(&others, self.0.layout.without_rows(&others)))
     }
 }
 
-impl Payload for Queued {
-    const ROWS: &'static str = "samples";
-    type Tally = Tally;
-    type Codec = Columns;
+impl Payload for QueuedBatch {
+    const ROW_NAME: &'static str = "samples";
+    type Counts = Tally;
+    type Codec = ColumnCodec;
 
     fn source(&self) -> u64 {
         self.0.source
@@ -46,8 +46,8 @@ impl Payload for Queued {
     }
 
     /// Rows with one timestamp are different series. A pushed batch may repeat a series.
-    fn order(&self) -> Order {
-        if self.0.timestamps.is_none() { Order::ByPayload } else { Order::ByRow }
+    fn order(&self) -> OrderRequirement {
+        if self.0.timestamps.is_none() { OrderRequirement::ByPayload } else { OrderRequirement::ByRow }
     }
 
     fn rows(&self) -> usize {
@@ -73,13 +73,13 @@ impl Payload for Queued {
         OVERHEAD + columns + details + series
     }
 
-    fn tally(&self) -> Tally {
-        Tally::of(&self.0)
+    fn counts(&self) -> Tally {
+        Tally::from_batch(&self.0)
     }
 }
 
 /// Checks that the columns and details match the layout. The error names the part that does not.
-pub(crate) fn check(batch: &Batch) -> Result<(), &'static str> {
+pub(crate) fn validate_batch(batch: &Batch) -> Result<(), &'static str> {
     let rows = batch.layout.len();
     if batch.values.len() != rows
         || batch.timestamps.as_ref().is_some_and(|timestamps| timestamps.len() != rows)
@@ -87,14 +87,14 @@ pub(crate) fn check(batch: &Batch) -> Result<(), &'static str> {
         return Err("columns");
     }
     let Some(details) = &batch.details else { return Ok(()) };
-    let fit = fits(&details.histograms, rows, true)
-        && fits(&details.exemplars, rows, false)
-        && fits(&details.created, rows, true);
-    if fit { Ok(()) } else { Err("details") }
+    let is_valid = is_valid_row_list(&details.histograms, rows, true)
+        && is_valid_row_list(&details.exemplars, rows, false)
+        && is_valid_row_list(&details.created, rows, true);
+    if is_valid { Ok(()) } else { Err("details") }
 }
 
 /// Whether `list` is in row order, once per row if `once`, and within `rows`.
-fn fits<T>(list: &[(u32, T)], rows: usize, once: bool) -> bool {
+fn is_valid_row_list<T>(list: &[(u32, T)], rows: usize, once: bool) -> bool {
     let ordered = list.is_sorted_by(|a, b| a.0 < b.0 || !once && a.0 == b.0);
     ordered && list.last().is_none_or(|(row, _)| (*row as usize) < rows)
 }
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn unshared_series_count_against_memory_limit() {
-        let mut queued = Queued(samples(1, 1, &[0.0; 10]));
+        let mut queued = QueuedBatch(samples(1, 1, &[0.0; 10]));
         let pushed = queued.bytes();
         let layout = queued.0.layout.clone();
         assert!(pushed > queued.bytes());
@@ -116,6 +116,6 @@ mod tests {
         assert_eq!(queued.bytes(), OVERHEAD + 160);
         // A batch read from disk has its own layout, made of chunks that the scraper still references.
         let read = Batch::new(1, Arc::new(Layout::new(layout.chunks().to_vec())), 1, vec![0.0; 10]);
-        assert_eq!(Queued(read).bytes(), OVERHEAD + 80);
+        assert_eq!(QueuedBatch(read).bytes(), OVERHEAD + 80);
     }
 }

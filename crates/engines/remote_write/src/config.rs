@@ -25,7 +25,7 @@ pub struct Config {
     /// The kinds of data to send in addition to float samples.
     pub content: Content,
     /// The preferred message and compression.
-    pub dialect: Encoding,
+    pub encoding: Encoding,
     /// Metadata settings for remote write 1.0. `None` disables metadata requests.
     pub metadata: Option<MetadataConfig>,
     /// The request timeout. A request that times out is retried.
@@ -34,7 +34,7 @@ pub struct Config {
     pub queue: QueueConfig,
     /// Memory and disk limits.
     pub buffer: BufferConfig,
-    /// Whether the caller orders samples across a cluster; see [`delivery::Opened::coordinate`].
+    /// Whether the caller orders samples across a cluster; see [`delivery::OpenedRange::enable_coordination`].
     pub is_clustered: bool,
 }
 
@@ -71,12 +71,12 @@ impl Config {
         ];
         match zeros.iter().find(|(zero, _)| *zero) {
             Some((_, name)) => Err(ConfigError::Zero(name)),
-            None => self.of_queue().validate(),
+            None => self.queue_config().validate(),
         }
     }
 
     /// Returns the queue's part of the configuration.
-    pub(crate) fn of_queue(&self) -> delivery::Config {
+    pub(crate) fn queue_config(&self) -> delivery::Config {
         let (name, url) = (self.name.clone(), self.url.clone());
         let (queue, buffer) = (self.queue.clone(), self.buffer.clone());
         delivery::Config { name, url, queue, buffer, when_full: WhenFull::DropOldest }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use delivery::{Drained, Endpoint, Opened, StartError, Status, Undelivered};
+use delivery::{DrainResult, Endpoint, OpenedDelivery, StartError, Status, Undelivered};
 use model::flow::{Consume, QueueControl, Samples};
 use model::{Batch, Labels};
 use parking_lot::Mutex;
@@ -13,36 +13,36 @@ use tracing::error;
 
 use crate::backlog::Backlog;
 use crate::backlog_receiver::BacklogReceiver;
-use crate::batch::{Queued, check};
+use crate::batch::{QueuedBatch, validate_batch};
 use crate::config::Config;
 use crate::encode::{Content, Encoder, Message, Tally};
-use crate::metadata::{self, Families};
+use crate::metadata::{self, FamilyTracker};
 use crate::metrics::{EndpointMetrics, Metrics};
 use crate::negotiation::Negotiation;
 use crate::reports::Reporter;
-use crate::send::{Post, Posting, posting};
+use crate::send::{BoxedPost, Post, box_post};
 use crate::sender::{Encoders, Sender};
 
 /// The queue of an endpoint.
-pub type EndpointQueue = Endpoint<Queued>;
+pub type EndpointQueue = Endpoint<QueuedBatch>;
 
 /// Delivers batches to one endpoint, in order per source and durably if a disk is configured. Requests are
 /// retried until the receiver accepts or rejects them. Dropping this value without [`Delivery::shutdown`]
 /// loses the data that is only in memory.
 pub struct Delivery {
-    queue: delivery::Delivery<Queued>,
+    queue: delivery::Delivery<QueuedBatch>,
     /// The task that sends metadata.
     _tasks: JoinSet<()>,
-    entrance: Arc<Entrance>,
+    input: Arc<EndpointInput>,
     external_labels: Labels,
     backlog_receiver: BacklogReceiver,
-    shown: Shown,
+    metrics_guard: MetricsGuard,
 }
 
 /// Removes the endpoint's metrics on drop.
-pub(crate) struct Shown(pub EndpointMetrics);
+pub(crate) struct MetricsGuard(pub EndpointMetrics);
 
-impl Drop for Shown {
+impl Drop for MetricsGuard {
     fn drop(&mut self) {
         self.0.remove();
     }
@@ -60,40 +60,40 @@ impl Delivery {
         metrics: &Metrics,
         handle: &Handle,
     ) -> Result<Self, StartError> {
-        Self::start_with(config, posting(post), metrics, handle)
+        Self::start_with(config, box_post(post), metrics, handle)
     }
 
     fn start_with(
         config: Config,
-        post: Posting,
+        post: BoxedPost,
         metrics: &Metrics,
         handle: &Handle,
     ) -> Result<Self, StartError> {
         config.validate()?;
-        let mut own = None;
-        let opened = Opened::new(&config.of_queue(), |url| {
+        let mut endpoint_metrics = None;
+        let opened = OpenedDelivery::new(&config.queue_config(), |url| {
             let metrics = metrics.endpoint(&config.name, url);
             metrics.resume();
             let counters = metrics.counters(config.content);
-            own = Some(metrics);
+            endpoint_metrics = Some(metrics);
             counters
         })?;
-        let metrics = own.unwrap_or_else(|| metrics.endpoint(&config.name, "")); // always `Some`
-        show_limits(&metrics, &config);
+        let metrics = endpoint_metrics.unwrap_or_else(|| metrics.endpoint(&config.name, "")); // always `Some`
+        set_limit_metrics(&metrics, &config);
         if config.is_clustered {
-            opened.coordinate();
+            opened.enable_coordination();
         }
         let endpoint = opened.endpoint().clone();
-        let families = Arc::new(Families::default());
+        let families = Arc::new(FamilyTracker::default());
         let reporter = Arc::new(Reporter::new(&endpoint, metrics.clone()));
-        let entrance = Arc::new(Entrance {
+        let input = Arc::new(EndpointInput {
             endpoint,
             reporter: reporter.clone(),
             families: config.metadata.is_some().then(|| families.clone()),
             content: config.content,
             metrics: metrics.clone(),
         });
-        let backlog_receiver = BacklogReceiver::new(entrance.clone());
+        let backlog_receiver = BacklogReceiver::new(input.clone());
         let external_labels = config.external_labels.clone();
         let sender = Arc::new(sender(config, post, reporter, families));
         let mut tasks = JoinSet::new();
@@ -101,14 +101,14 @@ impl Delivery {
             tasks.spawn_on(metadata::run(sender.clone(), config), handle);
         }
         let queue = opened.start(sender, handle);
-        let shown = Shown(metrics);
-        Ok(Self { queue, _tasks: tasks, entrance, external_labels, backlog_receiver, shown })
+        let metrics_guard = MetricsGuard(metrics);
+        Ok(Self { queue, _tasks: tasks, input, external_labels, backlog_receiver, metrics_guard })
     }
 
     /// Returns the input for batches. After shutdown, it drops and counts them.
     #[must_use]
     pub fn consumer(&self) -> Arc<dyn Consume<Samples>> {
-        self.entrance.clone()
+        self.input.clone()
     }
 
     /// Returns the queue, for the ordering across a cluster.
@@ -135,36 +135,36 @@ impl Delivery {
     }
 
     /// Stops accepting data, flushes the queue and stops. See [`delivery::Delivery::shutdown`].
-    pub async fn shutdown(self, deadline: Duration) -> Drained {
+    pub async fn shutdown(self, deadline: Duration) -> DrainResult {
         self.queue.shutdown(deadline).await
     }
 
     /// Shuts down an endpoint whose backlog other nodes can take over. Held data is not sent, and becomes
     /// part of the backlog.
-    pub async fn shutdown_for_others(self, deadline: Duration) -> Backlog {
+    pub async fn shutdown_for_handover(self, deadline: Duration) -> Backlog {
         let endpoint = self.queue.endpoint().clone();
         // Isolated samples stay on this node's disk.
-        let Undelivered { drained, log, .. } = self.queue.shutdown_for_others(deadline).await;
-        Backlog::new(endpoint, self.shown, self.external_labels, log, drained)
+        let Undelivered { drained, log, .. } = self.queue.shutdown_for_handover(deadline).await;
+        Backlog::new(endpoint, self.metrics_guard, self.external_labels, log, drained)
     }
 }
 
-fn show_limits(metrics: &EndpointMetrics, config: &Config) {
+fn set_limit_metrics(metrics: &EndpointMetrics, config: &Config) {
     metrics.shard_capacity.set(config.queue.capacity as i64);
     metrics.max_samples_per_send.set(config.queue.max_samples_per_send as i64);
     metrics.shards_min.set(config.queue.min_shards as i64);
     metrics.shards_max.set(config.queue.max_shards as i64);
-    metrics.message_version.set(if config.dialect.message == Message::V2 { 2 } else { 1 });
+    metrics.message_version.set(if config.encoding.message == Message::V2 { 2 } else { 1 });
 }
 
-fn sender(config: Config, post: Posting, reporter: Arc<Reporter>, families: Arc<Families>) -> Sender {
+fn sender(config: Config, post: BoxedPost, reporter: Arc<Reporter>, families: Arc<FamilyTracker>) -> Sender {
     let encoder = |message| {
         let (external, relabel) = (config.external_labels.clone(), config.relabel.clone());
         Encoder::new(external, relabel, config.content, message, config.queue.max_samples_per_send)
     };
     Sender {
         encoders: Encoders { v1: encoder(Message::V1), v2: encoder(Message::V2) },
-        negotiation: Negotiation::new(config.dialect),
+        negotiation: Negotiation::new(config.encoding),
         reporter,
         families,
         post,
@@ -174,50 +174,50 @@ fn sender(config: Config, post: Posting, reporter: Arc<Reporter>, families: Arc<
 }
 
 /// The input of the queue.
-pub(crate) struct Entrance {
-    pub endpoint: Arc<Endpoint<Queued>>,
+pub(crate) struct EndpointInput {
+    pub endpoint: Arc<Endpoint<QueuedBatch>>,
     /// The metadata of incoming series, if metadata requests are enabled.
-    pub families: Option<Arc<Families>>,
+    pub families: Option<Arc<FamilyTracker>>,
     content: Content,
     reporter: Arc<Reporter>,
     pub metrics: EndpointMetrics,
 }
 
-impl Entrance {
+impl EndpointInput {
     /// Records the metadata of the batch's families.
-    pub fn note_families(&self, batch: &Batch) {
+    pub fn record_families(&self, batch: &Batch) {
         if let Some(families) = &self.families {
-            families.note(&batch.layout);
+            families.record(&batch.layout);
         }
     }
 }
 
-impl Consume<Samples> for Entrance {
+impl Consume<Samples> for EndpointInput {
     fn consume(&self, batch: Batch) {
-        if let Err(what) = check(&batch) {
+        if let Err(part) = validate_batch(&batch) {
             error!(
                 remote_name = &*self.endpoint.name,
                 series = batch.layout.len(),
                 values = batch.values.len(),
-                %what, "dropping a batch that does not match its series layout"
+                %part, "dropping a batch that does not match its series layout"
             );
             return;
         }
         if batch.is_empty() {
             return;
         }
-        let own = batch.timestamps.as_ref().and_then(|all| all.iter().copied().max());
-        let latest = own.unwrap_or(batch.timestamp);
-        let tally = Tally::of(&batch);
+        let latest_row_timestamp = batch.timestamps.as_ref().and_then(|all| all.iter().copied().max());
+        let latest = latest_row_timestamp.unwrap_or(batch.timestamp);
+        let tally = Tally::from_batch(&batch);
         if tally.histograms > 0 && !self.content.native_histograms {
-            self.reporter.histograms_disabled(tally.histograms);
+            self.reporter.report_disabled_histograms(tally.histograms);
         }
-        let came = self.content.of(tally);
-        self.note_families(&batch);
-        if self.endpoint.take(Queued(batch)) {
-            self.metrics.count(came, |kind| &kind.came);
-            EndpointMetrics::raise(&self.metrics.highest, latest);
-            EndpointMetrics::raise(&self.metrics.highest_in, latest);
+        let received = self.content.filter(tally);
+        self.record_families(&batch);
+        if self.endpoint.enqueue(QueuedBatch(batch)) {
+            self.metrics.count(received, |kind| &kind.received);
+            EndpointMetrics::set_max_timestamp(&self.metrics.highest, latest);
+            EndpointMetrics::set_max_timestamp(&self.metrics.highest_in, latest);
         }
     }
 

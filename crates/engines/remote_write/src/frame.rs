@@ -10,21 +10,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-pub(crate) use delivery::Malformed;
+pub(crate) use delivery::MalformedRecord;
 use hashbrown::HashMap;
 use model::{Batch, Chunk};
 
 use crate::codec::input::Input;
-use crate::codec::{self, Budget, Content};
+use crate::codec::{self, DecompressionBudget, RecordContent};
 
 /// The format version, which is the first byte of a frame.
 const VERSION: u8 = 1;
 /// The maximum decompressed size of a frame. Writers stay far below it, unless a single batch is larger.
-pub(crate) const MAX_PLAIN: usize = 64 << 20;
+pub(crate) const MAX_UNCOMPRESSED_BYTES: usize = 64 << 20;
 
 /// Identifies a frame within a shipment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Head {
+pub(crate) struct FrameHeader {
     pub shipment: u64,
     pub number: u32,
 }
@@ -34,30 +34,31 @@ pub(crate) struct FrameWriter {
     out: Vec<u8>,
     /// Numbers of the chunks that the frame has, by [`Chunk::id`].
     chunks: HashMap<u64, u32>,
-    plain: usize,
+    uncompressed_len: usize,
 }
 
 impl FrameWriter {
-    pub fn new(head: Head) -> Self {
+    pub fn new(header: FrameHeader) -> Self {
         let mut out = vec![VERSION];
-        out.extend_from_slice(&head.shipment.to_le_bytes());
-        out.extend_from_slice(&head.number.to_le_bytes());
-        Self { out, chunks: HashMap::new(), plain: 0 }
+        out.extend_from_slice(&header.shipment.to_le_bytes());
+        out.extend_from_slice(&header.number.to_le_bytes());
+        Self { out, chunks: HashMap::new(), uncompressed_len: 0 }
     }
 
     /// Appends a batch, and those of its chunks that are not yet in the frame.
     pub fn add(&mut self, batch: &Batch) {
-        let numbers: Vec<u32> = batch.layout.chunks().iter().map(|chunk| self.number(chunk)).collect();
+        let numbers: Vec<u32> =
+            batch.layout.chunks().iter().map(|chunk| self.write_chunk_ref(chunk)).collect();
         let record = 0; // unused on other nodes
         let columns = size_of::<f64>() * batch.len() * if batch.timestamps.is_some() { 2 } else { 1 };
-        self.plain += columns + batch.details.as_ref().map_or(0, |details| details.heap_bytes());
+        self.uncompressed_len += columns + batch.details.as_ref().map_or(0, |details| details.heap_bytes());
         put(&mut self.out, |out| codec::put_batch(out, record, batch, &numbers));
     }
 
-    fn number(&mut self, chunk: &Arc<Chunk>) -> u32 {
+    fn write_chunk_ref(&mut self, chunk: &Arc<Chunk>) -> u32 {
         let next = self.chunks.len() as u32; // a frame has fewer than 2³² chunks
         *self.chunks.entry(chunk.id()).or_insert_with(|| {
-            self.plain += chunk.heap_bytes();
+            self.uncompressed_len += chunk.heap_bytes();
             put(&mut self.out, |out| codec::put_chunk(out, next, chunk));
             next
         })
@@ -69,8 +70,8 @@ impl FrameWriter {
     }
 
     /// Returns the approximate decompressed size in bytes.
-    pub fn plain(&self) -> usize {
-        self.plain
+    pub fn uncompressed_len(&self) -> usize {
+        self.uncompressed_len
     }
 
     pub fn finish(self) -> Bytes {
@@ -79,47 +80,50 @@ impl FrameWriter {
 }
 
 /// Reads the header of a frame.
-pub(crate) fn head(frame: &[u8]) -> Result<Head, Malformed> {
-    read_head(&mut Input(frame))
+pub(crate) fn header(frame: &[u8]) -> Result<FrameHeader, MalformedRecord> {
+    read_header(&mut Input(frame))
 }
 
 /// Reads a frame's batches.
-pub(crate) fn read(frame: &[u8]) -> Result<Vec<Batch>, Malformed> {
+pub(crate) fn read(frame: &[u8]) -> Result<Vec<Batch>, MalformedRecord> {
     let mut input = Input(frame);
-    read_head(&mut input)?;
+    read_header(&mut input)?;
     let mut chunks = HashMap::new();
     let mut batches = Vec::new();
-    let mut budget = Budget(MAX_PLAIN);
+    let mut budget = DecompressionBudget(MAX_UNCOMPRESSED_BYTES);
     while !input.0.is_empty() {
         let len = input.u32()? as usize;
         match codec::read(input.take(len)?, &mut budget)? {
-            Content::Chunk(number, chunk) if is_proper(&chunk) => {
+            RecordContent::Chunk(number, chunk) if has_valid_labels(&chunk) => {
                 drop(chunks.insert(number, Arc::new(chunk)))
             }
-            Content::Chunk(..) => return Err(Malformed),
-            Content::Batch(packed) => {
-                let used = packed.chunks().iter().map(|number| chunks.get(number).cloned());
-                batches.push(packed.unpack(used.collect::<Option<_>>().ok_or(Malformed)?, &mut budget)?);
+            RecordContent::Chunk(..) => return Err(MalformedRecord),
+            RecordContent::Batch(compressed) => {
+                let used = compressed.chunks().iter().map(|number| chunks.get(number).cloned());
+                batches.push(
+                    compressed
+                        .decompress(used.collect::<Option<_>>().ok_or(MalformedRecord)?, &mut budget)?,
+                );
             }
         }
     }
     Ok(batches)
 }
 
-fn read_head(input: &mut Input<'_>) -> Result<Head, Malformed> {
+fn read_header(input: &mut Input<'_>) -> Result<FrameHeader, MalformedRecord> {
     if input.u8()? != VERSION {
-        return Err(Malformed);
+        return Err(MalformedRecord);
     }
-    Ok(Head { shipment: input.u64()?, number: input.u32()? })
+    Ok(FrameHeader { shipment: input.u64()?, number: input.u32()? })
 }
 
 /// Returns whether every series has sorted, unique labels with non-empty values. Downstream code relies on
 /// this invariant.
-fn is_proper(chunk: &Chunk) -> bool {
-    let proper = |labels: &[(&str, &str)]| {
+fn has_valid_labels(chunk: &Chunk) -> bool {
+    let is_valid = |labels: &[(&str, &str)]| {
         labels.is_sorted_by(|a, b| a.0 < b.0) && labels.iter().all(|(_, value)| !value.is_empty())
     };
-    chunk.iter().all(|series| proper(&series.iter().collect::<Vec<_>>()))
+    chunk.iter().all(|series| is_valid(&series.iter().collect::<Vec<_>>()))
 }
 
 fn put(out: &mut Vec<u8>, content: impl FnOnce(&mut Vec<u8>)) {
@@ -137,7 +141,7 @@ mod tests {
 
     use super::*;
 
-    const HEAD: Head = Head { shipment: 7, number: 3 };
+    const HEADER: FrameHeader = FrameHeader { shipment: 7, number: 3 };
 
     fn batches() -> Vec<Batch> {
         let mut builder = LayoutBuilder::default();
@@ -149,7 +153,7 @@ mod tests {
     }
 
     fn frame() -> Bytes {
-        let mut writer = FrameWriter::new(HEAD);
+        let mut writer = FrameWriter::new(HEADER);
         batches().iter().for_each(|batch| writer.add(batch));
         writer.finish()
     }
@@ -157,14 +161,14 @@ mod tests {
     #[test]
     fn batches_round_trip_and_chunks_are_written_once() {
         let frame = frame();
-        assert_eq!(head(&frame).unwrap(), HEAD);
-        let back = read(&frame).unwrap();
+        assert_eq!(header(&frame).unwrap(), HEADER);
+        let decoded = read(&frame).unwrap();
         let rows = |batch: &Batch| -> Vec<_> {
             batch.iter().map(|(labels, at, value)| (labels.to_labels(), at, value)).collect()
         };
-        assert_eq!(back.len(), 5);
-        assert!(back.iter().zip(batches()).all(|(a, b)| (a.source, rows(a)) == (b.source, rows(&b))));
-        assert!(Arc::ptr_eq(&back[0].layout.chunks()[1], &back[4].layout.chunks()[1]));
+        assert_eq!(decoded.len(), 5);
+        assert!(decoded.iter().zip(batches()).all(|(a, b)| (a.source, rows(a)) == (b.source, rows(&b))));
+        assert!(Arc::ptr_eq(&decoded[0].layout.chunks()[1], &decoded[4].layout.chunks()[1]));
     }
 
     #[test]
@@ -176,32 +180,32 @@ mod tests {
         assert!(read(&good[..13]).is_ok_and(|batches| batches.is_empty()));
         let mut other = good.to_vec();
         other[0] = VERSION + 1;
-        assert!(read(&other).is_err() && head(&other).is_err());
+        assert!(read(&other).is_err() && header(&other).is_err());
     }
 
     #[test]
     fn unsorted_labels_are_rejected() {
         let mut builder = LayoutBuilder::default();
         builder.push([("job", "test"), ("__name__", "m")].into_iter()).unwrap();
-        let mut writer = FrameWriter::new(HEAD);
+        let mut writer = FrameWriter::new(HEADER);
         writer.add(&Batch::new(1, Arc::new(builder.finish()), 1, vec![1.0]));
         assert!(read(&writer.finish()).is_err());
     }
 
     #[test]
     fn frame_exceeding_decompression_limit_is_rejected() {
-        // Zeros compress twentyfold. Each batch declares 8 MiB.
+        // Zeros compress twentyfold. SpanListVisitor batch declares 8 MiB.
         let mut builder = LayoutBuilder::default();
         (0..512).for_each(|i| builder.push([("__name__", format!("m{i}").as_str())].into_iter()).unwrap());
         let chunk = builder.finish().chunks()[0].clone();
         let layout = Arc::new(model::Layout::new(vec![chunk; 2048]));
         let batch = Batch::new(1, layout.clone(), 1, vec![0.0; layout.len()]);
-        let of = |count| {
-            let mut writer = FrameWriter::new(HEAD);
+        let round_trip = |count| {
+            let mut writer = FrameWriter::new(HEADER);
             (0..count).for_each(|_| writer.add(&batch));
             read(&writer.finish())
         };
-        assert!(of(7).is_ok() && of(8).is_err());
+        assert!(round_trip(7).is_ok() && round_trip(8).is_err());
     }
 
     proptest! {

@@ -5,10 +5,10 @@
 //! [`Config`] and an implementation of [`Post`], and passes [`Delivery::consumer`] to the producers of
 //! batches.
 
-mod answer;
 mod backlog;
 mod backlog_receiver;
 mod batch;
+mod classify;
 mod codec;
 mod config;
 #[doc(hidden)] // for benches
@@ -23,19 +23,20 @@ mod reports;
 mod send;
 mod sender;
 
-pub use backlog::{Backlog, MAX_FRAME_BYTES, NotTaken, Shipped, Successors};
-pub use backlog_receiver::{BacklogReceiver, TakeError, Taken};
-pub use batch::{FIRST_PUSH_SOURCE, Queued};
+pub use backlog::{Backlog, MAX_FRAME_BYTES, ShipError, ShipResult, Successors};
+pub use backlog_receiver::{BacklogReceiver, ReceiveError, ReceiveOutcome};
+pub use batch::{FIRST_PUSH_SOURCE, QueuedBatch};
 pub use config::{Config, MetadataConfig};
-pub use delivery::{
-    ANSWER_PATIENCE, BufferConfig, ConfigError, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig,
-    Drained, Failure, MIN_DISK_BYTES, QueueConfig, StartError, Status, VOLUME_PERCENT,
-};
 pub use delivery::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
+pub use delivery::{
+    BufferConfig, ConfigError, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig, DrainResult,
+    FINAL_RESPONSE_TIMEOUT, Failure, MIN_DISK_BYTES, QueueConfig, StartError, Status, VOLUME_PERCENT,
+};
 pub use encode::{Content, Message, Relabel, Tally};
 pub use endpoint::{Delivery, EndpointQueue};
 pub use metrics::Metrics;
 pub use negotiation::{Compression, Encoding};
 pub use send::{
-    EXCERPT, Post, PostError, RETRY_ATTEMPT, Response, VERSION, VICTORIA_METRICS_VERSION, Written, written,
+    EXCERPT_BYTES, Post, PostError, RETRY_ATTEMPT, Response, VERSION, VICTORIA_METRICS_VERSION,
+    WrittenCounts, written,
 };

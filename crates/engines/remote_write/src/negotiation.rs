@@ -17,7 +17,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(3600);
 
 /// An encoding that the receiver has accepted is abandoned only if it is not understood for this long. A
 /// single such response usually comes from a proxy.
-const DOUBT: Duration = Duration::from_secs(30);
+const FALLBACK_GRACE: Duration = Duration::from_secs(30);
 
 /// How requests are compressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl fmt::Display for Encoding {
 
 /// The part of an encoding that a receiver does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Foreign {
+pub(crate) enum UnsupportedPart {
     /// The response does not indicate which part.
     Unknown,
     /// The message.
@@ -64,47 +64,47 @@ pub(crate) enum Foreign {
 
 /// The negotiation state of one endpoint.
 pub(crate) struct Negotiation {
-    wanted: Encoding,
+    preferred: Encoding,
     state: Mutex<State>,
 }
 
 struct State {
-    now: Encoding,
+    current: Encoding,
     /// Whether the receiver has accepted a request in this encoding.
     confirmed: bool,
     /// Since when the confirmed encoding has not been understood.
-    doubted_since: Option<Instant>,
+    failing_since: Option<Instant>,
     /// Whether the receiver is known not to decompress zstd, whatever the message.
     no_zstd: bool,
     /// When to try the configured encoding again.
     retry_at: Option<Instant>,
     /// The previously negotiated encoding, so that the same result is not logged again.
-    known: Option<Encoding>,
+    previous: Option<Encoding>,
 }
 
 /// The action after the receiver rejected an encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Next {
+pub(crate) enum NegotiationAction {
     /// Resend in the current encoding.
-    SendAgain {
+    Resend {
         /// The abandoned encoding, if this request caused a fallback that has not been logged before.
-        news: Option<Encoding>,
+        abandoned: Option<Encoding>,
     },
     /// Retry in the same encoding: there is none to fall back to, or the receiver accepted it recently.
     Retry,
 }
 
 impl Negotiation {
-    pub fn new(wanted: Encoding) -> Self {
+    pub fn new(preferred: Encoding) -> Self {
         Self {
-            wanted,
+            preferred,
             state: Mutex::new(State {
-                now: wanted,
+                current: preferred,
                 confirmed: false,
-                doubted_since: None,
+                failing_since: None,
                 no_zstd: false,
                 retry_at: None,
-                known: None,
+                previous: None,
             }),
         }
     }
@@ -114,52 +114,62 @@ impl Negotiation {
         let mut state = self.state.lock();
         if state.retry_at.is_some_and(|at| at <= now) {
             *state = State {
-                now: self.wanted,
+                current: self.preferred,
                 confirmed: false,
-                doubted_since: None,
+                failing_since: None,
                 no_zstd: false,
                 retry_at: None,
-                known: Some(state.now),
+                previous: Some(state.current),
             };
         }
-        (state.now, state.confirmed)
+        (state.current, state.confirmed)
     }
 
-    /// Records that the receiver accepted a request in `dialect`. Returns true if that changes the negotiated
+    /// Records that the receiver accepted a request in `encoding`. Returns true if that changes the negotiated
     /// encoding.
-    pub fn understood(&self, dialect: Encoding) -> bool {
+    pub fn record_accepted(&self, encoding: Encoding) -> bool {
         let mut state = self.state.lock();
-        state.doubted_since = None;
-        if state.now != dialect || std::mem::replace(&mut state.confirmed, true) {
+        state.failing_since = None;
+        if state.current != encoding || std::mem::replace(&mut state.confirmed, true) {
             return false;
         }
-        state.known.replace(dialect).is_some_and(|known| known != dialect)
+        state.previous.replace(encoding).is_some_and(|previous| previous != encoding)
     }
 
-    /// Notes that the receiver did not understand `dialect`.
-    pub fn not_understood(&self, dialect: Encoding, what: Foreign, now: Instant) -> Next {
+    /// Notes that the receiver did not understand `encoding`.
+    pub fn record_unsupported(
+        &self,
+        encoding: Encoding,
+        part: UnsupportedPart,
+        now: Instant,
+    ) -> NegotiationAction {
         let mut state = self.state.lock();
-        if state.now != dialect {
-            return Next::SendAgain { news: None }; // another request already fell back
+        if state.current != encoding {
+            return NegotiationAction::Resend { abandoned: None }; // another request already fell back
         }
-        if state.confirmed && now - *state.doubted_since.get_or_insert(now) < DOUBT {
-            return Next::Retry;
+        if state.confirmed && now - *state.failing_since.get_or_insert(now) < FALLBACK_GRACE {
+            return NegotiationAction::Retry;
         }
-        state.no_zstd |= what == Foreign::Compression;
-        let Some(less) = self.less(dialect, what, state.no_zstd) else { return Next::Retry };
-        (state.now, state.confirmed) = (less, false);
+        state.no_zstd |= part == UnsupportedPart::Compression;
+        let Some(fallback) = self.fallback(encoding, part, state.no_zstd) else {
+            return NegotiationAction::Retry;
+        };
+        (state.current, state.confirmed) = (fallback, false);
         state.retry_at.get_or_insert(now + RETRY_AFTER);
-        Next::SendAgain { news: state.known.is_none_or(|known| known == dialect).then_some(dialect) }
+        NegotiationAction::Resend {
+            abandoned: state.previous.is_none_or(|previous| previous == encoding).then_some(encoding),
+        }
     }
 
-    /// Returns the fallback for `dialect`: the same message with snappy, then the older message with the
+    /// Returns the fallback for `encoding`: the same message with snappy, then the older message with the
     /// compressions in the same order.
-    fn less(&self, dialect: Encoding, what: Foreign, no_zstd: bool) -> Option<Encoding> {
-        let may_be_compression = dialect.compression == Compression::Zstd && what != Foreign::Message;
-        match (may_be_compression, dialect.message) {
+    fn fallback(&self, encoding: Encoding, part: UnsupportedPart, no_zstd: bool) -> Option<Encoding> {
+        let may_be_compression =
+            encoding.compression == Compression::Zstd && part != UnsupportedPart::Message;
+        match (may_be_compression, encoding.message) {
             (true, message) => Some(Encoding { message, compression: Compression::Snappy }),
-            (false, Message::V2) if what != Foreign::Compression => {
-                let compression = if no_zstd { Compression::Snappy } else { self.wanted.compression };
+            (false, Message::V2) if part != UnsupportedPart::Compression => {
+                let compression = if no_zstd { Compression::Snappy } else { self.preferred.compression };
                 Some(Encoding { message: Message::V1, compression })
             }
             _ => None,
@@ -176,16 +186,18 @@ mod tests {
     const V1_ZSTD: Encoding = Encoding { message: Message::V1, compression: Compression::Zstd };
     const V2_ZSTD: Encoding = Encoding { message: Message::V2, compression: Compression::Zstd };
 
-    fn again(news: Option<Encoding>) -> Next {
-        Next::SendAgain { news }
+    fn resend(abandoned: Option<Encoding>) -> NegotiationAction {
+        NegotiationAction::Resend { abandoned }
     }
 
     /// Returns the encodings that are tried if the receiver rejects each without details.
-    fn tried(wanted: Encoding) -> Vec<Encoding> {
-        let negotiation = Negotiation::new(wanted);
+    fn tried(preferred: Encoding) -> Vec<Encoding> {
+        let negotiation = Negotiation::new(preferred);
         let now = Instant::now();
-        let mut tried = vec![wanted];
-        while negotiation.not_understood(negotiation.current(now).0, Foreign::Unknown, now) != Next::Retry {
+        let mut tried = vec![preferred];
+        while negotiation.record_unsupported(negotiation.current(now).0, UnsupportedPart::Unknown, now)
+            != NegotiationAction::Retry
+        {
             tried.push(negotiation.current(now).0);
         }
         tried
@@ -203,27 +215,42 @@ mod tests {
     fn only_the_unsupported_part_falls_back() {
         let negotiation = Negotiation::new(V2_ZSTD);
         let now = Instant::now();
-        assert_eq!(negotiation.not_understood(V2_ZSTD, Foreign::Message, now), again(Some(V2_ZSTD)));
+        assert_eq!(
+            negotiation.record_unsupported(V2_ZSTD, UnsupportedPart::Message, now),
+            resend(Some(V2_ZSTD))
+        );
         assert_eq!(negotiation.current(now), (V1_ZSTD, false));
-        assert_eq!(negotiation.not_understood(V1_ZSTD, Foreign::Compression, now), again(Some(V1_ZSTD)));
+        assert_eq!(
+            negotiation.record_unsupported(V1_ZSTD, UnsupportedPart::Compression, now),
+            resend(Some(V1_ZSTD))
+        );
         assert_eq!(negotiation.current(now), (V1, false));
         let prometheus = Negotiation::new(V2_ZSTD);
-        prometheus.not_understood(V2_ZSTD, Foreign::Compression, now);
-        prometheus.not_understood(V2, Foreign::Message, now);
+        prometheus.record_unsupported(V2_ZSTD, UnsupportedPart::Compression, now);
+        prometheus.record_unsupported(V2, UnsupportedPart::Message, now);
         assert_eq!(prometheus.current(now).0, V1, "zstd was already rejected with 2.0");
         let other = Negotiation::new(V2);
-        assert_eq!(other.not_understood(V2, Foreign::Compression, now), Next::Retry);
+        assert_eq!(other.record_unsupported(V2, UnsupportedPart::Compression, now), NegotiationAction::Retry);
     }
 
     #[test]
     fn confirmed_encoding_is_abandoned_only_after_grace_period() {
         let negotiation = Negotiation::new(V2);
         let now = Instant::now();
-        negotiation.understood(V2);
-        assert_eq!(negotiation.not_understood(V2, Foreign::Unknown, now), Next::Retry);
-        negotiation.understood(V2);
-        assert_eq!(negotiation.not_understood(V2, Foreign::Unknown, now + DOUBT), Next::Retry);
-        assert_eq!(negotiation.not_understood(V2, Foreign::Unknown, now + DOUBT * 2), again(Some(V2)));
+        negotiation.record_accepted(V2);
+        assert_eq!(
+            negotiation.record_unsupported(V2, UnsupportedPart::Unknown, now),
+            NegotiationAction::Retry
+        );
+        negotiation.record_accepted(V2);
+        assert_eq!(
+            negotiation.record_unsupported(V2, UnsupportedPart::Unknown, now + FALLBACK_GRACE),
+            NegotiationAction::Retry
+        );
+        assert_eq!(
+            negotiation.record_unsupported(V2, UnsupportedPart::Unknown, now + FALLBACK_GRACE * 2),
+            resend(Some(V2))
+        );
         assert_eq!(negotiation.current(now).0, V1);
     }
 
@@ -231,11 +258,11 @@ mod tests {
     fn responses_to_in_flight_requests_do_not_change_encoding() {
         let negotiation = Negotiation::new(V2);
         let now = Instant::now();
-        negotiation.not_understood(V2, Foreign::Message, now);
-        assert_eq!(negotiation.not_understood(V2, Foreign::Message, now), again(None));
-        assert!(!negotiation.understood(V2));
+        negotiation.record_unsupported(V2, UnsupportedPart::Message, now);
+        assert_eq!(negotiation.record_unsupported(V2, UnsupportedPart::Message, now), resend(None));
+        assert!(!negotiation.record_accepted(V2));
         assert_eq!(negotiation.current(now), (V1, false));
-        assert!(!negotiation.understood(V1));
+        assert!(!negotiation.record_accepted(V1));
         assert_eq!(negotiation.current(now), (V1, true));
     }
 
@@ -243,20 +270,20 @@ mod tests {
     fn abandoned_encoding_is_retried_and_only_changes_are_logged() {
         let negotiation = Negotiation::new(V2);
         let start = Instant::now();
-        negotiation.not_understood(V2, Foreign::Message, start);
-        negotiation.understood(V1);
+        negotiation.record_unsupported(V2, UnsupportedPart::Message, start);
+        negotiation.record_accepted(V1);
         assert_eq!(negotiation.current(start + RETRY_AFTER / 2).0, V1);
         let later = start + RETRY_AFTER;
         assert_eq!(negotiation.current(later), (V2, false));
         assert_eq!(
-            negotiation.not_understood(V2, Foreign::Message, later),
-            again(None),
+            negotiation.record_unsupported(V2, UnsupportedPart::Message, later),
+            resend(None),
             "the fallback was already logged"
         );
-        assert!(!negotiation.understood(V1));
+        assert!(!negotiation.record_accepted(V1));
         let later = later + RETRY_AFTER;
         assert_eq!(negotiation.current(later).0, V2);
-        assert!(negotiation.understood(V2), "an upgrade of the receiver is logged");
+        assert!(negotiation.record_accepted(V2), "an upgrade of the receiver is logged");
         assert_eq!(negotiation.current(later + 2 * RETRY_AFTER), (V2, true));
     }
 }

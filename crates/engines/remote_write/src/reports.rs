@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use delivery::{Endpoint, Occasionally};
+use delivery::{Endpoint, LogRateLimiter};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::field::Empty;
 use tracing::{Span, info, warn};
 
-use crate::batch::Queued;
+use crate::batch::QueuedBatch;
 use crate::encode::Tally;
 use crate::metrics::EndpointMetrics;
 use crate::negotiation::Encoding;
 
 /// The interval at which persistent failures are logged.
-const LOG_EVERY: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Dropped histograms are logged this often. They usually reflect a setting, not an incident.
-const LOG_HISTOGRAMS_EVERY: Duration = Duration::from_secs(3600);
+const HISTOGRAM_LOG_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Reports the events of one endpoint.
 pub(crate) struct Reporter {
@@ -25,13 +25,13 @@ pub(crate) struct Reporter {
     pub metrics: EndpointMetrics,
     /// The component's span, because samples arrive in the tasks of other components.
     parent: Span,
-    metadata_log: Mutex<Occasionally>,
-    disabled_log: Mutex<Occasionally>,
-    unsupported_log: Mutex<Occasionally>,
+    metadata_log: Mutex<LogRateLimiter>,
+    disabled_log: Mutex<LogRateLimiter>,
+    unsupported_log: Mutex<LogRateLimiter>,
 }
 
 impl Reporter {
-    pub fn new(endpoint: &Endpoint<Queued>, metrics: EndpointMetrics) -> Self {
+    pub fn new(endpoint: &Endpoint<QueuedBatch>, metrics: EndpointMetrics) -> Self {
         let (name, url) = (endpoint.name.clone(), endpoint.url.clone());
         let [metadata_log, disabled_log, unsupported_log] = [(); 3].map(|()| Mutex::default());
         Self { name, url, metrics, parent: Span::current(), metadata_log, disabled_log, unsupported_log }
@@ -54,24 +54,24 @@ impl Reporter {
         )
     }
 
-    /// Reports that the receiver did not understand a request. `news`: its encoding, the first time.
-    pub fn fell_back(&self, news: Option<Encoding>, message: &str) {
+    /// Reports that the receiver did not understand a request. `abandoned`: its encoding, the first time.
+    pub fn report_fallback(&self, abandoned: Option<Encoding>, message: &str) {
         self.metrics.fallbacks.inc();
-        if let Some(dialect) = news {
+        if let Some(encoding) = abandoned {
             warn!(
                 remote_name = &*self.name,
                 url = &*self.url,
                 response = message,
-                encoding = %dialect,
+                encoding = %encoding,
                 "the receiver does not support this encoding; falling back, and retrying it in an hour"
             );
         }
     }
 
     /// Reports native histograms that the endpoint is not configured to send.
-    pub fn histograms_disabled(&self, histograms: usize) {
+    pub fn report_disabled_histograms(&self, histograms: usize) {
         self.metrics.disabled.inc_by(histograms as u64);
-        if self.disabled_log.lock().check(Instant::now(), LOG_HISTOGRAMS_EVERY).is_some() {
+        if self.disabled_log.lock().check(Instant::now(), HISTOGRAM_LOG_INTERVAL).is_some() {
             warn!(
                 parent: &self.parent,
                 remote_name = &*self.name,
@@ -83,8 +83,8 @@ impl Reporter {
     }
 
     /// Reports that histograms with custom buckets were left out of a request.
-    pub fn histograms_unsupported(&self) {
-        if self.unsupported_log.lock().check(Instant::now(), LOG_HISTOGRAMS_EVERY).is_some() {
+    pub fn report_unsupported_histograms(&self) {
+        if self.unsupported_log.lock().check(Instant::now(), HISTOGRAM_LOG_INTERVAL).is_some() {
             warn!(
                 parent: &self.parent,
                 remote_name = &*self.name,
@@ -95,14 +95,14 @@ impl Reporter {
         }
     }
 
-    /// Logs a failed metadata request. `again` indicates whether it is retried.
-    pub fn metadata_failed(&self, message: &str, again: bool) {
-        if let Some(suppressed) = self.metadata_log.lock().check(Instant::now(), LOG_EVERY) {
+    /// Logs a failed metadata request. `will_retry` indicates whether it is retried.
+    pub fn report_metadata_failure(&self, message: &str, will_retry: bool) {
+        if let Some(suppressed) = self.metadata_log.lock().check(Instant::now(), LOG_INTERVAL) {
             warn!(
                 remote_name = &*self.name,
                 url = &*self.url,
                 error = message,
-                again,
+                will_retry,
                 suppressed,
                 "failed to send metadata"
             );
@@ -110,7 +110,7 @@ impl Reporter {
     }
 
     /// Logs that the receiver now supports a different encoding.
-    pub fn understood(&self, dialect: Encoding) {
-        info!(remote_name = &*self.name, url = &*self.url, encoding = %dialect, "the receiver now supports this encoding");
+    pub fn report_encoding_change(&self, encoding: Encoding) {
+        info!(remote_name = &*self.name, url = &*self.url, encoding = %encoding, "the receiver now supports this encoding");
     }
 }

@@ -27,10 +27,10 @@ pub trait Post: Send + Sync + 'static {
 
 /// A type-erased [`Post`]. Shards and encoders are therefore compiled in this crate, which is optimised for
 /// speed, and not in the client's crate.
-pub(crate) type Posting =
+pub(crate) type BoxedPost =
     Box<dyn Fn(HeaderMap, Bytes) -> BoxFuture<'static, Result<Response, PostError>> + Send + Sync>;
 
-pub(crate) fn posting(post: impl Post) -> Posting {
+pub(crate) fn box_post(post: impl Post) -> BoxedPost {
     let post = Arc::new(post);
     Box::new(move |headers, body| {
         let post = post.clone();
@@ -46,8 +46,8 @@ pub struct Response {
     /// The raw `Retry-After` header.
     pub retry_after: Option<Box<str>>,
     /// The counts that the receiver reports as written; see [`written`].
-    pub written: Written,
-    /// The start of the response body. [`EXCERPT`] bytes are enough.
+    pub written: WrittenCounts,
+    /// The start of the response body. [`EXCERPT_BYTES`] bytes are enough.
     pub body_excerpt: Box<str>,
 }
 
@@ -61,7 +61,7 @@ pub struct PostError(
 
 /// The counts that a remote write 2.0 receiver reports as written. An unreported kind is `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Written {
+pub struct WrittenCounts {
     /// Float samples.
     pub samples: Option<usize>,
     /// Native histograms.
@@ -70,24 +70,24 @@ pub struct Written {
     pub exemplars: Option<usize>,
 }
 
-impl Written {
+impl WrittenCounts {
     /// Returns whether any count was reported.
     #[must_use]
-    pub fn is_said(self) -> bool {
+    pub fn is_reported(self) -> bool {
         self != Self::default()
     }
 
-    /// Returns the written counts, using `unsaid` for the unreported kinds.
-    pub(crate) fn or(self, unsaid: Tally) -> Tally {
+    /// Returns the written counts, using `unreported` for the unreported kinds.
+    pub(crate) fn or(self, unreported: Tally) -> Tally {
         Tally {
-            samples: self.samples.unwrap_or(unsaid.samples),
-            histograms: self.histograms.unwrap_or(unsaid.histograms),
-            exemplars: self.exemplars.unwrap_or(unsaid.exemplars),
+            samples: self.samples.unwrap_or(unreported.samples),
+            histograms: self.histograms.unwrap_or(unreported.histograms),
+            exemplars: self.exemplars.unwrap_or(unreported.exemplars),
         }
     }
 }
 
-impl From<Tally> for Written {
+impl From<Tally> for WrittenCounts {
     fn from(Tally { samples, histograms, exemplars }: Tally) -> Self {
         Self { samples: Some(samples), histograms: Some(histograms), exemplars: Some(exemplars) }
     }
@@ -95,7 +95,7 @@ impl From<Tally> for Written {
 
 /// The bytes of a response body to keep, as in Prometheus (`storage/remote/client.go`). Mimir names the
 /// series at the end of a long message.
-pub const EXCERPT: usize = 1024;
+pub const EXCERPT_BYTES: usize = 1024;
 
 /// Version header of remote write.
 pub const VERSION: HeaderName = HeaderName::from_static("x-prometheus-remote-write-version");
@@ -113,16 +113,16 @@ const WRITTEN: [&str; 3] = [
 
 /// Parses the written counts. Missing and non-numeric headers yield `None`.
 #[must_use]
-pub fn written(headers: &HeaderMap) -> Written {
+pub fn written(headers: &HeaderMap) -> WrittenCounts {
     let header = |name: &str| headers.get(name)?.to_str().ok()?.trim().parse().ok();
     let [samples, histograms, exemplars] = WRITTEN.map(header);
-    Written { samples, histograms, exemplars }
+    WrittenCounts { samples, histograms, exemplars }
 }
 
-/// Returns the request headers for `dialect`. A user agent that is not a valid header value is omitted.
-pub(crate) fn headers(user_agent: &str, dialect: Encoding) -> HeaderMap {
+/// Returns the request headers for `encoding`. A user agent that is not a valid header value is omitted.
+pub(crate) fn headers(user_agent: &str, encoding: Encoding) -> HeaderMap {
     let mut headers = HeaderMap::with_capacity(6);
-    let (content_type, version) = match (dialect.message, dialect.compression) {
+    let (content_type, version) = match (encoding.message, encoding.compression) {
         (Message::V1, Compression::Snappy) => ("application/x-protobuf", (VERSION, "0.1.0")),
         // This matches vmagent. Some receivers reject zstd combined with Prometheus' version header.
         (Message::V1, Compression::Zstd) => ("application/x-protobuf", (VICTORIA_METRICS_VERSION, "1")),
@@ -130,12 +130,12 @@ pub(crate) fn headers(user_agent: &str, dialect: Encoding) -> HeaderMap {
             ("application/x-protobuf;proto=io.prometheus.write.v2.Request", (VERSION, "2.0.0"))
         }
     };
-    let encoding = match dialect.compression {
+    let content_encoding = match encoding.compression {
         Compression::Snappy => "snappy",
         Compression::Zstd => "zstd",
     };
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-    headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(encoding));
+    headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(content_encoding));
     headers.insert(version.0, HeaderValue::from_static(version.1));
     if let Ok(user_agent) = HeaderValue::from_str(user_agent) {
         headers.insert(header::USER_AGENT, user_agent);
@@ -143,9 +143,9 @@ pub(crate) fn headers(user_agent: &str, dialect: Encoding) -> HeaderMap {
     headers
 }
 
-/// The first [`EXCERPT`] bytes of `text`, cut at a character.
+/// The first [`EXCERPT_BYTES`] bytes of `text`, cut at a character.
 pub(crate) fn excerpt(text: &str) -> &str {
-    &text[..text.floor_char_boundary(EXCERPT)]
+    &text[..text.floor_char_boundary(EXCERPT_BYTES)]
 }
 
 #[cfg(test)]
@@ -199,19 +199,22 @@ mod tests {
                     .collect(),
             )
         };
-        assert!(!written(&[("content-length", "0")]).is_said());
-        assert_eq!(written(&[(WRITTEN[0], "7")]), Written { samples: Some(7), ..Written::default() });
+        assert!(!written(&[("content-length", "0")]).is_reported());
+        assert_eq!(
+            written(&[(WRITTEN[0], "7")]),
+            WrittenCounts { samples: Some(7), ..WrittenCounts::default() }
+        );
         assert_eq!(
             written(&[(WRITTEN[1], "0"), (WRITTEN[2], " 2 ")]),
-            Written { samples: None, histograms: Some(0), exemplars: Some(2) }
+            WrittenCounts { samples: None, histograms: Some(0), exemplars: Some(2) }
         );
-        assert!(!written(&[(WRITTEN[0], "many")]).is_said());
+        assert!(!written(&[(WRITTEN[0], "many")]).is_reported());
     }
 
     #[test]
     fn excerpt_ends_at_char_boundary() {
         assert_eq!(excerpt("short"), "short");
-        let text = format!("{}é", "x".repeat(EXCERPT - 1));
-        assert_eq!(excerpt(&text), &text[..EXCERPT - 1]);
+        let text = format!("{}é", "x".repeat(EXCERPT_BYTES - 1));
+        assert_eq!(excerpt(&text), &text[..EXCERPT_BYTES - 1]);
     }
 }

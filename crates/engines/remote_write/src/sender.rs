@@ -6,21 +6,21 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use delivery::{Built, Outcome, Protocol};
+use delivery::{BuiltRequest, Outcome, Protocol};
 use http::HeaderValue;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument as _;
 
-use crate::answer::{Asked, Verdict, describe, judge, unwritten};
-use crate::batch::Queued;
+use crate::batch::QueuedBatch;
+use crate::classify::{Classification, RequestInfo, classify, describe, unwritten};
 use crate::config::Config;
-use crate::encode::{Counted, Encoder, Message, Scratch, Tally, TemplateUsage};
-use crate::metadata::Families;
+use crate::encode::{Encoder, Message, RowCounts, Scratch, Tally, TemplateUsage};
+use crate::metadata::FamilyTracker;
 use crate::metrics::EndpointMetrics;
-use crate::negotiation::{Compression, Encoding, Negotiation, Next};
+use crate::negotiation::{Compression, Encoding, Negotiation, NegotiationAction};
 use crate::reports::Reporter;
-use crate::send::{self, PostError, Posting, Response};
+use crate::send::{self, BoxedPost, PostError, Response};
 
 /// The state that all shards of an endpoint share.
 pub(crate) struct Sender {
@@ -28,8 +28,8 @@ pub(crate) struct Sender {
     pub encoders: Encoders,
     pub negotiation: Negotiation,
     pub reporter: Arc<Reporter>,
-    pub families: Arc<Families>,
-    pub post: Posting,
+    pub families: Arc<FamilyTracker>,
+    pub post: BoxedPost,
     /// The template statistics at the last tick.
     pub templates: Mutex<[TemplateUsage; 2]>,
 }
@@ -41,7 +41,7 @@ pub(crate) struct Encoders {
 }
 
 impl Encoders {
-    pub fn of(&self, message: Message) -> &Encoder {
+    pub fn for_message(&self, message: Message) -> &Encoder {
         match message {
             Message::V1 => &self.v1,
             Message::V2 => &self.v2,
@@ -51,40 +51,40 @@ impl Encoders {
 
 /// The state that a shard keeps between requests.
 #[derive(Default)]
-pub(crate) struct Own {
+pub(crate) struct ShardState {
     scratch: Box<Scratch>,
     /// The size of the last request, used to preallocate the next one.
     last_bytes: usize,
 }
 
 /// An encoded request.
-pub(crate) struct Packed {
+pub(crate) struct EncodedRequest {
     body: Bytes,
-    counted: Counted,
-    dialect: Encoding,
+    counts: RowCounts,
+    encoding: Encoding,
     /// The series of a request with one sample, for messages.
     series: Option<Box<str>>,
 }
 
 impl Protocol for Sender {
-    type Payload = Queued;
-    type Request = Packed;
-    type Shard = Own;
+    type Payload = QueuedBatch;
+    type Request = EncodedRequest;
+    type Shard = ShardState;
 
     fn build(
         &self,
-        payloads: &mut dyn Iterator<Item = (Queued, usize)>,
+        payloads: &mut dyn Iterator<Item = (QueuedBatch, usize)>,
         max_bytes: usize,
-        own: &mut Own,
-    ) -> Built<Packed> {
-        let (dialect, _) = self.negotiation.current(Instant::now());
-        let encoder = self.encoders.of(dialect.message);
+        shard: &mut ShardState,
+    ) -> BuiltRequest<EncodedRequest> {
+        let (encoding, _) = self.negotiation.current(Instant::now());
+        let encoder = self.encoders.for_message(encoding.message);
         let oldest = self.oldest();
-        let mut request = encoder.request(own.last_bytes + own.last_bytes / 8, &mut own.scratch);
+        let mut request = encoder.new_request(shard.last_bytes + shard.last_bytes / 8, &mut shard.scratch);
         request.limit(max_bytes);
         let (mut rows, mut first) = (0, None);
-        for (Queued(batch), from) in payloads {
-            let to = encoder.add(&mut request, &batch, from, oldest, &mut own.scratch);
+        for (QueuedBatch(batch), from) in payloads {
+            let to = encoder.add(&mut request, &batch, from, oldest, &mut shard.scratch);
             rows += to - from;
             let is_full = to < batch.len();
             first.get_or_insert((batch.layout, from));
@@ -95,71 +95,71 @@ impl Protocol for Sender {
         let series = first.filter(|_| rows == 1).and_then(|(layout, row)| {
             layout.iter().nth(row).map(|series| series.to_labels().to_string().into())
         });
-        let (counted, plain_len) = (request.counted, request.plain_len());
-        let body = request.finish(&mut own.scratch);
-        own.last_bytes = body.len();
+        let (counts, uncompressed_len) = (request.counts, request.uncompressed_len());
+        let body = request.finish(&mut shard.scratch);
+        shard.last_bytes = body.len();
         // If zstd cannot allocate, the snappy body is sent. The receiver rejects it, which triggers the
         // fallback to snappy.
-        let body = match dialect.compression {
+        let body = match encoding.compression {
             Compression::Snappy => body,
-            Compression::Zstd => own.scratch.to_zstd(&body).unwrap_or(body),
+            Compression::Zstd => shard.scratch.to_zstd(&body).unwrap_or(body),
         };
-        Built {
-            request: Packed { body, counted, dialect, series },
+        BuiltRequest {
+            request: EncodedRequest { body, counts, encoding, series },
             rows,
-            kept: rows.saturating_sub(counted.dropped.samples + counted.dropped.histograms),
-            is_empty: counted.sent.total() == 0,
-            bytes: plain_len,
+            kept_rows: rows.saturating_sub(counts.dropped.samples + counts.dropped.histograms),
+            is_empty: counts.sent.total() == 0,
+            bytes: uncompressed_len,
         }
     }
 
-    fn slice(&self, batch: &Queued, rows: Range<usize>) -> Queued {
+    fn slice(&self, batch: &QueuedBatch, rows: Range<usize>) -> QueuedBatch {
         batch.slice(rows)
     }
 
-    async fn send(&self, packed: &Packed, attempt: u32) -> delivery::Response {
-        let answer = self.attempt(packed, attempt).await;
-        let mut response = self.classify(&answer, packed.counted.sent, packed.dialect);
-        if let (Ok(answer), Outcome::Accepted | Outcome::Partial(_)) = (&answer, response.outcome) {
-            self.count_stored(packed, answer, response.outcome);
+    async fn send(&self, request: &EncodedRequest, attempt: u32) -> delivery::Response {
+        let result = self.attempt(request, attempt).await;
+        let mut response = self.classify(&result, request.counts.sent, request.encoding);
+        if let (Ok(result), Outcome::Accepted | Outcome::Partial(_)) = (&result, response.outcome) {
+            self.count_stored(request, result, response.outcome);
         }
-        if let (Some(series), Outcome::Rejected | Outcome::TooLarge) = (&packed.series, response.outcome) {
+        if let (Some(series), Outcome::Rejected | Outcome::TooLarge) = (&request.series, response.outcome) {
             response.message = format!("{} (series {series})", response.message);
         }
         response
     }
 
-    fn count_retry(&self, packed: &Packed) {
-        self.reporter.metrics.count(packed.counted.sent, |kind| &kind.retried);
+    fn count_retry(&self, request: &EncodedRequest) {
+        self.reporter.metrics.count(request.counts.sent, |kind| &kind.retried);
     }
 
-    fn count_drop(&self, packed: &Packed, _: &delivery::Response) {
-        self.reporter.metrics.count(packed.counted.sent, |kind| &kind.failed);
+    fn count_drop(&self, request: &EncodedRequest, _: &delivery::Response) {
+        self.reporter.metrics.count(request.counts.sent, |kind| &kind.failed);
     }
 
-    fn done(&self, packed: &Packed) {
-        self.reporter.metrics.left_out(&packed.counted);
-        if packed.counted.unsupported > 0 {
-            self.reporter.histograms_unsupported();
+    fn on_complete(&self, request: &EncodedRequest) {
+        self.reporter.metrics.count_omitted(&request.counts);
+        if request.counts.unsupported > 0 {
+            self.reporter.report_unsupported_histograms();
         }
     }
 
     /// Evicts unused templates and updates the template metrics.
     fn tick(&self) {
-        let (dialect, _) = self.negotiation.current(Instant::now());
-        match dialect.message {
+        let (encoding, _) = self.negotiation.current(Instant::now());
+        match encoding.message {
             Message::V1 => self.encoders.v2.clear(),
             Message::V2 => self.encoders.v1.clear(),
         }
-        self.encoders.of(dialect.message).sweep();
+        self.encoders.for_message(encoding.message).sweep();
         let metrics = &self.reporter.metrics;
-        metrics.message_version.set(if dialect.message == Message::V2 { 2 } else { 1 });
-        let now = [self.encoders.v1.template_usage(), self.encoders.v2.template_usage()];
-        metrics.template_bytes.set(now.iter().map(|usage| usage.bytes as i64).sum());
-        let before = std::mem::replace(&mut *self.templates.lock(), now);
-        for (now, before) in now.iter().zip(before) {
-            metrics.templates_built.inc_by(now.built - before.built);
-            metrics.templates_widened.inc_by(now.widened - before.widened);
+        metrics.message_version.set(if encoding.message == Message::V2 { 2 } else { 1 });
+        let current = [self.encoders.v1.template_usage(), self.encoders.v2.template_usage()];
+        metrics.template_bytes.set(current.iter().map(|usage| usage.bytes as i64).sum());
+        let previous = std::mem::replace(&mut *self.templates.lock(), current);
+        for (current, previous) in current.iter().zip(previous) {
+            metrics.templates_built.inc_by(current.built - previous.built);
+            metrics.templates_widened.inc_by(current.widened - previous.widened);
         }
     }
 }
@@ -177,47 +177,51 @@ impl Sender {
     }
 
     /// Counts a request of which the receiver stored all or part.
-    fn count_stored(&self, packed: &Packed, response: &Response, outcome: Outcome) {
-        let (sent, metrics) = (packed.counted.sent, &self.reporter.metrics);
-        if self.negotiation.understood(packed.dialect) {
-            self.reporter.understood(packed.dialect);
+    fn count_stored(&self, request: &EncodedRequest, response: &Response, outcome: Outcome) {
+        let (sent, metrics) = (request.counts.sent, &self.reporter.metrics);
+        if self.negotiation.record_accepted(request.encoding) {
+            self.reporter.report_encoding_change(request.encoding);
         }
         let rejected = match outcome {
-            Outcome::Partial(rejected) => rejected.of(sent.samples + sent.histograms).0,
+            Outcome::Partial(rejected) => rejected.split_counts(sent.samples + sent.histograms).0,
             _ => 0,
         };
         // Without 2.0 headers, the kinds of the rejected rows are unknown.
         let samples = rejected.min(sent.samples);
         let estimate = Tally { samples, histograms: rejected - samples, exemplars: 0 };
-        let asked = Asked { sent, dialect: packed.dialect, confirmed: true };
-        metrics.count(unwritten(response, asked).unwrap_or(estimate), |kind| &kind.failed);
+        let request_info = RequestInfo { sent, encoding: request.encoding, confirmed: true };
+        metrics.count(unwritten(response, request_info).unwrap_or(estimate), |kind| &kind.failed);
         if outcome == Outcome::Accepted || rejected < sent.samples + sent.histograms {
-            EndpointMetrics::raise(&metrics.highest_sent, packed.counted.latest);
+            EndpointMetrics::set_max_timestamp(&metrics.highest_sent, request.counts.latest);
         }
     }
 
     /// Classifies the result of a request that contained `sent`, and falls back to another encoding if the
-    /// receiver does not understand `dialect`.
+    /// receiver does not understand `encoding`.
     pub fn classify(
         &self,
-        answer: &Result<Response, PostError>,
+        result: &Result<Response, PostError>,
         sent: Tally,
-        dialect: Encoding,
+        encoding: Encoding,
     ) -> delivery::Response {
-        let Ok(response) = answer else { return delivery::Response::missing(describe(answer)) };
+        let Ok(response) = result else { return delivery::Response::missing(describe(result)) };
         let now = Instant::now();
         let (current, confirmed) = self.negotiation.current(now);
-        let outcome =
-            match judge(response, Asked { sent, dialect, confirmed: confirmed && current == dialect }) {
-                Verdict::Data(outcome) => outcome,
-                Verdict::Foreign(what) => match self.negotiation.not_understood(dialect, what, now) {
-                    Next::SendAgain { news } => {
-                        self.reporter.fell_back(news, &describe(answer));
+        let outcome = match classify(
+            response,
+            RequestInfo { sent, encoding, confirmed: confirmed && current == encoding },
+        ) {
+            Classification::Data(outcome) => outcome,
+            Classification::UnsupportedEncoding(part) => {
+                match self.negotiation.record_unsupported(encoding, part, now) {
+                    NegotiationAction::Resend { abandoned } => {
+                        self.reporter.report_fallback(abandoned, &describe(result));
                         Outcome::Renegotiated
                     }
-                    Next::Retry => Outcome::Failed,
-                },
-            };
+                    NegotiationAction::Retry => Outcome::Failed,
+                }
+            }
+        };
         let retry_after = response.retry_after.as_deref();
         delivery::Response {
             outcome,
@@ -226,30 +230,30 @@ impl Sender {
             message: if outcome == Outcome::Accepted && response.status < 300 {
                 String::new()
             } else {
-                describe(answer)
+                describe(result)
             },
         }
     }
 
-    async fn attempt(&self, packed: &Packed, retries: u32) -> Result<Response, PostError> {
+    async fn attempt(&self, encoded: &EncodedRequest, retries: u32) -> Result<Response, PostError> {
         let Self { config, reporter, post, .. } = self;
-        let mut headers = send::headers(&config.user_agent, packed.dialect);
+        let mut headers = send::headers(&config.user_agent, encoded.encoding);
         if retries > 0 {
             headers.insert(send::RETRY_ATTEMPT, HeaderValue::from(retries));
         }
-        reporter.metrics.count(packed.counted.sent, |kind| &kind.total);
-        reporter.metrics.bytes.inc_by(packed.body.len() as u64);
-        let began = Instant::now();
-        let span = reporter.span(packed.counted.sent, packed.body.len(), retries);
-        let request = post(headers, packed.body.clone()).instrument(span.clone());
-        let answer = timeout(config.remote_timeout, request).await;
-        reporter.metrics.duration.observe(began.elapsed().as_secs_f64());
-        let answer = answer.unwrap_or_else(|_| {
+        reporter.metrics.count(encoded.counts.sent, |kind| &kind.total);
+        reporter.metrics.bytes.inc_by(encoded.body.len() as u64);
+        let started = Instant::now();
+        let span = reporter.span(encoded.counts.sent, encoded.body.len(), retries);
+        let request = post(headers, encoded.body.clone()).instrument(span.clone());
+        let result = timeout(config.remote_timeout, request).await;
+        reporter.metrics.duration.observe(started.elapsed().as_secs_f64());
+        let result = result.unwrap_or_else(|_| {
             Err(PostError(format!("no response within {} s", config.remote_timeout.as_secs_f64()).into()))
         });
-        if !answer.as_ref().is_ok_and(|answer| answer.status < 300) {
-            span.record("error", describe(&answer));
+        if !result.as_ref().is_ok_and(|result| result.status < 300) {
+            span.record("error", describe(&result));
         }
-        answer
+        result
     }
 }

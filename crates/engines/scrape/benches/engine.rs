@@ -25,16 +25,16 @@ use hyper_util::rt::TokioIo;
 use model::flow::{Consume, QueueControl, Samples};
 use model::{Batch, Labels};
 use prometheus::Registry;
-use scrape::{Config, Ending, Engine, Metrics, Parts, Solo, SystemClock};
+use scrape::{Config, Dependencies, Engine, Metrics, StandaloneSlots, StopReason, SystemClock};
 
 /// Samples of one scrape: those of the body and five of the report.
 const SAMPLES: f64 = 1018.0;
 
 /// Counts and discards samples.
 #[derive(Default)]
-struct Count(AtomicU64);
+struct CountingSink(AtomicU64);
 
-impl Consume<Samples> for Count {
+impl Consume<Samples> for CountingSink {
     fn consume(&self, batch: Batch) {
         self.0.fetch_add(batch.len() as u64, Ordering::Relaxed);
     }
@@ -46,7 +46,7 @@ fn main() {
     // `cargo test` and `cargo bench` may pass options that are meant for other harnesses.
     let numbers: Vec<u64> = std::env::args().filter_map(|argument| argument.parse().ok()).collect();
     let [targets, interval, seconds] =
-        [0, 1, 2].map(|at| numbers.get(at).copied().unwrap_or([500, 1000, 6][at]));
+        [0, 1, 2].map(|index| numbers.get(index).copied().unwrap_or([500, 1000, 6][index]));
     if std::env::args().any(|argument| argument == "--test") {
         return;
     }
@@ -61,13 +61,13 @@ fn main() {
 fn measure(address: SocketAddr, compressed: bool, targets: u64, interval: Duration, time: Duration) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
-        let sink = Arc::new(Count::default());
-        let parts = Parts {
+        let sink = Arc::new(CountingSink::default());
+        let deps = Dependencies {
             sink: sink.clone(),
             transport: Arc::new(
                 net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap(),
             ),
-            slots: Arc::new(Solo),
+            slots: Arc::new(StandaloneSlots),
             clock: Arc::new(SystemClock::default()),
             metrics: Metrics::register(&Registry::new()).unwrap(),
         };
@@ -78,7 +78,7 @@ fn measure(address: SocketAddr, compressed: bool, targets: u64, interval: Durati
             enable_compression: compressed,
             ..Config::default()
         };
-        let engine = Engine::start(config, parts).unwrap();
+        let engine = Engine::start(config, deps).unwrap();
         let target = |n: u64| -> Labels {
             // A distinct path gives each target its own key, and therefore its own phase.
             let address = address.to_string();
@@ -106,7 +106,7 @@ fn measure(address: SocketAddr, compressed: bool, targets: u64, interval: Durati
             cpu as f64 / scrapes / 1000.0,
             rss() as f64 / f64::from(1 << 20),
         );
-        engine.stop(Ending::Continued).await;
+        engine.stop(StopReason::Continued).await;
     });
 }
 
@@ -121,14 +121,14 @@ fn serve() -> SocketAddr {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async move {
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-            let turn = Arc::new(AtomicU64::new(0));
+            let request_count = Arc::new(AtomicU64::new(0));
             while let Ok((stream, _)) = listener.accept().await {
                 let bodies = bodies.clone();
-                let turn = turn.clone();
+                let request_count = request_count.clone();
                 let service = service_fn(move |request| {
-                    let (plain, packed) =
-                        bodies[turn.fetch_add(1, Ordering::Relaxed) as usize % bodies.len()].clone();
-                    async move { Ok::<_, Infallible>(answer(&request, plain, packed)) }
+                    let (plain, gzipped) =
+                        bodies[request_count.fetch_add(1, Ordering::Relaxed) as usize % bodies.len()].clone();
+                    async move { Ok::<_, Infallible>(respond(&request, plain, gzipped)) }
                 });
                 tokio::spawn(
                     hyper::server::conn::http1::Builder::new()
@@ -140,10 +140,10 @@ fn serve() -> SocketAddr {
     address
 }
 
-fn answer(request: &Request<Incoming>, plain: Bytes, packed: Bytes) -> Response<Full<Bytes>> {
+fn respond(request: &Request<Incoming>, plain: Bytes, gzipped: Bytes) -> Response<Full<Bytes>> {
     let compressed =
         request.headers().get(header::ACCEPT_ENCODING).is_some_and(|encoding| encoding == "gzip");
-    let mut response = Response::new(Full::new(if compressed { packed } else { plain }));
+    let mut response = Response::new(Full::new(if compressed { gzipped } else { plain }));
     response
         .headers_mut()
         .insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain; version=0.0.4"));

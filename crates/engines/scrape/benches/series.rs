@@ -40,10 +40,10 @@ fn per(bytes: usize, series: usize) -> f64 {
 }
 
 fn target() -> TargetSeries {
-    target_by(Rules::default())
+    target_with_rules(Rules::default())
 }
 
-fn target_by(rules: Rules) -> TargetSeries {
+fn target_with_rules(rules: Rules) -> TargetSeries {
     let labels: Labels =
         [("instance", "10.0.12.34:9100"), ("job", "integrations/node_exporter")].into_iter().collect();
     TargetSeries::new(1, labels, Arc::new(rules))
@@ -53,8 +53,8 @@ fn scrape(target: &mut TargetSeries, scratch: &mut Scratch, body: &str) -> usize
     let format = if body.ends_with("# EOF\n") { Format::OpenMetrics } else { Format::PrometheusText };
     let mut session = target.begin(1_700_000_000_000, format, scratch);
     // Use the piece size that a decompressor produces.
-    for piece in body.as_bytes().chunks(32 * 1024) {
-        session.feed(divan::black_box(piece)).unwrap();
+    for chunk in body.as_bytes().chunks(32 * 1024) {
+        session.feed(divan::black_box(chunk)).unwrap();
     }
     session.finish().map_err(|(error, _)| error).unwrap().batches.iter().map(|batch| batch.values.len()).sum()
 }
@@ -64,22 +64,22 @@ fn samples(body: &str) -> usize {
 }
 
 fn repeat(bencher: Bencher, bodies: Vec<String>) {
-    repeat_by(Rules::default(), bencher, bodies);
+    repeat_with_rules(Rules::default(), bencher, bodies);
 }
 
-fn repeat_by(rules: Rules, bencher: Bencher, bodies: Vec<String>) {
-    let mut target = target_by(rules);
+fn repeat_with_rules(rules: Rules, bencher: Bencher, bodies: Vec<String>) {
+    let mut target = target_with_rules(rules);
     let mut scratch = Scratch::default();
     for body in &bodies {
         scrape(&mut target, &mut scratch, body);
     }
-    let mut turn = 0;
+    let mut index = 0;
     bencher
         .counter(BytesCount::of_str(&bodies[0]))
         .counter(ItemsCount::new(samples(&bodies[0])))
         .bench_local(|| {
-            turn = (turn + 1) % bodies.len();
-            scrape(&mut target, &mut scratch, &bodies[turn])
+            index = (index + 1) % bodies.len();
+            scrape(&mut target, &mut scratch, &bodies[index])
         });
 }
 
@@ -91,7 +91,7 @@ fn unchanged(bencher: Bencher) {
 #[divan::bench]
 fn unchanged_with_metadata(bencher: Bencher) {
     let rules = Rules { honor_metadata: true, ..Rules::default() };
-    repeat_by(rules, bencher, (1..9).map(corpus::body).collect());
+    repeat_with_rules(rules, bencher, (1..9).map(corpus::body).collect());
 }
 
 #[divan::bench]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use model::Labels;
-use syntax::names_secret_parameter;
+use syntax::is_secret_parameter;
 
 /// Returns `scheme://address/path?params`, with the parameters in name order.
 #[must_use]
@@ -17,8 +17,8 @@ pub fn url(scheme: &str, address: &str, path: &str, params: &BTreeMap<&str, Vec<
     }
     escape(path, |byte| b"$&+,/:;=@".contains(&byte), &mut url);
     let pairs = params.iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
-    for (number, (name, value)) in pairs.enumerate() {
-        url.push(if number == 0 { '?' } else { '&' });
+    for (index, (name, value)) in pairs.enumerate() {
+        url.push(if index == 0 { '?' } else { '&' });
         escape_query(name, &mut url);
         url.push('=');
         escape_query(value, &mut url);
@@ -28,24 +28,24 @@ pub fn url(scheme: &str, address: &str, path: &str, params: &BTreeMap<&str, Vec<
 
 /// Builds the URL with its secrets redacted. Returns `None` if the URL cannot contain any.
 #[must_use]
-pub fn shown_url(
+pub fn redacted_url(
     scheme: &str,
     address: &str,
     path: &str,
     params: &BTreeMap<&str, Vec<&str>>,
 ) -> Option<String> {
-    let may_hide = |(name, values): (&&str, &Vec<&str>)| {
-        names_secret_parameter(name) || values.iter().copied().any(may_have_secret)
+    let may_need_redaction = |(name, values): (&&str, &Vec<&str>)| {
+        is_secret_parameter(name) || values.iter().copied().any(may_have_secret)
     };
-    if !may_have_secret(address) && !may_have_secret(path) && !params.iter().any(may_hide) {
+    if !may_have_secret(address) && !may_have_secret(path) && !params.iter().any(may_need_redaction) {
         return None;
     }
     let mut masked: BTreeMap<&str, Vec<Cow<'_, str>>> = BTreeMap::new();
     for (name, values) in params {
-        masked.insert(*name, values.iter().map(|value| shown_parameter(name, value)).collect());
+        masked.insert(*name, values.iter().map(|value| redact_parameter(name, value)).collect());
     }
     let params = masked.iter().map(|(name, values)| (*name, values.iter().map(|value| &**value).collect()));
-    Some(url(scheme, &shown_value(address), &shown_value(path), &params.collect()))
+    Some(url(scheme, &redact_value(address), &redact_value(path), &params.collect()))
 }
 
 fn may_have_secret(value: &str) -> bool {
@@ -55,36 +55,36 @@ fn may_have_secret(value: &str) -> bool {
 
 /// Redacts the password and the secret query parameters of an address.
 #[must_use]
-pub fn shown_value(value: &str) -> Cow<'_, str> {
-    if may_have_secret(value) { syntax::without_passwords(value) } else { value.into() }
+pub fn redact_value(value: &str) -> Cow<'_, str> {
+    if may_have_secret(value) { syntax::mask_passwords(value) } else { value.into() }
 }
 
-fn shown_parameter<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
-    if names_secret_parameter(name) { "x".repeat(value.chars().count()).into() } else { shown_value(value) }
+fn redact_parameter<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
+    if is_secret_parameter(name) { "x".repeat(value.chars().count()).into() } else { redact_value(value) }
 }
 
 /// Redacts the secrets in a label value.
 #[must_use]
-pub fn shown_label<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
+pub fn redact_label<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
     // This also matches the annotations from which `__param_` labels are derived.
     match name.rsplit_once("_param_") {
-        Some((_, parameter)) => shown_parameter(parameter, value),
-        None => shown_value(value),
+        Some((_, parameter)) => redact_parameter(parameter, value),
+        None => redact_value(value),
     }
 }
 
 /// Redacts the secrets in all label values.
 #[must_use]
-pub fn shown_labels(labels: &Labels) -> Labels {
-    if labels.iter().all(|(name, value)| shown_label(name, value) == value) {
+pub fn redact_labels(labels: &Labels) -> Labels {
+    if labels.iter().all(|(name, value)| redact_label(name, value) == value) {
         return labels.clone();
     }
-    labels.iter().map(|(name, value)| (name, shown_label(name, value).into_owned())).collect()
+    labels.iter().map(|(name, value)| (name, redact_label(name, value).into_owned())).collect()
 }
 
 fn escape_query(text: &str, into: &mut String) {
-    for (number, part) in text.split(' ').enumerate() {
-        if number > 0 {
+    for (index, part) in text.split(' ').enumerate() {
+        if index > 0 {
             into.push('+');
         }
         escape(part, |_| false, into);
@@ -107,14 +107,14 @@ mod tests {
 
     #[test]
     fn passwords_in_labels_are_redacted() {
-        for (value, shown) in [
+        for (value, expected) in [
             ("http://me:hunter2@db/x", "http://me:xxxxxxx@db/x"),
             ("me:hunter2@db:5432", "me:xxxxxxx@db:5432"),
             ("me@example.org", "me@example.org"),
             ("nginx:1.27@sha256:ab", "nginx:1.27@sha256:ab"),
         ] {
             let labels: Labels = [("a", value)].into_iter().collect();
-            assert_eq!(shown_labels(&labels).get("a"), Some(shown));
+            assert_eq!(redact_labels(&labels).get("a"), Some(expected));
         }
     }
 

@@ -18,7 +18,7 @@ pub struct Config {
     /// The default `job` label of targets, and the `scrape_job` label of the engine's metrics.
     pub job_name: String,
     /// Whether targets without a `job` label stay without one, because earlier relabelling removed it.
-    pub jobs_are_decided: bool,
+    pub job_labels_are_final: bool,
     /// The scrape interval. A target can override it with `__scrape_interval__`.
     pub scrape_interval: Duration,
     /// The timeout of a whole scrape. A target can override it with `__scrape_timeout__`.
@@ -62,7 +62,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             job_name: String::new(),
-            jobs_are_decided: false,
+            job_labels_are_final: false,
             scrape_interval: Duration::from_secs(60),
             scrape_timeout: Duration::from_secs(10),
             metrics_path: "/metrics".to_owned(),
@@ -154,7 +154,7 @@ impl Config {
     /// like `reusableCache` in Prometheus. The HTTP client is not compared.
     #[must_use]
     pub fn keeps_series(&self, other: &Self) -> bool {
-        let timeless = |config: &Self| Self {
+        let cache_relevant = |config: &Self| Self {
             scrape_interval: Duration::ZERO,
             scrape_timeout: Duration::ZERO,
             rules: Rules { sample_limit: 0, ..config.rules.clone() },
@@ -163,7 +163,7 @@ impl Config {
             key_labels: KeyLabels::default(),
             ..config.clone()
         };
-        timeless(self) == timeless(other)
+        cache_relevant(self) == cache_relevant(other)
     }
 }
 

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use model::Labels;
-use model::flow::{Consume, Room, Samples};
+use model::flow::{Capacity, Consume, Samples};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -31,24 +31,24 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, ConfigError};
 use crate::fetch::Transport;
-use crate::journal::{Clash, DroppedTargets, Journal, News};
+use crate::journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
 use crate::metrics::Metrics;
-use crate::pool::Pool;
+use crate::pool::BufferPool;
 use crate::slots::{Clock, Slots};
 use crate::target::{Health, Target, TargetError};
-use deferred::Deferred;
+use deferred::DeferredFailures;
 use driver::Driver;
-use inbox::{Command, Inbox, Released as ReleasedReply};
+use inbox::{Command, Inbox, ReleaseRequest as ReleasedReply};
 use job::Job;
 use set::build;
 
 /// The number of idle buffer sets that a job keeps, which matches the usual number of concurrent reads. Slow
 /// targets temporarily need more.
-const IDLE_WORKBENCHES: usize = 4;
+const MAX_IDLE_BUFFERS: usize = 4;
 
 /// The dependencies of an engine.
 #[derive(Clone)]
-pub struct Parts {
+pub struct Dependencies {
     /// Receives the batches.
     pub sink: Arc<dyn Consume<Samples>>,
     /// Sends the requests.
@@ -73,7 +73,7 @@ pub enum Ownership {
 
 /// What happens to the targets when an engine stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum StopReason {
     /// No node scrapes them any more, so their series get staleness markers.
     Removed,
     /// This node after a restart, or another node, continues to scrape them, so no markers are sent.
@@ -82,7 +82,7 @@ pub enum Ending {
 
 /// The result of applying a list of discovered targets.
 #[derive(Debug, Default)]
-pub struct Synced {
+pub struct SyncResult {
     /// The distinct target keys in ascending order, each with its interval in milliseconds.
     pub keys: Vec<(u64, u64)>,
     /// The number of targets. Several targets may share a key.
@@ -95,7 +95,7 @@ pub struct Synced {
 
 /// A discovered label set that is not scraped.
 #[derive(Debug, Clone)]
-pub struct Dropped {
+pub struct DroppedTarget {
     /// The labels as discovered.
     pub discovered: Labels,
     /// The reason for dropping it.
@@ -115,7 +115,7 @@ pub enum DropReason {
 
 /// The state of a released key, for the node that takes it over.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Released {
+pub struct ReleasedState {
     /// The last slot in which this node started a scrape.
     pub last_slot: Option<u64>,
     /// The state to pass to [`Engine::own`] on the other node.
@@ -138,9 +138,9 @@ pub struct Overview {
     /// The error of one failed target.
     pub error: Option<Box<str>>,
     /// Owned targets whose last scrape found the downstream queues without capacity.
-    pub refusing: usize,
+    pub backpressured: usize,
     /// The downstream state for one of those targets.
-    pub refused: Option<Room>,
+    pub backpressure: Option<Capacity>,
     /// The URL of the target that `error` refers to.
     pub down_url: Option<Box<str>>,
     /// Owned targets whose last scrape dropped samples.
@@ -152,35 +152,35 @@ pub struct Overview {
     /// The label sets that are not valid targets.
     pub invalid: Option<DroppedTargets>,
     /// Targets with the same labels.
-    pub clash: Option<Clash>,
+    pub collision: Option<LabelCollision>,
 }
 
 /// The state that the engine's handle shares with its tasks.
 struct Shared {
-    parts: Parts,
-    pool: Pool,
+    deps: Dependencies,
+    pool: BufferPool,
     inbox: Inbox,
-    deferred: Deferred,
+    deferred: DeferredFailures,
     /// Cancels the running scrapes.
     cancel: CancellationToken,
-    known: Mutex<Known>,
+    current: Mutex<JobTargets>,
 }
 
 /// The current job and its targets.
-struct Known {
+struct JobTargets {
     job: Arc<Job>,
     discovered: Vec<Labels>,
     /// Sorted by key, then by ID.
     targets: Arc<[Arc<Target>]>,
-    dropped: Arc<[Dropped]>,
+    dropped: Arc<[DroppedTarget]>,
     dropped_count: usize,
     /// The longest timeout of any target so far, including removed targets whose scrape may still run.
     longest_timeout: Duration,
     invalid: Option<DroppedTargets>,
-    clash: Option<Clash>,
+    collision: Option<LabelCollision>,
 }
 
-/// A running scrape job. Dropping it stops the job immediately, as with [`Ending::Continued`].
+/// A running scrape job. Dropping it stops the job immediately, as with [`StopReason::Continued`].
 pub struct Engine {
     shared: Arc<Shared>,
     driver: Mutex<Option<JoinHandle<()>>>,
@@ -191,11 +191,11 @@ impl Engine {
     ///
     /// # Errors
     /// Returns [`ConfigError`] if the configuration is invalid.
-    pub fn start(config: Config, parts: Parts) -> Result<Self, ConfigError> {
-        let job = Arc::new(Job::new(config, parts.transport.clone(), None, &parts.metrics)?);
-        parts.metrics.pools.inc();
-        job.show_limit(&parts.metrics);
-        let known = Known {
+    pub fn start(config: Config, deps: Dependencies) -> Result<Self, ConfigError> {
+        let job = Arc::new(Job::new(config, deps.transport.clone(), None, &deps.metrics)?);
+        deps.metrics.pools.inc();
+        job.report_target_limit(&deps.metrics);
+        let current = JobTargets {
             job: job.clone(),
             discovered: Vec::new(),
             targets: Arc::default(),
@@ -203,15 +203,15 @@ impl Engine {
             dropped_count: 0,
             longest_timeout: Duration::ZERO,
             invalid: None,
-            clash: None,
+            collision: None,
         };
         let shared = Arc::new(Shared {
-            parts,
-            pool: Pool::new(IDLE_WORKBENCHES),
+            deps,
+            pool: BufferPool::new(MAX_IDLE_BUFFERS),
             inbox: Inbox::default(),
-            deferred: Deferred::default(),
+            deferred: DeferredFailures::default(),
             cancel: CancellationToken::new(),
-            known: Mutex::new(known),
+            current: Mutex::new(current),
         });
         let driver = tokio::spawn(Driver::new(shared.clone(), job).run());
         Ok(Self { shared, driver: Mutex::new(Some(driver)) })
@@ -221,10 +221,10 @@ impl Engine {
     /// staleness markers at their next slot, or after a minute if that is sooner. With
     /// [`Ownership::Assigned`], the markers wait for up to a minute, until [`Engine::retire`] confirms that
     /// no other node continues the targets.
-    pub fn set_targets(&self, discovered: Vec<Labels>) -> Synced {
-        let mut known = self.shared.known.lock();
-        known.discovered = discovered;
-        self.sync(&mut known)
+    pub fn set_targets(&self, discovered: Vec<Labels>) -> SyncResult {
+        let mut current = self.shared.current.lock();
+        current.discovered = discovered;
+        self.sync(&mut current)
     }
 
     /// Changes the job's configuration, and replaces the HTTP client if one is given. Targets whose series
@@ -236,43 +236,43 @@ impl Engine {
         &self,
         config: Config,
         transport: Option<Arc<dyn Transport>>,
-    ) -> Result<Synced, ConfigError> {
-        let began = Instant::now();
-        let metrics = &self.shared.parts.metrics;
+    ) -> Result<SyncResult, ConfigError> {
+        let start = Instant::now();
+        let metrics = &self.shared.deps.metrics;
         metrics.reloads.inc();
         let interval = model::duration::format(config.scrape_interval);
-        let mut known = self.shared.known.lock();
-        let transport = transport.unwrap_or_else(|| known.job.transport.clone());
-        let job = Job::new(config, transport, Some(&known.job), metrics)
+        let mut current = self.shared.current.lock();
+        let transport = transport.unwrap_or_else(|| current.job.transport.clone());
+        let job = Job::new(config, transport, Some(&current.job), metrics)
             .inspect_err(|_| metrics.reloads_failed.inc())?;
-        known.job = Arc::new(job);
-        known.job.show_limit(metrics);
-        let synced = self.sync(&mut known);
-        metrics.reload_length.observe(&interval, began.elapsed().as_secs_f64());
+        current.job = Arc::new(job);
+        current.job.report_target_limit(metrics);
+        let synced = self.sync(&mut current);
+        metrics.reload_length.observe(&interval, start.elapsed().as_secs_f64());
         Ok(synced)
     }
 
     /// Builds the targets again, because [`Slots::aliases`] has changed.
-    pub fn rebuild_targets(&self) -> Synced {
-        self.sync(&mut self.shared.known.lock())
+    pub fn rebuild_targets(&self) -> SyncResult {
+        self.sync(&mut self.shared.current.lock())
     }
 
-    fn sync(&self, known: &mut Known) -> Synced {
-        let began = Instant::now();
-        let set = build(&known.discovered, &known.job.config, &known.targets, &*self.shared.parts.slots);
-        known.targets = set.targets;
-        let timeouts = known.targets.iter().map(|target| target.timeout);
-        known.longest_timeout = timeouts.fold(known.longest_timeout, Duration::max);
-        known.dropped = set.dropped.into();
-        known.dropped_count = set.synced.failures.len() + set.synced.duplicates;
-        known.clash = set.clash;
-        known.invalid = set.synced.failures.first().map(|(_, error)| DroppedTargets {
+    fn sync(&self, current: &mut JobTargets) -> SyncResult {
+        let start = Instant::now();
+        let set = build(&current.discovered, &current.job.config, &current.targets, &*self.shared.deps.slots);
+        current.targets = set.targets;
+        let timeouts = current.targets.iter().map(|target| target.timeout);
+        current.longest_timeout = timeouts.fold(current.longest_timeout, Duration::max);
+        current.dropped = set.dropped.into();
+        current.dropped_count = set.synced.failures.len() + set.synced.duplicates;
+        current.collision = set.collision;
+        current.invalid = set.synced.failures.first().map(|(_, error)| DroppedTargets {
             count: set.synced.failures.len(),
-            of: known.discovered.len(),
+            discovered: current.discovered.len(),
             reason: error.to_string().into(),
         });
-        known.job.count_sync(&self.shared.parts.metrics, &set.synced, began.elapsed());
-        self.shared.inbox.set(known.job.clone(), known.targets.clone());
+        current.job.record_sync(&self.shared.deps.metrics, &set.synced, start.elapsed());
+        self.shared.inbox.set(current.job.clone(), current.targets.clone());
         set.synced
     }
 
@@ -310,7 +310,7 @@ impl Engine {
     ///
     /// The call itself queues the command, so a later [`Engine::own`] is ordered after it even if the future
     /// has not been polled.
-    pub fn release(&self, key: u64, max_state: usize) -> impl Future<Output = Released> + Send + use<> {
+    pub fn release(&self, key: u64, max_state: usize) -> impl Future<Output = ReleasedState> + Send + use<> {
         let (reply, released) = oneshot::channel();
         self.shared.inbox.release(key, ReleasedReply { max_state, reply });
         async move { released.await.unwrap_or_default() }
@@ -319,34 +319,34 @@ impl Engine {
     /// Returns an upper bound for how long [`Engine::release`] waits for running scrapes.
     #[must_use]
     pub fn longest_timeout(&self) -> Duration {
-        self.shared.known.lock().longest_timeout
+        self.shared.current.lock().longest_timeout
     }
 
     /// The targets in key order.
     #[must_use]
     pub fn targets(&self) -> Arc<[Arc<Target>]> {
-        self.shared.known.lock().targets.clone()
+        self.shared.current.lock().targets.clone()
     }
 
     /// Returns up to 1,000 dropped label sets, and their total number.
     #[must_use]
-    pub fn dropped(&self) -> (Arc<[Dropped]>, usize) {
-        let known = self.shared.known.lock();
-        (known.dropped.clone(), known.dropped_count)
+    pub fn dropped(&self) -> (Arc<[DroppedTarget]>, usize) {
+        let current = self.shared.current.lock();
+        (current.dropped.clone(), current.dropped_count)
     }
 
     /// Summarizes the job. This visits every target.
     #[must_use]
     pub fn overview(&self) -> Overview {
         let (targets, mut overview) = {
-            let known = self.shared.known.lock();
-            let (invalid, clash) = (known.invalid.clone(), known.clash.clone());
-            let targets = known.targets.clone();
+            let current = self.shared.current.lock();
+            let (invalid, collision) = (current.invalid.clone(), current.collision.clone());
+            let targets = current.targets.clone();
             let overview = Overview {
                 targets: targets.len(),
-                dropped: known.dropped_count,
+                dropped: current.dropped_count,
                 invalid,
-                clash,
+                collision,
                 ..Overview::default()
             };
             (targets, overview)
@@ -364,27 +364,27 @@ impl Engine {
                 overview.down_url = Some(target.url.clone());
             }
             let warning =
-                Some(&status.warning).filter(|warning| !warning.is_empty()).or(target.left_out.as_ref());
+                Some(&status.warning).filter(|warning| !warning.is_empty()).or(target.label_warning.as_ref());
             if let Some(warning) = warning.filter(|_| status.health == Health::Up) {
                 overview.warned += 1;
                 overview.warning.get_or_insert_with(|| (target.url.clone(), warning.clone()));
             }
-            overview.refusing += usize::from(status.refused.is_some());
-            overview.refused = overview.refused.or(status.refused);
+            overview.backpressured += usize::from(status.backpressure.is_some());
+            overview.backpressure = overview.backpressure.or(status.backpressure);
         }
         overview
     }
 
     /// Returns the target changes to log since the last call. This visits every target.
-    pub fn news(&self, journal: &mut Journal) -> Vec<News> {
-        let (targets, invalid, clash) = {
-            let known = self.shared.known.lock();
-            (known.targets.clone(), known.invalid.clone(), known.clash.clone())
+    pub fn log_events(&self, journal: &mut TargetJournal) -> Vec<TargetEvent> {
+        let (targets, invalid, collision) = {
+            let current = self.shared.current.lock();
+            (current.targets.clone(), current.invalid.clone(), current.collision.clone())
         };
         let now = Instant::now();
-        let mut news = journal.look_at_set(invalid.as_ref(), clash.as_ref(), now);
-        news.extend(journal.look(&targets, now));
-        news
+        let mut events = journal.poll_target_set(invalid.as_ref(), collision.as_ref(), now);
+        events.extend(journal.poll_targets(&targets, now));
+        events
     }
 
     /// Whether the task that schedules the scrapes has ended without [`Engine::stop`], which means a panic.
@@ -394,8 +394,8 @@ impl Engine {
     }
 
     /// Stops the job and cancels the running scrapes. Returns after all batches have been forwarded.
-    pub async fn stop(&self, ending: Ending) {
-        self.shared.inbox.stop(ending);
+    pub async fn stop(&self, reason: StopReason) {
+        self.shared.inbox.stop(reason);
         let driver = self.driver.lock().take();
         if let Some(driver) = driver {
             let _ = driver.await;
@@ -405,6 +405,6 @@ impl Engine {
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        self.shared.inbox.stop(Ending::Continued);
+        self.shared.inbox.stop(StopReason::Continued);
     }
 }

@@ -17,14 +17,14 @@ use crate::fetch::ScrapeError;
 
 /// The maximum number of buffered lines. Further lines are dropped and counted, so that a slow disk cannot
 /// delay scrapes.
-const MAX_WAITING: usize = 1024;
+const MAX_QUEUED_LINES: usize = 1024;
 
 /// The log for one file. A dedicated task writes to the file, and exits when the log is dropped.
 #[derive(Debug)]
 pub(crate) struct FailureLog {
     path: PathBuf,
     lines: Sender<String>,
-    lost: IntCounter,
+    dropped_lines: IntCounter,
 }
 
 impl FailureLog {
@@ -34,21 +34,21 @@ impl FailureLog {
     /// Fails if the file cannot be opened or created.
     pub(crate) fn configured(
         path: Option<&Path>,
-        present: Option<&Arc<Self>>,
-        lost: &IntCounter,
+        current: Option<&Arc<Self>>,
+        dropped_lines: &IntCounter,
     ) -> io::Result<Option<Arc<Self>>> {
         let Some(path) = path else { return Ok(None) };
-        match present.filter(|present| present.path == path) {
-            Some(present) => Ok(Some(present.clone())),
-            None => Self::open(path, lost.clone()).map(|log| Some(Arc::new(log))),
+        match current.filter(|current| current.path == path) {
+            Some(current) => Ok(Some(current.clone())),
+            None => Self::open(path, dropped_lines.clone()).map(|log| Some(Arc::new(log))),
         }
     }
 
-    fn open(path: &Path, lost: IntCounter) -> io::Result<Self> {
+    fn open(path: &Path, dropped_lines: IntCounter) -> io::Result<Self> {
         open(path)?;
-        let (lines, waiting) = mpsc::channel(MAX_WAITING);
-        tokio::spawn(keep_writing(path.to_owned(), waiting, lost.clone()));
-        Ok(Self { path: path.to_owned(), lines, lost })
+        let (lines, receiver) = mpsc::channel(MAX_QUEUED_LINES);
+        tokio::spawn(write_loop(path.to_owned(), receiver, dropped_lines.clone()));
+        Ok(Self { path: path.to_owned(), lines, dropped_lines })
     }
 
     /// Logs a failure to retrieve a body, and ignores other errors. Never blocks.
@@ -61,7 +61,7 @@ impl FailureLog {
             json!({ "time": time, "level": "ERROR", "msg": error.to_string(), "target": target }).to_string();
         line.push('\n');
         if let Err(TrySendError::Full(_) | TrySendError::Closed(_)) = self.lines.try_send(line) {
-            self.lost.inc();
+            self.dropped_lines.inc();
         }
     }
 }
@@ -73,7 +73,7 @@ fn is_logged(error: &ScrapeError) -> bool {
         | ScrapeError::Transport(_)
         | ScrapeError::Status(_)
         | ScrapeError::Gzip(_)
-        | ScrapeError::Broken(_)
+        | ScrapeError::BodyRead(_)
         | ScrapeError::BodySize { .. } => true,
         ScrapeError::ContentType(_)
         | ScrapeError::Encoding(_)
@@ -86,10 +86,10 @@ fn open(path: &Path) -> io::Result<File> {
     OpenOptions::new().append(true).create(true).open(path)
 }
 
-async fn keep_writing(path: PathBuf, mut waiting: Receiver<String>, lost: IntCounter) {
+async fn write_loop(path: PathBuf, mut receiver: Receiver<String>, dropped_lines: IntCounter) {
     let mut lines = Vec::new();
     let mut failing = false;
-    while waiting.recv_many(&mut lines, MAX_WAITING).await > 0 {
+    while receiver.recv_many(&mut lines, MAX_QUEUED_LINES).await > 0 {
         let text = lines.concat();
         let count = lines.len() as u64;
         let path = path.clone();
@@ -102,7 +102,7 @@ async fn keep_writing(path: PathBuf, mut waiting: Receiver<String>, lost: IntCou
             Err(error) => Some(error.to_string()),
         };
         if let Some(error) = &error {
-            lost.inc_by(count);
+            dropped_lines.inc_by(count);
             if !failing {
                 tracing::warn!(%error, "failed to write the scrape failure log");
             }
@@ -139,8 +139,8 @@ mod tests {
 
     #[tokio::test]
     async fn logs_retrieval_failures_but_not_content_errors() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("failures.log");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("failures.log");
         let log = FailureLog::configured(Some(&path), None, &counter()).unwrap().unwrap();
         log.write("http://a/metrics", &ScrapeError::TargetLimit { targets: 2, limit: 1 });
         log.write("http://a/metrics", &crate::series::SeriesError::NoName.into());
@@ -156,43 +156,46 @@ mod tests {
 
     #[tokio::test]
     async fn appends_to_existing_file_and_recreates_after_rotation() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("failures.log");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("failures.log");
         std::fs::write(&path, "{}\n").unwrap();
         let log = FailureLog::configured(Some(&path), None, &counter()).unwrap().unwrap();
         log.write("t", &failure("one"));
         assert_eq!(lines(&path, 2).await[1]["msg"], "one");
-        std::fs::rename(&path, folder.path().join("old")).unwrap();
+        std::fs::rename(&path, dir.path().join("old")).unwrap();
         log.write("t", &failure("two"));
         assert_eq!(lines(&path, 1).await[0]["msg"], "two");
-        let again = FailureLog::configured(Some(&path), Some(&log), &counter()).unwrap().unwrap();
-        assert!(Arc::ptr_eq(&log, &again));
+        let reused = FailureLog::configured(Some(&path), Some(&log), &counter()).unwrap().unwrap();
+        assert!(Arc::ptr_eq(&log, &reused));
         assert!(FailureLog::configured(None, Some(&log), &counter()).unwrap().is_none());
     }
 
     #[tokio::test]
     async fn unwritable_file_fails_on_open_and_is_counted_later() {
-        let folder = tempfile::tempdir().unwrap();
-        let inside = folder.path().join("folder");
-        assert!(FailureLog::configured(Some(&inside.join("failures.log")), None, &counter()).is_err());
-        std::fs::create_dir(&inside).unwrap();
-        let lost = counter();
-        let log = FailureLog::configured(Some(&inside.join("failures.log")), None, &lost).unwrap().unwrap();
-        std::fs::remove_dir_all(&inside).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let subdir = dir.path().join("folder");
+        assert!(FailureLog::configured(Some(&subdir.join("failures.log")), None, &counter()).is_err());
+        std::fs::create_dir(&subdir).unwrap();
+        let dropped_lines = counter();
+        let log = FailureLog::configured(Some(&subdir.join("failures.log")), None, &dropped_lines)
+            .unwrap()
+            .unwrap();
+        std::fs::remove_dir_all(&subdir).unwrap();
         log.write("t", &failure("one"));
-        while lost.get() == 0 {
+        while dropped_lines.get() == 0 {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
 
     #[tokio::test]
     async fn lines_dropped_on_full_queue_are_counted() {
-        let folder = tempfile::tempdir().unwrap();
-        let lost = counter();
-        let log =
-            FailureLog::configured(Some(&folder.path().join("failures.log")), None, &lost).unwrap().unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let dropped_lines = counter();
+        let log = FailureLog::configured(Some(&dir.path().join("failures.log")), None, &dropped_lines)
+            .unwrap()
+            .unwrap();
         // The writer task cannot run until this task yields.
-        (0..MAX_WAITING + 3).for_each(|_| log.write("t", &failure("x")));
-        assert_eq!(lost.get(), 3);
+        (0..MAX_QUEUED_LINES + 3).for_each(|_| log.write("t", &failure("x")));
+        assert_eq!(dropped_lines.get(), 3);
     }
 }

@@ -1,9 +1,9 @@
 //! Performs one scrape over HTTP: sends the request, checks the response head, and streams the body into the
 //! target's series. The engine handles scheduling and the outcome.
 
+mod one_shot;
 mod request;
 mod transport;
-mod whole;
 
 use std::time::Duration;
 
@@ -14,30 +14,30 @@ use http_body_util::BodyExt;
 use net::{DecodeError, Decoder, Encoding};
 use tokio::time::{Instant, timeout_at};
 
+pub(crate) use one_shot::OneShotInflater;
 pub(crate) use request::{RequestParts, shared_headers};
-pub use transport::{Send, Transport, TransportError};
-pub(crate) use whole::Whole;
+pub use transport::{ResponseFuture, Transport, TransportError};
 
-use crate::pool::{Inflaters, Pool, Workbench};
+use crate::pool::{BufferPool, Inflaters, WorkBuffers};
 use crate::protocol::{ContentTypeError, ScrapeProtocol, check_content_type};
-use crate::series::{Counts, Format, Scraped, SeriesError, Session, TargetSeries};
+use crate::series::{Counts, Format, ScrapeOutput, SeriesError, Session, TargetSeries};
 use model::duration;
-use whole::MAX_COMPRESSED;
+use one_shot::MAX_COMPRESSED;
 
 /// The size of an output buffer. Most bodies fit in one step, which matters because each further step copies
 /// 32 KiB of history.
-pub(crate) const OUTPUT: usize = 256 * 1024;
+pub(crate) const OUTPUT_BUFFER_SIZE: usize = 256 * 1024;
 /// A compressed body may be this much longer than its content: headers, checksums, incompressible data.
 const WIRE_SLACK: u64 = 64 << 10;
 /// Compressed data is inflated in pieces of this size, and the task can yield between them. Most bodies are
 /// one piece.
-const PIECE: usize = 16 << 10;
+const INFLATE_CHUNK_SIZE: usize = 16 << 10;
 /// The maximum bytes of an unwanted body to drain for connection reuse. A longer body closes the connection.
-const MAX_DRAINED: usize = 64 << 10;
+const MAX_DRAIN_BYTES: usize = 64 << 10;
 /// The time limit for draining, so that a scrape timeout does not mask the original error.
-const MAX_DRAINING: Duration = Duration::from_millis(20);
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(20);
 /// The number of decoded bytes after which the task yields.
-const TURN: u64 = 1 << 20;
+const YIELD_AFTER_BYTES: u64 = 1 << 20;
 
 /// Why a scrape failed.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
@@ -48,7 +48,7 @@ pub enum ScrapeError {
         /// The timeout.
         after: Duration,
         /// Whether the response had started.
-        has_answered: bool,
+        response_started: bool,
     },
     /// The request got no response.
     #[error(transparent)]
@@ -67,7 +67,7 @@ pub enum ScrapeError {
     Gzip(#[from] DecodeError),
     /// The connection broke before the end of the body.
     #[error("failed to read the response body: {0}")]
-    Broken(Box<str>),
+    BodyRead(Box<str>),
     /// The body is too large.
     #[error("body size limit exceeded: {limit} bytes or more ({option})")]
     BodySize {
@@ -109,7 +109,7 @@ impl BodyLimit {
 
 /// The limits and the fallback format of a scrape.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Terms {
+pub(crate) struct FetchOptions {
     pub(crate) timeout: Duration,
     pub(crate) limit: BodyLimit,
     pub(crate) fallback: Option<ScrapeProtocol>,
@@ -120,7 +120,7 @@ pub(crate) struct Terms {
 /// The result of a scrape.
 #[derive(Debug)]
 pub(crate) struct Outcome {
-    pub(crate) result: Result<Scraped, ScrapeError>,
+    pub(crate) result: Result<ScrapeOutput, ScrapeError>,
     pub(crate) counts: Counts,
     /// Decoded bytes of the body; −1 if the limit was breached, 0 if the scrape failed otherwise.
     pub(crate) body_size: i64,
@@ -137,55 +137,62 @@ impl Outcome {
 pub(crate) async fn scrape(
     transport: &dyn Transport,
     request: &RequestParts,
-    terms: Terms,
+    options: FetchOptions,
     (series, timestamp): (&mut TargetSeries, i64),
-    pool: &Pool,
+    pool: &BufferPool,
 ) -> Outcome {
-    let deadline = Instant::now() + terms.timeout;
-    let timed_out = |has_answered| ScrapeError::Timeout { after: terms.timeout, has_answered };
+    let deadline = Instant::now() + options.timeout;
+    let timed_out = |response_started| ScrapeError::Timeout { after: options.timeout, response_started };
     let response = match timeout_at(deadline, transport.send(request.build())).await {
         Ok(Ok(response)) => response,
         Ok(Err(error)) => return Outcome::failed(error.into(), Counts::default()),
         Err(_) => return Outcome::failed(timed_out(false), Counts::default()),
     };
     let content_type = response.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    let format = check_content_type(content_type, terms.fallback);
-    let mut workbench = pool.take();
-    let Workbench { scratch, inflaters } = &mut *workbench;
+    let format = check_content_type(content_type, options.fallback);
+    let mut buffers = pool.take();
+    let WorkBuffers { scratch, inflaters } = &mut *buffers;
     let session = series
         .begin(timestamp, format.clone().unwrap_or_default(), scratch)
-        .with_max_memory(terms.max_memory);
-    let mut reader =
-        Reader { session, format, pool, limit: terms.limit, decoded: 0, turn: 0, compression: None };
+        .with_max_memory(options.max_memory);
+    let mut reader = ResponseReader {
+        session,
+        format,
+        pool,
+        limit: options.limit,
+        decoded: 0,
+        decoded_at_yield: 0,
+        compression: None,
+    };
     let read = match timeout_at(deadline, reader.read(response, inflaters)).await {
         Ok(read) => read,
         Err(_) => Err(timed_out(true)),
     };
     let outcome = reader.outcome(read);
-    pool.give_back(workbench);
+    pool.release(buffers);
     outcome
 }
 
 /// Reads one response into a session.
-struct Reader<'a> {
+struct ResponseReader<'a> {
     session: Session<'a>,
     /// An error here matters only if there is a body. As in Prometheus, an empty response succeeds with any
     /// content type.
     format: Result<Format, ContentTypeError>,
-    pool: &'a Pool,
+    pool: &'a BufferPool,
     limit: BodyLimit,
     decoded: u64,
     /// The decoded size at the last yield.
-    turn: u64,
+    decoded_at_yield: u64,
     /// The `Content-Encoding` of the response, if it names an unsupported compression.
     compression: Option<Box<str>>,
 }
 
-impl Reader<'_> {
+impl ResponseReader<'_> {
     fn outcome(self, read: Result<(), ScrapeError>) -> Outcome {
         let body_size = i64::try_from(self.decoded).unwrap_or(i64::MAX);
         let counts = self.session.counts();
-        let explained = |error| match (error, self.compression) {
+        let explain = |error| match (error, self.compression) {
             (SeriesError::Syntax(_) | SeriesError::Protobuf(_), Some(compression)) => {
                 ScrapeError::Encoding(compression)
             }
@@ -194,8 +201,8 @@ impl Reader<'_> {
         match read.map(|()| self.session.finish()) {
             Ok(Ok(scraped)) => Outcome { counts: scraped.counts, result: Ok(scraped), body_size },
             // As in Prometheus, the size is reported even if the content is invalid.
-            Ok(Err((error, counts))) => Outcome { result: Err(explained(error)), counts, body_size },
-            Err(ScrapeError::Series(error)) => Outcome { result: Err(explained(error)), counts, body_size },
+            Ok(Err((error, counts))) => Outcome { result: Err(explain(error)), counts, body_size },
+            Err(ScrapeError::Series(error)) => Outcome { result: Err(explain(error)), counts, body_size },
             Err(error) => Outcome::failed(error, counts),
         }
     }
@@ -216,11 +223,11 @@ impl Reader<'_> {
             .and_then(|value| value.to_str().ok())
             .unwrap_or_default();
         let read = if encoding == "gzip" {
-            self.compressed(&mut body, inflaters).await
+            self.read_gzip(&mut body, inflaters).await
         } else {
             // As in Prometheus, other encodings are ignored. The header is kept to explain a parse error.
             self.compression = is_compression(encoding).then(|| encoding.chars().take(50).collect());
-            self.plain(&mut body).await
+            self.read_plain(&mut body).await
         };
         if matches!(read, Err(ScrapeError::Series(_) | ScrapeError::ContentType(_))) {
             drain(&mut body).await;
@@ -228,15 +235,15 @@ impl Reader<'_> {
         read
     }
 
-    async fn plain<B>(&mut self, body: &mut B) -> Result<(), ScrapeError>
+    async fn read_plain<B>(&mut self, body: &mut B) -> Result<(), ScrapeError>
     where
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
-        while let Some(mut data) = next(body).await? {
+        while let Some(mut data) = next_chunk(body).await? {
             while data.has_remaining() {
-                let piece = data.split_to(data.len().min(TURN as usize));
-                self.take(&piece)?;
+                let chunk = data.split_to(data.len().min(YIELD_AFTER_BYTES as usize));
+                self.process(&chunk)?;
                 if data.has_remaining() {
                     tokio::task::yield_now().await;
                 }
@@ -245,64 +252,67 @@ impl Reader<'_> {
         Ok(())
     }
 
-    async fn compressed<B>(&mut self, body: &mut B, inflaters: &mut Inflaters) -> Result<(), ScrapeError>
+    async fn read_gzip<B>(&mut self, body: &mut B, inflaters: &mut Inflaters) -> Result<(), ScrapeError>
     where
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
-        let Inflaters { whole, gunzip, collected } = inflaters;
+        let Inflaters { one_shot, gunzip, collected } = inflaters;
         collected.clear();
-        let mut more = next(body).await?;
-        while let Some(data) = &more
+        let mut next_data = next_chunk(body).await?;
+        while let Some(data) = &next_data
             && collected.len() + data.len() <= MAX_COMPRESSED
         {
             collected.extend_from_slice(data);
-            more = next(body).await?;
+            next_data = next_chunk(body).await?;
         }
-        if more.is_none() && self.at_once(collected, whole.get_or_insert_with(Whole::new))? {
+        if next_data.is_none()
+            && self.inflate_one_shot(collected, one_shot.get_or_insert_with(OneShotInflater::new))?
+        {
             return Ok(());
         }
         let gunzip = gunzip.get_or_insert_with(|| Box::new(Decoder::new(Encoding::Gzip)));
         gunzip.reset();
-        let mut on_wire = collected.len() as u64;
+        let mut compressed_size = collected.len() as u64;
         self.inflate(collected, gunzip).await?;
-        while let Some(data) = more {
-            on_wire += data.len() as u64;
+        while let Some(data) = next_data {
+            compressed_size += data.len() as u64;
             // Corrupt data may never produce output, so the compressed size is limited too.
-            if on_wire > self.limit.bytes.saturating_add(WIRE_SLACK) {
+            if compressed_size > self.limit.bytes.saturating_add(WIRE_SLACK) {
                 return Err(self.too_large());
             }
             self.inflate(&data, gunzip).await?;
-            more = next(body).await?;
+            next_data = next_chunk(body).await?;
         }
         Ok(gunzip.finish()?)
     }
 
     /// Processes a complete body if it can be inflated in one step. Otherwise returns false and consumes
     /// nothing.
-    fn at_once(&mut self, body: &[u8], whole: &mut Whole) -> Result<bool, ScrapeError> {
+    fn inflate_one_shot(&mut self, body: &[u8], one_shot: &mut OneShotInflater) -> Result<bool, ScrapeError> {
         let mut output = self.pool.take_output();
-        let taken = whole.inflate(body, &mut output).map_or(Ok(false), |text| self.take(text).map(|()| true));
-        self.pool.give_back_output(output);
-        taken
+        let processed =
+            one_shot.inflate(body, &mut output).map_or(Ok(false), |text| self.process(text).map(|()| true));
+        self.pool.release_output(output);
+        processed
     }
 
     /// Inflates and processes part of a compressed body.
     async fn inflate(&mut self, data: &[u8], gunzip: &mut Decoder) -> Result<(), ScrapeError> {
         let mut output = self.pool.take_output();
-        for piece in data.chunks(PIECE) {
-            gunzip.feed(piece, &mut output, |bytes| self.take(bytes))?;
-            if self.decoded - self.turn > TURN {
-                self.turn = self.decoded;
+        for chunk in data.chunks(INFLATE_CHUNK_SIZE) {
+            gunzip.feed(chunk, &mut output, |bytes| self.process(bytes))?;
+            if self.decoded - self.decoded_at_yield > YIELD_AFTER_BYTES {
+                self.decoded_at_yield = self.decoded;
                 tokio::task::yield_now().await;
             }
         }
-        self.pool.give_back_output(output);
+        self.pool.release_output(output);
         Ok(())
     }
 
     /// Processes decoded bytes.
-    fn take(&mut self, bytes: &[u8]) -> Result<(), ScrapeError> {
+    fn process(&mut self, bytes: &[u8]) -> Result<(), ScrapeError> {
         self.decoded += bytes.len() as u64;
         // As in Prometheus, a body of exactly the limit fails.
         if self.decoded >= self.limit.bytes {
@@ -323,13 +333,13 @@ fn is_compression(encoding: &str) -> bool {
     encoding.split(',').any(|name| known.iter().any(|known| name.trim().eq_ignore_ascii_case(known)))
 }
 
-async fn next<B>(body: &mut B) -> Result<Option<Bytes>, ScrapeError>
+async fn next_chunk<B>(body: &mut B) -> Result<Option<Bytes>, ScrapeError>
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: std::fmt::Display,
 {
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| ScrapeError::Broken(error.to_string().into()))?;
+        let frame = frame.map_err(|error| ScrapeError::BodyRead(error.to_string().into()))?;
         // Other frames are trailers, which are ignored.
         if let Ok(data) = frame.into_data() {
             return Ok(Some(data));
@@ -346,13 +356,13 @@ where
 {
     let rest = async {
         let mut drained = 0;
-        while drained <= MAX_DRAINED
-            && let Ok(Some(data)) = next(body).await
+        while drained <= MAX_DRAIN_BYTES
+            && let Ok(Some(data)) = next_chunk(body).await
         {
             drained += data.len();
         }
     };
-    let _ = tokio::time::timeout(MAX_DRAINING, rest).await;
+    let _ = tokio::time::timeout(DRAIN_TIMEOUT, rest).await;
 }
 
 #[cfg(test)]

@@ -52,29 +52,29 @@ impl Handover {
     pub fn encode(targets: &[Self], max: usize) -> Option<Bytes> {
         let mut out = BytesMut::new();
         out.put_u8(VERSION);
-        put(&mut out, targets.len() as u64);
+        put_varint(&mut out, targets.len() as u64);
         for target in targets {
             target.encode_head(&mut out);
         }
         // A target without series needs one more byte.
-        let mut spare = max.checked_sub(out.len() + targets.len())?;
+        let mut remaining = max.checked_sub(out.len() + targets.len())?;
         for target in targets {
-            let before = out.len();
+            let start = out.len();
             // Series matter more than exemplars, so exemplars are omitted first.
             let mut attempts = [&target.exemplars[..], &[]].into_iter();
             let fits = attempts.any(|exemplars| {
-                out.truncate(before);
-                target.encode_series(exemplars, &mut out, spare + 1)
+                out.truncate(start);
+                target.encode_series(exemplars, &mut out, remaining + 1)
             });
             let fits = fits || {
-                out.truncate(before);
-                Self { live: Arc::default(), ..target.clone() }.encode_series(&[], &mut out, spare + 1)
+                out.truncate(start);
+                Self { live: Arc::default(), ..target.clone() }.encode_series(&[], &mut out, remaining + 1)
             };
             if !fits {
-                out.truncate(before);
-                put(&mut out, 0);
+                out.truncate(start);
+                put_varint(&mut out, 0);
             }
-            spare -= out.len() - before - 1;
+            remaining -= out.len() - start - 1;
         }
         Some(out.freeze())
     }
@@ -82,9 +82,9 @@ impl Handover {
     fn encode_head(&self, out: &mut BytesMut) {
         out.put_u64(self.id);
         out.put_i64(self.last_timestamp);
-        put(out, self.labels.len() as u64);
+        put_varint(out, self.labels.len() as u64);
         for text in self.labels.iter().flat_map(|(name, value)| [name, value]) {
-            put_text(out, text);
+            put_str(out, text);
         }
     }
 
@@ -92,27 +92,27 @@ impl Handover {
     /// output.
     fn encode_series(&self, exemplars: &[SentExemplar], out: &mut BytesMut, max: usize) -> bool {
         // A lower bound from the chunk sizes avoids encoding series that cannot fit.
-        let least: usize = self.live.chunks().iter().map(|chunk| chunk.heap_bytes() / 3).sum();
-        if least > max {
+        let min_size: usize = self.live.chunks().iter().map(|chunk| chunk.heap_bytes() / 3).sum();
+        if min_size > max {
             return false;
         }
-        let most = out.len() + max;
+        let end_limit = out.len() + max;
         let samples = self.samples.filter(|samples| *samples != self.live.len());
         let extra_chunks = u64::from(!exemplars.is_empty()) + u64::from(samples.is_some());
-        put(out, self.live.chunks().len() as u64 + extra_chunks);
+        put_varint(out, self.live.chunks().len() as u64 + extra_chunks);
         if let Some(samples) = samples {
-            put(out, 2);
-            put_text(out, SAMPLES);
-            put_text(out, &samples.to_string());
-            put(out, 0);
+            put_varint(out, 2);
+            put_str(out, SAMPLES);
+            put_str(out, &samples.to_string());
+            put_varint(out, 0);
         }
         if !exemplars.is_empty() {
             encode_exemplars(exemplars, out);
         }
         self.live.chunks().iter().all(|chunk| {
             encode_chunk(chunk, out);
-            out.len() <= most
-        }) && out.len() <= most
+            out.len() <= end_limit
+        }) && out.len() <= end_limit
     }
 
     /// Decodes the state of a key's targets.
@@ -120,7 +120,7 @@ impl Handover {
     /// # Errors
     /// Returns [`HandoverError`] for any malformed input.
     pub fn decode(bytes: &[u8]) -> Result<Vec<Self>, HandoverError> {
-        let mut input = Input(bytes);
+        let mut input = Reader(bytes);
         if input.byte()? != VERSION {
             return Err(HandoverError("unknown version"));
         }
@@ -142,8 +142,8 @@ impl Handover {
     }
 }
 
-fn decode_head(input: &mut Input<'_>) -> Result<Handover, HandoverError> {
-    let (id, last_timestamp) = (input.fixed()?, input.fixed()?.cast_signed());
+fn decode_head(input: &mut Reader<'_>) -> Result<Handover, HandoverError> {
+    let (id, last_timestamp) = (input.fixed64()?, input.fixed64()?.cast_signed());
     let mut labels: Vec<(&str, &str)> = Vec::new();
     for _ in 0..input.count()? {
         let label = (input.text()?, input.text()?);
@@ -175,27 +175,27 @@ fn push_label<'a>(
 }
 
 fn encode_chunk(chunk: &Chunk, out: &mut BytesMut) {
-    put(out, chunk.symbol_count() as u64);
+    put_varint(out, chunk.symbol_count() as u64);
     for symbol in 0..chunk.symbol_count() {
-        put_text(out, chunk.symbol(symbol as u16));
+        put_str(out, chunk.symbol(symbol as u16));
     }
-    put(out, chunk.len() as u64);
+    put_varint(out, chunk.len() as u64);
     for series in chunk.iter() {
-        put(out, series.symbols().len() as u64);
+        put_varint(out, series.symbols().len() as u64);
         for (name, value) in series.symbols() {
-            put(out, u64::from(*name));
-            put(out, u64::from(*value));
+            put_varint(out, u64::from(*name));
+            put_varint(out, u64::from(*value));
         }
     }
 }
 
 fn encode_exemplars(exemplars: &[SentExemplar], out: &mut BytesMut) {
-    put(out, exemplars.len() as u64 + 1);
-    put_text(out, EXEMPLARS);
+    put_varint(out, exemplars.len() as u64 + 1);
+    put_str(out, EXEMPLARS);
     for exemplar in exemplars {
-        put_text(out, &exemplar.to_words().map(|word| format!("{word:x}")).join(" "));
+        put_str(out, &exemplar.to_words().map(|word| format!("{word:x}")).join(" "));
     }
-    put(out, 0);
+    put_varint(out, 0);
 }
 
 fn decode_exemplar(text: &str) -> Result<SentExemplar, HandoverError> {
@@ -209,7 +209,7 @@ fn decode_exemplar(text: &str) -> Result<SentExemplar, HandoverError> {
 }
 
 fn decode_chunk(
-    input: &mut Input<'_>,
+    input: &mut Reader<'_>,
     builder: &mut LayoutBuilder,
     target: &mut Handover,
 ) -> Result<(), HandoverError> {
@@ -233,12 +233,12 @@ fn decode_chunk(
         }
         builder.push(labels.iter().copied()).map_err(|_| HandoverError("series has too many labels"))?;
     }
-    builder.cut();
+    builder.finish_chunk();
     Ok(())
 }
 
 /// Writes a varint.
-fn put(out: &mut BytesMut, mut number: u64) {
+fn put_varint(out: &mut BytesMut, mut number: u64) {
     while number >= 0x80 {
         out.put_u8(number as u8 | 0x80);
         number >>= 7;
@@ -246,19 +246,19 @@ fn put(out: &mut BytesMut, mut number: u64) {
     out.put_u8(number as u8);
 }
 
-fn put_text(out: &mut BytesMut, text: &str) {
-    put(out, text.len() as u64);
+fn put_str(out: &mut BytesMut, text: &str) {
+    put_varint(out, text.len() as u64);
     out.put_slice(text.as_bytes());
 }
 
 /// The unread input.
-struct Input<'a>(&'a [u8]);
+struct Reader<'a>(&'a [u8]);
 
-impl<'a> Input<'a> {
+impl<'a> Reader<'a> {
     fn take(&mut self, len: usize) -> Result<&'a [u8], HandoverError> {
-        let (taken, rest) = self.0.split_at_checked(len).ok_or(HandoverError("unexpected end of input"))?;
+        let (head, rest) = self.0.split_at_checked(len).ok_or(HandoverError("unexpected end of input"))?;
         self.0 = rest;
-        Ok(taken)
+        Ok(head)
     }
 
     fn byte(&mut self) -> Result<u8, HandoverError> {
@@ -266,7 +266,7 @@ impl<'a> Input<'a> {
     }
 
     /// Reads a big-endian 64-bit number.
-    fn fixed(&mut self) -> Result<u64, HandoverError> {
+    fn fixed64(&mut self) -> Result<u64, HandoverError> {
         Ok(self.take(8)?.iter().fold(0, |value, byte| (value << 8) | u64::from(*byte)))
     }
 
@@ -278,7 +278,7 @@ impl<'a> Input<'a> {
     /// Reads an item count. Each item takes at least one byte, so the input size bounds the count and the
     /// allocation.
     fn count(&mut self) -> Result<usize, HandoverError> {
-        let number = self.number()?;
+        let number = self.varint()?;
         if number > self.0.len() as u64 {
             Err(HandoverError("unexpected end of input"))
         } else {
@@ -287,15 +287,15 @@ impl<'a> Input<'a> {
     }
 
     fn symbol(&mut self, symbols: &[&'a str]) -> Result<&'a str, HandoverError> {
-        let number = self.number()?;
+        let number = self.varint()?;
         usize::try_from(number)
             .ok()
-            .and_then(|at| symbols.get(at))
+            .and_then(|index| symbols.get(index))
             .copied()
             .ok_or(HandoverError("symbol index out of range"))
     }
 
-    fn number(&mut self) -> Result<u64, HandoverError> {
+    fn varint(&mut self) -> Result<u64, HandoverError> {
         let (mut number, mut shift) = (0, 0);
         loop {
             let byte = self.byte()?;
@@ -336,7 +336,7 @@ mod tests {
         }
     }
 
-    fn shown(targets: &[Handover]) -> Vec<(u64, i64, String, Vec<String>)> {
+    fn summarize(targets: &[Handover]) -> Vec<(u64, i64, String, Vec<String>)> {
         let series = |layout: &Layout| layout.iter().map(|series| series.to_labels().to_string()).collect();
         targets
             .iter()
@@ -347,10 +347,10 @@ mod tests {
     #[test]
     fn state_round_trips() {
         for counts in [vec![], vec![0], vec![1], vec![1300], vec![3, 0, 700]] {
-            let before: Vec<Handover> =
+            let original: Vec<Handover> =
                 (u64::MAX - 9..).zip(&counts).map(|(id, count)| handover(id, *count)).collect();
-            let bytes = Handover::encode(&before, 1 << 20).unwrap();
-            assert_eq!(shown(&Handover::decode(&bytes).unwrap()), shown(&before));
+            let bytes = Handover::encode(&original, 1 << 20).unwrap();
+            assert_eq!(summarize(&Handover::decode(&bytes).unwrap()), summarize(&original));
             assert!(
                 bytes.len() < 3 + 60 * counts.len() + 20 * counts.iter().sum::<usize>(),
                 "{} bytes for {counts:?}",
@@ -386,14 +386,14 @@ mod tests {
         other[0] = 1;
         assert_eq!(Handover::decode(&other).unwrap_err(), HandoverError("unknown version"));
         // One target without labels; one chunk, two symbols, one series with the same label twice.
-        let twice = [&[2, 1][..], &[0; 16], &[0], &[1, 2, 1, b'a', 1, b'b', 1, 2, 0, 1, 0, 1]].concat();
+        let duplicated = [&[2, 1][..], &[0; 16], &[0], &[1, 2, 1, b'a', 1, b'b', 1, 2, 0, 1, 0, 1]].concat();
         assert_eq!(
-            Handover::decode(&twice).unwrap_err(),
+            Handover::decode(&duplicated).unwrap_err(),
             HandoverError("labels are unsorted or have an empty value")
         );
-        let twice = [&[2, 1][..], &[0; 16], &[2, 1, b'a', 1, b'b', 1, b'a', 1, b'b', 0]].concat();
+        let duplicated = [&[2, 1][..], &[0; 16], &[2, 1, b'a', 1, b'b', 1, b'a', 1, b'b', 0]].concat();
         assert_eq!(
-            Handover::decode(&twice).unwrap_err(),
+            Handover::decode(&duplicated).unwrap_err(),
             HandoverError("labels are unsorted or have an empty value")
         );
     }
@@ -410,18 +410,18 @@ mod tests {
         unknown[tag] = b'x';
         for reduced in [unknown, Handover::encode(&targets, bytes.len() - 1).unwrap().to_vec()] {
             let decoded = Handover::decode(&reduced).unwrap();
-            assert_eq!(shown(&decoded), shown(&targets));
+            assert_eq!(summarize(&decoded), summarize(&targets));
             assert!(decoded[0].exemplars.is_empty());
         }
     }
 
     proptest! {
         #[test]
-        fn arbitrary_bytes_do_not_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..200), at in 0_usize..200, good in any::<bool>()) {
+        fn arbitrary_bytes_do_not_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..200), index in 0_usize..200, good in any::<bool>()) {
             if good {
                 let mut damaged = Handover::encode(&[handover(1, 5), handover(2, 2)], 10_000).unwrap().to_vec();
-                let at = at % damaged.len();
-                damaged[at] = bytes.first().copied().unwrap_or(0);
+                let index = index % damaged.len();
+                damaged[index] = bytes.first().copied().unwrap_or(0);
                 bytes = damaged;
             }
             let _ = Handover::decode(&bytes);

@@ -11,14 +11,14 @@ use model::Labels;
 use crate::target::{Health, Status, Target};
 
 /// The number of single-target lines per kind and [`MINUTE`]. Beyond it, one line summarizes the targets.
-const SINGLE_LINES: usize = 3;
+const MAX_LINES_PER_MINUTE: usize = 3;
 const MINUTE: Duration = Duration::from_secs(60);
 /// How long a repeatedly failing target must be up before its recovery is logged.
-const PROOF: Duration = Duration::from_secs(600);
+const STABLE_PERIOD: Duration = Duration::from_secs(600);
 
 /// An event to log. It is displayed as a sentence.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum News {
+pub enum TargetEvent {
     /// Scrapes of targets are failing.
     Down {
         /// The number of targets.
@@ -29,14 +29,14 @@ pub enum News {
         error: Box<str>,
     },
     /// Targets have recovered.
-    Back {
+    Recovered {
         /// The number of targets.
         targets: usize,
         /// The URL of the first target.
         url: Box<str>,
     },
     /// Samples of targets that are up are dropped.
-    Bad {
+    SamplesDropped {
         /// The number of targets.
         targets: usize,
         /// The URL of the first target.
@@ -47,7 +47,7 @@ pub enum News {
     /// Discovered label sets are not valid targets.
     Dropped(DroppedTargets),
     /// Targets write the same series.
-    Clash(Clash),
+    LabelCollision(LabelCollision),
 }
 
 /// Discovered label sets that are not valid targets.
@@ -56,14 +56,14 @@ pub struct DroppedTargets {
     /// The number of dropped label sets.
     pub count: usize,
     /// The number of discovered label sets.
-    pub of: usize,
+    pub discovered: usize,
     /// The reason for the first one.
     pub reason: Box<str>,
 }
 
 /// Targets with identical labels, which write different values to the same series.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Clash {
+pub struct LabelCollision {
     /// The number of targets that repeat the labels of an earlier target.
     pub targets: usize,
     /// The labels of the first two.
@@ -74,11 +74,11 @@ pub struct Clash {
 
 impl fmt::Display for DroppedTargets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} targets dropped: {}", self.count, self.of, self.reason)
+        write!(f, "{} of {} targets dropped: {}", self.count, self.discovered, self.reason)
     }
 }
 
-impl fmt::Display for Clash {
+impl fmt::Display for LabelCollision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { targets, labels, urls: [one, other] } = self;
         write!(f, "{one} and {other} have the same labels {labels} and write to the same series")?;
@@ -89,40 +89,42 @@ impl fmt::Display for Clash {
     }
 }
 
-impl fmt::Display for News {
+impl fmt::Display for TargetEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Down { targets: 1, url, error } => write!(f, "target {url} is down: {error}"),
             Self::Down { targets, url, error } => {
                 write!(f, "{targets} targets are down, for example {url}: {error}")
             }
-            Self::Back { targets: 1, url } => write!(f, "target {url} is up again"),
-            Self::Back { targets, url } => write!(f, "{targets} targets are up again, for example {url}"),
-            Self::Bad { targets: 1, url, reason } => write!(f, "target {url}: {reason}"),
-            Self::Bad { targets, url, reason } => {
+            Self::Recovered { targets: 1, url } => write!(f, "target {url} is up again"),
+            Self::Recovered { targets, url } => {
+                write!(f, "{targets} targets are up again, for example {url}")
+            }
+            Self::SamplesDropped { targets: 1, url, reason } => write!(f, "target {url}: {reason}"),
+            Self::SamplesDropped { targets, url, reason } => {
                 write!(f, "dropped samples of {targets} targets, for example {url}: {reason}")
             }
             Self::Dropped(dropped) => dropped.fmt(f),
-            Self::Clash(clash) => clash.fmt(f),
+            Self::LabelCollision(collision) => collision.fmt(f),
         }
     }
 }
 
 /// Tracks what has been logged about the targets of one job.
 #[derive(Debug, Default)]
-pub struct Journal {
+pub struct TargetJournal {
     /// The current and recent problems, by target ID.
-    notes: HashMap<(u64, Trouble), Note>,
-    down: Rate,
-    back: Rate,
-    bad: Rate,
-    dropped: Told,
-    clash: Told,
-    looks: u64,
+    problems: HashMap<(u64, Problem), ProblemState>,
+    down: RateLimit,
+    recovered: RateLimit,
+    samples_dropped: RateLimit,
+    dropped: ChangeTracker,
+    collision: ChangeTracker,
+    checks: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Trouble {
+enum Problem {
     /// The last scrape failed.
     Down,
     /// Samples of the last scrape were dropped.
@@ -132,28 +134,28 @@ enum Trouble {
 }
 
 #[derive(Debug, Default)]
-struct Note {
+struct ProblemState {
     /// Whether the problem was logged and its end was not.
     open: bool,
     /// How often the problem was logged.
-    times: u32,
+    log_count: u32,
     /// When the problem was last resolved.
-    good_since: Option<Instant>,
+    resolved_at: Option<Instant>,
     /// The last check that included the target.
-    seen: u64,
+    last_check: u64,
 }
 
 /// The pending events of one kind: the affected targets, and the first few as examples.
 #[derive(Default)]
-struct Pending {
-    ids: Vec<(u64, Trouble)>,
+struct PendingEvents {
+    ids: Vec<(u64, Problem)>,
     examples: Vec<(Box<str>, Box<str>)>,
 }
 
-impl Pending {
-    fn add(&mut self, target: &Target, trouble: Trouble, reason: &str) {
-        self.ids.push((target.id, trouble));
-        if self.examples.len() < SINGLE_LINES {
+impl PendingEvents {
+    fn add(&mut self, target: &Target, problem: Problem, reason: &str) {
+        self.ids.push((target.id, problem));
+        if self.examples.len() < MAX_LINES_PER_MINUTE {
             self.examples.push((target.url.clone(), without_url(reason, &target.url).into()));
         }
     }
@@ -161,167 +163,180 @@ impl Pending {
 
 /// The number of lines logged in the current minute.
 #[derive(Debug, Default)]
-struct Rate {
-    began: Option<Instant>,
-    told: usize,
+struct RateLimit {
+    window_start: Option<Instant>,
+    logged: usize,
 }
 
-impl Rate {
+impl RateLimit {
     /// Returns how many lines may be logged for `targets` targets: one each, one summary, or none yet.
     fn lines(&mut self, targets: usize, now: Instant) -> usize {
         if targets == 0 {
             return 0;
         }
-        if self.began.is_none_or(|began| now - began >= MINUTE) {
-            *self = Self { began: Some(now), told: 0 };
+        if self.window_start.is_none_or(|window_start| now - window_start >= MINUTE) {
+            *self = Self { window_start: Some(now), logged: 0 };
         }
-        if self.told + targets <= SINGLE_LINES {
-            self.told += targets;
+        if self.logged + targets <= MAX_LINES_PER_MINUTE {
+            self.logged += targets;
             return targets;
         }
-        let first = self.told == 0;
-        self.told = SINGLE_LINES;
+        let first = self.logged == 0;
+        self.logged = MAX_LINES_PER_MINUTE;
         usize::from(first)
     }
 }
 
 /// A job-wide condition that is logged when it changes.
 #[derive(Debug, Default)]
-struct Told {
+struct ChangeTracker {
     last: Option<(Box<str>, Instant)>,
 }
 
-impl Told {
-    fn is_news(&mut self, what: Option<&str>, now: Instant) -> bool {
-        let Some(what) = what else {
-            self.last.take_if(|(_, at)| now - *at >= PROOF);
+impl ChangeTracker {
+    fn should_log(&mut self, condition: Option<&str>, now: Instant) -> bool {
+        let Some(condition) = condition else {
+            self.last.take_if(|(_, logged_at)| now - *logged_at >= STABLE_PERIOD);
             return false;
         };
-        let known = self.last.as_ref().is_some_and(|(last, at)| **last == *what || now - *at < MINUTE);
-        if !known {
-            self.last = Some((what.into(), now));
+        let suppressed = self
+            .last
+            .as_ref()
+            .is_some_and(|(last, logged_at)| **last == *condition || now - *logged_at < MINUTE);
+        if !suppressed {
+            self.last = Some((condition.into(), now));
         }
-        !known
+        !suppressed
     }
 }
 
-impl Journal {
+impl TargetJournal {
     /// Returns the events since the last check.
-    pub(crate) fn look(&mut self, targets: &[Arc<Target>], now: Instant) -> Vec<News> {
-        self.looks += 1;
-        let (mut down, mut back, mut bad) = (Pending::default(), Pending::default(), Pending::default());
+    pub(crate) fn poll_targets(&mut self, targets: &[Arc<Target>], now: Instant) -> Vec<TargetEvent> {
+        self.checks += 1;
+        let (mut down, mut recovered, mut samples_dropped) =
+            (PendingEvents::default(), PendingEvents::default(), PendingEvents::default());
         for target in targets {
             let status = target.status.lock();
-            for (trouble, reason) in troubles(&status, target) {
+            for (problem, reason) in problems_of(&status, target) {
                 let reason = reason.filter(|_| status.owned);
-                if reason.is_none() && !self.notes.contains_key(&(target.id, trouble)) {
+                if reason.is_none() && !self.problems.contains_key(&(target.id, problem)) {
                     continue;
                 }
-                match (self.note((target.id, trouble), reason.is_some(), now), trouble) {
+                match (self.record((target.id, problem), reason.is_some(), now), problem) {
                     (false, _) => {}
-                    (true, Trouble::Down) if reason.is_none() => back.add(target, trouble, ""),
-                    (true, Trouble::Down) => down.add(target, trouble, reason.unwrap_or_default()),
-                    (true, _) => bad.add(target, trouble, reason.unwrap_or_default()),
+                    (true, Problem::Down) if reason.is_none() => recovered.add(target, problem, ""),
+                    (true, Problem::Down) => down.add(target, problem, reason.unwrap_or_default()),
+                    (true, _) => samples_dropped.add(target, problem, reason.unwrap_or_default()),
                 }
             }
         }
-        self.notes.retain(|_, note| note.seen == self.looks);
-        let mut news = Vec::new();
-        if self.may_tell(
+        self.problems.retain(|_, record| record.last_check == self.checks);
+        let mut events = Vec::new();
+        if self.try_log(
             &down,
-            &mut news,
+            &mut events,
             now,
             |journal| &mut journal.down,
-            |targets, url, error| News::Down { targets, url, error },
+            |targets, url, error| TargetEvent::Down { targets, url, error },
         ) {
-            self.told(&down, true);
+            self.mark_logged(&down, true);
         }
-        if self.may_tell(
-            &bad,
-            &mut news,
+        if self.try_log(
+            &samples_dropped,
+            &mut events,
             now,
-            |journal| &mut journal.bad,
-            |targets, url, reason| News::Bad { targets, url, reason },
+            |journal| &mut journal.samples_dropped,
+            |targets, url, reason| TargetEvent::SamplesDropped { targets, url, reason },
         ) {
-            self.told(&bad, true);
+            self.mark_logged(&samples_dropped, true);
         }
-        if self.may_tell(
-            &back,
-            &mut news,
+        if self.try_log(
+            &recovered,
+            &mut events,
             now,
-            |journal| &mut journal.back,
-            |targets, url, _| News::Back { targets, url },
+            |journal| &mut journal.recovered,
+            |targets, url, _| TargetEvent::Recovered { targets, url },
         ) {
-            self.told(&back, false);
+            self.mark_logged(&recovered, false);
         }
-        news
+        events
     }
 
     /// Records whether a target has a problem. Returns whether to log that it has the problem or is no longer
     /// down.
-    fn note(&mut self, id: (u64, Trouble), is_there: bool, now: Instant) -> bool {
-        let note = self.notes.entry(id).or_default();
-        note.seen = self.looks;
-        if is_there {
-            note.good_since = None;
-            return !note.open;
+    fn record(&mut self, id: (u64, Problem), is_active: bool, now: Instant) -> bool {
+        let record = self.problems.entry(id).or_default();
+        record.last_check = self.checks;
+        if is_active {
+            record.resolved_at = None;
+            return !record.open;
         }
-        let good_for = now - *note.good_since.get_or_insert(now);
-        if note.open && id.1 == Trouble::Down {
-            return note.times <= 1 || good_for >= PROOF;
+        let resolved_for = now - *record.resolved_at.get_or_insert(now);
+        if record.open && id.1 == Problem::Down {
+            return record.log_count <= 1 || resolved_for >= STABLE_PERIOD;
         }
-        if good_for >= PROOF {
-            self.notes.remove(&id);
+        if resolved_for >= STABLE_PERIOD {
+            self.problems.remove(&id);
         }
         false
     }
 
     /// Adds as many lines as the rate limit allows. Returns whether they cover all pending targets.
-    fn may_tell(
+    fn try_log(
         &mut self,
-        pending: &Pending,
-        news: &mut Vec<News>,
+        pending: &PendingEvents,
+        events: &mut Vec<TargetEvent>,
         now: Instant,
-        rate: impl Fn(&mut Self) -> &mut Rate,
-        line: impl Fn(usize, Box<str>, Box<str>) -> News,
+        rate: impl Fn(&mut Self) -> &mut RateLimit,
+        line: impl Fn(usize, Box<str>, Box<str>) -> TargetEvent,
     ) -> bool {
         let lines = rate(self).lines(pending.ids.len(), now);
-        let each = if lines == pending.ids.len() { 1 } else { pending.ids.len() };
-        news.extend(
-            pending.examples.iter().take(lines).map(|(url, reason)| line(each, url.clone(), reason.clone())),
+        let targets_per_line = if lines == pending.ids.len() { 1 } else { pending.ids.len() };
+        events.extend(
+            pending
+                .examples
+                .iter()
+                .take(lines)
+                .map(|(url, reason)| line(targets_per_line, url.clone(), reason.clone())),
         );
         lines > 0
     }
 
-    fn told(&mut self, pending: &Pending, is_there: bool) {
+    fn mark_logged(&mut self, pending: &PendingEvents, is_active: bool) {
         for id in &pending.ids {
-            if let Some(note) = self.notes.get_mut(id) {
-                note.open = is_there;
-                note.times += u32::from(is_there);
+            if let Some(record) = self.problems.get_mut(id) {
+                record.open = is_active;
+                record.log_count += u32::from(is_active);
             }
         }
     }
 
     /// Returns the new events that concern the whole target set.
-    pub(crate) fn look_at_set(
+    pub(crate) fn poll_target_set(
         &mut self,
         dropped: Option<&DroppedTargets>,
-        clash: Option<&Clash>,
+        collision: Option<&LabelCollision>,
         now: Instant,
-    ) -> Vec<News> {
-        let tell_dropped = self.dropped.is_news(dropped.map(|dropped| &*dropped.reason), now);
-        let tell_clash = self.clash.is_news(clash.map(|clash| clash.labels.to_string()).as_deref(), now);
-        let dropped = dropped.filter(|_| tell_dropped).cloned().map(News::Dropped);
-        dropped.into_iter().chain(clash.filter(|_| tell_clash).cloned().map(News::Clash)).collect()
+    ) -> Vec<TargetEvent> {
+        let log_dropped = self.dropped.should_log(dropped.map(|dropped| &*dropped.reason), now);
+        let log_collision = self
+            .collision
+            .should_log(collision.map(|collision| collision.labels.to_string()).as_deref(), now);
+        let dropped = dropped.filter(|_| log_dropped).cloned().map(TargetEvent::Dropped);
+        dropped
+            .into_iter()
+            .chain(collision.filter(|_| log_collision).cloned().map(TargetEvent::LabelCollision))
+            .collect()
     }
 }
 
 /// Returns each kind of problem with its reason, if the target has it. While a target is down, nothing new is
 /// known about its samples.
-fn troubles<'a>(status: &'a Status, target: &'a Target) -> [(Trouble, Option<&'a str>); 3] {
+fn problems_of<'a>(status: &'a Status, target: &'a Target) -> [(Problem, Option<&'a str>); 3] {
     let down = (status.health == Health::Down).then_some(&*status.last_error);
     let samples = Some(&*status.warning).filter(|warning| !warning.is_empty());
-    [(Trouble::Down, down), (Trouble::Samples, samples), (Trouble::Label, target.left_out.as_deref())]
+    [(Problem::Down, down), (Problem::Samples, samples), (Problem::Label, target.label_warning.as_deref())]
 }
 
 /// Strips a leading URL from an error, for messages that already contain the URL.
@@ -334,13 +349,13 @@ mod tests {
     use super::*;
     use crate::Config;
 
-    struct Bench {
+    struct Harness {
         targets: Vec<Arc<Target>>,
-        journal: Journal,
-        began: Instant,
+        journal: TargetJournal,
+        start: Instant,
     }
 
-    impl Bench {
+    impl Harness {
         fn new(targets: usize) -> Self {
             let target = |n: usize| {
                 let address = format!("h{n}");
@@ -354,8 +369,8 @@ mod tests {
             };
             Self {
                 targets: (0..targets).map(target).collect(),
-                journal: Journal::default(),
-                began: Instant::now(),
+                journal: TargetJournal::default(),
+                start: Instant::now(),
             }
         }
 
@@ -368,88 +383,89 @@ mod tests {
         }
 
         /// Returns the lines that are logged this many seconds after the start.
-        fn at(&mut self, second: u64) -> Vec<String> {
-            let now = self.began + Duration::from_secs(second);
-            self.journal.look(&self.targets, now).iter().map(ToString::to_string).collect()
+        fn lines_at(&mut self, second: u64) -> Vec<String> {
+            let now = self.start + Duration::from_secs(second);
+            self.journal.poll_targets(&self.targets, now).iter().map(ToString::to_string).collect()
         }
     }
 
     #[test]
     fn down_and_recovery_are_logged_once() {
-        let mut bench = Bench::new(2);
-        assert!(bench.at(0).is_empty());
-        bench.set(0..1, Health::Down, "");
-        assert_eq!(bench.at(1), ["target http://h0/metrics is down: refused"]);
-        assert!(bench.at(2).is_empty() && bench.at(5000).is_empty());
-        bench.set(0..1, Health::Up, "");
-        assert_eq!(bench.at(5001), ["target http://h0/metrics is up again"]);
-        assert!(bench.at(5002).is_empty());
+        let mut harness = Harness::new(2);
+        assert!(harness.lines_at(0).is_empty());
+        harness.set(0..1, Health::Down, "");
+        assert_eq!(harness.lines_at(1), ["target http://h0/metrics is down: refused"]);
+        assert!(harness.lines_at(2).is_empty() && harness.lines_at(5000).is_empty());
+        harness.set(0..1, Health::Up, "");
+        assert_eq!(harness.lines_at(5001), ["target http://h0/metrics is up again"]);
+        assert!(harness.lines_at(5002).is_empty());
     }
 
     #[test]
     fn mass_failures_log_one_line_per_minute() {
-        let mut bench = Bench::new(5000);
+        let mut harness = Harness::new(5000);
         let mut lines = Vec::new();
         for second in 0..120 {
-            bench.set(0..(100 * (second + 1)).min(5000), Health::Down, "");
-            lines.extend(bench.at(second as u64));
+            harness.set(0..(100 * (second + 1)).min(5000), Health::Down, "");
+            lines.extend(harness.lines_at(second as u64));
         }
-        let of = |targets| format!("{targets} targets are down, for example http://h0/metrics: refused");
-        assert_eq!(lines, [of(100), of(4900).replace("h0", "h100")]);
-        bench.set(0..5000, Health::Up, "");
-        assert_eq!(bench.at(200), ["5000 targets are up again, for example http://h0/metrics"]);
+        let summary_line =
+            |targets| format!("{targets} targets are down, for example http://h0/metrics: refused");
+        assert_eq!(lines, [summary_line(100), summary_line(4900).replace("h0", "h100")]);
+        harness.set(0..5000, Health::Up, "");
+        assert_eq!(harness.lines_at(200), ["5000 targets are up again, for example http://h0/metrics"]);
     }
 
     #[test]
     fn flapping_target_recovery_is_logged_when_stable() {
-        let mut bench = Bench::new(1);
+        let mut harness = Harness::new(1);
         let mut lines = Vec::new();
         for minute in 0..100 {
-            bench.set(0..1, if minute % 2 == 0 { Health::Down } else { Health::Up }, "");
-            lines.extend(bench.at(60 * minute));
+            harness.set(0..1, if minute % 2 == 0 { Health::Down } else { Health::Up }, "");
+            lines.extend(harness.lines_at(60 * minute));
         }
         assert_eq!(lines.len(), 3, "{lines:?}");
-        assert!(bench.at(6000).is_empty());
-        assert_eq!(bench.at(7000), ["target http://h0/metrics is up again"]);
+        assert!(harness.lines_at(6000).is_empty());
+        assert_eq!(harness.lines_at(7000), ["target http://h0/metrics is up again"]);
     }
 
     #[test]
     fn dropped_samples_are_logged_once_for_owned_targets() {
-        let mut bench = Bench::new(2);
-        bench.set(0..2, Health::Up, "dropped 1 sample: x");
-        bench.targets[1].status.lock().owned = false;
-        assert_eq!(bench.at(0), ["target http://h0/metrics: dropped 1 sample: x"]);
-        bench.set(0..1, Health::Up, "");
-        assert!(bench.at(1).is_empty());
-        bench.set(0..1, Health::Up, "dropped 1 sample: x");
-        assert!(bench.at(2).is_empty(), "an intermittent problem is not logged again");
+        let mut harness = Harness::new(2);
+        harness.set(0..2, Health::Up, "dropped 1 sample: x");
+        harness.targets[1].status.lock().owned = false;
+        assert_eq!(harness.lines_at(0), ["target http://h0/metrics: dropped 1 sample: x"]);
+        harness.set(0..1, Health::Up, "");
+        assert!(harness.lines_at(1).is_empty());
+        harness.set(0..1, Health::Up, "dropped 1 sample: x");
+        assert!(harness.lines_at(2).is_empty(), "an intermittent problem is not logged again");
     }
 
     #[test]
     fn recovery_is_logged_despite_dropped_samples() {
-        let mut bench = Bench::new(1);
+        let mut harness = Harness::new(1);
         let dropped = "dropped 1 sample: x";
-        bench.set(0..1, Health::Up, dropped);
-        assert_eq!(bench.at(0), ["target http://h0/metrics: dropped 1 sample: x"]);
-        bench.set(0..1, Health::Down, "");
-        bench.targets[0].status.lock().last_error = "http://h0/metrics: refused".into();
-        assert_eq!(bench.at(1), ["target http://h0/metrics is down: refused"]);
-        bench.set(0..1, Health::Up, dropped);
-        assert_eq!(bench.at(2), ["target http://h0/metrics is up again"]);
+        harness.set(0..1, Health::Up, dropped);
+        assert_eq!(harness.lines_at(0), ["target http://h0/metrics: dropped 1 sample: x"]);
+        harness.set(0..1, Health::Down, "");
+        harness.targets[0].status.lock().last_error = "http://h0/metrics: refused".into();
+        assert_eq!(harness.lines_at(1), ["target http://h0/metrics is down: refused"]);
+        harness.set(0..1, Health::Up, dropped);
+        assert_eq!(harness.lines_at(2), ["target http://h0/metrics is up again"]);
     }
 
     #[test]
     fn job_wide_conditions_are_logged_on_change() {
-        let mut journal = Journal::default();
-        let began = Instant::now();
-        let dropped = |count, reason: &str| DroppedTargets { count, of: 9, reason: reason.into() };
-        let mut told = |dropped: DroppedTargets, second| {
-            let news = journal.look_at_set(Some(&dropped), None, began + Duration::from_secs(second));
-            news.iter().map(ToString::to_string).collect::<Vec<_>>()
+        let mut journal = TargetJournal::default();
+        let start = Instant::now();
+        let dropped = |count, reason: &str| DroppedTargets { count, discovered: 9, reason: reason.into() };
+        let mut logged_lines = |dropped: DroppedTargets, second| {
+            let events = journal.poll_target_set(Some(&dropped), None, start + Duration::from_secs(second));
+            events.iter().map(ToString::to_string).collect::<Vec<_>>()
         };
-        assert_eq!(told(dropped(1, "no address"), 0), ["1 of 9 targets dropped: no address"]);
-        assert!(told(dropped(2, "no address"), 100).is_empty());
-        assert_eq!(told(dropped(2, "no port"), 101), ["2 of 9 targets dropped: no port"]);
-        assert!(told(dropped(2, "no address"), 102).is_empty(), "not more than once a minute");
+        assert_eq!(logged_lines(dropped(1, "no address"), 0), ["1 of 9 targets dropped: no address"]);
+        assert!(logged_lines(dropped(2, "no address"), 100).is_empty());
+        assert_eq!(logged_lines(dropped(2, "no port"), 101), ["2 of 9 targets dropped: no port"]);
+        assert!(logged_lines(dropped(2, "no address"), 102).is_empty(), "not more than once a minute");
     }
 }

@@ -98,23 +98,23 @@ impl KeyParts<'_> {
     /// Pairs 1 to 4 and 6 are omitted entirely if their name is excluded. The key is the same on every node,
     /// version and architecture.
     pub(crate) fn key(&self, labels: &KeyLabels) -> u64 {
-        let mut text = Text { bytes: Vec::with_capacity(160), excluded: &labels.excluded };
-        text.add(&[ADDRESS], &[self.address]);
+        let mut input = HashInput { bytes: Vec::with_capacity(160), excluded: &labels.excluded };
+        input.add(&[ADDRESS], &[self.address]);
         let slash = if self.path.is_empty() || self.path.starts_with('/') { "" } else { "/" };
-        text.add(&[METRICS_PATH], &[slash, self.path]);
+        input.add(&[METRICS_PATH], &[slash, self.path]);
         for (name, values) in self.params {
-            values.iter().for_each(|value| text.add(&[PARAM, name], &[value]));
+            values.iter().for_each(|value| input.add(&[PARAM, name], &[value]));
         }
-        text.add(&[SCHEME], &[self.scheme]);
+        input.add(&[SCHEME], &[self.scheme]);
         if let Some(interval) = self.interval {
-            text.push(&[INTERVAL], &[&interval.as_millis().to_string()]);
+            input.push(&[INTERVAL], &[&interval.as_millis().to_string()]);
         }
-        text.add(&[JOB], &[self.labels.get(JOB).unwrap_or_default()]);
-        self.add_included(&labels.included, &mut text);
-        xxh3_64(&text.bytes)
+        input.add(&[JOB], &[self.labels.get(JOB).unwrap_or_default()]);
+        self.add_included(&labels.included, &mut input);
+        xxh3_64(&input.bytes)
     }
 
-    fn add_included(&self, included: &[String], text: &mut Text<'_>) {
+    fn add_included(&self, included: &[String], input: &mut HashInput<'_>) {
         if included.is_empty() {
             return;
         }
@@ -123,19 +123,19 @@ impl KeyParts<'_> {
         names.dedup();
         for name in names {
             if let Some(value) = self.labels.get(name).or_else(|| self.discovered.get(name)) {
-                text.push(&[name], &[value]);
+                input.push(&[name], &[value]);
             }
         }
     }
 }
 
 /// The hash input. Buffering it is faster than using a streaming hasher.
-struct Text<'a> {
+struct HashInput<'a> {
     bytes: Vec<u8>,
     excluded: &'a [String],
 }
 
-impl Text<'_> {
+impl HashInput<'_> {
     /// Appends a pair, given as pieces of its name and value, unless it is excluded.
     fn add(&mut self, name: &[&str], value: &[&str]) {
         if self.excluded.is_empty() || !self.excluded.contains(&name.concat()) {
@@ -144,8 +144,8 @@ impl Text<'_> {
     }
 
     fn push(&mut self, name: &[&str], value: &[&str]) {
-        for pieces in [name, value] {
-            pieces.iter().for_each(|piece| self.bytes.extend_from_slice(piece.as_bytes()));
+        for parts in [name, value] {
+            parts.iter().for_each(|part| self.bytes.extend_from_slice(part.as_bytes()));
             self.bytes.push(END);
         }
     }
@@ -236,14 +236,15 @@ mod tests {
             params: params.into(),
             ..Config::default()
         };
-        let said = [("__metrics_path__", "/m"), ("__scheme__", "https"), ("job", "j"), ("__param_x", "1")];
-        assert_ne!(key_of(&config, &[]), key(&said), "the parameter has a second value");
+        let explicit =
+            [("__metrics_path__", "/m"), ("__scheme__", "https"), ("job", "j"), ("__param_x", "1")];
+        assert_ne!(key_of(&config, &[]), key(&explicit), "the parameter has a second value");
         assert_eq!(
             key_of(
                 &Config { params: [("x".to_owned(), vec!["1".to_owned()])].into(), ..config.clone() },
                 &[]
             ),
-            key(&said)
+            key(&explicit)
         );
         let slower = Config { scrape_interval: Duration::from_secs(120), ..config.clone() };
         assert_eq!(key_of(&config, &[]), key_of(&slower, &[]), "the job's interval does not change the key");
@@ -260,9 +261,9 @@ mod tests {
         assert_eq!(sig("a"), sig("b"));
         assert_eq!(sig("a"), key_of(&unsigned, &[("__address__", "elsewhere"), ("__param_x", "1")]));
         assert_ne!(sig("a"), key_of(&unsigned, &[("__param_x", "2")]));
-        let never = with_lists(&[], &["__scrape_interval__", "no such label"]);
+        let ineffective = with_lists(&[], &["__scrape_interval__", "no such label"]);
         assert_eq!(
-            key_of(&never, &[("__scrape_interval__", "5s"), ("__scrape_timeout__", "1s")]),
+            key_of(&ineffective, &[("__scrape_interval__", "5s"), ("__scrape_timeout__", "1s")]),
             key(&[("__scrape_interval__", "5s"), ("__scrape_timeout__", "1s")])
         );
     }

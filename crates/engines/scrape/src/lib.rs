@@ -8,9 +8,9 @@
 //!
 //! ```
 //! use std::sync::Arc;
-//! use model::flow::{Consume, QueueControl, Samples};
+//! use mock_resolver::flow::{Consume, QueueControl, Samples};
 //! use model::{Batch, Labels};
-//! use scrape::{Config, Ending, Engine, Metrics, Parts, Solo, SystemClock};
+//! use scrape::{Config, StopReason, Engine, Metrics, Dependencies, StandaloneSlots, SystemClock};
 //!
 //! struct Receiver;
 //! impl Consume<Samples> for Receiver {
@@ -21,11 +21,11 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let parts = Parts {
+//! let parts = Dependencies {
 //!     sink: Arc::new(Receiver),
 //!     transport: Arc::new(net::Client::new(&net::HttpClientConfig::default(),
 //! net::ClientOptions::default())?),
-//!     slots: Arc::new(Solo),
+//!     slots: Arc::new(StandaloneSlots),
 //!     clock: Arc::new(SystemClock::default()),
 //!     metrics: Metrics::register(&prometheus::Registry::new())?,
 //! };
@@ -44,7 +44,7 @@
 //! assert_eq!(engine.overview().targets, 1);
 //! assert_eq!(&*engine.targets()[0].url, "http://10.0.0.1:9100/metrics");
 //!
-//! engine.stop(Ending::Continued).await;
+//! engine.stop(StopReason::Continued).await;
 //! # Ok(())
 //! # }
 //! ```
@@ -56,7 +56,6 @@
 //! URL and job but different labels share a key, and are owned, scraped and handed over together.
 
 mod address;
-mod board;
 mod config;
 mod engine;
 mod failures;
@@ -68,6 +67,7 @@ mod media_type;
 mod metrics;
 mod pool;
 mod protocol;
+mod registry;
 pub mod series;
 mod slots;
 mod target;
@@ -75,14 +75,17 @@ mod target;
 mod testing;
 mod zone;
 
-pub use address::{shown_label, shown_labels, shown_url, shown_value, url};
-pub use board::{Place, PoolTargets, TargetBoard, TargetSource};
+pub use address::{redact_label, redact_labels, redact_value, redacted_url, url};
 pub use config::{Config, ConfigError, DEFAULT_MAX_BODY_SIZE, ScrapeLimits};
-pub use engine::{DropReason, Dropped, Ending, Engine, Overview, Ownership, Parts, Released, Synced};
+pub use engine::{
+    Dependencies, DropReason, DroppedTarget, Engine, Overview, Ownership, ReleasedState, StopReason,
+    SyncResult,
+};
 pub use handover::{Handover, HandoverError};
-pub use journal::{Clash, DroppedTargets, Journal, News};
+pub use journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
 pub use key::{Alias, KeyHint, KeyLabels};
 pub use metrics::{Metrics, Summaries};
 pub use protocol::{ContentTypeError, Escaping, ScrapeProtocol, UnknownProtocol};
-pub use slots::{Clock, Network, Slots, Solo, SystemClock};
+pub use registry::{PoolTargets, Registration, TargetRegistry, TargetSource};
+pub use slots::{Clock, NetworkState, Slots, StandaloneSlots, SystemClock};
 pub use target::{Health, Status, Target, TargetError};

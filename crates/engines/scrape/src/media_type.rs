@@ -15,7 +15,7 @@ pub(crate) fn parse(header: &str) -> Option<&str> {
             // A single trailing semicolon is allowed.
             return (rest.trim() == ";").then_some(media_type);
         };
-        if params.iter().any(|known| known.0 == name && known.1 != value) {
+        if params.iter().any(|existing| existing.0 == name && existing.1 != value) {
             return None;
         }
         params.push((name, value));

@@ -8,13 +8,13 @@ use prometheus::{
     CounterVec, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntGauge, Opts, Registry,
 };
 
-use crate::series::{Counts, Dropped};
+use crate::series::{Counts, DroppedCounts};
 pub use summary::Summaries;
 
 /// The buckets of Prometheus' classic `*_length_histogram_seconds` metrics.
-const LENGTHS: [f64; 4] = [0.01, 0.1, 1.0, 10.0];
+const LENGTH_BUCKETS: [f64; 4] = [0.01, 0.1, 1.0, 10.0];
 /// Buckets for whole scrapes; Prometheus has a native histogram only.
-const DURATIONS: [f64; 9] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 1.0, 5.0, 10.0];
+const DURATION_BUCKETS: [f64; 9] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 1.0, 5.0, 10.0];
 
 /// The metrics of one job.
 #[derive(Clone)]
@@ -45,14 +45,14 @@ pub struct Metrics {
     pub(crate) owned: IntGauge,
     pub(crate) moved: IntCounter,
     pub(crate) skipped: IntCounter,
-    pub(crate) held_back: IntCounter,
-    pub(crate) refused: IntCounter,
-    pub(crate) refused_samples: IntCounter,
+    pub(crate) slots_denied: IntCounter,
+    pub(crate) rejected: IntCounter,
+    pub(crate) rejected_samples: IntCounter,
     pub(crate) exemplars_out_of_order: IntCounter,
     pub(crate) failures_lost: IntCounter,
     pub(crate) failures_discarded: IntCounter,
     pub(crate) not_converted: IntCounter,
-    pub(crate) exemplars_refused: IntCounter,
+    pub(crate) exemplars_rejected: IntCounter,
 }
 
 impl Metrics {
@@ -61,141 +61,141 @@ impl Metrics {
     /// # Errors
     /// Fails if the registry already has one of the names.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let add = Register(registry);
+        let registrar = Registrar(registry);
         Ok(Self {
-            interval_length: add.summaries(
+            interval_length: registrar.summaries(
                 "prometheus_target_interval_length_seconds",
                 "Actual intervals between scrapes.",
                 "interval",
             )?,
-            interval_length_histogram: add.histograms(
+            interval_length_histogram: registrar.histograms(
                 "prometheus_target_interval_length_histogram_seconds",
                 "Actual intervals between scrapes.",
                 "interval",
             )?,
-            pools: add
+            pools: registrar
                 .counter("prometheus_target_scrape_pools_total", "Total number of scrape jobs started.")?,
-            reloads: add.counter(
+            reloads: registrar.counter(
                 "prometheus_target_scrape_pool_reloads_total",
                 "Total number of scrape job reloads.",
             )?,
-            reloads_failed: add.counter(
+            reloads_failed: registrar.counter(
                 "prometheus_target_scrape_pool_reloads_failed_total",
                 "Total number of failed scrape job reloads.",
             )?,
-            reload_length: add.summaries(
+            reload_length: registrar.summaries(
                 "prometheus_target_reload_length_seconds",
                 "Duration of scrape job reloads.",
                 "interval",
             )?,
-            syncs: add
+            syncs: registrar
                 .counters("prometheus_target_scrape_pool_sync_total", "Total number of target set syncs.")?,
-            sync_length: add.summaries(
+            sync_length: registrar.summaries(
                 "prometheus_target_sync_length_seconds",
                 "Duration of target set syncs.",
                 "scrape_job",
             )?,
-            sync_length_histogram: add.histograms(
+            sync_length_histogram: registrar.histograms(
                 "prometheus_target_sync_length_histogram_seconds",
                 "Duration of target set syncs.",
                 "scrape_job",
             )?,
-            sync_failed: add.counters(
+            sync_failed: registrar.counters(
                 "prometheus_target_sync_failed_total",
                 "Total number of discovered label sets that are not valid targets.",
             )?,
-            targets: add.gauges(
+            targets: registrar.gauges(
                 "prometheus_target_scrape_pool_targets",
                 "Number of the job's targets that this node scrapes.",
             )?,
-            discovered: add.gauges(
+            discovered: registrar.gauges(
                 "collector_scrape_targets_discovered",
                 "Number of the job's targets, including those that other nodes scrape.",
             )?,
-            target_limit: add.gauges(
+            target_limit: registrar.gauges(
                 "prometheus_target_scrape_pool_target_limit",
                 "Maximum number of the job's targets that this node may scrape.",
             )?,
-            exceeded_target_limit: add.counter(
+            exceeded_target_limit: registrar.counter(
                 "prometheus_target_scrape_pool_exceeded_target_limit_total",
                 "Total number of times the target limit was exceeded.",
             )?,
-            exceeded_label_limits: add.counter(
+            exceeded_label_limits: registrar.counter(
                 "prometheus_target_scrape_pool_exceeded_label_limits_total",
                 "Total number of scrapes that exceeded a label limit.",
             )?,
-            exceeded_sample_limit: add.counter(
+            exceeded_sample_limit: registrar.counter(
                 "prometheus_target_scrapes_exceeded_sample_limit_total",
                 "Total number of scrapes that exceeded the sample limit.",
             )?,
-            exceeded_body_size_limit: add.counter(
+            exceeded_body_size_limit: registrar.counter(
                 "prometheus_target_scrapes_exceeded_body_size_limit_total",
                 "Total number of scrapes that exceeded a body size limit.",
             )?,
-            exceeded_bucket_limit: add.counter(
+            exceeded_bucket_limit: registrar.counter(
                 "prometheus_target_scrapes_exceeded_native_histogram_bucket_limit_total",
                 "Total number of scrapes that exceeded the native histogram bucket limit.",
             )?,
-            duplicates: add.counter(
+            duplicates: registrar.counter(
                 "prometheus_target_scrapes_sample_duplicate_timestamp_total",
                 "Total number of samples rejected due to a duplicate timestamp with a different value.",
             )?,
-            out_of_order: add.counter(
+            out_of_order: registrar.counter(
                 "prometheus_target_scrapes_sample_out_of_order_total",
                 "Total number of samples rejected for being out of order.",
             )?,
-            out_of_bounds: add.counter(
+            out_of_bounds: registrar.counter(
                 "prometheus_target_scrapes_sample_out_of_bounds_total",
                 "Total number of samples rejected because their timestamp is too far in the future or past.",
             )?,
-            invalid: add.counter(
+            invalid: registrar.counter(
                 "collector_scrape_samples_invalid_total",
                 "Total number of samples dropped due to an invalid name, label or native histogram.",
             )?,
-            duration: add
+            duration: registrar
                 .durations("prometheus_target_scrape_duration_seconds", "Total duration of a scrape.")?,
-            owned: add
+            owned: registrar
                 .gauge("prometheus_scrape_targets_gauge", "Number of targets that this node scrapes.")?,
-            moved: add.counter(
+            moved: registrar.counter(
                 "prometheus_scrape_targets_moved_total",
                 "Total number of targets moved from this node to another node.",
             )?,
-            skipped: add.counter(
+            skipped: registrar.counter(
                 "collector_scrape_slots_skipped_total",
                 "Total number of slots skipped because the previous scrape took too long.",
             )?,
-            held_back: add.counter(
+            slots_denied: registrar.counter(
                 "collector_scrape_slots_held_back_total",
                 "Total number of slots skipped because another node may own the target.",
             )?,
-            refused: add.counter(
+            rejected: registrar.counter(
                 "collector_scrape_batches_refused_total",
                 "Total number of batches rejected by the receivers.",
             )?,
-            refused_samples: add.counter(
+            rejected_samples: registrar.counter(
                 "collector_scrape_samples_refused_total",
                 "Total number of samples in batches rejected by the receivers.",
             )?,
-            exemplars_out_of_order: add.counter(
+            exemplars_out_of_order: registrar.counter(
                 "prometheus_target_scrapes_exemplar_out_of_order_total",
                 "Total number of exemplars rejected for being out of order.",
             )?,
-            exemplars_refused: add.counter(
+            exemplars_rejected: registrar.counter(
                 "collector_scrape_exemplars_refused_total",
                 "Total number of exemplars dropped because their labels are duplicated or exceed 128 \
                  characters.",
             )?,
-            not_converted: add.counter(
+            not_converted: registrar.counter(
                 "collector_scrape_histograms_not_converted_total",
                 "Total number of classic histograms that failed conversion to native histograms with \
                  custom buckets. They are dropped unless classic series are kept.",
             )?,
-            failures_discarded: add.counter(
+            failures_discarded: registrar.counter(
                 "collector_scrape_failures_discarded_total",
                 "Total number of failed scrapes discarded because this node was partitioned from its \
                  cluster.",
             )?,
-            failures_lost: add.counter(
+            failures_lost: registrar.counter(
                 "collector_scrape_failure_log_lines_lost_total",
                 "Total number of failed scrapes that could not be written to scrape_failure_log_file.",
             )?,
@@ -213,10 +213,10 @@ impl Metrics {
     }
 
     /// Adds the histograms and exemplars that a successful scrape dropped.
-    pub(crate) fn count_dropped(&self, dropped: &Dropped) {
+    pub(crate) fn count_dropped(&self, dropped: &DroppedCounts) {
         add([
             (&self.not_converted, dropped.not_converted),
-            (&self.exemplars_refused, dropped.exemplars_refused),
+            (&self.exemplars_rejected, dropped.exemplars_rejected),
             (&self.exemplars_out_of_order, dropped.exemplars_out_of_order),
         ]);
     }
@@ -231,9 +231,9 @@ fn add<const N: usize>(counts: [(&IntCounter, usize); N]) {
 }
 
 /// Creates and registers metrics.
-struct Register<'a>(&'a Registry);
+struct Registrar<'a>(&'a Registry);
 
-impl Register<'_> {
+impl Registrar<'_> {
     fn add<M: Collector + Clone + 'static>(&self, metric: M) -> Result<M, prometheus::Error> {
         self.0.register(Box::new(metric.clone()))?;
         Ok(metric)
@@ -256,11 +256,14 @@ impl Register<'_> {
     }
 
     fn histograms(&self, name: &str, help: &str, label: &str) -> Result<HistogramVec, prometheus::Error> {
-        self.add(HistogramVec::new(HistogramOpts::new(name, help).buckets(LENGTHS.to_vec()), &[label])?)
+        self.add(HistogramVec::new(
+            HistogramOpts::new(name, help).buckets(LENGTH_BUCKETS.to_vec()),
+            &[label],
+        )?)
     }
 
     fn durations(&self, name: &str, help: &str) -> Result<Histogram, prometheus::Error> {
-        self.add(Histogram::with_opts(HistogramOpts::new(name, help).buckets(DURATIONS.to_vec()))?)
+        self.add(Histogram::with_opts(HistogramOpts::new(name, help).buckets(DURATION_BUCKETS.to_vec()))?)
     }
 
     fn summaries(&self, name: &str, help: &str, label: &str) -> Result<Summaries, prometheus::Error> {
@@ -280,12 +283,12 @@ mod tests {
         metrics.syncs.with_label_values(&["j"]).inc();
         let names: Vec<String> = registry.gather().iter().map(|family| family.name().to_owned()).collect();
         assert!(names.contains(&"prometheus_target_interval_length_seconds".to_owned()), "{names:?}");
-        let ours = |name: &String| {
+        let has_known_prefix = |name: &String| {
             ["prometheus_target_", "prometheus_scrape_", "collector_scrape_"]
                 .iter()
                 .any(|p| name.starts_with(p))
         };
-        assert!(names.iter().all(ours), "{names:?}");
+        assert!(names.iter().all(has_known_prefix), "{names:?}");
         assert!(Metrics::register(&registry).is_err());
     }
 
@@ -294,13 +297,13 @@ mod tests {
         let metrics = Metrics::register(&Registry::new()).unwrap();
         let counts =
             Counts { duplicates: 1, out_of_order: 2, out_of_bounds: 3, invalid: 7, ..Counts::default() };
-        let dropped = Dropped { not_converted: 4, exemplars_refused: 5, exemplars_out_of_order: 6 };
+        let dropped = DroppedCounts { not_converted: 4, exemplars_rejected: 5, exemplars_out_of_order: 6 };
         for _ in 0..2 {
             metrics.count(&counts);
             metrics.count_dropped(&dropped);
         }
         let samples = [&metrics.duplicates, &metrics.out_of_order, &metrics.out_of_bounds];
-        let others = [&metrics.not_converted, &metrics.exemplars_refused, &metrics.exemplars_out_of_order];
+        let others = [&metrics.not_converted, &metrics.exemplars_rejected, &metrics.exemplars_out_of_order];
         assert_eq!(samples.map(|counter| counter.get()), [2, 4, 6]);
         assert_eq!(others.map(|counter| counter.get()), [8, 10, 12]);
         assert_eq!(metrics.invalid.get(), 14);

@@ -4,12 +4,12 @@
 use net::Decoder;
 use parking_lot::Mutex;
 
-use crate::fetch::{OUTPUT, Whole};
+use crate::fetch::{OUTPUT_BUFFER_SIZE, OneShotInflater};
 use crate::series::Scratch;
 
 /// The buffers for reading one body. A scrape takes them when the response head arrives.
 #[derive(Default)]
-pub(crate) struct Workbench {
+pub(crate) struct WorkBuffers {
     pub(crate) scratch: Scratch,
     pub(crate) inflaters: Inflaters,
 }
@@ -17,48 +17,48 @@ pub(crate) struct Workbench {
 /// The decompression state, allocated on first use.
 #[derive(Default)]
 pub(crate) struct Inflaters {
-    pub(crate) whole: Option<Whole>,
+    pub(crate) one_shot: Option<OneShotInflater>,
     pub(crate) gunzip: Option<Box<Decoder>>,
     /// Buffers a compressed body of up to 64 KiB.
     pub(crate) collected: Vec<u8>,
 }
 
 /// A pool of idle buffers. It never blocks: if slow targets hold all of them, it allocates more.
-pub(crate) struct Pool {
+pub(crate) struct BufferPool {
     #[allow(clippy::vec_box)]
     // Boxed, so that running scrapes hold only a pointer.
-    idle: Mutex<Vec<Box<Workbench>>>,
+    idle: Mutex<Vec<Box<WorkBuffers>>>,
     /// Decompression output buffers. A scrape holds one only while it decompresses, not while it waits for
     /// data.
     outputs: Mutex<Vec<Box<[u8]>>>,
     max_idle: usize,
 }
 
-impl Pool {
+impl BufferPool {
     /// Creates a pool that keeps at most `max_idle` idle buffer sets, each of up to about 2 MiB.
     pub(crate) fn new(max_idle: usize) -> Self {
         Self { idle: Mutex::default(), outputs: Mutex::default(), max_idle }
     }
 
-    pub(crate) fn take(&self) -> Box<Workbench> {
+    pub(crate) fn take(&self) -> Box<WorkBuffers> {
         self.idle.lock().pop().unwrap_or_default()
     }
 
     pub(crate) fn take_output(&self) -> Box<[u8]> {
-        self.outputs.lock().pop().unwrap_or_else(|| vec![0; OUTPUT].into_boxed_slice())
+        self.outputs.lock().pop().unwrap_or_else(|| vec![0; OUTPUT_BUFFER_SIZE].into_boxed_slice())
     }
 
-    pub(crate) fn give_back_output(&self, output: Box<[u8]>) {
+    pub(crate) fn release_output(&self, output: Box<[u8]>) {
         let mut outputs = self.outputs.lock();
         if outputs.len() < self.max_idle {
             outputs.push(output);
         }
     }
 
-    pub(crate) fn give_back(&self, workbench: Box<Workbench>) {
+    pub(crate) fn release(&self, buffers: Box<WorkBuffers>) {
         let mut idle = self.idle.lock();
         if idle.len() < self.max_idle {
-            idle.push(workbench);
+            idle.push(buffers);
         }
     }
 }
@@ -69,14 +69,14 @@ mod tests {
 
     #[test]
     fn pool_keeps_at_most_max_idle() {
-        let pool = Pool::new(2);
+        let pool = BufferPool::new(2);
         let taken = [pool.take(), pool.take(), pool.take()];
-        taken.into_iter().for_each(|workbench| pool.give_back(workbench));
+        taken.into_iter().for_each(|buffers| pool.release(buffers));
         assert_eq!(pool.idle.lock().len(), 2);
         pool.take();
         assert_eq!(pool.idle.lock().len(), 1);
         let outputs = [pool.take_output(), pool.take_output(), pool.take_output()];
-        outputs.into_iter().for_each(|output| pool.give_back_output(output));
+        outputs.into_iter().for_each(|output| pool.release_output(output));
         assert_eq!(pool.outputs.lock().len(), 2);
     }
 }

@@ -86,7 +86,7 @@ impl FromStr for ScrapeProtocol {
     fn from_str(name: &str) -> Result<Self, UnknownProtocol> {
         PROTOCOLS
             .iter()
-            .find(|(_, known, _)| *known == name)
+            .find(|(_, candidate, _)| *candidate == name)
             .map(|row| row.0)
             .ok_or_else(|| UnknownProtocol(name.to_owned()))
     }
@@ -162,16 +162,16 @@ pub(crate) fn check_content_type(
     fallback: Option<ScrapeProtocol>,
 ) -> Result<Format, ContentTypeError> {
     let header = header.unwrap_or_default();
-    let shown = || header.chars().take(100).collect();
+    let excerpt = || header.chars().take(100).collect();
     let media_type = media_type::parse(header);
-    let known = |media_type: &str| {
+    let find_protocol = |media_type: &str| {
         PROTOCOLS.iter().find(|row| row.0.media_type().eq_ignore_ascii_case(media_type)).map(|row| row.0)
     };
-    match (media_type.and_then(known).or(fallback), media_type) {
+    match (media_type.and_then(find_protocol).or(fallback), media_type) {
         (Some(protocol), _) => Ok(protocol.format()),
         (None, _) if header.is_empty() => Err(ContentTypeError::Blank),
-        (None, None) => Err(ContentTypeError::Invalid(shown())),
-        (None, Some(_)) => Err(ContentTypeError::Unsupported(shown())),
+        (None, None) => Err(ContentTypeError::Invalid(excerpt())),
+        (None, Some(_)) => Err(ContentTypeError::Unsupported(excerpt())),
     }
 }
 

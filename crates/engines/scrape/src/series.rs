@@ -6,11 +6,11 @@
 //! change, lines are reordered, or the target exposes timestamps.
 
 mod appender;
-mod bad;
 mod columns;
 mod comments;
 mod commit;
 mod details;
+mod dropped_samples;
 mod error;
 mod exemplars;
 mod families;
@@ -24,17 +24,17 @@ mod reconcile;
 mod report;
 mod rules;
 mod session;
-mod stamps;
 mod state;
 #[cfg(test)]
 mod tests;
+mod timestamps;
 
-pub use bad::BadSamples;
+pub use dropped_samples::DroppedSamples;
 pub use error::SeriesError;
 pub use exemplars::SentExemplar;
 pub use exposition::HistogramForms;
 pub use format::Format;
 pub use report::{Report, ReportSeries};
 pub use rules::{NameValidation, Rules};
-pub use session::{Counts, Dropped, Scraped, Scratch, Session};
+pub use session::{Counts, DroppedCounts, ScrapeOutput, Scratch, Session};
 pub use state::TargetSeries;

@@ -1,5 +1,5 @@
 //! Scrape slots: the nominal times φ + k·interval on the wall clock, and the permission to scrape in them.
-//! The caller provides the phase φ and the permission, through the cluster or [`Solo`].
+//! The caller provides the phase φ and the permission, through the cluster or [`StandaloneSlots`].
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -48,16 +48,16 @@ pub trait Slots: Send + Sync {
     }
 
     /// Returns whether this node's own network worked during a scrape that got no response. The engine calls
-    /// it repeatedly until the result is [`Network::Working`] or [`Network::Restored`].
-    fn network(&self, start: Instant, end: Instant) -> Network {
+    /// it repeatedly until the result is [`NetworkState::Working`] or [`NetworkState::Restored`].
+    fn network(&self, start: Instant, end: Instant) -> NetworkState {
         let _ = (start, end);
-        Network::Working
+        NetworkState::Working
     }
 }
 
 /// The state of this node's network during a scrape that got no response.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Network {
+pub enum NetworkState {
     /// It worked, so the target is down.
     #[default]
     Working,
@@ -71,9 +71,9 @@ pub enum Network {
 
 /// The slots of a standalone node, which scrapes in every slot. Phases are derived from the key.
 #[derive(Debug, Default, Clone, Copy)]
-pub struct Solo;
+pub struct StandaloneSlots;
 
-impl Slots for Solo {
+impl Slots for StandaloneSlots {
     fn phase_ms(&self, key: u64, interval_ms: u64) -> u64 {
         key % interval_ms.max(1)
     }

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use http::Uri;
 use model::Labels;
-use model::flow::Room;
+use model::flow::Capacity;
 use model::relabel::{NameScheme, is_valid_label_name};
 use parking_lot::Mutex;
 use syntax::Secret;
 
-use crate::address::{shown_url, shown_value, url};
+use crate::address::{redact_value, redacted_url, url};
 use crate::config::Config;
 use crate::key::KeyParts;
 use crate::series::{HistogramForms, NameValidation};
@@ -129,11 +129,11 @@ pub struct Status {
     /// Whether the target is moving to another node, which takes it when the running scrape has finished.
     pub is_releasing: bool,
     /// The downstream state, if the queues had no capacity for the last scrape.
-    pub refused: Option<Room>,
+    pub backpressure: Option<Capacity>,
 }
 
 /// The fixed cost of a scrape (request, response and bookkeeping), expressed in samples.
-const SCRAPE_IN_SAMPLES: u64 = 100;
+const SCRAPE_COST_IN_SAMPLES: u64 = 100;
 
 impl Status {
     /// The samples per scrape that count towards this node's load. A moving target counts on one node at a
@@ -148,7 +148,8 @@ impl Status {
     #[must_use]
     pub fn work_per_minute(&self, interval: Duration) -> Option<u64> {
         let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX).max(1);
-        (self.health == Health::Up).then(|| (self.samples as u64 + SCRAPE_IN_SAMPLES) * 60_000 / interval_ms)
+        (self.health == Health::Up)
+            .then(|| (self.samples as u64 + SCRAPE_COST_IN_SAMPLES) * 60_000 / interval_ms)
     }
 }
 
@@ -167,7 +168,7 @@ pub struct Target {
     /// The labels of its series.
     pub labels: Labels,
     /// A warning about the labels that are omitted from its series because their names are invalid.
-    pub left_out: Option<Box<str>>,
+    pub label_warning: Option<Box<str>>,
     /// The labels as discovered.
     pub discovered: Labels,
     /// The URL for display, with secrets redacted.
@@ -192,9 +193,10 @@ impl Target {
     pub fn new(discovered: &Labels, config: &Config) -> Result<Self, TargetError> {
         let address = discovered.get(ADDRESS).ok_or(TargetError::NoAddress)?;
         if address.contains('/') {
-            return Err(TargetError::Address(shown_value(address).into()));
+            return Err(TargetError::Address(redact_value(address).into()));
         }
-        let ((interval, timeout), histograms) = (times(discovered, config)?, histograms(discovered, config)?);
+        let ((interval, timeout), histograms) =
+            (interval_and_timeout(discovered, config)?, histograms(discovered, config)?);
         let scheme = discovered.get(SCHEME).unwrap_or(&config.scheme);
         let path = discovered.get(METRICS_PATH).unwrap_or(&config.metrics_path);
         let params = params(discovered, config);
@@ -202,19 +204,19 @@ impl Target {
         // With an invalid port, the request would go to the scheme's default port.
         let has_port = |uri: &Uri| {
             uri.port_u16().is_some()
-                || !uri.authority().is_some_and(|authority| names_port(authority.as_str()))
+                || !uri.authority().is_some_and(|authority| has_port_part(authority.as_str()))
         };
         let scrapable = url.parse().is_ok_and(|uri: Uri| {
             matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some() && has_port(&uri)
         });
-        let (url, secret_url) = match shown_url(scheme, address, path, &params) {
-            Some(shown) => (shown, Some(Secret::new(url))),
+        let (url, secret_url) = match redacted_url(scheme, address, path, &params) {
+            Some(redacted) => (redacted, Some(Secret::new(url))),
             None => (url, None),
         };
         if !scrapable {
             return Err(TargetError::Url(url.into()));
         }
-        let (labels, left_out) = public_labels(discovered, config, address);
+        let (labels, label_warning) = public_labels(discovered, config, address);
         if labels.len() > MAX_LABELS {
             return Err(TargetError::Labels(labels.len()));
         }
@@ -237,7 +239,7 @@ impl Target {
             domain: None,
             id,
             labels,
-            left_out,
+            label_warning,
             discovered: discovered.clone(),
             url,
             secret_url,
@@ -251,11 +253,11 @@ impl Target {
     /// Returns whether `url` is the target's redacted or unredacted URL.
     #[must_use]
     pub fn has_url(&self, url: &str) -> bool {
-        &*self.url == url || self.asked_url() == url
+        &*self.url == url || self.request_url() == url
     }
 
     /// Returns the URL to request.
-    pub(crate) fn asked_url(&self) -> &str {
+    pub(crate) fn request_url(&self) -> &str {
         self.secret_url.as_ref().map_or(&*self.url, Secret::expose)
     }
 
@@ -284,7 +286,7 @@ impl Target {
             domain,
             id,
             labels,
-            left_out,
+            label_warning,
             discovered,
             url,
             secret_url,
@@ -295,18 +297,18 @@ impl Target {
         } = self;
         (key, domain, id, interval, timeout, histograms)
             == (&other.key, &other.domain, &other.id, &other.interval, &other.timeout, &other.histograms)
-            && (labels, left_out, discovered, url, secret_url)
-                == (&other.labels, &other.left_out, &other.discovered, &other.url, &other.secret_url)
+            && (labels, label_warning, discovered, url, secret_url)
+                == (&other.labels, &other.label_warning, &other.discovered, &other.url, &other.secret_url)
     }
 }
 
 /// Returns whether the authority has a port part, valid or not.
-fn names_port(authority: &str) -> bool {
+fn has_port_part(authority: &str) -> bool {
     authority.rsplit_once(':').is_some_and(|(_, port)| !port.is_empty() && !port.ends_with(']'))
 }
 
-fn times(discovered: &Labels, config: &Config) -> Result<(Duration, Duration), TargetError> {
-    let of = |label: &'static str, name: &'static str, default: Duration| {
+fn interval_and_timeout(discovered: &Labels, config: &Config) -> Result<(Duration, Duration), TargetError> {
+    let parse_label = |label: &'static str, name: &'static str, default: Duration| {
         let Some(value) = discovered.get(label) else { return Ok(default) };
         match duration::parse(value) {
             None => Err(TargetError::Duration { label, value: value.into() }),
@@ -314,8 +316,8 @@ fn times(discovered: &Labels, config: &Config) -> Result<(Duration, Duration), T
             Some(duration) => Ok(duration),
         }
     };
-    let interval = of(INTERVAL, "scrape interval", config.scrape_interval)?;
-    let timeout = of(TIMEOUT, "scrape timeout", config.scrape_timeout)?;
+    let interval = parse_label(INTERVAL, "scrape interval", config.scrape_interval)?;
+    let timeout = parse_label(TIMEOUT, "scrape timeout", config.scrape_timeout)?;
     if timeout > interval {
         return Err(TargetError::Timeout { timeout, interval });
     }
@@ -323,7 +325,7 @@ fn times(discovered: &Labels, config: &Config) -> Result<(Duration, Duration), T
 }
 
 fn histograms(discovered: &Labels, config: &Config) -> Result<HistogramForms, TargetError> {
-    let of = |label: &'static str, default: bool| match discovered.get(label) {
+    let parse_label = |label: &'static str, default: bool| match discovered.get(label) {
         None => Ok(default),
         // These are the values that Go's `strconv.ParseBool` accepts.
         Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(true),
@@ -332,9 +334,9 @@ fn histograms(discovered: &Labels, config: &Config) -> Result<HistogramForms, Ta
     };
     let HistogramForms { native, keep_classic, convert_classic } = config.rules.histograms;
     Ok(HistogramForms {
-        native: of(SCRAPE_NATIVE, native)?,
-        keep_classic: of(SCRAPE_CLASSIC, keep_classic)?,
-        convert_classic: of(CONVERT_CLASSIC, convert_classic)?,
+        native: parse_label(SCRAPE_NATIVE, native)?,
+        keep_classic: parse_label(SCRAPE_CLASSIC, keep_classic)?,
+        convert_classic: parse_label(CONVERT_CLASSIC, convert_classic)?,
     })
 }
 
@@ -360,32 +362,32 @@ fn public_labels(discovered: &Labels, config: &Config, address: &str) -> (Labels
     let mut labels = discovered.to_builder();
     let names =
         if config.rules.names == NameValidation::Utf8 { NameScheme::Utf8 } else { NameScheme::Legacy };
-    let mut wrong = Vec::new();
+    let mut invalid = Vec::new();
     labels.retain(|name, _| {
         let public = !name.starts_with(RESERVED);
         let valid = is_valid_label_name(name, names);
         if public && !valid {
-            wrong.push(format!("{name:?}"));
+            invalid.push(format!("{name:?}"));
         }
         public && valid
     });
-    let left_out = (!wrong.is_empty()).then(|| {
-        let names = wrong.join(", ");
+    let label_warning = (!invalid.is_empty()).then(|| {
+        let names = invalid.join(", ");
         format!(
             "omitted target label {names}: not a valid name with metric_name_validation_scheme = \"legacy\""
         )
         .into()
     });
     for (name, value) in [(JOB, config.job_name.as_str()), (INSTANCE, address)] {
-        let is_decided = name == JOB && config.jobs_are_decided;
-        if labels.get(name).is_none() && !is_decided {
+        let is_final = name == JOB && config.job_labels_are_final;
+        if labels.get(name).is_none() && !is_final {
             labels.set(name, value);
         }
     }
     if let Some((name, value)) = &config.replica {
         labels.set(name, value);
     }
-    (labels.build(), left_out)
+    (labels.build(), label_warning)
 }
 
 #[cfg(test)]
@@ -434,9 +436,9 @@ mod tests {
     fn password_in_parameter_is_sent_but_redacted() {
         let probed = target(&[("__address__", "h"), ("__param_target", "http://me:hunter2@db")]).unwrap();
         assert_eq!(&*probed.url, "http://h/metrics?target=http%3A%2F%2Fme%3Axxxxxxx%40db");
-        assert_eq!(probed.asked_url(), "http://h/metrics?target=http%3A%2F%2Fme%3Ahunter2%40db");
-        let refused = target(&[("__address__", "http://me:hunter2@db")]).unwrap_err().to_string();
-        assert!(refused.contains("me:xxxxxxx@db"), "{refused}");
+        assert_eq!(probed.request_url(), "http://h/metrics?target=http%3A%2F%2Fme%3Ahunter2%40db");
+        let rejected = target(&[("__address__", "http://me:hunter2@db")]).unwrap_err().to_string();
+        assert!(rejected.contains("me:xxxxxxx@db"), "{rejected}");
     }
 
     #[test]
@@ -444,10 +446,10 @@ mod tests {
         let labels = [("__address__", "h"), ("__param_token", "t1"), ("__param_target", "a/?api_key=k1&b=2")];
         let probed = target(&labels).unwrap();
         assert_eq!(&*probed.url, "http://h/metrics?target=a%2F%3Fapi_key%3Dxx%26b%3D2&token=xx");
-        assert_eq!(probed.asked_url(), "http://h/metrics?target=a%2F%3Fapi_key%3Dk1%26b%3D2&token=t1");
-        assert!(probed.has_url(probed.asked_url()) && probed.has_url(&probed.url) && !probed.has_url("h"));
-        let shown = crate::shown_labels(&labels.into_iter().collect()).to_string();
-        assert_eq!(shown, r#"{__address__="h", __param_target="a/?api_key=xx&b=2", __param_token="xx"}"#);
+        assert_eq!(probed.request_url(), "http://h/metrics?target=a%2F%3Fapi_key%3Dk1%26b%3D2&token=t1");
+        assert!(probed.has_url(probed.request_url()) && probed.has_url(&probed.url) && !probed.has_url("h"));
+        let redacted = crate::redact_labels(&labels.into_iter().collect()).to_string();
+        assert_eq!(redacted, r#"{__address__="h", __param_target="a/?api_key=xx&b=2", __param_token="xx"}"#);
         let plain = target(&[("__address__", "h"), ("__param_config", "a"), ("__param_auth", "b")]).unwrap();
         assert_eq!(
             &*plain.url, "http://h/metrics?auth=b&config=a",
@@ -458,12 +460,12 @@ mod tests {
     #[test]
     fn invalid_label_is_omitted_with_warning() {
         let labels = [("__address__", "h"), ("n_x-y", "1"), ("ok", "2")];
-        let left = target(&labels).unwrap();
-        assert_eq!(left.labels.to_string(), r#"{instance="h", job="jobs", ok="2"}"#);
-        assert!(left.left_out.unwrap().contains("label \"n_x-y\": not a valid name"));
+        let legacy = target(&labels).unwrap();
+        assert_eq!(legacy.labels.to_string(), r#"{instance="h", job="jobs", ok="2"}"#);
+        assert!(legacy.label_warning.unwrap().contains("label \"n_x-y\": not a valid name"));
         let config = Config { rules: Rules { names: NameValidation::Utf8, ..Rules::default() }, ..config() };
         let kept = Target::new(&labels.into_iter().collect(), &config).unwrap();
-        assert_eq!((kept.labels.get("n_x-y"), kept.left_out), (Some("1"), None));
+        assert_eq!((kept.labels.get("n_x-y"), kept.label_warning), (Some("1"), None));
     }
 
     #[test]
@@ -472,16 +474,19 @@ mod tests {
             |native, keep_classic, convert_classic| HistogramForms { native, keep_classic, convert_classic };
         let config =
             Config { rules: Rules { histograms: forms(true, false, false), ..Rules::default() }, ..config() };
-        let of = |labels: &[(&str, &str)]| {
+        let parse_label = |labels: &[(&str, &str)]| {
             let labels: Labels = [("__address__", "h")].into_iter().chain(labels.iter().copied()).collect();
             Target::new(&labels, &config).unwrap().histograms
         };
-        assert_eq!(of(&[]), forms(true, false, false));
+        assert_eq!(parse_label(&[]), forms(true, false, false));
         assert_eq!(
-            of(&[("__scrape_native_histograms__", "false"), ("__convert_classic_histograms_to_nhcb__", "1")]),
+            parse_label(&[
+                ("__scrape_native_histograms__", "false"),
+                ("__convert_classic_histograms_to_nhcb__", "1")
+            ]),
             forms(false, false, true)
         );
-        assert_eq!(of(&[("__always_scrape_classic_histograms__", "T")]), forms(true, true, false));
+        assert_eq!(parse_label(&[("__always_scrape_classic_histograms__", "T")]), forms(true, true, false));
     }
 
     #[test]

@@ -19,11 +19,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
-use crate::fetch::{Send, Transport, TransportError};
+use crate::fetch::{ResponseFuture, Transport, TransportError};
 
 /// The behaviour of a body after its last piece.
 #[derive(Clone)]
-pub(crate) enum Then {
+pub(crate) enum BodyEnd {
     End,
     Hang,
     Repeat(Bytes),
@@ -31,18 +31,18 @@ pub(crate) enum Then {
 
 /// A body in pieces.
 #[derive(Clone)]
-pub(crate) struct Pieces {
-    pieces: VecDeque<Bytes>,
-    then: Then,
+pub(crate) struct ChunkedBody {
+    chunks: VecDeque<Bytes>,
+    end: BodyEnd,
 }
 
-impl Pieces {
-    pub(crate) fn new(pieces: impl IntoIterator<Item = Bytes>, then: Then) -> Self {
-        Self { pieces: pieces.into_iter().collect(), then }
+impl ChunkedBody {
+    pub(crate) fn new(chunks: impl IntoIterator<Item = Bytes>, end: BodyEnd) -> Self {
+        Self { chunks: chunks.into_iter().collect(), end }
     }
 }
 
-impl Body for Pieces {
+impl Body for ChunkedBody {
     type Data = Bytes;
     type Error = io::Error;
 
@@ -50,20 +50,20 @@ impl Body for Pieces {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
-        if let Some(piece) = self.pieces.pop_front() {
-            return Poll::Ready(Some(Ok(Frame::data(piece))));
+        if let Some(chunk) = self.chunks.pop_front() {
+            return Poll::Ready(Some(Ok(Frame::data(chunk))));
         }
-        match &self.then {
-            Then::End => Poll::Ready(None),
-            Then::Hang => Poll::Pending,
-            Then::Repeat(piece) => Poll::Ready(Some(Ok(Frame::data(piece.clone())))),
+        match &self.end {
+            BodyEnd::End => Poll::Ready(None),
+            BodyEnd::Hang => Poll::Pending,
+            BodyEnd::Repeat(chunk) => Poll::Ready(Some(Ok(Frame::data(chunk.clone())))),
         }
     }
 }
 
 /// Returns a text response with status 200 and this body.
-pub(crate) fn text(body: impl Into<Bytes>) -> Response<Pieces> {
-    let mut response = Response::new(Pieces::new([body.into()], Then::End));
+pub(crate) fn text(body: impl Into<Bytes>) -> Response<ChunkedBody> {
+    let mut response = Response::new(ChunkedBody::new([body.into()], BodyEnd::End));
     response
         .headers_mut()
         .insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain; version=0.0.4"));
@@ -77,16 +77,16 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Starts a target that responds to every request with the result of `answer`.
+    /// Starts a target that responds to every request with the result of `handler`.
     pub(crate) async fn start(
-        answer: impl Fn(Request<Incoming>) -> Response<Pieces> + std::marker::Send + Sync + 'static,
+        handler: impl Fn(Request<Incoming>) -> Response<ChunkedBody> + std::marker::Send + Sync + 'static,
     ) -> Self {
-        let answer = Arc::new(answer);
+        let handler = Arc::new(handler);
         Self::accept(move |stream| {
-            let answer = answer.clone();
+            let handler = handler.clone();
             async move {
                 let service = service_fn(move |request| {
-                    let response = answer(request);
+                    let response = handler(request);
                     async move { Ok::<_, Infallible>(response) }
                 });
                 let _ = hyper::server::conn::http1::Builder::new()
@@ -137,10 +137,10 @@ impl Drop for Server {
 }
 
 /// A minimal transport that uses one connection per request.
-pub(crate) struct Plain;
+pub(crate) struct SimpleTransport;
 
-impl Transport for Plain {
-    fn send(&self, mut request: Request<Full<Bytes>>) -> Send<'_> {
+impl Transport for SimpleTransport {
+    fn send(&self, mut request: Request<Full<Bytes>>) -> ResponseFuture<'_> {
         Box::pin(async move {
             let failed = |error: &dyn std::error::Error| TransportError::new(&error.to_string());
             let authority = request.uri().authority().cloned().ok_or(TransportError::new("no host"))?;

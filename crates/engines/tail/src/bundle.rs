@@ -5,11 +5,11 @@ use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 
 /// Larger pieces are forwarded separately.
-pub(crate) const SMALL: usize = 32 << 10;
+pub(crate) const MAX_PIECE_BYTES: usize = 32 << 10;
 /// The size in bytes at which a bundle is forwarded.
-const FULL: usize = 128 << 10;
+const FLUSH_BYTES: usize = 128 << 10;
 /// The maximum number of pieces per bundle. Downstream, each piece uses more memory than its lines.
-const PIECES: usize = 128;
+const MAX_PIECES: usize = 128;
 
 /// Lines that are buffered together with those of other files. The buffers are reused.
 #[derive(Default)]
@@ -47,11 +47,11 @@ impl Bundle {
     }
 
     pub fn is_full(&self) -> bool {
-        self.text.len() >= FULL || self.receipts.len() >= PIECES
+        self.text.len() >= FLUSH_BYTES || self.receipts.len() >= MAX_PIECES
     }
 
     /// Forwards all lines. If any part is lost, all pieces are read again with the same timestamps.
-    pub fn hand_on(&mut self, next: &dyn Consume<Logs>) {
+    pub fn forward(&mut self, next: &dyn Consume<Logs>) {
         let receipt = Receipt::by_stream(std::mem::take(&mut self.receipts));
         let entry = |line: &Line| Entry {
             time: line.time,
@@ -61,7 +61,7 @@ impl Bundle {
         };
         let entries: Vec<Entry<'_>> = self.lines.iter().map(entry).collect();
         next.consume(Lines { entries: &entries, streams: &self.streams, metadata: &[], receipt: &receipt });
-        receipt.settle();
+        receipt.acknowledge();
         self.text.clear();
         self.lines.clear();
         self.streams.clear();
@@ -71,22 +71,23 @@ impl Bundle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use testkit::{Collected, CollectedLines};
+    use testkit::{CollectedLines, MockQueue};
 
     use crate::Ledger;
 
     #[test]
     fn pieces_keep_labels_and_times_and_are_acknowledged() {
-        let next = CollectedLines::with(Collected::default());
+        let next = CollectedLines::with(MockQueue::default());
         let (mut bundle, x, y) = (Bundle::default(), Ledger::new(0), Ledger::new(0));
         let stream = |file: &str| [("file", file)].into_iter().collect::<Labels>();
         let entry = |time, line| Entry { time, line, stream: 0, metadata: 0 };
-        bundle.add(&[entry(1, "a"), entry(2, "b")], stream("x"), x.kept_receipt(4));
-        bundle.add(&[entry(1, "c")], stream("y"), y.kept_receipt(2));
-        bundle.hand_on(&next);
-        let came: Vec<_> = next.take().into_iter().map(|line| (line.time, line.text, line.labels)).collect();
+        bundle.add(&[entry(1, "a"), entry(2, "b")], stream("x"), x.replayable_receipt(4));
+        bundle.add(&[entry(1, "c")], stream("y"), y.replayable_receipt(2));
+        bundle.forward(&next);
+        let received: Vec<_> =
+            next.take().into_iter().map(|line| (line.time, line.text, line.labels)).collect();
         let line = |time, text: &str, file| (time, text.to_owned(), stream(file).to_string());
-        assert_eq!(came, [line(1, "a", "x"), line(2, "b", "x"), line(1, "c", "y")]);
-        assert!(bundle.is_empty() && (x.safe(), y.safe()) == (4, 2));
+        assert_eq!(received, [line(1, "a", "x"), line(2, "b", "x"), line(1, "c", "y")]);
+        assert!(bundle.is_empty() && (x.acknowledged(), y.acknowledged()) == (4, 2));
     }
 }

@@ -14,11 +14,11 @@ use lzma_rust2::XzReader;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The number of leading bytes that identify a file.
-pub(crate) const HEAD: usize = 1024;
+pub(crate) const HEAD_LEN: usize = 1024;
 /// The length of the longest signature of a compressed file.
-pub(crate) const SIGNATURE: u64 = 6;
+pub(crate) const SIGNATURE_LEN: u64 = 6;
 /// The memory limit of the xz decoder in KiB. Files of `xz -9` need 65 MiB.
-const XZ_MEMORY: u32 = 128 << 10;
+const XZ_MEMORY_KIB: u32 = 128 << 10;
 
 /// How a file is compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub enum Format {
 
 impl Format {
     /// Detects the format from the first bytes of a file. zlib has no reliable signature.
-    pub(crate) fn of(start: &[u8]) -> Option<Self> {
+    pub(crate) fn detect(start: &[u8]) -> Option<Self> {
         Some(match start {
             [0x1f, 0x8b, 8, ..] => Self::Gzip,
             [b'B', b'Z', b'h', b'1'..=b'9', 0x31, 0x41, ..] => Self::Bzip2,
@@ -47,13 +47,13 @@ impl Format {
         })
     }
 
-    fn unpack(self, file: File) -> io::Result<Box<dyn Read + Send>> {
+    fn decoder(self, file: File) -> io::Result<Box<dyn Read + Send>> {
         Ok(match self {
             Self::Gzip => Box::new(MultiGzDecoder::new(file)),
             Self::Zlib => Box::new(ZlibDecoder::new(file)),
             Self::Bzip2 => Box::new(MultiBzDecoder::new(file)),
             Self::Zstd => Box::new(zstd::Decoder::new(file)?),
-            Self::Xz => Box::new(XzReader::new_mem_limit(BufReader::new(file), true, XZ_MEMORY)),
+            Self::Xz => Box::new(XzReader::new_mem_limit(BufReader::new(file), true, XZ_MEMORY_KIB)),
         })
     }
 }
@@ -73,25 +73,25 @@ pub(crate) fn unsupported_format(start: &[u8]) -> Option<&'static str> {
 
 /// The fingerprint of a file: the hash and the length of its first bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Head {
+pub(crate) struct Fingerprint {
     pub length: usize,
     pub hash: u64,
 }
 
-impl Head {
+impl Fingerprint {
     pub fn of(text: &[u8]) -> Self {
-        let text = &text[..text.len().min(HEAD)];
+        let text = &text[..text.len().min(HEAD_LEN)];
         Self { length: text.len(), hash: xxh3_64(text) }
     }
 
     /// Returns whether a file that starts with `text` matches this head. An empty head matches any file.
-    pub fn begins(self, text: &[u8]) -> bool {
+    pub fn matches(self, text: &[u8]) -> bool {
         self.length == 0 || text.get(..self.length).is_some_and(|start| xxh3_64(start) == self.hash)
     }
 
     /// Returns whether the head has its maximum length.
     pub fn is_full(self) -> bool {
-        self.length == HEAD
+        self.length == HEAD_LEN
     }
 }
 
@@ -104,7 +104,7 @@ pub(crate) struct Buffer {
 
 impl Buffer {
     /// Returns a slice of `length` bytes to read into.
-    fn room(&mut self, length: usize) -> &mut [u8] {
+    fn slice_mut(&mut self, length: usize) -> &mut [u8] {
         if self.memory.len() < length {
             self.memory.resize(length, 0);
         }
@@ -122,41 +122,47 @@ impl Deref for Buffer {
 
 pub(crate) enum Content {
     Plain(File),
-    Packed(Box<Packed>),
+    Compressed(Box<Compressed>),
 }
 
 /// A compressed file. It can only be read forwards, so unconsumed output is buffered.
-pub(crate) struct Packed {
+pub(crate) struct Compressed {
     file: File,
     format: Format,
-    unpacked: Box<dyn Read + Send>,
+    decoder: Box<dyn Read + Send>,
     /// The offset of `kept` in the decompressed text.
-    from: u64,
-    kept: Vec<u8>,
+    buffer_offset: u64,
+    buffered: Vec<u8>,
 }
 
 impl Content {
     pub fn open(path: &Path, format: Option<Format>) -> io::Result<Self> {
         let file = open(path)?;
         let Some(format) = format else { return Ok(Self::Plain(file)) };
-        let unpacked = format.unpack(file.try_clone()?)?;
-        Ok(Self::Packed(Box::new(Packed { file, format, unpacked, from: 0, kept: Vec::new() })))
+        let decoder = format.decoder(file.try_clone()?)?;
+        Ok(Self::Compressed(Box::new(Compressed {
+            file,
+            format,
+            decoder,
+            buffer_offset: 0,
+            buffered: Vec::new(),
+        })))
     }
 
-    /// Reads up to `want` bytes at `offset` into `buffer`. It reads fewer only at the current end of the
+    /// Reads up to `max_len` bytes at `offset` into `buffer`. It reads fewer only at the current end of the
     /// content.
-    pub fn read(&mut self, offset: u64, want: usize, buffer: &mut Buffer) -> io::Result<()> {
+    pub fn read(&mut self, offset: u64, max_len: usize, buffer: &mut Buffer) -> io::Result<()> {
         match self {
             Self::Plain(file) => {
-                buffer.length = fill(file, offset, buffer.room(want))?;
+                buffer.length = fill(file, offset, buffer.slice_mut(max_len))?;
                 Ok(())
             }
-            Self::Packed(packed) => {
-                packed.go_to(offset)?;
-                let missing = want.saturating_sub(packed.kept.len());
-                packed.unpacked.by_ref().take(missing as u64).read_to_end(&mut packed.kept)?;
-                let length = want.min(packed.kept.len());
-                buffer.room(length).copy_from_slice(&packed.kept[..length]);
+            Self::Compressed(compressed) => {
+                compressed.seek_to(offset)?;
+                let missing = max_len.saturating_sub(compressed.buffered.len());
+                compressed.decoder.by_ref().take(missing as u64).read_to_end(&mut compressed.buffered)?;
+                let length = max_len.min(compressed.buffered.len());
+                buffer.slice_mut(length).copy_from_slice(&compressed.buffered[..length]);
                 buffer.length = length;
                 Ok(())
             }
@@ -167,7 +173,7 @@ impl Content {
     pub fn size(&self) -> io::Result<Option<u64>> {
         match self {
             Self::Plain(file) => Ok(Some(file.metadata()?.len())),
-            Self::Packed(_) => Ok(None),
+            Self::Compressed(_) => Ok(None),
         }
     }
 
@@ -175,7 +181,7 @@ impl Content {
     pub fn inode(&self) -> io::Result<u64> {
         let file = match self {
             Self::Plain(file) => file,
-            Self::Packed(packed) => &packed.file,
+            Self::Compressed(compressed) => &compressed.file,
         };
         Ok(file.metadata()?.ino())
     }
@@ -183,7 +189,7 @@ impl Content {
     /// The first bytes.
     pub fn head(&mut self) -> io::Result<Vec<u8>> {
         let mut head = Buffer::default();
-        self.read(0, HEAD, &mut head)?;
+        self.read(0, HEAD_LEN, &mut head)?;
         head.memory.truncate(head.length);
         Ok(head.memory)
     }
@@ -201,13 +207,13 @@ fn open(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
-/// Reads until `room` is full or the file ends, and returns the number of bytes read.
-pub(crate) fn fill(file: &File, offset: u64, room: &mut [u8]) -> io::Result<usize> {
+/// Reads until `buffer` is full or the file ends, and returns the number of bytes read.
+pub(crate) fn fill(file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
     #[cfg(test)]
     crate::races::access();
     let mut length = 0;
-    while length < room.len() {
-        match file.read_at(&mut room[length..], offset + length as u64) {
+    while length < buffer.len() {
+        match file.read_at(&mut buffer[length..], offset + length as u64) {
             Ok(0) => break,
             Ok(read) => length += read,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -217,24 +223,24 @@ pub(crate) fn fill(file: &File, offset: u64, room: &mut [u8]) -> io::Result<usiz
     Ok(length)
 }
 
-impl Packed {
-    fn go_to(&mut self, offset: u64) -> io::Result<()> {
-        if offset < self.from {
+impl Compressed {
+    fn seek_to(&mut self, offset: u64) -> io::Result<()> {
+        if offset < self.buffer_offset {
             let mut file = self.file.try_clone()?;
             io::Seek::rewind(&mut file)?;
-            self.unpacked = self.format.unpack(file)?;
-            self.kept.clear();
-            self.from = 0;
+            self.decoder = self.format.decoder(file)?;
+            self.buffered.clear();
+            self.buffer_offset = 0;
         }
-        let skip = offset - self.from;
-        if skip <= self.kept.len() as u64 {
-            self.kept.drain(..skip as usize);
+        let skip = offset - self.buffer_offset;
+        if skip <= self.buffered.len() as u64 {
+            self.buffered.drain(..skip as usize);
         } else {
-            let unread = skip - self.kept.len() as u64;
-            self.kept.clear();
-            io::copy(&mut self.unpacked.by_ref().take(unread), &mut io::sink())?;
+            let unread = skip - self.buffered.len() as u64;
+            self.buffered.clear();
+            io::copy(&mut self.decoder.by_ref().take(unread), &mut io::sink())?;
         }
-        self.from = offset;
+        self.buffer_offset = offset;
         Ok(())
     }
 }
@@ -246,7 +252,7 @@ mod tests {
 
     #[test]
     fn compressed_content_is_readable_at_any_offset() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let text: Vec<u8> = (0..50_000_u32).flat_map(u32::to_le_bytes).collect();
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         let mut bzip2 = bzip2::write::BzEncoder::new(Vec::new(), bzip2::Compression::fast());
@@ -256,31 +262,37 @@ mod tests {
         gzip.write_all(&text).unwrap();
         bzip2.write_all(&text).unwrap();
         zlib.write_all(&text).unwrap();
-        for (format, packed) in [
+        for (format, compressed) in [
             (Format::Gzip, gzip.finish().unwrap()),
             (Format::Bzip2, bzip2.finish().unwrap()),
             (Format::Zlib, zlib.finish().unwrap()),
             (Format::Zstd, zstd::encode_all(&*text, 1).unwrap()),
             (Format::Xz, xz.finish().unwrap()),
         ] {
-            let path = folder.path().join("packed");
-            std::fs::write(&path, &packed).unwrap();
-            assert_eq!(Format::of(&packed), Some(format).filter(|format| *format != Format::Zlib));
+            let path = dir.path().join("packed");
+            std::fs::write(&path, &compressed).unwrap();
+            assert_eq!(Format::detect(&compressed), Some(format).filter(|format| *format != Format::Zlib));
             let mut content = Content::open(&path, Some(format)).unwrap();
             let mut buffer = Buffer::default();
-            for (offset, want) in [(0, 10), (5, 10), (100_000, 50), (3, 7), (199_990, 100), (300_000, 5)] {
-                content.read(offset, want, &mut buffer).unwrap();
+            for (offset, max_len) in [(0, 10), (5, 10), (100_000, 50), (3, 7), (199_990, 100), (300_000, 5)] {
+                content.read(offset, max_len, &mut buffer).unwrap();
                 let from = text.len().min(offset as usize);
-                assert_eq!(buffer[..], text[from..text.len().min(from + want)], "{format:?} from {offset}");
+                assert_eq!(
+                    buffer[..],
+                    text[from..text.len().min(from + max_len)],
+                    "{format:?} from {offset}"
+                );
             }
         }
     }
 
     #[test]
     fn fingerprint_matches_a_file_that_has_grown() {
-        let head = Head::of(b"first line\n");
+        let head = Fingerprint::of(b"first line\n");
         assert!(
-            head.begins(b"first line\nsecond") && !head.begins(b"first") && !head.begins(b"other line\nxx")
+            head.matches(b"first line\nsecond")
+                && !head.matches(b"first")
+                && !head.matches(b"other line\nxx")
         );
     }
 }

@@ -11,67 +11,67 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use model::Labels;
 
-use crate::content::{Buffer, Content, Format, Head, SIGNATURE, unsupported_format};
-use crate::generations::{self, Id};
-use crate::identity::{Checkpoint, Current, Match, is_prefix};
-use crate::known::{Found, Hold, Known};
-use crate::lines::{TextProblem, Writing};
+use crate::content::{Buffer, Content, Fingerprint, Format, SIGNATURE_LEN, unsupported_format};
+use crate::generations::{self, FileId};
+use crate::identity::{Checkpoint, CurrentFile, Match, is_prefix};
+use crate::lines::{TextEncoding, TextProblem};
 use crate::mark::Mark;
 use crate::options::{Options, Start};
+use crate::position_index::{PositionClaim, PositionIndex, PositionLookup};
 use crate::reader::{Reader, Round, open_files};
-use crate::recovery::{Opened, Recovered, recover};
+use crate::recovery::{OpenedFile, Recovery, recover};
 
 /// How long a renamed file is still read, because writers may keep it open.
-const LATE: Duration = Duration::from_secs(10);
+const ROTATION_GRACE: Duration = Duration::from_secs(10);
 /// The poll interval is the idle time divided by this, so a file that was idle for a minute is polled about
 /// once a second.
-const QUIET: u32 = 64;
-const MAX_PAUSE: Duration = Duration::from_secs(1);
+const IDLE_DIVISOR: u32 = 64;
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of trailing bytes that are searched for the start of the last line.
-const LAST: u64 = 64 << 10;
+const LAST_LINE_SEARCH_BYTES: u64 = 64 << 10;
 /// After this many polls in a row were interrupted by a rotation, the next one uses what it finds. Otherwise
 /// a directory that never stops changing would block the log.
 const MAX_INTERRUPTED: u8 = 8;
 
 /// The labels of a target, which the files of a pattern share.
-pub(crate) struct Kind {
+pub(crate) struct TargetLabels {
     pub labels: Labels,
     /// The labels as text, for the position store.
-    pub about: Box<str>,
+    pub key: Box<str>,
 }
 
 /// A file at the path that is not being read.
-struct Refused {
+struct SkippedFile {
     inode: u64,
     size: u64,
-    trouble: Option<Trouble>,
+    problem: Option<ReadProblem>,
     /// Whether the file is compressed and was read as far as possible.
     is_read: bool,
 }
 
-impl Refused {
-    fn of(reader: &Reader, trouble: Option<Trouble>) -> Box<Self> {
-        Box::new(Self { inode: reader.mark.inode, size: reader.seen.0, trouble, is_read: true })
+impl SkippedFile {
+    fn from_reader(reader: &Reader, problem: Option<ReadProblem>) -> Box<Self> {
+        Box::new(Self { inode: reader.mark.inode, size: reader.last_stat.0, problem, is_read: true })
     }
 }
 
 /// A path and the labels of its lines. There can be tens of thousands, so rarely used fields are boxed.
 pub(crate) struct Follower {
     pub path: Arc<str>,
-    pub kind: Arc<Kind>,
+    pub target_labels: Arc<TargetLabels>,
     /// The readers, from the oldest file to the current one.
     pub readers: VecDeque<Reader>,
-    pub trouble: Option<Box<Trouble>>,
+    pub problem: Option<Box<ReadProblem>>,
     /// Why the lines of the current file may not be what its author intended.
     pub text_problem: Option<TextProblem>,
-    refused: Option<Box<Refused>>,
+    skipped: Option<Box<SkippedFile>>,
     /// Since when the file has not been read because it may be a copy of another target.
     deferred: Option<Instant>,
     /// How many polls in a row a rotation has interrupted.
     interrupted: u8,
     /// When the file was last seen to grow.
-    active: Instant,
-    pub next_look: Instant,
+    last_growth: Instant,
+    pub next_poll: Instant,
     /// Whether unread data remains because of the time limit or backpressure.
     pub has_more: bool,
     /// Whether the path was in the last target update.
@@ -80,77 +80,80 @@ pub(crate) struct Follower {
 
 /// Why a file is not read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
+pub struct ReadProblem {
     /// The cause, with a remedy where there is one.
     pub text: String,
     /// Whether the user must act. Otherwise the condition may be intended.
     pub is_fault: bool,
 }
 
-impl Trouble {
+impl ReadProblem {
     fn fault(cause: impl ToString) -> Self {
         Self { text: cause.to_string(), is_fault: true }
     }
 }
 
 impl Follower {
-    pub fn new(path: Arc<str>, kind: Arc<Kind>, now: Instant) -> Self {
+    pub fn new(path: Arc<str>, target_labels: Arc<TargetLabels>, now: Instant) -> Self {
         Self {
             path,
-            kind,
+            target_labels,
             readers: VecDeque::with_capacity(1),
-            trouble: None,
+            problem: None,
             text_problem: None,
-            refused: None,
+            skipped: None,
             deferred: None,
             interrupted: 0,
-            active: now,
-            next_look: now,
+            last_growth: now,
+            next_poll: now,
             has_more: false,
             is_wanted: true,
         }
     }
 
     /// Returns whether all forwarded lines are acknowledged.
-    pub fn is_settled(&self) -> bool {
-        self.readers.iter().all(|reader| reader.is_settled())
+    pub fn is_acknowledged(&self) -> bool {
+        self.readers.iter().all(|reader| reader.is_acknowledged())
     }
 
     /// Re-examines a skipped file, because another follower may have released it.
     pub fn reconsider(&mut self) {
-        self.refused.take_if(|refused| !refused.is_read);
+        self.skipped.take_if(|skipped| !skipped.is_read);
     }
 
     /// Polls the path.
-    pub fn look(&mut self, known: &mut Known, options: &Options, now: Instant) {
-        let met = match fs::metadata(&*self.path) {
-            Ok(found) if found.is_file() => match self.meet(&found, known, options, now) {
+    pub fn poll(&mut self, index: &mut PositionIndex, options: &Options, now: Instant) {
+        let result = match fs::metadata(&*self.path) {
+            Ok(metadata) if metadata.is_file() => match self.check_file(&metadata, index, options, now) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {
                     self.interrupted = self.interrupted.saturating_add(1);
-                    self.next_look = now + options.min_pause;
+                    self.next_poll = now + options.min_poll_interval;
                     return;
                 }
-                met => met.map_err(Trouble::fault),
+                result => result.map_err(ReadProblem::fault),
             },
-            Ok(found) => {
-                self.leave(now);
-                Err(Trouble::fault(if found.is_dir() {
+            Ok(metadata) => {
+                self.mark_rotated(now);
+                Err(ReadProblem::fault(if metadata.is_dir() {
                     "the path is a directory"
                 } else {
                     "the path is not a regular file"
                 }))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                self.leave(now);
+                self.mark_rotated(now);
                 Ok(())
             }
-            Err(error) => Err(Trouble::fault(error)),
+            Err(error) => Err(ReadProblem::fault(error)),
         };
         self.interrupted = 0;
-        let refused = self.refused.as_ref().and_then(|refused| refused.trouble.clone());
-        self.trouble = met.err().or(refused).map(Box::new);
-        let quiet = now.saturating_duration_since(self.active) / QUIET;
-        self.next_look = now + quiet.min(MAX_PAUSE.max(options.max_pause)).max(options.min_pause);
+        let skipped = self.skipped.as_ref().and_then(|skipped| skipped.problem.clone());
+        self.problem = result.err().or(skipped).map(Box::new);
+        let idle_interval = now.saturating_duration_since(self.last_growth) / IDLE_DIVISOR;
+        self.next_poll = now
+            + idle_interval
+                .min(MAX_POLL_INTERVAL.max(options.max_poll_interval))
+                .max(options.min_poll_interval);
     }
 
     /// Interrupts the poll if a rotation has invalidated its findings. The next poll starts over.
@@ -162,74 +165,81 @@ impl Follower {
         }
     }
 
-    /// Opens the file at the path, which must still be the one that `found` describes.
-    fn open(&self, found: &Metadata, format: Option<Format>) -> io::Result<Content> {
+    /// Opens the file at the path, which must still be the one that `metadata` describes.
+    fn open(&self, metadata: &Metadata, format: Option<Format>) -> io::Result<Content> {
         let content = Content::open(Path::new(&*self.path), format);
         self.require(!content.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound))?;
         let content = content?;
-        self.require(content.inode()? == found.ino())?;
+        self.require(content.inode()? == metadata.ino())?;
         Ok(content)
     }
 
     /// Looks up rotated files with unread lines; see [`recover`].
-    fn recover(&self, found: &Metadata, unfinished: &[&Mark], known: &mut Known) -> io::Result<Recovered> {
-        let recovered = recover(known, &self.kind.about, &self.path, found.ino(), unfinished);
+    fn recover(
+        &self,
+        metadata: &Metadata,
+        unfinished: &[&Mark],
+        index: &mut PositionIndex,
+    ) -> io::Result<Recovery> {
+        let recovered = recover(index, &self.target_labels.key, &self.path, metadata.ino(), unfinished);
         self.require(recovered.is_consistent)?;
         Ok(recovered)
     }
 
     /// Records that the path no longer refers to the previous file.
-    fn leave(&mut self, now: Instant) {
-        self.refused = None;
+    fn mark_rotated(&mut self, now: Instant) {
+        self.skipped = None;
         if let Some(last) = self.readers.back_mut() {
-            last.left.get_or_insert(now);
+            last.rotated_at.get_or_insert(now);
         }
     }
 
-    fn meet(
+    fn check_file(
         &mut self,
-        found: &Metadata,
-        known: &mut Known,
+        metadata: &Metadata,
+        index: &mut PositionIndex,
         options: &Options,
         now: Instant,
     ) -> io::Result<()> {
         if self
-            .refused
+            .skipped
             .as_ref()
-            .is_some_and(|refused| (refused.inode, refused.size) == (found.ino(), found.size()))
+            .is_some_and(|skipped| (skipped.inode, skipped.size) == (metadata.ino(), metadata.size()))
         {
             return Ok(());
         }
-        self.refused = None;
-        let Some(last) = self.readers.back_mut() else { return self.begin(found, known, options, now) };
-        if last.mark.inode != found.ino() {
-            return self.replaced(found, known, options, now);
+        self.skipped = None;
+        let Some(last) = self.readers.back_mut() else {
+            return self.open_current(metadata, index, options, now);
+        };
+        if last.mark.inode != metadata.ino() {
+            return self.handle_replacement(metadata, index, options, now);
         }
-        last.left = None;
-        let seen = (found.size(), modified(found));
-        if options.format.is_some() || last.seen == seen {
+        last.rotated_at = None;
+        let seen = (metadata.size(), modified(metadata));
+        if options.format.is_some() || last.last_stat == seen {
             return Ok(());
         }
-        let is_shorter = found.size() < last.offset.max(last.seen.0);
-        self.active = now;
-        if is_shorter || !last.is_same()? {
+        let is_shorter = metadata.size() < last.offset.max(last.last_stat.0);
+        self.last_growth = now;
+        if is_shorter || !last.is_unchanged()? {
             let edited = if is_shorter { None } else { last.edited_checkpoint()? };
-            last.note(&mut known.positions);
-            return self.truncated(found, edited, known, options, now);
+            last.update_position(&mut index.positions);
+            return self.handle_truncation(metadata, edited, index, options, now);
         }
         let old_head = last.mark.head;
         if old_head.length > 0 {
-            last.learn_head()?;
-        } else if last.mark.modified != seen.1 || found.size() > 0 {
-            self.read_unseen_copies(found, known, options, now)?;
+            last.extend_head()?;
+        } else if last.mark.modified != seen.1 || metadata.size() > 0 {
+            self.read_unseen_copies(metadata, index, options, now)?;
         }
         let Some(last) = self.readers.back_mut() else { return Ok(()) };
-        (last.seen, last.mark.modified, last.at_end) = (seen, seen.1, false);
+        (last.last_stat, last.mark.modified, last.at_end) = (seen, seen.1, false);
         if self.has_more {
             last.mark.read_ahead(&mut last.content)?;
         }
         if self.has_more || !old_head.is_full() {
-            last.note(&mut known.positions);
+            last.update_position(&mut index.positions);
         }
         Ok(())
     }
@@ -238,15 +248,15 @@ impl Follower {
     /// No hash can detect that such a file was written, copied and truncated.
     fn read_unseen_copies(
         &mut self,
-        found: &Metadata,
-        known: &mut Known,
+        metadata: &Metadata,
+        index: &mut PositionIndex,
         options: &Options,
         now: Instant,
     ) -> io::Result<()> {
-        let mut content = self.open(found, None)?;
+        let mut content = self.open(metadata, None)?;
         // The head is read before the lookup, so that the next poll detects any later truncation.
-        let head = Head::of(&content.head()?);
-        let mut copies = self.recover(found, &[], known)?.missed;
+        let head = Fingerprint::of(&content.head()?);
+        let mut copies = self.recover(metadata, &[], index)?.missed;
         copies.retain(|copy| copy.has_rotated_name);
         let Some(last) = self.readers.back_mut() else { return Ok(()) };
         if copies.is_empty() {
@@ -254,53 +264,53 @@ impl Follower {
             return Ok(());
         }
         // The file gets a new position, because positions are ordered by age.
-        known.forget(last.hold.slot);
+        index.remove(last.claim.slot);
         self.readers.pop_back();
-        self.read_missed(copies, known, options, now);
-        let id = Id::of(found);
-        self.read_new(content, id, new_mark(id, head, 0, modified(found)), known, options);
+        self.read_missed(copies, index, options, now);
+        let id = FileId::from_metadata(metadata);
+        self.read_new(content, id, new_mark(id, head, 0, modified(metadata)), index, options);
         Ok(())
     }
 
     /// Handles a path that refers to a different file than before.
-    fn replaced(
+    fn handle_replacement(
         &mut self,
-        found: &Metadata,
-        known: &mut Known,
+        metadata: &Metadata,
+        index: &mut PositionIndex,
         options: &Options,
         now: Instant,
     ) -> io::Result<()> {
         // While the file is open, a later one cannot reuse its inode.
-        let _pinned = self.open(found, None)?;
-        let mut content = self.open(found, options.format)?;
+        let _pinned = self.open(metadata, None)?;
+        let mut content = self.open(metadata, options.format)?;
         let Some(last) = self.readers.back_mut() else { return Ok(()) };
         let path = Path::new(&*self.path);
         // Editors and rsync replace a file with one that starts with all of its content. After a rotation,
         // the new file is a separate one even if it starts the same way.
-        if last.left.is_none() && last.mark.head.is_full() {
-            let mut current = Current::new(found, content.head()?, content);
+        if last.rotated_at.is_none() && last.mark.head.is_full() {
+            let mut current = CurrentFile::new(metadata, content.head()?, content);
             if current.matches(&last.mark)?
                 && (options.format.is_some() || is_prefix(&mut last.content, &mut current.content)?)
                 && !generations::search(path, |files| {
-                    files.iter().any(|file| file.modified >= last.mark.modified && file.is(&last.mark))
+                    files.iter().any(|file| file.modified >= last.mark.modified && file.matches(&last.mark))
                 })
             {
-                last.replace(current.content, found.ino());
-                known.moved(last.hold.slot, &self.kind.about, current.id);
-                last.note(&mut known.positions);
+                last.replace(current.content, metadata.ino());
+                index.record_move(last.claim.slot, &self.target_labels.key, current.id);
+                last.update_position(&mut index.positions);
                 return Ok(());
             }
         }
-        self.catch_up(Vec::new(), found, known, options, now)?;
-        self.begin(found, known, options, now)
+        self.catch_up(Vec::new(), metadata, index, options, now)?;
+        self.open_current(metadata, index, options, now)
     }
 
     /// Opens the file at the path. If it is unknown, the files that were rotated away unobserved are read
     /// first.
-    fn begin(
+    fn open_current(
         &mut self,
-        found: &Metadata,
-        known: &mut Known,
+        metadata: &Metadata,
+        index: &mut PositionIndex,
         options: &Options,
         now: Instant,
     ) -> io::Result<()> {
@@ -311,116 +321,122 @@ impl Follower {
             )));
         }
         let path = self.path.clone();
-        let is_young = |at: SystemTime| at.elapsed().is_ok_and(|age| age < options.initial_delay);
+        let is_recent =
+            |position: SystemTime| position.elapsed().is_ok_and(|age| age < options.initial_delay);
         // A compressor creates its file before it writes the signature.
-        let is_incomplete = found.size() < SIGNATURE && generations::has_compressed_name(&path);
-        if is_incomplete || found.modified().is_ok_and(is_young) {
+        let is_incomplete = metadata.size() < SIGNATURE_LEN && generations::has_compressed_name(&path);
+        if is_incomplete || metadata.modified().is_ok_and(is_recent) {
             return Ok(());
         }
-        self.active = now;
-        let mut content = self.open(found, options.format)?;
+        self.last_growth = now;
+        let mut content = self.open(metadata, options.format)?;
         let head = content.head()?;
-        if let Some(trouble) = packed(&head).filter(|_| options.format.is_none()) {
-            self.refuse(found, Some(trouble));
+        if let Some(problem) = compression_problem(&head).filter(|_| options.format.is_none()) {
+            self.skip(metadata, Some(problem));
             return Ok(());
         }
-        let mut current = Current::new(found, head, content);
-        let position = current.find(known, &self.kind.about, &path)?;
-        let is_unknown = matches!(position, Found::Nothing);
+        let mut current = CurrentFile::new(metadata, head, content);
+        let position = current.find(index, &self.target_labels.key, &path)?;
+        let is_unknown = matches!(position, PositionLookup::NotFound);
         if self.readers.is_empty() {
-            let unfinished = known.unfinished(&self.kind.about, &path);
+            let unfinished = index.unfinished(&self.target_labels.key, &path);
             // The last known file may be finished, and another one may have been created and rotated since.
-            let is_another = is_unknown && !known.marks(&self.kind.about, &path).is_empty();
+            let is_another = is_unknown && !index.marks(&self.target_labels.key, &path).is_empty();
             if is_another || !unfinished.is_empty() {
-                self.catch_up(unfinished, found, known, options, now)?;
+                self.catch_up(unfinished, metadata, index, options, now)?;
             }
         }
         // A copy appears before its original is truncated. The original's follower then claims the copy.
         if is_unknown
-            && is_fresh(found)
-            && current.may_be_copy(known, &self.kind.about, &path)
-            && now < *self.deferred.get_or_insert(now) + LATE
+            && is_fresh(metadata)
+            && current.may_be_copy(index, &self.target_labels.key, &path)
+            && now < *self.deferred.get_or_insert(now) + ROTATION_GRACE
         {
             return Ok(());
         }
         self.deferred = None;
-        let Current { id, head, mut content, .. } = current;
+        let CurrentFile { id, head, mut content, .. } = current;
         match position {
-            Found::Taken => self.refuse(found, None),
-            Found::Idle(hold, mut mark) => {
+            PositionLookup::Held => self.skip(metadata, None),
+            PositionLookup::Idle(claim, mut mark) => {
                 if options.format.is_none() {
                     // A copy can end before the offset that was read in its original.
-                    mark.safe = mark.safe.min(found.size());
-                    mark.is_done &= hold.path != path;
+                    mark.acknowledged = mark.acknowledged.min(metadata.size());
+                    mark.is_done &= claim.path != path;
                 }
-                self.take_up(content, hold, mark, options);
+                self.add_reader(content, claim, mark, options);
             }
-            Found::Nothing => {
-                let is_first = self.readers.is_empty() && known.marks(&self.kind.about, &path).is_empty();
-                let start = if is_first { self.start(found, options) } else { Start::At(0) };
+            PositionLookup::NotFound => {
+                let is_first =
+                    self.readers.is_empty() && index.marks(&self.target_labels.key, &path).is_empty();
+                let start = if is_first { self.start(metadata, options) } else { Start::At(0) };
                 let safe = match start {
                     Start::At(offset) => offset,
-                    Start::End => last_line(&mut content, found.size(), &head, options)?,
+                    Start::End => last_line(&mut content, metadata.size(), &head, options)?,
                     Start::Never => {
-                        self.refuse(
-                            found,
-                            Some(Trouble::fault("failed to read the file's previous position")),
+                        self.skip(
+                            metadata,
+                            Some(ReadProblem::fault("failed to read the file's previous position")),
                         );
                         return Ok(());
                     }
                 };
-                let mark = new_mark(id, Head::of(&head), safe, modified(found));
-                self.read_new(content, id, mark, known, options);
+                let mark = new_mark(id, Fingerprint::of(&head), safe, modified(metadata));
+                self.read_new(content, id, mark, index, options);
             }
         }
         // A compressed file is not decompressed again while it has this size.
         if let Some(reader) = self
             .readers
             .back_mut()
-            .filter(|reader| reader.mark.inode == found.ino() && options.format.is_some())
+            .filter(|reader| reader.mark.inode == metadata.ino() && options.format.is_some())
         {
-            reader.seen.0 = found.size();
+            reader.last_stat.0 = metadata.size();
         }
         Ok(())
     }
 
-    fn refuse(&mut self, found: &Metadata, trouble: Option<Trouble>) {
-        self.refused =
-            Some(Box::new(Refused { inode: found.ino(), size: found.size(), trouble, is_read: false }));
+    fn skip(&mut self, metadata: &Metadata, problem: Option<ReadProblem>) {
+        self.skipped = Some(Box::new(SkippedFile {
+            inode: metadata.ino(),
+            size: metadata.size(),
+            problem,
+            is_read: false,
+        }));
     }
 
-    fn take_up(&mut self, content: Content, mut hold: Hold, mark: Mark, options: &Options) {
-        if hold.path == self.path {
-            hold.path = self.path.clone(); // share the allocation
+    fn add_reader(&mut self, content: Content, mut claim: PositionClaim, mark: Mark, options: &Options) {
+        if claim.path == self.path {
+            claim.path = self.path.clone(); // share the allocation
         }
-        self.readers.push_back(Reader::new(content, hold, mark, options.encoding));
+        self.readers.push_back(Reader::new(content, claim, mark, options.encoding));
     }
 
     /// Starts reading a file that has no stored position.
     fn read_new(
         &mut self,
         mut content: Content,
-        id: Id,
+        id: FileId,
         mut mark: Mark,
-        known: &mut Known,
+        index: &mut PositionIndex,
         options: &Options,
     ) {
         // An error here is reported when the lines are read.
         let _ = mark.read_ahead(&mut content);
-        let hold = known.add(&self.path, &self.kind.about, &mark, id);
-        self.take_up(content, hold, mark, options);
+        let claim = index.add(&self.path, &self.target_labels.key, &mark, id);
+        self.add_reader(content, claim, mark, options);
     }
 
     /// Returns the start offset for a file that has no stored position.
-    fn start(&self, found: &Metadata, options: &Options) -> Start {
+    fn start(&self, metadata: &Metadata, options: &Options) -> Start {
         // A file that is younger than the component has no old lines.
-        let is_new = found.created().is_ok_and(|created| created >= options.began);
+        let is_new = metadata.created().is_ok_and(|created| created >= options.started_at);
         if is_new {
             return Start::At(0);
         }
         let is_plain = options.format.is_none();
-        match (options.before)(&self.path, &self.kind.about) {
-            Some(Start::At(offset)) if is_plain && offset > found.size() => Start::At(0),
+        match (options.legacy_positions)(&self.path, &self.target_labels.key) {
+            Some(Start::At(offset)) if is_plain && offset > metadata.size() => Start::At(0),
             Some(start) if is_plain || start != Start::End => start,
             None if is_plain && options.from_end => Start::End,
             _ => Start::At(0),
@@ -428,87 +444,93 @@ impl Follower {
     }
 
     /// Finds the earlier files of the path: those that were not read to their end, and those that were
-    /// created and rotated since. `found` describes the current file.
+    /// created and rotated since. `metadata` describes the current file.
     fn catch_up(
         &mut self,
-        unfinished: Vec<(Hold, Mark)>,
-        found: &Metadata,
-        known: &mut Known,
+        unfinished: Vec<(PositionClaim, Mark)>,
+        metadata: &Metadata,
+        index: &mut PositionIndex,
         options: &Options,
         now: Instant,
     ) -> io::Result<()> {
-        self.leave(now);
+        self.mark_rotated(now);
         if options.format.is_some() {
             return Ok(());
         }
         // An open file that was empty at the last poll needs hashes, or its archive looks like a missed file.
         for reader in self.readers.iter_mut().filter(|reader| reader.mark.head.length == 0) {
             // An error here is reported when the lines are read.
-            let _ = reader.learn_head().and_then(|()| reader.mark.read_ahead(&mut reader.content));
-            reader.note(&mut known.positions);
+            let _ = reader.extend_head().and_then(|()| reader.mark.read_ahead(&mut reader.content));
+            reader.update_position(&mut index.positions);
         }
         let marks: Vec<&Mark> = unfinished.iter().map(|(_, mark)| mark).collect();
-        let Recovered { located, missed, .. } = self.recover(found, &marks, known)?;
-        for ((hold, mut mark), located) in unfinished.into_iter().zip(located) {
-            let Some((Opened { id, mut content, .. }, how)) = located else { continue };
-            move_to_copy(&mut mark, &mut content, id, how);
-            known.moved(hold.slot, &self.kind.about, id);
-            known.positions.set(hold.slot, &mark.text());
-            self.take_up(content, hold, mark, options);
-            self.leave(now);
+        let Recovery { located, missed, .. } = self.recover(metadata, &marks, index)?;
+        for ((claim, mut mark), located) in unfinished.into_iter().zip(located) {
+            let Some((OpenedFile { id, mut content, .. }, match_kind)) = located else { continue };
+            move_to_copy(&mut mark, &mut content, id, match_kind);
+            index.record_move(claim.slot, &self.target_labels.key, id);
+            index.positions.set(claim.slot, &mark.text());
+            self.add_reader(content, claim, mark, options);
+            self.mark_rotated(now);
         }
-        self.read_missed(missed, known, options, now);
+        self.read_missed(missed, index, options, now);
         Ok(())
     }
 
     /// Reads rotated files that were never seen at the path.
-    fn read_missed(&mut self, missed: Vec<Opened>, known: &mut Known, options: &Options, now: Instant) {
-        for Opened { id, head, content, .. } in missed {
+    fn read_missed(
+        &mut self,
+        missed: Vec<OpenedFile>,
+        index: &mut PositionIndex,
+        options: &Options,
+        now: Instant,
+    ) {
+        for OpenedFile { id, head, content, .. } in missed {
             // Its modification time is not one at which it is known to have been at the path.
-            self.read_new(content, id, new_mark(id, head, 0, 0), known, options);
-            self.leave(now);
+            self.read_new(content, id, new_mark(id, head, 0, 0), index, options);
+            self.mark_rotated(now);
         }
     }
 
     /// Handles a truncated file. If it was copied first, the unread lines are in the copy. If that happened
     /// several times since the last poll, the later copies are read too.
-    fn truncated(
+    fn handle_truncation(
         &mut self,
-        found: &Metadata,
+        metadata: &Metadata,
         edited: Option<Checkpoint>,
-        known: &mut Known,
+        index: &mut PositionIndex,
         options: &Options,
         now: Instant,
     ) -> io::Result<()> {
-        let mut content = self.open(found, None)?;
+        let mut content = self.open(metadata, None)?;
         // The head is read before the lookup, so that the next poll detects any later truncation.
-        let head = Head::of(&content.head()?);
+        let head = Fingerprint::of(&content.head()?);
         let Some(last) = self.readers.back() else { return Ok(()) };
-        let Recovered { mut located, missed, .. } = self.recover(found, &[&last.mark], known)?;
+        let Recovery { mut located, missed, .. } = self.recover(metadata, &[&last.mark], index)?;
         let Some(mut last) = self.readers.pop_back() else { return Ok(()) };
         match located.pop().flatten() {
-            Some((Opened { id, mut content, .. }, how)) => {
-                move_to_copy(&mut last.mark, &mut content, id, how);
+            Some((OpenedFile { id, mut content, .. }, match_kind)) => {
+                move_to_copy(&mut last.mark, &mut content, id, match_kind);
                 last.replace(content, id.inode);
-                last.left = Some(now);
-                known.moved(last.hold.slot, &self.kind.about, id);
-                last.note(&mut known.positions);
+                last.rotated_at = Some(now);
+                index.record_move(last.claim.slot, &self.target_labels.key, id);
+                last.update_position(&mut index.positions);
                 self.readers.push_back(last);
             }
             // Without a copy, a large file that has not shrunk was edited in place, like a footer that each
             // append overwrites. Reading it again would repeat all of it.
             None if let Some(checkpoint) = edited => {
-                (last.mark.checkpoint, last.mark.modified) = (checkpoint, modified(found));
-                (last.seen, last.at_end) = ((found.size(), modified(found)), false);
-                last.note(&mut known.positions);
+                (last.mark.checkpoint, last.mark.modified) = (checkpoint, modified(metadata));
+                (last.last_stat, last.at_end) = ((metadata.size(), modified(metadata)), false);
+                last.update_position(&mut index.positions);
                 self.readers.push_back(last);
                 return Ok(());
             }
-            None => known.forget(last.hold.slot),
+            None => index.remove(last.claim.slot),
         }
-        self.read_missed(missed, known, options, now);
-        let mark = new_mark(Id::of(found), head, 0, modified(found));
-        self.read_new(content, Id::of(found), mark, known, options);
+        self.read_missed(missed, index, options, now);
+        let mark = new_mark(FileId::from_metadata(metadata), head, 0, modified(metadata));
+        self.read_new(content, FileId::from_metadata(metadata), mark, index, options);
         Ok(())
     }
 
@@ -516,101 +538,104 @@ impl Follower {
     /// file.
     pub fn read(
         &mut self,
-        known: &mut Known,
+        index: &mut PositionIndex,
         options: &Options,
         now: Instant,
         is_last: bool,
         round: &mut Round<'_>,
     ) {
-        let is_packed = options.format.is_some();
+        let is_compressed = options.format.is_some();
         // A renamed file may still be written until a newer file exists.
-        let is_over = |reader: &Reader, has_next: bool| {
-            let is_late = is_last || reader.left.is_some_and(|left| left + LATE <= now);
-            is_packed || (is_late && (reader.is_deleted() || (has_next && !is_last)))
+        let is_finished = |reader: &Reader, has_next: bool| {
+            let is_past_grace =
+                is_last || reader.rotated_at.is_some_and(|remaining| remaining + ROTATION_GRACE <= now);
+            is_compressed || (is_past_grace && (reader.is_deleted() || (has_next && !is_last)))
         };
         self.has_more = false;
         let last = self.readers.len().saturating_sub(1);
         let mut newest = 0;
-        for (at, reader) in self.readers.iter_mut().enumerate() {
+        for (position, reader) in self.readers.iter_mut().enumerate() {
             // Files that are read in one round must not share timestamps, or Loki drops their equal lines.
             reader.mark.newest = reader.mark.newest.max(newest);
-            let before = reader.offset;
-            let is_over = is_over(reader, at < last);
-            if let Err(error) = reader.read(&self.kind.labels, &mut known.positions, is_over, round) {
-                let trouble = Trouble::fault(error);
-                self.trouble = Some(Box::new(trouble.clone()));
-                if !is_packed {
+            let previous_offset = reader.offset;
+            let is_finished = is_finished(reader, position < last);
+            if let Err(error) =
+                reader.read(&self.target_labels.labels, &mut index.positions, is_finished, round)
+            {
+                let problem = ReadProblem::fault(error);
+                self.problem = Some(Box::new(problem.clone()));
+                if !is_compressed {
                     return;
                 }
                 // A corrupt archive is skipped until it changes. It is finished once its lines are
                 // acknowledged.
-                self.refused = Some(Refused::of(reader, Some(trouble)));
+                self.skipped = Some(SkippedFile::from_reader(reader, Some(problem)));
                 reader.at_end = true;
             }
             newest = reader.mark.newest;
             self.text_problem = reader.text_problem;
-            if reader.offset > before {
-                self.active = now;
+            if reader.offset > previous_offset {
+                self.last_growth = now;
             }
             self.has_more = !reader.at_end;
             if self.has_more {
                 break;
             }
         }
-        let mut left = self.readers.len();
+        let mut remaining = self.readers.len();
         while let Some(first) = self.readers.front_mut()
-            && is_over(first, left > 1)
+            && is_finished(first, remaining > 1)
             && first.at_end
-            && first.is_settled()
+            && first.is_acknowledged()
         {
             first.mark.is_done = true;
-            first.note(&mut known.positions);
-            if is_packed {
-                self.refused.get_or_insert_with(|| Refused::of(first, None));
+            first.update_position(&mut index.positions);
+            if is_compressed {
+                self.skipped.get_or_insert_with(|| SkippedFile::from_reader(first, None));
             }
             self.readers.pop_front();
             self.readers.shrink_to(1);
-            left -= 1;
+            remaining -= 1;
         }
     }
 }
 
 /// The position of a file that has none yet.
-fn new_mark(id: Id, head: Head, safe: u64, modified: i64) -> Mark {
+fn new_mark(id: FileId, head: Fingerprint, safe: u64, modified: i64) -> Mark {
     let mut mark = Mark::new(id.inode, head, safe, nanoseconds(SystemTime::now()));
     mark.modified = modified;
     mark
 }
 
 /// Transfers a position to the rotated file that was found for it.
-fn move_to_copy(mark: &mut Mark, copy: &mut Content, id: Id, found: Match) {
+fn move_to_copy(mark: &mut Mark, copy: &mut Content, id: FileId, match_kind: Match) {
     mark.inode = id.inode;
-    if found == Match::Shorter {
+    if match_kind == Match::Shorter {
         let end = copy.size().ok().flatten();
         mark.checkpoint = end.and_then(|end| Checkpoint::read(copy, end).ok()?).unwrap_or_default();
     }
 }
 
-fn modified(found: &Metadata) -> i64 {
-    found.modified().map_or(0, nanoseconds)
+fn modified(metadata: &Metadata) -> i64 {
+    metadata.modified().map_or(0, nanoseconds)
 }
 
 /// Returns whether a file was created recently.
-fn is_fresh(found: &Metadata) -> bool {
-    found.created().is_ok_and(|created| created.elapsed().is_ok_and(|age| age < LATE))
+fn is_fresh(metadata: &Metadata) -> bool {
+    metadata.created().is_ok_and(|created| created.elapsed().is_ok_and(|age| age < ROTATION_GRACE))
 }
 
 /// Returns the offset at which the last line of a file starts.
 fn last_line(content: &mut Content, size: u64, head: &[u8], options: &Options) -> io::Result<u64> {
-    let from = size.saturating_sub(LAST) & !1;
+    let from = size.saturating_sub(LAST_LINE_SEARCH_BYTES) & !1;
     let mut last = Buffer::default();
-    content.read(from, LAST as usize, &mut last)?;
-    Ok(from + Writing::of(head, options.encoding).whole(&last) as u64)
+    content.read(from, LAST_LINE_SEARCH_BYTES as usize, &mut last)?;
+    Ok(from + TextEncoding::detect(head, options.encoding).complete_len(&last) as u64)
 }
 
 /// Why a file that starts with `head` is not read, if it is compressed.
-fn packed(head: &[u8]) -> Option<Trouble> {
-    let text = match (Format::of(head), unsupported_format(head)) {
+fn compression_problem(head: &[u8]) -> Option<ReadProblem> {
+    let text = match (Format::detect(head), unsupported_format(head)) {
         (Some(_), _) => {
             "the file is compressed; set `decompression`, or exclude it with `__path_exclude__`".to_owned()
         }
@@ -622,7 +647,7 @@ fn packed(head: &[u8]) -> Option<Trouble> {
         }
         (None, None) => return None,
     };
-    Some(Trouble { text, is_fault: false })
+    Some(ReadProblem { text, is_fault: false })
 }
 
 pub(crate) fn nanoseconds(time: SystemTime) -> i64 {

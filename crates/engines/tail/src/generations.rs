@@ -13,32 +13,32 @@ use crate::identity::{Match, compare};
 use crate::mark::Mark;
 
 /// The extensions of compressed files.
-const PACKED: [&str; 5] = [".gz", ".bz2", ".zst", ".xz", ".z"];
+const COMPRESSED_EXTENSIONS: [&str; 5] = [".gz", ".bz2", ".zst", ".xz", ".z"];
 /// The minimum number of digits of a date in a file name.
-const DATE: usize = 6;
+const MIN_DATE_DIGITS: usize = 6;
 
 /// The identity of a file. It is valid on this machine until the file system is remounted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Id {
+pub(crate) struct FileId {
     pub device: u64,
     pub inode: u64,
 }
 
-impl Id {
-    pub fn of(found: &fs::Metadata) -> Self {
-        Self { device: found.dev(), inode: found.ino() }
+impl FileId {
+    pub fn from_metadata(metadata: &fs::Metadata) -> Self {
+        Self { device: metadata.dev(), inode: metadata.ino() }
     }
 }
 
 /// Resolves symbolic links, because rotated files are next to the real file and not next to the link.
-pub(crate) fn home(path: &Path) -> PathBuf {
+pub(crate) fn resolve_links(path: &Path) -> PathBuf {
     fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
 }
 
 /// A file that appears to be a rotated part of a log.
 pub(crate) struct Generation {
     pub path: PathBuf,
-    pub id: Id,
+    pub id: FileId,
     /// Nanoseconds since the epoch.
     pub modified: i64,
     /// `None` if the file system does not record it.
@@ -56,13 +56,13 @@ pub(crate) struct Generation {
 
 impl Generation {
     /// Returns whether this is the file with this mark, or a copy of it. An empty file never matches.
-    pub fn is(&self, mark: &Mark) -> bool {
+    pub fn matches(&self, mark: &Mark) -> bool {
         self.compare(mark) == Match::Same
     }
 
     /// Compares the content with a position. A file that cannot be read matches no position.
     pub fn compare(&self, mark: &Mark) -> Match {
-        if mark.head.length == 0 || !mark.head.begins(&self.head) {
+        if mark.head.length == 0 || !mark.head.matches(&self.head) {
             return Match::Different;
         }
         let content = Content::open(&self.path, self.format);
@@ -76,7 +76,7 @@ impl Generation {
 }
 
 /// The maximum number of attempts of a [`search`].
-const TRIES: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 
 /// The names of the rotated files of a log, and the files that they referred to when they were listed.
 pub(crate) struct Snapshot {
@@ -88,26 +88,26 @@ impl Snapshot {
     /// Whether no rotated file has been created, renamed or removed since the listing.
     pub fn is_current(&self) -> bool {
         // The creation time distinguishes files with a reused inode.
-        fn key((path, found): &(PathBuf, fs::Metadata)) -> (&Path, Id, Option<SystemTime>) {
-            (path, Id::of(found), found.created().ok())
+        fn key((path, metadata): &(PathBuf, fs::Metadata)) -> (&Path, FileId, Option<SystemTime>) {
+            (path, FileId::from_metadata(metadata), metadata.created().ok())
         }
-        entries(&self.log, &is_older).iter().map(key).eq(self.entries.iter().map(key))
+        entries(&self.log, &is_generation_name).iter().map(key).eq(self.entries.iter().map(key))
     }
 }
 
 /// The readable rotated files of a log, from the oldest to the newest. They are accessed by name, so any
 /// conclusion about them is valid only if the snapshot is still current afterwards.
-pub(crate) fn of(path: &Path) -> (Vec<Generation>, Snapshot) {
-    let log = home(path);
-    let entries = entries(&log, &is_older);
+pub(crate) fn list(path: &Path) -> (Vec<Generation>, Snapshot) {
+    let log = resolve_links(path);
+    let entries = entries(&log, &is_generation_name);
     let mut all: Vec<Generation> =
-        entries.iter().filter_map(|(path, found)| open(path, found, &log)).collect();
+        entries.iter().filter_map(|(path, metadata)| open(path, metadata, &log)).collect();
     let sources: HashSet<PathBuf> = all.iter().map(|file| file.path.clone()).collect();
     // A compressed file is incomplete, or a duplicate, as long as its source exists.
     let has_source = |file: &Generation| {
-        file.path
-            .to_str()
-            .is_some_and(|path| unpacked(path) != path && sources.contains(Path::new(unpacked(path))))
+        file.path.to_str().is_some_and(|path| {
+            strip_compression(path) != path && sources.contains(Path::new(strip_compression(path)))
+        })
     };
     all.retain(|file| !has_source(file));
     sort(&mut all);
@@ -116,14 +116,14 @@ pub(crate) fn of(path: &Path) -> (Vec<Generation>, Snapshot) {
 
 /// Calls `find` with the rotated files of a log, and again if a rotation has interfered.
 pub(crate) fn search<T>(path: &Path, mut find: impl FnMut(Vec<Generation>) -> T) -> T {
-    for _ in 1..TRIES {
-        let (files, snapshot) = of(path);
-        let found = find(files);
+    for _ in 1..MAX_ATTEMPTS {
+        let (files, snapshot) = list(path);
+        let result = find(files);
         if snapshot.is_current() {
-            return found;
+            return result;
         }
     }
-    find(of(path).0)
+    find(list(path).0)
 }
 
 /// Sorts by the time of the last write. An archive may have the time of its compression instead, which with
@@ -132,43 +132,43 @@ fn sort(files: &mut [Generation]) {
     let plain = files.iter().filter(|file| file.format.is_none());
     let plain: Vec<_> = plain.map(|file| (file.scheme.clone(), file.rank, file.modified)).collect();
     files.sort_by_cached_key(|file| {
-        let mut written = file.modified;
+        let mut last_write = file.modified;
         if file.format.is_some() && file.created.is_none_or(|created| created <= file.modified) {
             let newer = plain.iter().filter(|(scheme, rank, _)| *rank > file.rank && *scheme == file.scheme);
-            written = newer.fold(written, |written, (.., modified)| written.min(*modified));
+            last_write = newer.fold(last_write, |last_write, (.., modified)| last_write.min(*modified));
         }
-        (written, file.rank)
+        (last_write, file.rank)
     });
 }
 
 /// Finds the file with this mark under any name, because a symbolic link may switch from one log to the next.
-pub(crate) fn with(path: &Path, mark: &Mark) -> Option<Generation> {
-    let log = home(path);
+pub(crate) fn find_by_mark(path: &Path, mark: &Mark) -> Option<Generation> {
+    let log = resolve_links(path);
     let entries = entries(&log, &|name, other| name != other);
-    let candidates = entries.iter().filter(|(_, found)| found.ino() == mark.inode);
-    candidates.filter_map(|(path, found)| open(path, found, &log)).find(|file| file.is(mark))
+    let candidates = entries.iter().filter(|(_, metadata)| metadata.ino() == mark.inode);
+    candidates.filter_map(|(path, metadata)| open(path, metadata, &log)).find(|file| file.matches(mark))
 }
 
 /// Whether the file of a position is in the directory of `path` under another name.
 pub(crate) fn is_renamed(path: &Path, mark: &Mark) -> bool {
     // The directory entries rule most cases out without opening each file.
-    let entries = home(path).parent().and_then(|directory| fs::read_dir(directory).ok());
+    let entries = resolve_links(path).parent().and_then(|directory| fs::read_dir(directory).ok());
     entries.into_iter().flatten().flatten().any(|entry| entry.ino() == mark.inode)
-        && with(path, mark).is_some()
+        && find_by_mark(path, mark).is_some()
 }
 
 /// Whether a name ends with the extension of a compressed file.
 pub(crate) fn has_compressed_name(name: &str) -> bool {
-    unpacked(name) != name
+    strip_compression(name) != name
 }
 
 /// Ranks files with the same time, higher for newer files. Counters increase with age, whereas dates
 /// decrease.
-fn age(path: &Path) -> i128 {
-    let name = path.file_name().and_then(|name| name.to_str()).map(unpacked).unwrap_or_default();
+fn name_rank(path: &Path) -> i128 {
+    let name = path.file_name().and_then(|name| name.to_str()).map(strip_compression).unwrap_or_default();
     let digits: String = name.chars().filter(char::is_ascii_digit).collect();
     let number: i128 = digits.parse().unwrap_or_default();
-    if digits.len() < DATE { -number } else { number }
+    if digits.len() < MIN_DATE_DIGITS { -number } else { number }
 }
 
 /// The regular files next to `log` whose names `is_wanted` accepts, sorted by name.
@@ -184,36 +184,36 @@ fn entries(log: &Path, is_wanted: &dyn Fn(&str, &str) -> bool) -> Vec<(PathBuf, 
     names.sort_unstable();
     let entry = |name: String| {
         let path = directory.join(name);
-        let found = fs::metadata(&path).ok().filter(fs::Metadata::is_file)?;
-        Some((path, found))
+        let metadata = fs::metadata(&path).ok().filter(fs::Metadata::is_file)?;
+        Some((path, metadata))
     };
     names.into_iter().filter_map(entry).collect()
 }
 
 /// Returns `None` if the file cannot be read, or is an archive whose start has not been written yet.
-fn open(path: &Path, found: &fs::Metadata, log: &Path) -> Option<Generation> {
+fn open(path: &Path, metadata: &fs::Metadata, log: &Path) -> Option<Generation> {
     let (name, log) = (path.file_name()?.to_str()?, log.file_name()?.to_str()?);
     let head = |format| Content::open(path, format).and_then(|mut content| content.head()).ok();
     let start = head(None)?;
-    let format = Format::of(&start);
-    if format.is_none() && unpacked(name) != name {
+    let format = Format::detect(&start);
+    if format.is_none() && strip_compression(name) != name {
         return None;
     }
     Some(Generation {
         path: path.to_owned(),
-        id: Id::of(found),
-        modified: nanoseconds(found.modified().ok()?),
-        created: found.created().ok().map(nanoseconds),
+        id: FileId::from_metadata(metadata),
+        modified: nanoseconds(metadata.modified().ok()?),
+        created: metadata.created().ok().map(nanoseconds),
         has_rotated_name: is_rotated_name(log, name),
         format,
         head: if format.is_some() { head(format)? } else { start },
-        scheme: scheme(unpacked(name)),
-        rank: age(Path::new(name.strip_prefix(log).unwrap_or(name))),
+        scheme: scheme(strip_compression(name)),
+        rank: name_rank(Path::new(name.strip_prefix(log).unwrap_or(name))),
     })
 }
 
-fn unpacked(name: &str) -> &str {
-    PACKED.iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name)
+fn strip_compression(name: &str) -> &str {
+    COMPRESSED_EXTENSIONS.iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name)
 }
 
 fn scheme(name: &str) -> String {
@@ -235,34 +235,35 @@ pub(crate) fn origins(path: &Path) -> Vec<String> {
         let rest = text.trim_end_matches(|char: char| char.is_ascii_digit() || ".-_:T".contains(char));
         (rest.len() < text.len()).then(|| rest.to_owned())
     };
-    let at_the_end = without_number(unpacked(name));
-    let in_the_middle = unpacked(name)
+    let suffix_origin = without_number(strip_compression(name));
+    let infix_origin = strip_compression(name)
         .rsplit_once('.')
         .and_then(|(stem, end)| Some(format!("{}.{end}", without_number(stem)?)));
-    let names = at_the_end.into_iter().chain(in_the_middle).filter(|origin| is_older(origin, name));
+    let names =
+        suffix_origin.into_iter().chain(infix_origin).filter(|origin| is_generation_name(origin, name));
     names.filter_map(|origin| path.with_file_name(origin).into_os_string().into_string().ok()).collect()
 }
 
 /// Whether `other` is the name of `name` with a number or a date in it: `app.log.1`, `app.log-20260131.gz`,
 /// `app-2026-01-31.log`.
-fn is_older(name: &str, other: &str) -> bool {
-    let other = unpacked(other);
+fn is_generation_name(name: &str, other: &str) -> bool {
+    let other = strip_compression(other);
     let is_number = |text: &str| {
         text.starts_with(['.', '-', '_'])
             && text.bytes().any(|byte| byte.is_ascii_digit())
             && text.bytes().all(|byte| byte.is_ascii_digit() || b".-_:T".contains(&byte))
     };
     let (stem, end) = name.rfind('.').filter(|at| *at > 0).map_or((name, ""), |at| name.split_at(at));
-    let in_the_middle = other.strip_prefix(stem).and_then(|rest| rest.strip_suffix(end));
-    other.strip_prefix(name).is_some_and(is_number) || in_the_middle.is_some_and(is_number)
+    let infix = other.strip_prefix(stem).and_then(|rest| rest.strip_suffix(end));
+    other.strip_prefix(name).is_some_and(is_number) || infix.is_some_and(is_number)
 }
 
 /// Whether `other` is `name` followed by a counter (`.1`) or a date (`-20260131`, `.2026-01-31`).
 fn is_rotated_name(name: &str, other: &str) -> bool {
-    let Some(suffix) = unpacked(other).strip_prefix(name) else { return false };
+    let Some(suffix) = strip_compression(other).strip_prefix(name) else { return false };
     let numbers: Vec<&str> = suffix.split(|char: char| !char.is_ascii_digit()).skip(1).collect();
     match numbers[..] {
-        [date, ..] if date.len() >= DATE => true,
+        [date, ..] if date.len() >= MIN_DATE_DIGITS => true,
         [counter] => suffix.starts_with('.') && (1..=3).contains(&counter.len()),
         [year, month, ..] => year.len() == 4 && year.starts_with("20") && month.len() == 2,
         [] => false,
@@ -277,7 +278,7 @@ mod tests {
     fn names_order_files_with_equal_times() {
         let sorted = |names: [&'static str; 2]| {
             let mut names = names;
-            names.sort_by_key(|name| age(Path::new(name)));
+            names.sort_by_key(|name| name_rank(Path::new(name)));
             names
         };
         assert_eq!(sorted(["app.log.9", "app.log.10"]), ["app.log.10", "app.log.9"]);
@@ -305,14 +306,14 @@ mod tests {
             "app.log.2026-01-31T10:00.zst",
             "app.1.log",
         ] {
-            assert!(is_older("app.log", other), "{other}");
+            assert!(is_generation_name("app.log", other), "{other}");
         }
         for other in
             ["app.log", "app.log.gz", "app.log.old.1", "app.log~", "app2.log", "other.log.1", "app-error.log"]
         {
-            assert!(!is_older("app.log", other), "{other}");
+            assert!(!is_generation_name("app.log", other), "{other}");
         }
-        assert!(is_older("messages", "messages-20260131"));
+        assert!(is_generation_name("messages", "messages-20260131"));
         assert_eq!(origins(Path::new("/a/app.log.1")), ["/a/app.log"]);
         assert_eq!(origins(Path::new("/a/app-2026-01-31.log")), ["/a/app.log"]);
         assert!(origins(Path::new("/a/app.log")).is_empty());

@@ -14,7 +14,7 @@ use globset::{GlobBuilder, GlobMatcher};
 const MAX_PATTERNS: usize = 10_000;
 /// The maximum numbers of matched files and of reported errors.
 const MAX_FILES: usize = 1_000_000;
-const MAX_TROUBLE: usize = 10;
+const MAX_ERRORS: usize = 10;
 
 /// A pattern for paths.
 #[derive(Debug)]
@@ -24,46 +24,46 @@ struct Glob(Vec<Vec<Part>>);
 #[derive(Debug)]
 enum Part {
     Name(String),
-    Any(GlobMatcher),
+    Wildcard(GlobMatcher),
     /// `**`
-    Deep,
+    Recursive,
 }
 
 /// A file search with its filters.
 #[derive(Debug)]
 pub struct Search {
     pattern: Glob,
-    except: Option<Glob>,
+    exclude: Option<Glob>,
     max_age: Duration,
 }
 
 impl Search {
-    /// Creates a search for `pattern` that excludes files that match `except` or were not modified within
-    /// `max_age`. An empty `except` and a zero `max_age` exclude nothing.
+    /// Creates a search for `pattern` that excludes files that match `exclude` or were not modified within
+    /// `max_age`. An empty `exclude` and a zero `max_age` exclude nothing.
     ///
     /// # Errors
     /// Fails if a pattern is invalid.
-    pub fn new(pattern: &str, except: &str, max_age: Duration) -> Result<Self, String> {
-        let except = (!except.is_empty()).then(|| Glob::new(except)).transpose()?;
-        Ok(Self { pattern: Glob::new(pattern)?, except, max_age })
+    pub fn new(pattern: &str, exclude: &str, max_age: Duration) -> Result<Self, String> {
+        let exclude = (!exclude.is_empty()).then(|| Glob::new(exclude)).transpose()?;
+        Ok(Self { pattern: Glob::new(pattern)?, exclude, max_age })
     }
 
     /// Returns the matching files.
     #[must_use]
     pub fn find(&self) -> Matches {
         let mut files = BTreeSet::new();
-        let trouble = self.each(&mut |path| _ = files.insert(path.to_owned()));
-        Matches { files, trouble }
+        let errors = self.for_each(&mut |path| _ = files.insert(path.to_owned()));
+        Matches { files, errors }
     }
 
     /// Visits each matching file, possibly more than once. Returns the read errors, each with its path and
     /// cause.
-    pub fn each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
-        let mut walk = Walk { search: self, visit, found: 0, trouble: Vec::new() };
+    pub fn for_each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
+        let mut walk = Walk { search: self, visit, match_count: 0, errors: Vec::new() };
         for parts in &self.pattern.0 {
             walk.walk(Path::new("/"), parts, &mut Vec::new());
         }
-        walk.trouble
+        walk.errors
     }
 }
 
@@ -73,23 +73,23 @@ pub struct Matches {
     /// Regular files.
     pub files: BTreeSet<PathBuf>,
     /// The read errors, each with its path and cause.
-    pub trouble: Vec<String>,
+    pub errors: Vec<String>,
 }
 
 impl Glob {
     /// Parses a pattern. A relative pattern starts at the working directory.
     fn new(pattern: &str) -> Result<Self, String> {
-        let wrong = |error: &str| format!("pattern {pattern:?}: {error}");
+        let invalid = |error: &str| format!("pattern {pattern:?}: {error}");
         let mut patterns = Vec::new();
-        expand(pattern, &mut patterns).map_err(wrong)?;
-        let parts = patterns.iter().map(|pattern| parts(pattern).map_err(|error| wrong(&error)));
+        expand(pattern, &mut patterns).map_err(invalid)?;
+        let parts = patterns.iter().map(|pattern| parts(pattern).map_err(|error| invalid(&error)));
         parts.collect::<Result<_, _>>().map(Self)
     }
 
     /// Returns whether a path matches.
     fn matches(&self, path: &Path) -> bool {
         let names: Vec<&str> = path.iter().skip(1).filter_map(|name| name.to_str()).collect();
-        self.0.iter().any(|parts| fits(parts, &names))
+        self.0.iter().any(|parts| parts_match(parts, &names))
     }
 }
 
@@ -99,8 +99,8 @@ fn parts(pattern: &str) -> Result<Vec<Part>, String> {
     let mut parts = Vec::new();
     if Path::new(pattern).is_relative() {
         // The names in the working directory's path are literal, even if they contain pattern characters.
-        let here = std::env::current_dir().map_err(|error| error.to_string())?;
-        parts.extend(here.iter().skip(1).map(|name| Part::Name(name.to_string_lossy().into_owned())));
+        let current = std::env::current_dir().map_err(|error| error.to_string())?;
+        parts.extend(current.iter().skip(1).map(|name| Part::Name(name.to_string_lossy().into_owned())));
     }
     for component in Path::new(pattern).components() {
         match component {
@@ -115,31 +115,32 @@ fn parts(pattern: &str) -> Result<Vec<Part>, String> {
 impl Part {
     fn new(text: &str) -> Result<Self, String> {
         if text == "**" {
-            return Ok(Self::Deep);
+            return Ok(Self::Recursive);
         }
         if !text.contains(['*', '?', '[', '\\']) {
             return Ok(Self::Name(text.to_owned()));
         }
         let glob = GlobBuilder::new(text).literal_separator(true).backslash_escape(true).build();
-        glob.map(|glob| Self::Any(glob.compile_matcher())).map_err(|error| error.kind().to_string())
+        glob.map(|glob| Self::Wildcard(glob.compile_matcher())).map_err(|error| error.kind().to_string())
     }
 
-    fn fits(&self, name: &str) -> bool {
+    fn matches_name(&self, name: &str) -> bool {
         match self {
             Self::Name(expected) => expected == name,
-            Self::Any(pattern) => pattern.is_match(name),
-            Self::Deep => true,
+            Self::Wildcard(pattern) => pattern.is_match(name),
+            Self::Recursive => true,
         }
     }
 }
 
-fn fits(parts: &[Part], names: &[&str]) -> bool {
+fn parts_match(parts: &[Part], names: &[&str]) -> bool {
     match (parts, names) {
         ([], []) => true,
-        ([Part::Deep, rest @ ..], _) => {
-            fits(rest, names) || names.split_first().is_some_and(|(_, names)| fits(parts, names))
+        ([Part::Recursive, rest @ ..], _) => {
+            parts_match(rest, names)
+                || names.split_first().is_some_and(|(_, names)| parts_match(parts, names))
         }
-        ([part, rest @ ..], [name, names @ ..]) => part.fits(name) && fits(rest, names),
+        ([part, rest @ ..], [name, names @ ..]) => part.matches_name(name) && parts_match(rest, names),
         _ => false,
     }
 }
@@ -190,90 +191,91 @@ fn braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'static str
 struct Walk<'a> {
     search: &'a Search,
     visit: &'a mut dyn FnMut(&Path),
-    found: usize,
-    trouble: Vec<String>,
+    match_count: usize,
+    errors: Vec<String>,
 }
 
 impl Walk<'_> {
-    /// Matches `parts` under `folder`. `above` lists the directories entered through `**`, to detect symbolic
+    /// Matches `parts` under `dir`. `ancestors` lists the directories entered through `**`, to detect symbolic
     /// link cycles.
-    fn walk(&mut self, folder: &Path, parts: &[Part], above: &mut Vec<(u64, u64)>) {
+    fn walk(&mut self, dir: &Path, parts: &[Part], ancestors: &mut Vec<(u64, u64)>) {
         let Some((part, rest)) = parts.split_first() else { return };
         match part {
-            Part::Name(name) => self.enter(&folder.join(name), false, rest, above),
-            Part::Any(pattern) => self.entries(folder, &mut |walk, name, is_file| {
+            Part::Name(name) => self.enter(&dir.join(name), false, rest, ancestors),
+            Part::Wildcard(pattern) => self.entries(dir, &mut |walk, name, is_file| {
                 if pattern.is_match(name) {
-                    walk.enter(&folder.join(name), is_file, rest, above);
+                    walk.enter(&dir.join(name), is_file, rest, ancestors);
                 }
             }),
-            Part::Deep => {
-                let Ok(found) = fs::metadata(folder) else { return };
-                let here = (found.dev(), found.ino());
-                if above.contains(&here) {
+            Part::Recursive => {
+                let Ok(match_count) = fs::metadata(dir) else { return };
+                let current = (match_count.dev(), match_count.ino());
+                if ancestors.contains(&current) {
                     return;
                 }
-                above.push(here);
+                ancestors.push(current);
                 if !rest.is_empty() {
-                    self.walk(folder, rest, &mut Vec::new());
+                    self.walk(dir, rest, &mut Vec::new());
                 }
-                self.entries(folder, &mut |walk, name, is_file| {
-                    let path = folder.join(name);
+                self.entries(dir, &mut |walk, name, is_file| {
+                    let path = dir.join(name);
                     if !is_file && path.is_dir() {
-                        walk.walk(&path, parts, above);
+                        walk.walk(&path, parts, ancestors);
                     } else if rest.is_empty() {
-                        walk.enter(&path, is_file, rest, above);
+                        walk.enter(&path, is_file, rest, ancestors);
                     }
                 });
-                above.pop();
+                ancestors.pop();
             }
         }
     }
 
     /// Continues the search at `path`. `is_file` comes from the directory entry, which saves a `stat` call.
-    fn enter(&mut self, path: &Path, is_file: bool, rest: &[Part], above: &mut Vec<(u64, u64)>) {
+    fn enter(&mut self, path: &Path, is_file: bool, rest: &[Part], ancestors: &mut Vec<(u64, u64)>) {
         if !rest.is_empty() {
-            return self.walk(path, rest, above);
+            return self.walk(path, rest, ancestors);
         }
-        let Search { except, max_age, .. } = self.search;
-        if self.found >= MAX_FILES || except.as_ref().is_some_and(|except| except.matches(path)) {
+        let Search { exclude, max_age, .. } = self.search;
+        if self.match_count >= MAX_FILES || exclude.as_ref().is_some_and(|exclude| exclude.matches(path)) {
             return;
         }
         if !is_file || !max_age.is_zero() {
             // A file without a modification time counts as new.
-            let age = |found: &fs::Metadata| found.modified().ok()?.elapsed().ok();
+            let age = |match_count: &fs::Metadata| match_count.modified().ok()?.elapsed().ok();
             match fs::metadata(path) {
-                Ok(found) if found.is_file() && (max_age.is_zero() || age(&found) <= Some(*max_age)) => {}
+                Ok(match_count)
+                    if match_count.is_file()
+                        && (max_age.is_zero() || age(&match_count) <= Some(*max_age)) => {}
                 Ok(_) => return,
-                Err(error) => return self.failed(path, &error),
+                Err(error) => return self.record_error(path, &error),
             }
         }
-        self.found += 1;
+        self.match_count += 1;
         (self.visit)(path);
     }
 
     /// Visits the names in a directory, each with whether it is a regular file and not a link.
-    fn entries(&mut self, folder: &Path, visit: &mut dyn FnMut(&mut Self, &str, bool)) {
-        let entries = match fs::read_dir(folder) {
+    fn entries(&mut self, dir: &Path, visit: &mut dyn FnMut(&mut Self, &str, bool)) {
+        let entries = match fs::read_dir(dir) {
             Ok(entries) => entries,
-            Err(error) => return self.failed(folder, &error),
+            Err(error) => return self.record_error(dir, &error),
         };
-        let mut others = 0;
+        let mut non_utf8 = 0;
         for entry in entries.flatten() {
             match entry.file_name().to_str() {
                 Some(name) => visit(self, name, entry.file_type().is_ok_and(|kind| kind.is_file())),
-                None => others += 1,
+                None => non_utf8 += 1,
             }
         }
-        if others > 0 && self.trouble.len() < MAX_TROUBLE {
-            self.trouble
-                .push(format!("{}: skipped {others} names that are not valid UTF-8", folder.display()));
+        if non_utf8 > 0 && self.errors.len() < MAX_ERRORS {
+            self.errors.push(format!("{}: skipped {non_utf8} names that are not valid UTF-8", dir.display()));
         }
     }
 
-    fn failed(&mut self, path: &Path, error: &io::Error) {
-        let is_nothing = matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
-        if !is_nothing && self.trouble.len() < MAX_TROUBLE {
-            self.trouble.push(format!("{}: {error}", path.display()));
+    fn record_error(&mut self, path: &Path, error: &io::Error) {
+        let is_missing = matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
+        if !is_missing && self.errors.len() < MAX_ERRORS {
+            self.errors.push(format!("{}: {error}", path.display()));
         }
     }
 }
@@ -285,8 +287,8 @@ mod tests {
 
     #[test]
     fn patterns_match_like_doublestar() {
-        let folder = tempfile::tempdir().unwrap();
-        let root = folder.path().canonicalize().unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().canonicalize().unwrap();
         for file in ["a.log", ".b.log", "x/c.log", "x/y/d.log", "x/y/e.txt", "z/[f].log"] {
             fs::create_dir_all(root.join(file).parent().unwrap()).unwrap();
             fs::write(root.join(file), "").unwrap();
@@ -295,11 +297,14 @@ mod tests {
         std::os::unix::fs::symlink(root.join("nothing"), root.join("dangling.log")).unwrap();
         let find = |pattern: &str| -> Vec<String> {
             let search = Search::new(&format!("{}/{pattern}", root.display()), "", Duration::ZERO).unwrap();
-            let found = search.find();
-            assert!(found.trouble.is_empty(), "{found:?}");
-            assert!(found.files.iter().all(|path| search.pattern.matches(path)), "{pattern}: {found:?}");
+            let metadata = search.find();
+            assert!(metadata.errors.is_empty(), "{metadata:?}");
+            assert!(
+                metadata.files.iter().all(|path| search.pattern.matches(path)),
+                "{pattern}: {metadata:?}"
+            );
             let short = |path: &PathBuf| path.strip_prefix(&root).unwrap().display().to_string();
-            found.files.iter().map(short).filter(|path| !path.contains("circle")).collect()
+            metadata.files.iter().map(short).filter(|path| !path.contains("circle")).collect()
         };
         assert_eq!(find("*.log"), [".b.log", "a.log"]);
         assert_eq!(find("**/*.log"), [".b.log", "a.log", "x/c.log", "x/y/d.log", "z/[f].log"]);
@@ -316,19 +321,19 @@ mod tests {
 
     #[test]
     fn excluded_and_old_files_are_skipped() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name);
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
         for name in ["a.log", "b.log", "c.log.gz", "old.log"] {
             fs::write(path(name), "").unwrap();
         }
         let old = std::time::SystemTime::now() - Duration::from_secs(100);
         fs::File::open(path("old.log")).unwrap().set_modified(old).unwrap();
-        let [all, packed] = ["*", "*.{gz,zip}"].map(|name| path(name).display().to_string());
-        let find = |except: &str, max_age| {
-            let found = Search::new(&all, except, Duration::from_secs(max_age)).unwrap().find();
-            found.files.len()
+        let [all, compressed] = ["*", "*.{gz,zip}"].map(|name| path(name).display().to_string());
+        let find = |exclude: &str, max_age| {
+            let metadata = Search::new(&all, exclude, Duration::from_secs(max_age)).unwrap().find();
+            metadata.files.len()
         };
-        assert_eq!([find("", 0), find(&packed, 0), find(&packed, 50), find("", 500)], [4, 3, 2, 4]);
+        assert_eq!([find("", 0), find(&compressed, 0), find(&compressed, 50), find("", 500)], [4, 3, 2, 4]);
     }
 
     #[test]

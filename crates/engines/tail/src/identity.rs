@@ -1,7 +1,7 @@
 //! File identity: which file a stored position belongs to.
 //!
 //! A position belongs to the file that contains the bytes that were read. Two hashes check this: one of the
-//! start of the file ([`Head`](crate::content::Head)), and one of the bytes just before the furthest offset
+//! start of the file ([`Fingerprint`](crate::content::Fingerprint)), and one of the bytes just before the furthest offset
 //! that was read ([`Checkpoint`]). Inodes, names and file times never replace this check. They only select
 //! among files that pass it, and identify rotated files that have no position yet.
 
@@ -15,9 +15,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::content::{Buffer, Content};
 use crate::follow::nanoseconds;
-use crate::generations::{self, Generation, Id};
-use crate::known::{Found, Hold, Known};
+use crate::generations::{self, FileId, Generation};
 use crate::mark::Mark;
+use crate::position_index::{PositionClaim, PositionIndex, PositionLookup};
 
 /// The number of bytes that a checkpoint covers.
 pub(crate) const WINDOW: usize = 1024;
@@ -26,7 +26,7 @@ pub(crate) const MAX_HEADER: u64 = 64 << 10;
 /// How long a file may still be written after it was copied, in nanoseconds.
 const COPY_LAG: i64 = Duration::from_secs(10).as_nanos() as i64;
 /// Late writes can reorder only the most recent rotated files.
-const RECENT: usize = 4;
+const RECENT_FILES: usize = 4;
 
 /// A hash of the [`WINDOW`] bytes before an offset, or of all bytes before it if there are fewer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -73,9 +73,9 @@ impl Checkpoint {
             *self = Self { end, hash: xxh3_64(&piece[piece.len() - length..]) };
         } else if added <= piece.len() as u64 && window.len() + added as usize >= length {
             let (added, mut bytes) = (added as usize, [0; WINDOW]);
-            let kept = length - added;
-            bytes[..kept].copy_from_slice(&window[window.len() - kept..]);
-            bytes[kept..length].copy_from_slice(&piece[piece.len() - added..]);
+            let retained = length - added;
+            bytes[..retained].copy_from_slice(&window[window.len() - retained..]);
+            bytes[retained..length].copy_from_slice(&piece[piece.len() - added..]);
             *self = Self { end, hash: xxh3_64(&bytes[..length]) };
         }
     }
@@ -87,7 +87,7 @@ impl Mark {
     pub fn read_ahead(&mut self, content: &mut Content) -> io::Result<()> {
         let mut checkpoint = self.checkpoint;
         checkpoint.read_ahead(content)?;
-        if checkpoint != self.checkpoint && self.head.begins(&content.head()?) {
+        if checkpoint != self.checkpoint && self.head.matches(&content.head()?) {
             self.checkpoint = checkpoint;
         }
         Ok(())
@@ -106,15 +106,15 @@ pub(crate) enum Match {
 
 /// Compares a file, whose first bytes are `head`, with a position.
 pub(crate) fn compare(mark: &Mark, head: &[u8], content: &mut Content) -> io::Result<Match> {
-    if !mark.head.begins(head) {
+    if !mark.head.matches(head) {
         return Ok(Match::Different);
     }
     // Positions that were stored without a checkpoint allow only a check of the length.
     let is_stored = mark.checkpoint.end > 0;
-    let end = if is_stored { mark.checkpoint.end } else { mark.safe };
+    let end = if is_stored { mark.checkpoint.end } else { mark.acknowledged };
     Ok(match Checkpoint::read(content, end)? {
         None => Match::Shorter,
-        Some(found) if is_stored && found != mark.checkpoint => Match::Different,
+        Some(result) if is_stored && result != mark.checkpoint => Match::Different,
         Some(_) => Match::Same,
     })
 }
@@ -127,17 +127,22 @@ pub(crate) fn is_prefix(part: &mut Content, other: &mut Content) -> io::Result<b
 }
 
 /// The file that a target's path currently refers to.
-pub(crate) struct Current {
-    pub id: Id,
+pub(crate) struct CurrentFile {
+    pub id: FileId,
     /// Nanoseconds since the epoch; `None` if the file system does not record it.
     created: Option<i64>,
     pub head: Vec<u8>,
     pub content: Content,
 }
 
-impl Current {
+impl CurrentFile {
     pub fn new(metadata: &Metadata, head: Vec<u8>, content: Content) -> Self {
-        Self { id: Id::of(metadata), created: metadata.created().ok().map(nanoseconds), head, content }
+        Self {
+            id: FileId::from_metadata(metadata),
+            created: metadata.created().ok().map(nanoseconds),
+            head,
+            content,
+        }
     }
 
     pub fn matches(&mut self, mark: &Mark) -> io::Result<bool> {
@@ -145,67 +150,77 @@ impl Current {
     }
 
     /// Finds the file's position: by inode, or else by path if the file has a new inode, as after a restore.
-    pub fn find(&mut self, known: &mut Known, labels: &str, path: &str) -> io::Result<Found> {
-        let found = known.find(labels, path, self.id, &mut |mark| self.matches(mark))?;
+    pub fn find(
+        &mut self,
+        index: &mut PositionIndex,
+        labels: &str,
+        path: &str,
+    ) -> io::Result<PositionLookup> {
+        let result = index.find(labels, path, self.id, &mut |mark| self.matches(mark))?;
         // Compressing a rotated file frees its inode for the next file, which may have the same header.
-        if let Found::Idle(hold, mark) = &found
-            && *hold.path == *path
+        if let PositionLookup::Idle(claim, mark) = &result
+            && *claim.path == *path
             && (1..=MAX_HEADER).contains(&mark.checkpoint.end)
             && self.created.is_some_and(|created| mark.modified > 0 && created > mark.modified)
-            && self.is_rotated(mark, known, labels, path)
+            && self.is_rotated(mark, index, labels, path)
         {
-            return Ok(Found::Nothing);
+            return Ok(PositionLookup::NotFound);
         }
-        if !matches!(found, Found::Nothing) {
-            return Ok(found);
+        if !matches!(result, PositionLookup::NotFound) {
+            return Ok(result);
         }
-        let restored = match self.restored(known, labels, path)? {
-            None => self.restored_after_rotation(known, labels, path)?,
+        let restored = match self.restored(index, labels, path)? {
+            None => self.restored_after_rotation(index, labels, path)?,
             restored => restored,
         };
-        let Some((hold, mark)) = restored else { return Ok(Found::Nothing) };
-        let mark = mark.moved(self.id.inode);
-        known.moved(hold.slot, labels, self.id);
-        known.positions.set(hold.slot, &mark.text());
-        Ok(Found::Idle(hold, mark))
+        let Some((claim, mark)) = restored else { return Ok(PositionLookup::NotFound) };
+        let mark = mark.with_inode(self.id.inode);
+        index.record_move(claim.slot, labels, self.id);
+        index.positions.set(claim.slot, &mark.text());
+        Ok(PositionLookup::Idle(claim, mark))
     }
 
     /// The latest position of this path, if this file matches it and the original no longer exists.
-    fn restored(&mut self, known: &mut Known, labels: &str, path: &str) -> io::Result<Option<(Hold, Mark)>> {
-        let Some(stored) = known.stored(labels, path).into_iter().next() else { return Ok(None) };
+    fn restored(
+        &mut self,
+        index: &mut PositionIndex,
+        labels: &str,
+        path: &str,
+    ) -> io::Result<Option<(PositionClaim, Mark)>> {
+        let Some(stored) = index.stored(labels, path).into_iter().next() else { return Ok(None) };
         let mark = &stored.mark;
         // A short match is common among the runs of one job. It counts only where inodes are unreliable:
         // across a restart, or if only the device number has changed.
         let is_conclusive =
             mark.head.is_full() || mark.inode == self.id.inode || (stored.is_from_disk && !mark.is_done);
-        if stored.is_taken || mark.head.length == 0 || !is_conclusive || !self.matches(mark)? {
+        if stored.is_held || mark.head.length == 0 || !is_conclusive || !self.matches(mark)? {
             return Ok(None);
         }
-        if self.is_rotated(mark, known, labels, path) || generations::is_renamed(Path::new(path), mark) {
+        if self.is_rotated(mark, index, labels, path) || generations::is_renamed(Path::new(path), mark) {
             return Ok(None);
         }
-        Ok(Some((known.hold(stored.slot), stored.mark)))
+        Ok(Some((index.claim(stored.slot), stored.mark)))
     }
 
     /// Whether a rotated file, rather than this one, continues a position.
-    fn is_rotated(&self, mark: &Mark, known: &mut Known, labels: &str, path: &str) -> bool {
+    fn is_rotated(&self, mark: &Mark, index: &mut PositionIndex, labels: &str, path: &str) -> bool {
         generations::search(Path::new(path), |mut files| {
             files.retain(|file| file.modified >= mark.modified);
-            let rotated = Rotated::new(files, self.id.inode, known.marks(labels, path));
-            rotated.locate(mark, known, labels, path).is_some_and(|(_, how)| how == Match::Same)
+            let rotated = RotatedFiles::new(files, self.id.inode, index.marks(labels, path));
+            rotated.locate(mark, index, labels, path).is_some_and(|(_, match_kind)| match_kind == Match::Same)
         })
     }
 
     /// The position that this file got under the name it had before its rotation.
     fn restored_after_rotation(
         &mut self,
-        known: &mut Known,
+        index: &mut PositionIndex,
         labels: &str,
         path: &str,
-    ) -> io::Result<Option<(Hold, Mark)>> {
+    ) -> io::Result<Option<(PositionClaim, Mark)>> {
         for origin in generations::origins(Path::new(path)) {
-            for stored in known.stored(labels, &origin) {
-                let is_candidate = stored.is_from_disk && !stored.is_taken && stored.mark.head.length > 0;
+            for stored in index.stored(labels, &origin) {
+                let is_candidate = stored.is_from_disk && !stored.is_held && stored.mark.head.length > 0;
                 if !is_candidate || !self.matches(&stored.mark)? {
                     continue;
                 }
@@ -216,12 +231,12 @@ impl Current {
                         || stored.mark.checkpoint.end > MAX_HEADER
                 };
                 let is_located = generations::search(Path::new(&origin), |files| {
-                    let rotated = Rotated::new(files, 0, known.marks(labels, &origin));
-                    let located = rotated.locate(&stored.mark, known, labels, &origin);
+                    let rotated = RotatedFiles::new(files, 0, index.marks(labels, &origin));
+                    let located = rotated.locate(&stored.mark, index, labels, &origin);
                     located.is_some_and(|(file, _)| file.id == self.id && is_conclusive(file))
                 });
                 if is_located {
-                    return Ok(Some((known.hold(stored.slot), stored.mark)));
+                    return Ok(Some((index.claim(stored.slot), stored.mark)));
                 }
             }
         }
@@ -230,9 +245,9 @@ impl Current {
 
     /// Whether this file can be the copy that `copytruncate` makes of a file that is being read. The reader
     /// of the original takes the copy over when it detects the truncation.
-    pub fn may_be_copy(&mut self, known: &Known, labels: &str, path: &str) -> bool {
+    pub fn may_be_copy(&mut self, index: &PositionIndex, labels: &str, path: &str) -> bool {
         generations::origins(Path::new(path)).iter().any(|origin| {
-            let Some(stored) = known.stored(labels, origin).into_iter().find(|stored| stored.is_taken) else {
+            let Some(stored) = index.stored(labels, origin).into_iter().find(|stored| stored.is_held) else {
                 return false;
             };
             let mut check = || -> io::Result<bool> {
@@ -246,16 +261,16 @@ impl Current {
 }
 
 /// The files next to a log file whose names suggest that they are rotated parts of it.
-pub(crate) struct Rotated {
+pub(crate) struct RotatedFiles {
     /// From the oldest to the newest.
     files: Vec<Generation>,
     /// The positions of the log's path, from the newest to the oldest.
     marks: Vec<Mark>,
     /// Files that have been assigned to a position which is not updated yet.
-    claimed: RefCell<Vec<Id>>,
+    claimed: RefCell<Vec<FileId>>,
 }
 
-impl Rotated {
+impl RotatedFiles {
     /// Takes the files, except the one with the inode `current`.
     pub fn new(mut files: Vec<Generation>, current: u64, marks: Vec<Mark>) -> Self {
         files.retain(|file| file.id.inode != current);
@@ -263,7 +278,7 @@ impl Rotated {
     }
 
     /// Prevents a file from being located as the copy for a second position.
-    pub fn claim(&self, id: Id) {
+    pub fn claim(&self, id: FileId) {
         self.claimed.borrow_mut().push(id);
     }
 
@@ -271,7 +286,7 @@ impl Rotated {
     pub fn locate(
         &self,
         mark: &Mark,
-        known: &mut Known,
+        index: &mut PositionIndex,
         labels: &str,
         path: &str,
     ) -> Option<(&Generation, Match)> {
@@ -286,24 +301,24 @@ impl Rotated {
                 && (file.has_rotated_name
                     || mark.checkpoint.end > MAX_HEADER
                     || !file.is_created_before(mark.modified));
-            let found = if is_plausible { file.compare(mark) } else { Match::Different };
-            if found == Match::Different || self.is_known(file, known, labels, path) {
+            let result = if is_plausible { file.compare(mark) } else { Match::Different };
+            if result == Match::Different || self.is_known(file, index, labels, path) {
                 continue;
             }
             // Of several positions that match a file, the one that covers the most bytes owns it.
             let is_better = |other: &Mark| {
                 let is_longer = other.checkpoint.end > mark.checkpoint.end;
-                (is_longer || found == Match::Shorter) && file.is(other)
+                (is_longer || result == Match::Shorter) && file.matches(other)
             };
             if self.marks.iter().any(is_better) {
                 continue;
             }
-            match found {
+            match result {
                 Match::Same if mark.modified > 0 && file.modified >= mark.modified => {
-                    return Some((file, found));
+                    return Some((file, result));
                 }
-                Match::Same => same = Some((file, found)),
-                _ if file.may_be_early_copy(mark) => shorter = Some((file, found)),
+                Match::Same => same = Some((file, result)),
+                _ if file.may_be_early_copy(mark) => shorter = Some((file, result)),
                 _ => {}
             }
         }
@@ -316,21 +331,22 @@ impl Rotated {
         let may_reuse_inode = (1..=MAX_HEADER).contains(&mark.checkpoint.end)
             && file.created.is_some_and(|created| mark.modified > 0 && created > mark.modified);
         let mut older = self.files.iter().take_while(|older| older.id != file.id);
-        let is_original =
-            |older: &Generation| older.has_rotated_name && older.modified >= mark.modified && older.is(mark);
-        file.is(mark) && !(may_reuse_inode && older.any(is_original))
+        let is_original = |older: &Generation| {
+            older.has_rotated_name && older.modified >= mark.modified && older.matches(mark)
+        };
+        file.matches(mark) && !(may_reuse_inode && older.any(is_original))
     }
 
     /// Whether a file has a position under its own inode.
-    fn is_known(&self, file: &Generation, known: &mut Known, labels: &str, path: &str) -> bool {
-        let found = known.find(labels, path, file.id, &mut |mark| Ok(self.has_position(file, mark)));
-        !matches!(found, Ok(Found::Nothing)) || self.claimed.borrow().contains(&file.id)
+    fn is_known(&self, file: &Generation, index: &mut PositionIndex, labels: &str, path: &str) -> bool {
+        let result = index.find(labels, path, file.id, &mut |mark| Ok(self.has_position(file, mark)));
+        !matches!(result, Ok(PositionLookup::NotFound)) || self.claimed.borrow().contains(&file.id)
     }
 
     /// The files that were at the path after all files with a position, from the oldest to the newest.
-    pub fn missed(&self, known: &mut Known, labels: &str, path: &str) -> Vec<&Generation> {
-        let Some(seen) = self.marks.iter().map(|mark| mark.modified).max() else { return Vec::new() };
-        let last = self.marks.iter().find_map(|mark| match self.locate(mark, known, labels, path) {
+    pub fn missed(&self, index: &mut PositionIndex, labels: &str, path: &str) -> Vec<&Generation> {
+        let Some(last_seen) = self.marks.iter().map(|mark| mark.modified).max() else { return Vec::new() };
+        let last = self.marks.iter().find_map(|mark| match self.locate(mark, index, labels, path) {
             Some((file, _)) => Some((file, true)),
             None => self.files.iter().find(|file| file.is_renamed_empty(mark)).map(|file| (file, false)),
         });
@@ -339,10 +355,10 @@ impl Rotated {
             Some((last, is_read)) => {
                 let later =
                     self.files.iter().skip_while(|file| file.id != last.id).skip(usize::from(is_read));
-                let is_alike = |file: &&Generation| {
+                let has_same_scheme = |file: &&Generation| {
                     file.scheme == last.scheme && file.has_rotated_name == last.has_rotated_name
                 };
-                later.filter(is_alike).collect()
+                later.filter(has_same_scheme).collect()
             }
             None => {
                 let read = self.marks.iter().map(|mark| mark.newest).max().unwrap_or(i64::MAX);
@@ -355,11 +371,12 @@ impl Rotated {
             self.marks.iter().any(|mark| (mark.inode, mark.head.length) == (file.id.inode, 0))
         };
         missed.retain(|file| {
-            (!file.is_created_before(seen) || was_empty(file)) && !self.is_known(file, known, labels, path)
+            (!file.is_created_before(last_seen) || was_empty(file))
+                && !self.is_known(file, index, labels, path)
         });
-        for mark in self.marks.iter().take(RECENT) {
-            if missed.iter().any(|file| file.is(mark))
-                && let Some((owned, _)) = self.locate(mark, known, labels, path)
+        for mark in self.marks.iter().take(RECENT_FILES) {
+            if missed.iter().any(|file| file.matches(mark))
+                && let Some((owned, _)) = self.locate(mark, index, labels, path)
             {
                 missed.retain(|file| file.id != owned.id);
             }

@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 pub struct Ledger<P>(Arc<Mutex<Inner<P>>>);
 
 struct Inner<P> {
-    safe: P,
+    acknowledged: P,
     /// The end of each outstanding part, and whether it is acknowledged.
-    open: VecDeque<(P, bool)>,
+    outstanding: VecDeque<(P, bool)>,
     /// The number of the first outstanding part.
     first: u64,
     /// Whether a part was lost, so that all outstanding parts must be forwarded again.
@@ -22,24 +22,25 @@ struct Inner<P> {
 }
 
 impl<P: Clone + Send + 'static> Ledger<P> {
-    /// Creates a ledger in which everything before `safe` is acknowledged.
-    pub fn new(safe: P) -> Self {
+    /// Creates a ledger in which everything before `acknowledged` is acknowledged.
+    pub fn new(acknowledged: P) -> Self {
         // Keep the allocation small, because thousands of files may have one part each.
-        let open = VecDeque::with_capacity(1);
+        let outstanding = VecDeque::with_capacity(1);
         let throttle = Throttle::default();
-        Self(Arc::new(Mutex::new(Inner { safe, open, first: 0, is_lost: false, throttle })))
+        Self(Arc::new(Mutex::new(Inner { acknowledged, outstanding, first: 0, is_lost: false, throttle })))
     }
 
     /// Returns a receipt for the next part, which ends at `end`.
     pub fn receipt(&self, end: P) -> Receipt {
         let ticket = self.ticket(end);
-        Receipt::new(move |is_safe| ticket.settle(is_safe)).throttled_by(&self.0.lock().throttle)
+        Receipt::new(move |is_acked| ticket.acknowledge(is_acked)).throttled_by(&self.0.lock().throttle)
     }
 
-    /// Like [`Ledger::receipt`], for data that stays in its file: see [`Receipt::kept`].
-    pub(crate) fn kept_receipt(&self, end: P) -> Receipt {
+    /// Like [`Ledger::receipt`], for data that stays in its file: see [`Receipt::replayable`].
+    pub(crate) fn replayable_receipt(&self, end: P) -> Receipt {
         let ticket = self.ticket(end);
-        Receipt::kept(move |is_safe| ticket.settle(is_safe)).throttled_by(&self.0.lock().throttle)
+        Receipt::replayable(move |is_acked| ticket.acknowledge(is_acked))
+            .throttled_by(&self.0.lock().throttle)
     }
 
     /// Whether a stage has paused the source because it still delays earlier lines.
@@ -49,25 +50,25 @@ impl<P: Clone + Send + 'static> Ledger<P> {
 
     fn ticket(&self, end: P) -> Ticket<P> {
         let mut inner = self.0.lock();
-        let number = inner.first + inner.open.len() as u64;
-        inner.open.push_back((end, false));
+        let number = inner.first + inner.outstanding.len() as u64;
+        inner.outstanding.push_back((end, false));
         Ticket { ledger: self.0.clone(), number }
     }
 
     /// Returns the position up to which everything is acknowledged.
-    pub fn safe(&self) -> P {
-        self.0.lock().safe.clone()
+    pub fn acknowledged(&self) -> P {
+        self.0.lock().acknowledged.clone()
     }
 
     /// Returns the position up to which data was forwarded.
     pub fn end(&self) -> P {
         let inner = self.0.lock();
-        inner.open.back().map_or(&inner.safe, |(end, _)| end).clone()
+        inner.outstanding.back().map_or(&inner.acknowledged, |(end, _)| end).clone()
     }
 
     /// Returns whether no part is outstanding.
-    pub fn is_settled(&self) -> bool {
-        self.0.lock().open.is_empty()
+    pub fn is_acknowledged(&self) -> bool {
+        self.0.lock().outstanding.is_empty()
     }
 
     /// If a part was lost, discards the outstanding parts and returns the position to resume from.
@@ -76,9 +77,9 @@ impl<P: Clone + Send + 'static> Ledger<P> {
         if !std::mem::take(&mut inner.is_lost) {
             return None;
         }
-        inner.first += inner.open.len() as u64;
-        inner.open.clear();
-        Some(inner.safe.clone())
+        inner.first += inner.outstanding.len() as u64;
+        inner.outstanding.clear();
+        Some(inner.acknowledged.clone())
     }
 }
 
@@ -89,20 +90,20 @@ struct Ticket<P> {
 }
 
 impl<P> Ticket<P> {
-    fn settle(self, is_safe: bool) {
-        self.ledger.lock().settle(self.number, is_safe);
+    fn acknowledge(self, is_acked: bool) {
+        self.ledger.lock().acknowledge(self.number, is_acked);
     }
 }
 
 impl<P> Inner<P> {
-    fn settle(&mut self, number: u64, is_safe: bool) {
+    fn acknowledge(&mut self, number: u64, is_acked: bool) {
         // Ignore tickets from before a loss.
-        let Some(at) = number.checked_sub(self.first) else { return };
-        let Some(ticket) = self.open.get_mut(at as usize) else { return };
-        ticket.1 = is_safe;
-        self.is_lost |= !is_safe;
-        while let Some((end, _)) = self.open.pop_front_if(|(_, is_safe)| *is_safe) {
-            self.safe = end;
+        let Some(position) = number.checked_sub(self.first) else { return };
+        let Some(ticket) = self.outstanding.get_mut(position as usize) else { return };
+        ticket.1 = is_acked;
+        self.is_lost |= !is_acked;
+        while let Some((end, _)) = self.outstanding.pop_front_if(|(_, is_acked)| *is_acked) {
+            self.acknowledged = end;
             self.first += 1;
         }
     }
@@ -116,25 +117,25 @@ mod tests {
     fn position_is_the_end_of_the_acknowledged_prefix() {
         let ledger = Ledger::new(0);
         let [a, b, c] = [1, 2, 3].map(|end| ledger.receipt(end));
-        b.settle();
-        assert_eq!(ledger.safe(), 0);
-        a.settle();
-        assert_eq!((ledger.safe(), ledger.is_settled()), (2, false));
-        c.settle();
-        assert_eq!((ledger.safe(), ledger.is_settled()), (3, true));
+        b.acknowledge();
+        assert_eq!(ledger.acknowledged(), 0);
+        a.acknowledge();
+        assert_eq!((ledger.acknowledged(), ledger.is_acknowledged()), (2, false));
+        c.acknowledge();
+        assert_eq!((ledger.acknowledged(), ledger.is_acknowledged()), (3, true));
     }
 
     #[test]
     fn loss_rewinds_the_source_and_ignores_late_receipts() {
         let ledger = Ledger::new(0);
         let [a, b, c] = [1, 2, 3].map(|end| ledger.receipt(end));
-        a.settle();
+        a.acknowledge();
         drop(b);
         assert_eq!((ledger.take_lost(), ledger.take_lost()), (Some(1), None));
-        let again = ledger.receipt(2);
-        c.settle();
-        assert_eq!(ledger.safe(), 1);
-        again.settle();
-        assert_eq!(ledger.safe(), 2);
+        let retried = ledger.receipt(2);
+        c.acknowledge();
+        assert_eq!(ledger.acknowledged(), 1);
+        retried.acknowledge();
+        assert_eq!(ledger.acknowledged(), 2);
     }
 }

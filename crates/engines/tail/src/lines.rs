@@ -39,33 +39,35 @@ impl TextProblem {
 
 /// The text encoding of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Writing {
+pub(crate) struct TextEncoding {
     /// For UTF-32, which the library does not support, this is UTF-16 with the same byte order.
     encoding: &'static Encoding,
     /// The size of a code unit, and therefore of a newline, in bytes.
     width: u8,
 }
 
-impl Writing {
+impl TextEncoding {
     /// Detects the encoding from a byte-order mark, or uses the configured one.
-    pub fn of(head: &[u8], configured: &'static Encoding) -> Self {
-        let marked = Encoding::for_bom(head).map_or(configured, |(encoding, _)| encoding);
+    pub fn detect(head: &[u8], configured: &'static Encoding) -> Self {
+        let bom_encoding = Encoding::for_bom(head).map_or(configured, |(encoding, _)| encoding);
         match head {
             [0xff, 0xfe, 0, 0, ..] => Self { encoding: UTF_16LE, width: 4 },
             [0, 0, 0xfe, 0xff, ..] => Self { encoding: UTF_16BE, width: 4 },
-            _ if marked == UTF_16LE || marked == UTF_16BE => Self { encoding: marked, width: 2 },
-            _ => Self { encoding: marked, width: 1 },
+            _ if bom_encoding == UTF_16LE || bom_encoding == UTF_16BE => {
+                Self { encoding: bom_encoding, width: 2 }
+            }
+            _ => Self { encoding: bom_encoding, width: 1 },
         }
     }
 
     /// Returns the encoded newline.
-    fn end(self) -> &'static [u8] {
+    fn newline(self) -> &'static [u8] {
         let width = usize::from(self.width);
         if self.encoding == UTF_16BE { &b"\0\0\0\n"[4 - width..] } else { &b"\n\0\0\0"[..width] }
     }
 
     /// Returns the length of the byte-order mark.
-    pub fn mark(head: &[u8]) -> usize {
+    pub fn bom_len(head: &[u8]) -> usize {
         match head {
             [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => 4,
             _ => Encoding::for_bom(head).map_or(0, |(_, length)| length),
@@ -73,12 +75,12 @@ impl Writing {
     }
 
     /// Returns the end of the last complete line, or 0 if there is none.
-    pub fn whole(self, bytes: &[u8]) -> usize {
-        let last = match self.end().len() {
+    pub fn complete_len(self, bytes: &[u8]) -> usize {
+        let last = match self.newline().len() {
             1 => memrchr(b'\n', bytes),
-            width => bytes.chunks(width).rposition(|unit| unit == self.end()),
+            width => bytes.chunks(width).rposition(|unit| unit == self.newline()),
         };
-        last.map_or(0, |at| (at + 1) * self.end().len())
+        last.map_or(0, |at| (at + 1) * self.newline().len())
     }
 
     /// Whether `bytes`, which contain no LF, contain a CR that is not the first half of a CRLF.
@@ -92,7 +94,7 @@ impl Writing {
     }
 
     /// Returns a position near the end of an overlong line at which it can be split.
-    pub fn cut(self, bytes: &[u8]) -> usize {
+    pub fn split_point(self, bytes: &[u8]) -> usize {
         if self.encoding != UTF_8 {
             return bytes.len() & !3;
         }
@@ -105,7 +107,7 @@ impl Writing {
     }
 
     fn decode(self, bytes: &[u8]) -> Cow<'_, str> {
-        if self.end().len() < 4 {
+        if self.newline().len() < 4 {
             return self.encoding.decode_without_bom_handling(bytes).0;
         }
         let character = |unit: &[u8; 4]| {
@@ -125,18 +127,18 @@ impl Writing {
         }
         let mut lines = Vec::new();
         let mut from = 0;
-        let ends: Vec<usize> = match self.end().len() {
+        let ends: Vec<usize> = match self.newline().len() {
             1 => memchr_iter(b'\n', bytes).map(|at| at + 1).collect(),
             width => {
                 let units = bytes.chunks(width).enumerate();
-                units.filter(|(_, unit)| *unit == self.end()).map(|(at, _)| (at + 1) * width).collect()
+                units.filter(|(_, unit)| *unit == self.newline()).map(|(at, _)| (at + 1) * width).collect()
             }
         };
-        for end in ends.into_iter().chain([bytes.len()]) {
-            if from < end {
-                lines.push((from, self.decode(&bytes[from..end])));
+        for newline in ends.into_iter().chain([bytes.len()]) {
+            if from < newline {
+                lines.push((from, self.decode(&bytes[from..newline])));
             }
-            from = end;
+            from = newline;
         }
         Text::Decoded(lines)
     }
@@ -164,7 +166,7 @@ impl Text<'_> {
     pub fn entries(&self, time: i64) -> Vec<Entry<'_>> {
         let entry = |from: usize, line| {
             let time = time.saturating_add(from as i64);
-            Some(Entry { time, line: trimmed(line)?, stream: 0, metadata: 0 })
+            Some(Entry { time, line: trim_line(line)?, stream: 0, metadata: 0 })
         };
         match self {
             Text::Decoded(lines) => lines.iter().filter_map(|(from, line)| entry(*from, line)).collect(),
@@ -186,7 +188,7 @@ impl Text<'_> {
 
 /// Strips the line ending and leading NUL bytes, which are the hole that a writer leaves after its file is
 /// truncated. Returns `None` for a line of only NUL bytes.
-fn trimmed(line: &str) -> Option<&str> {
+fn trim_line(line: &str) -> Option<&str> {
     let line = line.strip_suffix('\n').unwrap_or(line);
     let line = line.strip_suffix('\r').unwrap_or(line);
     if !line.starts_with('\0') {
@@ -201,9 +203,9 @@ mod tests {
     use proptest::prelude::*;
 
     fn read(bytes: &[u8], configured: &'static Encoding) -> Vec<(i64, String)> {
-        let writing = Writing::of(bytes, configured);
-        let mark = Writing::mark(bytes);
-        let text = writing.split(&bytes[mark..]);
+        let encoding = TextEncoding::detect(bytes, configured);
+        let bom_len = TextEncoding::bom_len(bytes);
+        let text = encoding.split(&bytes[bom_len..]);
         text.entries(0).iter().map(|entry| (entry.time, entry.line.to_owned())).collect()
     }
 
@@ -219,7 +221,7 @@ mod tests {
         for unit in [u32::to_le_bytes, u32::to_be_bytes] {
             let bytes: Vec<u8> = "\u{feff}a\r\n😀\nb".chars().map(u32::from).flat_map(unit).collect();
             assert_eq!(read(&bytes, UTF_8), expected(&[(0, "a"), (12, "😀"), (20, "b")]));
-            assert_eq!(Writing::of(&bytes, UTF_8).whole(&bytes), 24);
+            assert_eq!(TextEncoding::detect(&bytes, UTF_8).complete_len(&bytes), 24);
         }
         assert_eq!(read(b"\xfc\nb\n", encoding_rs::WINDOWS_1252), expected(&[(0, "ü"), (2, "b")]));
         assert_eq!(read(b"a\xff\nb\n", UTF_8), expected(&[(0, "a\u{fffd}"), (3, "b")]));
@@ -228,24 +230,24 @@ mod tests {
 
     #[test]
     fn long_line_is_split_at_a_character_boundary() {
-        let writing = Writing::of(&[], UTF_8);
-        assert_eq!(writing.cut("abü".as_bytes()), 4);
-        assert_eq!(writing.cut(&"abü".as_bytes()[..3]), 2);
-        assert_eq!(writing.cut(b"abc"), 3);
-        assert_eq!(writing.cut(&[0x80; 9]), 9);
+        let encoding = TextEncoding::detect(&[], UTF_8);
+        assert_eq!(encoding.split_point("abü".as_bytes()), 4);
+        assert_eq!(encoding.split_point(&"abü".as_bytes()[..3]), 2);
+        assert_eq!(encoding.split_point(b"abc"), 3);
+        assert_eq!(encoding.split_point(&[0x80; 9]), 9);
     }
 
     proptest! {
         #[test]
         fn splitting_at_complete_lines_preserves_all_lines(text in "[a-zü\n\r]{0,60}", split in 0_usize..60) {
             let bytes = text.as_bytes();
-            let writing = Writing::of(&[], UTF_8);
-            let whole = writing.whole(&bytes[..split.min(bytes.len())]);
+            let encoding = TextEncoding::detect(&[], UTF_8);
+            let complete_len = encoding.complete_len(&bytes[..split.min(bytes.len())]);
             let lines = |bytes: &[u8]| -> Vec<String> {
-                writing.split(bytes).entries(0).iter().map(|entry| entry.line.to_owned()).collect()
+                encoding.split(bytes).entries(0).iter().map(|entry| entry.line.to_owned()).collect()
             };
-            let mut pieces = lines(&bytes[..whole]);
-            pieces.extend(lines(&bytes[whole..]));
+            let mut pieces = lines(&bytes[..complete_len]);
+            pieces.extend(lines(&bytes[complete_len..]));
             prop_assert_eq!(pieces, lines(bytes));
         }
     }

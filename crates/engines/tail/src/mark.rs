@@ -3,11 +3,11 @@
 
 use std::fmt::Write as _;
 
-use crate::content::Head;
+use crate::content::Fingerprint;
 use crate::identity::Checkpoint;
 
 /// Consecutive reads within this many nanoseconds share a span.
-const TOGETHER: i64 = 100_000_000;
+const SPAN_MERGE_NANOS: i64 = 100_000_000;
 
 /// The suffix of the position of a finished file.
 const DONE: &str = " done";
@@ -24,12 +24,12 @@ struct Span {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub inode: u64,
-    pub head: Head,
+    pub head: Fingerprint,
     /// At the furthest offset that was read, or ahead of it.
     pub checkpoint: Checkpoint,
     /// The file's modification time when it was last seen at its path, in nanoseconds; 0 if unknown.
     pub modified: i64,
-    pub safe: u64,
+    pub acknowledged: u64,
     /// A boxed slice, because each of thousands of files usually has at most one span.
     spans: Box<[Span]>,
     /// The time of the newest line, or slightly later. No new line gets an earlier time.
@@ -39,29 +39,29 @@ pub(crate) struct Mark {
 }
 
 impl Mark {
-    pub fn new(inode: u64, head: Head, safe: u64, newest: i64) -> Self {
-        Self { inode, head, safe, newest, ..Self::default() }
+    pub fn new(inode: u64, head: Fingerprint, acknowledged: u64, newest: i64) -> Self {
+        Self { inode, head, acknowledged, newest, ..Self::default() }
     }
 
     /// Returns the position for the same content in another file.
-    pub fn moved(self, inode: u64) -> Self {
+    pub fn with_inode(self, inode: u64) -> Self {
         Self { inode, ..self }
     }
 
     /// Returns the end of the span that contains `offset`, which limits a repeated read.
     pub fn limit(&self, offset: u64) -> Option<u64> {
-        self.at(offset).map(|span| span.to)
+        self.span_at(offset).map(|span| span.to)
     }
 
     /// Returns and records the timestamp of the line at `offset`. `to` is the end of the read.
     pub fn time(&mut self, offset: u64, to: u64, now: i64) -> i64 {
-        if let Some(span) = self.at(offset) {
+        if let Some(span) = self.span_at(offset) {
             return span.time + (offset - span.from) as i64;
         }
         let length = (to - offset) as i64;
         if let Some(last) = self.spans.last_mut().filter(|last| last.to == offset) {
             let next = last.time + (offset - last.from) as i64;
-            if (next..next + TOGETHER).contains(&now) {
+            if (next..next + SPAN_MERGE_NANOS).contains(&now) {
                 last.to = to;
                 self.newest = next + length;
                 return next;
@@ -74,22 +74,22 @@ impl Mark {
     }
 
     /// Advances the acknowledged offset, and drops the spans before it.
-    pub fn settle(&mut self, safe: u64) {
-        self.safe = safe;
-        if self.spans.iter().any(|span| span.to <= safe) {
-            self.spans = self.spans.iter().filter(|span| span.to > safe).copied().collect();
+    pub fn acknowledge(&mut self, acknowledged: u64) {
+        self.acknowledged = acknowledged;
+        if self.spans.iter().any(|span| span.to <= acknowledged) {
+            self.spans = self.spans.iter().filter(|span| span.to > acknowledged).copied().collect();
         }
     }
 
-    fn at(&self, offset: u64) -> Option<Span> {
+    fn span_at(&self, offset: u64) -> Option<Span> {
         let spans = self.spans.iter().rev(); // a match is usually the last span
         spans.take_while(|span| span.to > offset).find(|span| span.from <= offset).copied()
     }
 
     pub fn text(&self) -> String {
-        let Head { length, hash } = self.head;
+        let Fingerprint { length, hash } = self.head;
         let mut text = String::with_capacity(144 + 48 * self.spans.len());
-        let _ = write!(text, "{} {length} {hash:x} {} {}", self.inode, self.safe, self.newest);
+        let _ = write!(text, "{} {length} {hash:x} {} {}", self.inode, self.acknowledged, self.newest);
         // These two are written as spans that end at 0. Versions without them discard such spans, so the
         // position survives a downgrade.
         if self.checkpoint.end > 0 {
@@ -111,8 +111,10 @@ impl Mark {
         let open = text.strip_suffix(DONE);
         let mut words = open.unwrap_or(text).split(' ');
         let inode = words.next()?.parse().ok()?;
-        let head =
-            Head { length: words.next()?.parse().ok()?, hash: u64::from_str_radix(words.next()?, 16).ok()? };
+        let head = Fingerprint {
+            length: words.next()?.parse().ok()?,
+            hash: u64::from_str_radix(words.next()?, 16).ok()?,
+        };
         let mut mark = Self::new(inode, head, words.next()?.parse().ok()?, words.next()?.parse().ok()?);
         mark.is_done = open.is_some();
         let span = |word: &str| {
@@ -142,17 +144,17 @@ mod tests {
 
     #[test]
     fn reread_lines_keep_their_timestamps() {
-        let mut mark = Mark::new(7, Head::of(b"x"), 0, 0);
+        let mut mark = Mark::new(7, Fingerprint::of(b"x"), 0, 0);
         assert_eq!(mark.time(0, 100, 1_000), 1_000);
         assert_eq!(mark.time(100, 200, 2_000_000_000), 2_000_000_000);
-        mark.settle(50);
+        mark.acknowledge(50);
         (mark.checkpoint, mark.modified) = (Checkpoint { end: 200, hash: u64::MAX - 1 }, 5);
-        let mut again = Mark::parse(&mark.text()).unwrap();
-        assert_eq!(again, mark);
-        assert_eq!((again.limit(50), again.limit(200)), (Some(100), None));
-        assert_eq!(again.time(50, 100, 9), 1_050);
-        assert_eq!(again.time(150, 200, 9), 2_000_000_050);
-        assert_eq!(again.time(200, 300, 9), 2_000_000_100, "timestamps must not decrease");
+        let mut reparsed = Mark::parse(&mark.text()).unwrap();
+        assert_eq!(reparsed, mark);
+        assert_eq!((reparsed.limit(50), reparsed.limit(200)), (Some(100), None));
+        assert_eq!(reparsed.time(50, 100, 9), 1_050);
+        assert_eq!(reparsed.time(150, 200, 9), 2_000_000_050);
+        assert_eq!(reparsed.time(200, 300, 9), 2_000_000_100, "timestamps must not decrease");
     }
 
     proptest! {
@@ -160,8 +162,8 @@ mod tests {
         fn timestamps_are_monotonic(reads in proptest::collection::vec((1_u64..300_000, 0_i64..200_000_000), 1..30)) {
             let mut mark = Mark::default();
             let (mut offset, mut now, mut last) = (0, 0, -1);
-            for (length, pause) in reads {
-                now += pause;
+            for (length, gap) in reads {
+                now += gap;
                 let time = mark.time(offset, offset + length, now);
                 prop_assert!(time > last);
                 prop_assert_eq!(mark.time(offset, offset + length, now + 5), time);

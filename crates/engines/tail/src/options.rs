@@ -10,7 +10,7 @@ use crate::content::Format;
 
 /// Returns the start for a file without a stored position, given its path and labels, or `None` if it is
 /// unknown.
-pub type Before = Arc<dyn Fn(&str, &str) -> Option<Start> + Send + Sync>;
+pub type LegacyPositions = Arc<dyn Fn(&str, &str) -> Option<Start> + Send + Sync>;
 
 /// Where to start reading a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Options {
     /// The name of the label for the file path.
     pub path_label: &'static str,
     /// Formats the labels of a target as the key of its positions.
-    pub about: fn(&Labels) -> String,
+    pub format_key: fn(&Labels) -> String,
     /// The encoding of files without a byte-order mark.
     pub encoding: &'static Encoding,
     /// The compression of all files. If set, each file is read once and not tailed.
@@ -39,31 +39,31 @@ pub struct Options {
     /// Whether to skip the existing lines of files without a position.
     pub from_end: bool,
     /// When the component started. Files created later are read from their start.
-    pub began: SystemTime,
+    pub started_at: SystemTime,
     /// The poll interval for growing files.
-    pub min_pause: Duration,
+    pub min_poll_interval: Duration,
     /// The poll interval limit for idle files. Values below one second count as one second.
-    pub max_pause: Duration,
+    pub max_poll_interval: Duration,
     /// The limit on open files across all components, which leaves descriptors for other uses.
     pub max_files: usize,
     /// Looks up the positions that another program has stored.
-    pub before: Before,
+    pub legacy_positions: LegacyPositions,
 }
 
 impl Default for Options {
     fn default() -> Self {
         Self {
             path_label: "filename",
-            about: Labels::to_string,
+            format_key: Labels::to_string,
             encoding: UTF_8,
             format: None,
             initial_delay: Duration::ZERO,
             from_end: false,
-            began: SystemTime::now(),
-            min_pause: Duration::from_millis(250),
-            max_pause: Duration::from_millis(250),
+            started_at: SystemTime::now(),
+            min_poll_interval: Duration::from_millis(250),
+            max_poll_interval: Duration::from_millis(250),
             max_files: usize::MAX,
-            before: Arc::new(|_, _| None),
+            legacy_positions: Arc::new(|_, _| None),
         }
     }
 }

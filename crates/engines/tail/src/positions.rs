@@ -11,36 +11,36 @@ use std::path::{Path, PathBuf};
 use crate::slots::{Slot, Slots};
 
 /// The file name, which includes the format version.
-const NAME: &str = "positions.v1";
+const FILE_NAME: &str = "positions.v1";
 /// Smaller files are never compacted. Compaction waits for the disk, and a hundred busy files append this
 /// much in 15 seconds.
-const SMALL: u64 = 2 << 20;
+const MIN_COMPACT_BYTES: u64 = 2 << 20;
 /// The capacity of the change buffer that is retained after a burst.
-const KEPT: usize = 64 << 10;
+const RETAINED_BUFFER_BYTES: usize = 64 << 10;
 
 /// A stored position.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Entry {
     /// Identifies the source. It never changes.
-    pub about: Box<str>,
+    pub key: Box<str>,
     /// The position. Both fields may contain newlines.
     pub value: Box<str>,
 }
 
 /// All positions of a component.
 pub struct Positions {
-    folder: PathBuf,
+    dir: PathBuf,
     file: Option<File>,
     entries: Slots<Entry>,
     next: u32,
     /// Changes that are not in the file yet.
     changes: String,
     /// The size of the file in bytes.
-    written: u64,
+    file_size: u64,
     /// The file size above which the live size is recomputed.
-    count_at: u64,
+    compact_threshold: u64,
     /// Lines that could not be read.
-    damaged: usize,
+    corrupt_lines: usize,
 }
 
 impl Positions {
@@ -48,25 +48,25 @@ impl Positions {
     ///
     /// # Errors
     /// Fails if the file exists but cannot be read.
-    pub fn open(folder: &Path) -> io::Result<Self> {
-        let text = match fs::read(folder.join(NAME)) {
+    pub fn open(dir: &Path) -> io::Result<Self> {
+        let text = match fs::read(dir.join(FILE_NAME)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             text => text?,
         };
         let mut positions = Self {
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             file: None,
             entries: Slots::new(),
             next: 0,
             changes: String::new(),
-            written: text.len() as u64,
-            count_at: SMALL,
-            damaged: 0,
+            file_size: text.len() as u64,
+            compact_threshold: MIN_COMPACT_BYTES,
+            corrupt_lines: 0,
         };
         for line in text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
-            if positions.take(line).is_none() {
-                positions.damaged += 1;
-                positions.written = u64::MAX; // forces a rewrite, so it is reported once
+            if positions.apply_line(line).is_none() {
+                positions.corrupt_lines += 1;
+                positions.file_size = u64::MAX; // forces a rewrite, so it is reported once
             }
         }
         Ok(positions)
@@ -74,14 +74,14 @@ impl Positions {
 
     /// How many lines of the file could not be read.
     #[must_use]
-    pub fn damaged(&self) -> usize {
-        self.damaged
+    pub fn corrupt_lines(&self) -> usize {
+        self.corrupt_lines
     }
 
     /// Returns whether the file is missing or empty.
     #[must_use]
     pub fn is_new(&self) -> bool {
-        self.written == 0
+        self.file_size == 0
     }
 
     /// Iterates over all entries.
@@ -96,11 +96,11 @@ impl Positions {
     }
 
     /// Adds a position.
-    pub fn add(&mut self, about: &str, value: &str) -> Slot {
+    pub fn add(&mut self, key: &str, value: &str) -> Slot {
         let slot = Slot(self.next);
         self.next += 1;
-        self.entries.insert(slot, Entry { about: about.into(), value: value.into() });
-        line(&mut self.changes, slot, '=', about);
+        self.entries.insert(slot, Entry { key: key.into(), value: value.into() });
+        line(&mut self.changes, slot, '=', key);
         line(&mut self.changes, slot, ' ', value);
         slot
     }
@@ -134,66 +134,66 @@ impl Positions {
             // The next save rewrites everything, so keep only one byte to mark pending changes.
             self.changes.truncate(1);
             self.file = None;
-            self.written = u64::MAX; // the file's content is unknown
+            self.file_size = u64::MAX; // the file's content is unknown
         }
-        self.changes.shrink_to(KEPT);
+        self.changes.shrink_to(RETAINED_BUFFER_BYTES);
         saved
     }
 
     fn append(&mut self) -> io::Result<()> {
-        if self.written > self.count_at {
-            let live = self.entries.iter().map(|(_, entry)| entry.about.len() + entry.value.len() + 32);
-            self.count_at = SMALL.max(4 * live.sum::<usize>() as u64);
+        if self.file_size > self.compact_threshold {
+            let live = self.entries.iter().map(|(_, entry)| entry.key.len() + entry.value.len() + 32);
+            self.compact_threshold = MIN_COMPACT_BYTES.max(4 * live.sum::<usize>() as u64);
         }
-        if self.written > self.count_at {
-            return self.write_anew();
+        if self.file_size > self.compact_threshold {
+            return self.rewrite();
         }
         let file = match &mut self.file {
             Some(file) => file,
             None => {
-                fs::create_dir_all(&self.folder)?;
-                let file = OpenOptions::new().append(true).create(true).open(self.folder.join(NAME))?;
+                fs::create_dir_all(&self.dir)?;
+                let file = OpenOptions::new().append(true).create(true).open(self.dir.join(FILE_NAME))?;
                 // A line torn by a crash must not merge with the next one.
                 self.changes.insert(0, '\n');
                 self.file.insert(file)
             }
         };
         file.write_all(self.changes.as_bytes())?;
-        self.written += self.changes.len() as u64;
+        self.file_size += self.changes.len() as u64;
         self.changes.clear();
         Ok(())
     }
 
-    fn write_anew(&mut self) -> io::Result<()> {
+    fn rewrite(&mut self) -> io::Result<()> {
         let mut text = String::new();
         for (slot, entry) in self.entries.iter() {
-            line(&mut text, slot, '=', &entry.about);
+            line(&mut text, slot, '=', &entry.key);
             line(&mut text, slot, ' ', &entry.value);
         }
-        fs::create_dir_all(&self.folder)?;
-        let new = self.folder.join(format!("{NAME}.new"));
+        fs::create_dir_all(&self.dir)?;
+        let new = self.dir.join(format!("{FILE_NAME}.new"));
         let mut file = File::create(&new)?;
         file.write_all(text.as_bytes())?;
         file.sync_data()?;
-        fs::rename(new, self.folder.join(NAME))?;
+        fs::rename(new, self.dir.join(FILE_NAME))?;
         self.file = None;
-        self.written = text.len() as u64;
+        self.file_size = text.len() as u64;
         self.changes.clear();
         Ok(())
     }
 
-    fn take(&mut self, line: &[u8]) -> Option<()> {
+    fn apply_line(&mut self, line: &[u8]) -> Option<()> {
         let line = std::str::from_utf8(line).ok()?;
-        let (sum, rest) = line.split_at_checked(9)?;
-        if u32::from_str_radix(sum.trim_end(), 16).ok()? != crc32fast::hash(rest.as_bytes()) {
+        let (checksum, rest) = line.split_at_checked(9)?;
+        if u32::from_str_radix(checksum.trim_end(), 16).ok()? != crc32fast::hash(rest.as_bytes()) {
             return None;
         }
         let end = rest.find(|c: char| !c.is_ascii_digit())?;
         let slot = Slot(rest[..end].parse().ok()?);
         self.next = self.next.max(slot.0 + 1);
-        let text = unescaped(&rest[end + 1..]);
+        let text = unescape(&rest[end + 1..]);
         match rest.as_bytes()[end] {
-            b'=' => self.entries.insert(slot, Entry { about: text, value: "".into() }),
+            b'=' => self.entries.insert(slot, Entry { key: text, value: "".into() }),
             b' ' => self.entries.get_mut(slot)?.value = text,
             b'-' => drop(self.entries.remove(slot)),
             _ => return None,
@@ -209,12 +209,12 @@ fn line(out: &mut String, slot: Slot, kind: char, text: &str) {
         None => out.push_str(text),
         Some(_) => out.push_str(&text.replace('\\', "\\\\").replace('\n', "\\n")),
     }
-    let sum = crc32fast::hash(&out.as_bytes()[start + 9..]);
-    out.replace_range(start..start + 8, &format!("{sum:08x}"));
+    let checksum = crc32fast::hash(&out.as_bytes()[start + 9..]);
+    out.replace_range(start..start + 8, &format!("{checksum:08x}"));
     out.push('\n');
 }
 
-fn unescaped(text: &str) -> Box<str> {
+fn unescape(text: &str) -> Box<str> {
     let mut out = String::with_capacity(text.len());
     let mut chars = text.chars();
     while let Some(char) = chars.next() {
@@ -231,38 +231,38 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn shown(positions: &Positions) -> Vec<(String, String)> {
+    fn sorted_entries(positions: &Positions) -> Vec<(String, String)> {
         let mut all: Vec<_> =
-            positions.iter().map(|(_, entry)| (entry.about.to_string(), entry.value.to_string())).collect();
+            positions.iter().map(|(_, entry)| (entry.key.to_string(), entry.value.to_string())).collect();
         all.sort();
         all
     }
 
     #[test]
     fn torn_write_loses_only_the_last_change() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut positions = Positions::open(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let mut positions = Positions::open(dir.path()).unwrap();
         assert!(positions.is_new());
         let [a, b] = [positions.add("a", "1"), positions.add("b", "1")];
         positions.save().unwrap();
         positions.set(b, "2");
         positions.save().unwrap();
-        let path = folder.path().join(NAME);
+        let path = dir.path().join(FILE_NAME);
         let text = fs::read(&path).unwrap();
         fs::write(&path, &text[..text.len() - 3]).unwrap();
-        let mut positions = Positions::open(folder.path()).unwrap();
-        assert_eq!(positions.damaged(), 1);
-        assert_eq!(shown(&positions), [("a".into(), "1".into()), ("b".into(), "1".into())]);
+        let mut positions = Positions::open(dir.path()).unwrap();
+        assert_eq!(positions.corrupt_lines(), 1);
+        assert_eq!(sorted_entries(&positions), [("a".into(), "1".into()), ("b".into(), "1".into())]);
         positions.set(a, "3");
         positions.save().unwrap();
-        let positions = Positions::open(folder.path()).unwrap();
-        assert_eq!((&*shown(&positions)[0].1, positions.damaged()), ("3", 0));
+        let positions = Positions::open(dir.path()).unwrap();
+        assert_eq!((&*sorted_entries(&positions)[0].1, positions.corrupt_lines()), ("3", 0));
     }
 
     #[test]
     fn compaction_bounds_the_file_size() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut positions = Positions::open(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let mut positions = Positions::open(dir.path()).unwrap();
         let slot = positions.add("a", "");
         for number in 0..40_000 {
             positions.set(slot, &format!("{number:0200}"));
@@ -271,46 +271,46 @@ mod tests {
             }
         }
         positions.save().unwrap();
-        assert!(fs::metadata(folder.path().join(NAME)).unwrap().len() < 2 * SMALL);
+        assert!(fs::metadata(dir.path().join(FILE_NAME)).unwrap().len() < 2 * MIN_COMPACT_BYTES);
         assert_eq!(
-            shown(&Positions::open(folder.path()).unwrap()),
+            sorted_entries(&Positions::open(dir.path()).unwrap()),
             [("a".into(), format!("{:0200}", 39_999))]
         );
     }
 
     #[test]
     fn file_is_rewritten_after_a_failed_save() {
-        let folder = tempfile::tempdir().unwrap();
-        let place = folder.path().join("data");
-        let mut positions = Positions::open(&place).unwrap();
-        fs::write(&place, "a file in the way").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let data_dir = dir.path().join("data");
+        let mut positions = Positions::open(&data_dir).unwrap();
+        fs::write(&data_dir, "a file in the way").unwrap();
         let slot = positions.add("a", "1");
         for number in 0..100 {
             positions.set(slot, &number.to_string());
             assert!(positions.save().is_err());
         }
         assert!(positions.changes.len() < 100, "changes must not accumulate while the disk is full");
-        fs::remove_file(&place).unwrap();
+        fs::remove_file(&data_dir).unwrap();
         positions.add("b", "2");
         positions.save().unwrap();
-        assert_eq!(shown(&Positions::open(&place).unwrap()).len(), 2);
+        assert_eq!(sorted_entries(&Positions::open(&data_dir).unwrap()).len(), 2);
     }
 
     proptest! {
         #[test]
-        fn arbitrary_text_round_trips(about in any::<String>(), value in any::<String>()) {
-            let folder = tempfile::tempdir().unwrap();
-            let mut positions = Positions::open(folder.path()).unwrap();
-            positions.add(&about, &value);
+        fn arbitrary_text_round_trips(key in any::<String>(), value in any::<String>()) {
+            let dir = tempfile::tempdir().unwrap();
+            let mut positions = Positions::open(dir.path()).unwrap();
+            positions.add(&key, &value);
             positions.save().unwrap();
-            prop_assert_eq!(shown(&Positions::open(folder.path()).unwrap()), [(about, value)]);
+            prop_assert_eq!(sorted_entries(&Positions::open(dir.path()).unwrap()), [(key, value)]);
         }
 
         #[test]
         fn arbitrary_file_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let folder = tempfile::tempdir().unwrap();
-            fs::write(folder.path().join(NAME), bytes).unwrap();
-            Positions::open(folder.path()).unwrap();
+            let dir = tempfile::tempdir().unwrap();
+            fs::write(dir.path().join(FILE_NAME), bytes).unwrap();
+            Positions::open(dir.path()).unwrap();
         }
     }
 }

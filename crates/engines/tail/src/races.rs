@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flate2::write::GzEncoder;
-use testkit::{Collected, CollectedLines};
+use testkit::{CollectedLines, MockQueue};
 
 use crate::{Files, Observer, Options, Target};
 
@@ -95,12 +95,12 @@ impl Writer {
     }
 }
 
-struct Ignore;
+struct NoopObserver;
 
-impl Observer for Ignore {
+impl Observer for NoopObserver {
     fn read(&mut self, _: &Arc<str>, _: u64, _: u64, _: u64) {}
 
-    fn left(&mut self, _: &str) {}
+    fn removed(&mut self, _: &str) {}
 }
 
 /// The numbers of steps that the writer takes in each phase of a run.
@@ -115,15 +115,15 @@ struct Case {
     is_restarted: bool,
 }
 
-/// Runs the concurrent steps before access number `at`. Returns false if the poll has fewer accesses.
-fn run(cycle: &'static [Step], case: Case, at: usize) -> bool {
+/// Runs the concurrent steps before access number `access_index`. Returns false if the poll has fewer accesses.
+fn run(cycle: &'static [Step], case: Case, access_index: usize) -> bool {
     let directory = tempfile::tempdir().unwrap();
     let mut writer = Writer { directory: directory.path().to_owned(), cycle, steps: 0, lines: Vec::new() };
     // The first rotated file is older than the first start, and must not be read.
     writer.advance(cycle.len());
     let old = writer.lines.len();
     let target = Target { path: writer.path("").to_str().unwrap().into(), labels: model::Labels::default() };
-    let (sink, mut now) = (CollectedLines::with(Collected::default()), Instant::now());
+    let (sink, mut now) = (CollectedLines::with(MockQueue::default()), Instant::now());
     let start = |now| {
         let mut files = Files::open(&directory.path().join("data"), Options::default()).unwrap();
         files.follow([target.clone()], now);
@@ -132,7 +132,7 @@ fn run(cycle: &'static [Step], case: Case, at: usize) -> bool {
     let mut files = start(now);
     let mut poll = |files: &mut Files| {
         now += Duration::from_secs(1);
-        files.round(now, &sink, &mut Ignore);
+        files.poll_round(now, &sink, &mut NoopObserver);
     };
     for _ in 0..case.observed {
         writer.advance(1);
@@ -148,7 +148,7 @@ fn run(cycle: &'static [Step], case: Case, at: usize) -> bool {
     let writer = Rc::new(RefCell::new(writer));
     let (shared, mut accesses) = (writer.clone(), 0);
     HOOK.set(Some(Box::new(move || {
-        if accesses == at {
+        if accesses == access_index {
             shared.borrow_mut().advance(case.concurrent);
         }
         accesses += 1;
@@ -168,7 +168,7 @@ fn run(cycle: &'static [Step], case: Case, at: usize) -> bool {
     poll(&mut files);
     poll(&mut files);
     let lines: Vec<String> = sink.take().into_iter().map(|line| line.text).collect();
-    assert_eq!(lines, writer.lines[old..], "{case:?}, access {at}");
+    assert_eq!(lines, writer.lines[old..], "{case:?}, access {access_index}");
     is_reached
 }
 
@@ -180,9 +180,9 @@ fn interleave(cycle: &'static [Step], is_restarted: bool) {
         for unobserved in length..2 * length {
             for concurrent in [1, length] {
                 let case = Case { observed, unobserved, concurrent, is_restarted };
-                let mut at = 0;
-                while run(cycle, case, at) {
-                    at += 1;
+                let mut access_index = 0;
+                while run(cycle, case, access_index) {
+                    access_index += 1;
                 }
             }
         }

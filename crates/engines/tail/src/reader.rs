@@ -11,23 +11,23 @@ use model::flow::Consume;
 use model::logs::{Lines, Logs};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::bundle::{Bundle, SMALL};
-use crate::content::{Buffer, Content, HEAD, Head, fill};
+use crate::bundle::{Bundle, MAX_PIECE_BYTES};
+use crate::content::{Buffer, Content, Fingerprint, HEAD_LEN, fill};
 use crate::identity::{Checkpoint, MAX_HEADER, WINDOW};
-use crate::known::Hold;
 use crate::ledger::Ledger;
-use crate::lines::{TextProblem, Writing};
+use crate::lines::{TextEncoding, TextProblem};
 use crate::mark::Mark;
+use crate::position_index::PositionClaim;
 use crate::positions::Positions;
 
 /// The number of bytes that are read and forwarded at a time.
-const PIECE: usize = 128 << 10;
+const PIECE_BYTES: usize = 128 << 10;
 /// Longer lines are split. By default, Loki accepts lines of up to 256 KB (`max_line_size`).
 const MAX_LINE: usize = 1 << 20;
 /// The longest end of a line: CR and LF in UTF-16.
 const LINE_END: usize = 4;
 /// The number of bytes to read from a file before switching to the next one.
-const TURN: usize = 1 << 20;
+const BYTES_PER_TURN: usize = 1 << 20;
 
 /// The context and the results of a polling round.
 pub(crate) struct Round<'a> {
@@ -41,15 +41,15 @@ pub(crate) struct Round<'a> {
     /// The number of forwarded lines.
     pub lines: u64,
     /// Lines that were too long.
-    pub cut: u64,
+    pub split_lines: u64,
     /// The error from saving the positions.
-    pub unsaved: Option<io::Error>,
+    pub save_error: Option<io::Error>,
 }
 
 impl Round<'_> {
     /// Forwards the bundled lines.
     pub fn flush(&mut self, positions: &mut Positions) {
-        flush(self.bundle, self.next, positions, &mut self.unsaved);
+        flush(self.bundle, self.next, positions, &mut self.save_error);
     }
 }
 
@@ -59,60 +59,60 @@ fn flush(
     bundle: &mut Bundle,
     next: &dyn Consume<Logs>,
     positions: &mut Positions,
-    unsaved: &mut Option<io::Error>,
+    save_error: &mut Option<io::Error>,
 ) {
-    *unsaved = positions.save().err().or(unsaved.take());
+    *save_error = positions.save().err().or(save_error.take());
     if !bundle.is_empty() {
-        bundle.hand_on(next);
+        bundle.forward(next);
     }
 }
 
 /// Files that are held open, by all components.
-static OPEN: AtomicUsize = AtomicUsize::new(0);
+static OPEN_FILES: AtomicUsize = AtomicUsize::new(0);
 
 pub(crate) fn open_files() -> usize {
-    OPEN.load(Ordering::Relaxed)
+    OPEN_FILES.load(Ordering::Relaxed)
 }
 
 impl Drop for Reader {
     fn drop(&mut self) {
-        OPEN.fetch_sub(1, Ordering::Relaxed);
+        OPEN_FILES.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 pub(crate) struct Reader {
     pub content: Content,
-    pub hold: Hold,
+    pub claim: PositionClaim,
     pub mark: Mark,
     /// The offset up to which lines were forwarded.
     pub offset: u64,
     /// Present only while lines are unacknowledged, because most files are idle.
     ledger: Option<Ledger<u64>>,
     /// The encoding, which is known once the file is not empty.
-    writing: Option<Writing>,
+    encoding: Option<TextEncoding>,
     configured: &'static Encoding,
     pub at_end: bool,
     /// When the path stopped referring to this file.
-    pub left: Option<Instant>,
+    pub rotated_at: Option<Instant>,
     /// The size and modification time at the last poll.
-    pub seen: (u64, i64),
+    pub last_stat: (u64, i64),
     pub text_problem: Option<TextProblem>,
 }
 
 impl Reader {
-    pub fn new(content: Content, hold: Hold, mark: Mark, configured: &'static Encoding) -> Self {
-        OPEN.fetch_add(1, Ordering::Relaxed);
+    pub fn new(content: Content, claim: PositionClaim, mark: Mark, configured: &'static Encoding) -> Self {
+        OPEN_FILES.fetch_add(1, Ordering::Relaxed);
         Self {
             content,
-            hold,
-            offset: mark.safe,
+            claim,
+            offset: mark.acknowledged,
             mark,
             ledger: None,
-            writing: None,
+            encoding: None,
             configured,
             at_end: false,
-            left: None,
-            seen: (0, 0),
+            rotated_at: None,
+            last_stat: (0, 0),
             text_problem: None,
         }
     }
@@ -121,7 +121,7 @@ impl Reader {
     pub fn replace(&mut self, content: Content, inode: u64) {
         self.content = content;
         self.mark.inode = inode;
-        self.seen = (0, 0);
+        self.last_stat = (0, 0);
         self.at_end = false;
     }
 
@@ -134,28 +134,28 @@ impl Reader {
         finish: bool,
         round: &mut Round<'_>,
     ) -> io::Result<()> {
-        if let Some(safe) = self.ledger.as_ref().and_then(Ledger::take_lost) {
-            self.offset = safe;
+        if let Some(acknowledged) = self.ledger.as_ref().and_then(Ledger::take_lost) {
+            self.offset = acknowledged;
             self.at_end = false;
         }
-        if self.at_end && self.left.is_none() && !finish {
+        if self.at_end && self.rotated_at.is_none() && !finish {
             return Ok(());
         }
         // A file that was empty at the last poll may have been copied and truncated since. The next poll
         // checks that before any line is read.
         let is_plain = matches!(self.content, Content::Plain(_));
-        if is_plain && self.mark.head.length == 0 && self.left.is_none() && !finish {
+        if is_plain && self.mark.head.length == 0 && self.rotated_at.is_none() && !finish {
             self.at_end = true;
             return Ok(());
         }
         let mut turn = 0;
-        while turn < TURN && !self.is_paused() {
-            let Some(writing) = self.writing(round.buffer)? else {
+        while turn < BYTES_PER_TURN && !self.is_paused() {
+            let Some(encoding) = self.encoding(round.buffer)? else {
                 self.at_end = true;
                 return Ok(());
             };
-            self.learn_checkpoint(positions)?;
-            let length = self.piece(writing, finish, round)?;
+            self.init_checkpoint(positions)?;
+            let length = self.read_piece(encoding, finish, round)?;
             if length == 0 {
                 return Ok(());
             }
@@ -163,11 +163,11 @@ impl Reader {
             let mut window = [0; WINDOW];
             let Some(window) = self.verified_window(&mut window)? else {
                 self.at_end = true;
-                self.seen = (0, 0); // forces a check at the next poll
+                self.last_stat = (0, 0); // forces a check at the next poll
                 return Ok(());
             };
             self.mark.checkpoint.advance(window, &round.buffer[..length], self.offset + length as u64);
-            self.hand_on(writing, length, labels, positions, round)?;
+            self.forward(encoding, length, labels, positions, round)?;
             turn += length;
             if self.at_end && !finish {
                 return Ok(());
@@ -178,56 +178,61 @@ impl Reader {
     }
 
     /// Detects the encoding, or returns `None` if the file is still empty.
-    fn writing(&mut self, buffer: &mut Buffer) -> io::Result<Option<Writing>> {
-        if self.writing.is_none() {
+    fn encoding(&mut self, buffer: &mut Buffer) -> io::Result<Option<TextEncoding>> {
+        if self.encoding.is_none() {
             self.content.read(0, 4, buffer)?;
             if !buffer.is_empty() {
-                let writing = Writing::of(buffer, self.configured);
-                self.text_problem = writing.is_unmarked_utf16(buffer).then_some(TextProblem::Utf16);
-                self.writing = Some(writing);
-                self.offset = self.offset.max(Writing::mark(buffer) as u64);
+                let encoding = TextEncoding::detect(buffer, self.configured);
+                self.text_problem = encoding.is_unmarked_utf16(buffer).then_some(TextProblem::Utf16);
+                self.encoding = Some(encoding);
+                self.offset = self.offset.max(TextEncoding::bom_len(buffer) as u64);
             }
         }
-        Ok(self.writing)
+        Ok(self.encoding)
     }
 
     /// Reads complete lines into the buffer, and returns their length in bytes.
-    fn piece(&mut self, writing: Writing, finish: bool, round: &mut Round<'_>) -> io::Result<usize> {
+    fn read_piece(
+        &mut self,
+        encoding: TextEncoding,
+        finish: bool,
+        round: &mut Round<'_>,
+    ) -> io::Result<usize> {
         // A repeated read uses the original boundaries, so that its lines keep their timestamps.
         let limit = self.mark.limit(self.offset).map(|to| (to - self.offset) as usize);
-        let rest = self.rest().filter(|_| limit.is_none() && !finish);
-        for want in [PIECE, MAX_LINE + LINE_END] {
-            let want = limit.or(rest).map_or(want, |limit| limit.min(want));
-            self.content.read(self.offset, want, round.buffer)?;
-            self.at_end = round.buffer.len() < want || rest == Some(want);
-            let whole = writing.whole(round.buffer);
-            if whole > 0 {
+        let unread_len = self.unread_len().filter(|_| limit.is_none() && !finish);
+        for max_len in [PIECE_BYTES, MAX_LINE + LINE_END] {
+            let max_len = limit.or(unread_len).map_or(max_len, |limit| limit.min(max_len));
+            self.content.read(self.offset, max_len, round.buffer)?;
+            self.at_end = round.buffer.len() < max_len || unread_len == Some(max_len);
+            let complete_len = encoding.complete_len(round.buffer);
+            if complete_len > 0 {
                 self.text_problem.take_if(|problem| *problem == TextProblem::CarriageReturns);
-                return Ok(whole);
+                return Ok(complete_len);
             }
             // Only in the first line: later ones with a CR are usually progress bars.
-            if self.offset <= LINE_END as u64 && writing.has_carriage_return(round.buffer) {
+            if self.offset <= LINE_END as u64 && encoding.has_carriage_return(round.buffer) {
                 self.text_problem.get_or_insert(TextProblem::CarriageReturns);
             }
-            if self.at_end || limit == Some(want) {
+            if self.at_end || limit == Some(max_len) {
                 return Ok(if finish || limit.is_some() { round.buffer.len() } else { 0 });
             }
         }
-        round.cut += 1;
-        Ok(writing.cut(&round.buffer[..MAX_LINE]))
+        round.split_lines += 1;
+        Ok(encoding.split_point(&round.buffer[..MAX_LINE]))
     }
 
     /// Returns the unread bytes as of the last poll, which saves a read to detect the end. The next poll
     /// finds any later data, as long as the path refers to this file.
-    fn rest(&self) -> Option<usize> {
-        let is_looked_at = self.left.is_none() && matches!(self.content, Content::Plain(_));
-        let rest = usize::try_from(self.seen.0.checked_sub(self.offset)?).ok()?;
-        (is_looked_at && rest > 0).then_some(rest)
+    fn unread_len(&self) -> Option<usize> {
+        let is_polled = self.rotated_at.is_none() && matches!(self.content, Content::Plain(_));
+        let unread_len = usize::try_from(self.last_stat.0.checked_sub(self.offset)?).ok()?;
+        (is_polled && unread_len > 0).then_some(unread_len)
     }
 
-    fn hand_on(
+    fn forward(
         &mut self,
-        writing: Writing,
+        encoding: TextEncoding,
         length: usize,
         labels: &Labels,
         positions: &mut Positions,
@@ -236,43 +241,43 @@ impl Reader {
         let end = self.offset + length as u64;
         let time = self.mark.time(self.offset, end, round.now);
         if end > self.mark.head.length as u64 {
-            self.learn_head()?;
+            self.extend_head()?;
         }
-        self.note(positions);
-        let text = writing.split(&round.buffer[..length]);
+        self.update_position(positions);
+        let text = encoding.split(&round.buffer[..length]);
         if self.text_problem.is_none() && text.has_invalid_bytes() {
             self.text_problem = Some(TextProblem::InvalidBytes);
         }
         let entries = text.entries(time);
         // Lines keep the name under which their file was first read.
         let mut stream = labels.to_builder();
-        stream.set(round.path_label, &self.hold.path);
+        stream.set(round.path_label, &self.claim.path);
         let stream = stream.build();
-        let ledger = self.ledger.get_or_insert_with(|| Ledger::new(self.mark.safe));
+        let ledger = self.ledger.get_or_insert_with(|| Ledger::new(self.mark.acknowledged));
         round.lines += entries.len() as u64;
         self.offset = end;
-        if length <= SMALL {
-            round.bundle.add(&entries, stream, ledger.kept_receipt(end));
+        if length <= MAX_PIECE_BYTES {
+            round.bundle.add(&entries, stream, ledger.replayable_receipt(end));
             if round.bundle.is_full() {
                 round.flush(positions);
             }
             return Ok(());
         }
         // The bundle may contain earlier lines of this file.
-        flush(round.bundle, round.next, positions, &mut round.unsaved);
-        let receipt = ledger.kept_receipt(end);
+        flush(round.bundle, round.next, positions, &mut round.save_error);
+        let receipt = ledger.replayable_receipt(end);
         round.next.consume(Lines { entries: &entries, streams: &[stream], metadata: &[], receipt: &receipt });
-        receipt.settle();
+        receipt.acknowledge();
         Ok(())
     }
 
     /// Extends the head hash, because a longer head identifies the file more reliably.
-    pub fn learn_head(&mut self) -> io::Result<()> {
+    pub fn extend_head(&mut self) -> io::Result<()> {
         if !self.mark.head.is_full() && matches!(self.content, Content::Plain(_)) {
             let head = self.content.head()?;
             // After a truncation, the old hash is needed to find the copy.
-            if self.mark.head.begins(&head) {
-                self.mark.head = Head::of(&head);
+            if self.mark.head.matches(&head) {
+                self.mark.head = Fingerprint::of(&head);
             }
         }
         Ok(())
@@ -280,14 +285,14 @@ impl Reader {
 
     /// Sets the checkpoint if reading starts beyond it: at a position from elsewhere, or after a byte-order
     /// mark.
-    fn learn_checkpoint(&mut self, positions: &mut Positions) -> io::Result<()> {
+    fn init_checkpoint(&mut self, positions: &mut Positions) -> io::Result<()> {
         if self.mark.checkpoint.end < self.offset
             && matches!(self.content, Content::Plain(_))
-            && self.is_same()?
+            && self.is_unchanged()?
             && let Some(checkpoint) = Checkpoint::read(&mut self.content, self.offset)?
         {
             self.mark.checkpoint = checkpoint;
-            self.note(positions);
+            self.update_position(positions);
         }
         Ok(())
     }
@@ -306,26 +311,26 @@ impl Reader {
     }
 
     /// Updates the stored position to the acknowledged offset. The next save writes it to disk.
-    pub fn note(&mut self, positions: &mut Positions) {
+    pub fn update_position(&mut self, positions: &mut Positions) {
         if let Some(ledger) = &self.ledger {
             // The order matters, because a receipt may be settled between these calls.
-            let is_settled = ledger.is_settled();
-            self.mark.settle(ledger.safe());
-            self.ledger.take_if(|_| is_settled);
+            let is_acknowledged = ledger.is_acknowledged();
+            self.mark.acknowledge(ledger.acknowledged());
+            self.ledger.take_if(|_| is_acknowledged);
         }
-        positions.set(self.hold.slot, &self.mark.text());
+        positions.set(self.claim.slot, &self.mark.text());
     }
 
     /// Returns whether the acknowledged offset is ahead of the stored position.
-    pub fn has_news(&self) -> bool {
-        self.ledger.as_ref().is_some_and(|ledger| ledger.safe() != self.mark.safe)
+    pub fn has_new_acks(&self) -> bool {
+        self.ledger.as_ref().is_some_and(|ledger| ledger.acknowledged() != self.mark.acknowledged)
     }
 
     /// Returns whether the file has no links left. A compressed file always counts as deleted.
     pub fn is_deleted(&self) -> bool {
         match &self.content {
-            Content::Plain(file) => file.metadata().is_ok_and(|found| found.nlink() == 0),
-            Content::Packed(_) => true,
+            Content::Plain(file) => file.metadata().is_ok_and(|metadata| metadata.nlink() == 0),
+            Content::Compressed(_) => true,
         }
     }
 
@@ -335,12 +340,12 @@ impl Reader {
     }
 
     /// Returns whether all forwarded lines are acknowledged.
-    pub fn is_settled(&self) -> bool {
-        self.ledger.as_ref().is_none_or(Ledger::is_settled)
+    pub fn is_acknowledged(&self) -> bool {
+        self.ledger.as_ref().is_none_or(Ledger::is_acknowledged)
     }
 
     /// Whether the file still contains the bytes that were read.
-    pub fn is_same(&self) -> io::Result<bool> {
+    pub fn is_unchanged(&self) -> io::Result<bool> {
         Ok(self.has_same_head()? && self.verified_window(&mut [0; WINDOW])?.is_some())
     }
 
@@ -357,8 +362,8 @@ impl Reader {
     /// Returns whether the file's head is unchanged. Compressed files are assumed not to change.
     fn has_same_head(&self) -> io::Result<bool> {
         let Content::Plain(file) = &self.content else { return Ok(true) };
-        let mut head = [0; HEAD];
-        let length = fill(file, 0, &mut head[..self.mark.head.length.min(HEAD)])?;
-        Ok(self.mark.head.begins(&head[..length]))
+        let mut head = [0; HEAD_LEN];
+        let length = fill(file, 0, &mut head[..self.mark.head.length.min(HEAD_LEN)])?;
+        Ok(self.mark.head.matches(&head[..length]))
     }
 }

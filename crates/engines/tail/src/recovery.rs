@@ -8,26 +8,26 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use crate::content::{Content, Head};
-use crate::generations::{self, Generation, Id};
-use crate::identity::{Match, Rotated, is_prefix};
-use crate::known::Known;
+use crate::content::{Content, Fingerprint};
+use crate::generations::{self, FileId, Generation};
+use crate::identity::{Match, RotatedFiles, is_prefix};
 use crate::mark::Mark;
+use crate::position_index::PositionIndex;
 
 /// An open rotated file.
-pub(crate) struct Opened {
-    pub id: Id,
-    pub head: Head,
+pub(crate) struct OpenedFile {
+    pub id: FileId,
+    pub head: Fingerprint,
     pub has_rotated_name: bool,
     pub content: Content,
 }
 
-impl Opened {
+impl OpenedFile {
     fn new(file: &Generation) -> Option<Self> {
         let content = Content::open(&file.path, file.format).ok()?;
         Some(Self {
             id: file.id,
-            head: Head::of(&file.head),
+            head: Fingerprint::of(&file.head),
             has_rotated_name: file.has_rotated_name,
             content,
         })
@@ -35,11 +35,11 @@ impl Opened {
 }
 
 /// The result of a lookup.
-pub(crate) struct Recovered {
+pub(crate) struct Recovery {
     /// The file of each unfinished position, if it still exists.
-    pub located: Vec<Option<(Opened, Match)>>,
+    pub located: Vec<Option<(OpenedFile, Match)>>,
     /// The files that have no position yet, from the oldest to the newest.
-    pub missed: Vec<Opened>,
+    pub missed: Vec<OpenedFile>,
     /// No file was created, renamed or removed during the lookup.
     pub is_consistent: bool,
 }
@@ -47,32 +47,32 @@ pub(crate) struct Recovered {
 /// Looks up the files of the `unfinished` positions, and the files that were rotated after them. `current`
 /// is the inode of the file at `path`.
 pub(crate) fn recover(
-    known: &mut Known,
+    index: &mut PositionIndex,
     labels: &str,
     path: &str,
     current: u64,
     unfinished: &[&Mark],
-) -> Recovered {
+) -> Recovery {
     let log = Path::new(path);
-    let marks = known.marks(labels, path);
+    let marks = index.marks(labels, path);
     let may_be_copied = marks.iter().any(|mark| mark.inode == current);
-    let (files, snapshot) = generations::of(log);
-    let rotated = Rotated::new(files, current, marks);
-    let mut missed = rotated.missed(known, labels, path);
+    let (files, snapshot) = generations::list(log);
+    let rotated = RotatedFiles::new(files, current, marks);
+    let mut missed = rotated.missed(index, labels, path);
     let mut located = Vec::new();
     for mark in unfinished {
-        let mut elsewhere = None;
-        let found = rotated.locate(mark, known, labels, path).or_else(|| {
-            elsewhere = (mark.inode != current).then(|| generations::with(log, mark)).flatten();
-            elsewhere.as_ref().map(|file| (file, Match::Same))
+        let mut renamed = None;
+        let found = rotated.locate(mark, index, labels, path).or_else(|| {
+            renamed = (mark.inode != current).then(|| generations::find_by_mark(log, mark)).flatten();
+            renamed.as_ref().map(|file| (file, Match::Same))
         });
         if let Some((file, _)) = found {
             rotated.claim(file.id);
             missed.retain(|other| other.id != file.id);
         }
-        located.push(found.and_then(|(file, how)| Some((Opened::new(file)?, how))));
+        located.push(found.and_then(|(file, match_kind)| Some((OpenedFile::new(file)?, match_kind))));
     }
-    let mut missed: Vec<Opened> = missed.into_iter().filter_map(Opened::new).collect();
+    let mut missed: Vec<OpenedFile> = missed.into_iter().filter_map(OpenedFile::new).collect();
     // Between the copy and the truncation of `copytruncate`, the lines are read from the original.
     missed.pop_if(|newest| {
         may_be_copied
@@ -81,5 +81,5 @@ pub(crate) fn recover(
                 .unwrap_or(false)
     });
     let is_consistent = snapshot.is_current() && fs::metadata(log).is_ok_and(|found| found.ino() == current);
-    Recovered { located, missed, is_consistent }
+    Recovery { located, missed, is_consistent }
 }

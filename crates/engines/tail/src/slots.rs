@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 /// The number of slots per allocation. One live slot keeps its whole group allocated.
-const GROUP: usize = 8;
+const GROUP_SIZE: usize = 8;
 
 /// The number of a stored position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -14,14 +14,14 @@ impl Slot {
     pub(crate) const FIRST: Self = Self(0);
 
     /// Returns the first slot of the group, and the index within it.
-    fn place(self) -> (u32, usize) {
-        let at = self.0 % GROUP as u32;
-        (self.0 - at, at as usize)
+    fn locate(self) -> (u32, usize) {
+        let offset = self.0 % GROUP_SIZE as u32;
+        (self.0 - offset, offset as usize)
     }
 }
 
 /// A compact map from slots to values.
-pub(crate) struct Slots<T>(BTreeMap<u32, Box<[Option<T>; GROUP]>>);
+pub(crate) struct Slots<T>(BTreeMap<u32, Box<[Option<T>; GROUP_SIZE]>>);
 
 impl<T> Slots<T> {
     pub fn new() -> Self {
@@ -29,24 +29,24 @@ impl<T> Slots<T> {
     }
 
     pub fn get(&self, slot: Slot) -> Option<&T> {
-        let (first, at) = slot.place();
-        self.0.get(&first)?[at].as_ref()
+        let (first, offset) = slot.locate();
+        self.0.get(&first)?[offset].as_ref()
     }
 
     pub fn get_mut(&mut self, slot: Slot) -> Option<&mut T> {
-        let (first, at) = slot.place();
-        self.0.get_mut(&first)?[at].as_mut()
+        let (first, offset) = slot.locate();
+        self.0.get_mut(&first)?[offset].as_mut()
     }
 
     pub fn insert(&mut self, slot: Slot, value: T) {
-        let (first, at) = slot.place();
-        self.0.entry(first).or_default()[at] = Some(value);
+        let (first, offset) = slot.locate();
+        self.0.entry(first).or_default()[offset] = Some(value);
     }
 
     pub fn remove(&mut self, slot: Slot) -> Option<T> {
-        let (first, at) = slot.place();
+        let (first, offset) = slot.locate();
         let group = self.0.get_mut(&first)?;
-        let value = group[at].take();
+        let value = group[offset].take();
         if group.iter().all(Option::is_none) {
             self.0.remove(&first);
         }
@@ -55,8 +55,8 @@ impl<T> Slots<T> {
 
     /// From the oldest to the newest.
     pub fn iter(&self) -> impl Iterator<Item = (Slot, &T)> {
-        let places = self.0.iter().flat_map(|(first, group)| (*first..=u32::MAX).zip(group.iter()));
-        places.filter_map(|(number, value)| Some((Slot(number), value.as_ref()?)))
+        let entries = self.0.iter().flat_map(|(first, group)| (*first..=u32::MAX).zip(group.iter()));
+        entries.filter_map(|(number, value)| Some((Slot(number), value.as_ref()?)))
     }
 }
 

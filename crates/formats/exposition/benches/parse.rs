@@ -18,7 +18,7 @@ fn main() {
 
 /// Recognizes series as a scrape does, by the hash of the text at the expected position.
 #[derive(Default)]
-struct Positional {
+struct PositionalVisitor {
     texts: Vec<u64>,
     lens: Vec<u16>,
     next: usize,
@@ -27,7 +27,7 @@ struct Positional {
     next_comments: usize,
 }
 
-impl Visitor for Positional {
+impl Visitor for PositionalVisitor {
     type Error = std::convert::Infallible;
     fn wants_metadata(&self) -> bool {
         false
@@ -88,7 +88,7 @@ fn newline_scan(bencher: Bencher) {
 fn identify(bencher: Bencher, format: Format, body: impl Fn(u64) -> String) {
     let (first, body) = (body(7), body(8));
     let mut parser = Parser::default();
-    let mut visitor = Positional::default();
+    let mut visitor = PositionalVisitor::default();
     parser.reset_for(format);
     parser.feed(first.as_bytes(), &mut visitor).unwrap();
     let samples = visitor.texts.len();
@@ -112,7 +112,7 @@ fn parse_and_identify(bencher: Bencher) {
 #[divan::bench]
 fn parse_and_identify_timestamps(bencher: Bencher) {
     identify(bencher, Format::PrometheusText, |seed| {
-        variants::with_ends(&corpus::body(seed), 1, " 1700000000123")
+        variants::with_suffix(&corpus::body(seed), 1, " 1700000000123")
     });
 }
 
@@ -124,7 +124,7 @@ fn open_metrics(bencher: Bencher) {
 #[divan::bench]
 fn open_metrics_timestamps(bencher: Bencher) {
     identify(bencher, OPEN_METRICS, |seed| {
-        variants::with_ends(&variants::open_metrics(&corpus::body(seed)), 1, " 1700000000.123")
+        variants::with_suffix(&variants::open_metrics(&corpus::body(seed)), 1, " 1700000000.123")
     });
 }
 
@@ -132,7 +132,7 @@ fn open_metrics_timestamps(bencher: Bencher) {
 fn open_metrics_exemplar_in_ten(bencher: Bencher) {
     let exemplar = " # {trace_id=\"0123456789abcdef0123456789abcdef\"} 0.25 1700000000.123";
     identify(bencher, OPEN_METRICS, |seed| {
-        variants::with_ends(&variants::open_metrics(&corpus::body(seed)), 10, exemplar)
+        variants::with_suffix(&variants::open_metrics(&corpus::body(seed)), 10, exemplar)
     });
 }
 
@@ -170,7 +170,7 @@ fn parse_and_learn(bencher: Bencher) {
 fn learn(bencher: Bencher, format: Format, body: &str) {
     bencher.counter(BytesCount::of_str(body)).bench_local(|| {
         let mut parser = Parser::default();
-        let mut visitor = Positional::default();
+        let mut visitor = PositionalVisitor::default();
         parser.reset_for(format);
         parser.feed(divan::black_box(body.as_bytes()), &mut visitor).unwrap();
         visitor.values.len()

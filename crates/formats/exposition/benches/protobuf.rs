@@ -29,7 +29,7 @@ fn main() {
 /// Recognizes series as a scrape does, by the hash of the text at the expected position, or else at the next
 /// one.
 #[derive(Default)]
-struct Positional {
+struct PositionalVisitor {
     texts: Vec<u64>,
     lens: Vec<u16>,
     next: usize,
@@ -39,13 +39,13 @@ struct Positional {
     next_comments: usize,
 }
 
-impl Positional {
-    fn again(&mut self) {
+impl PositionalVisitor {
+    fn reset(&mut self) {
         (self.next, self.next_comments, self.samples) = (0, 0, 0);
     }
 }
 
-impl Visitor for Positional {
+impl Visitor for PositionalVisitor {
     type Error = Infallible;
 
     fn wants_metadata(&self) -> bool {
@@ -176,9 +176,9 @@ fn histograms(fill: impl Fn(u64) -> Histogram) -> Vec<u8> {
 const BOUNDS: [f64; 12] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, f64::INFINITY];
 
 fn classic(seed: u64) -> Histogram {
-    let count = |at: usize| (at as u64 + 1) * (1000 + seed);
+    let count = |index: usize| (index as u64 + 1) * (1000 + seed);
     let bucket =
-        |(at, upper_bound)| Bucket { cumulative_count: count(at), upper_bound, ..Default::default() };
+        |(index, upper_bound)| Bucket { cumulative_count: count(index), upper_bound, ..Default::default() };
     let bucket = BOUNDS.into_iter().enumerate().map(bucket).collect();
     Histogram { sample_count: count(11), sample_sum: 1.5, bucket, ..Default::default() }
 }
@@ -191,9 +191,9 @@ fn native(seed: u64) -> Histogram {
         schema: 3,
         zero_threshold: 1e-128,
         positive_span: (0..4)
-            .map(|at| BucketSpan { offset: if at == 0 { -20 } else { 2 }, length: 10 })
+            .map(|index| BucketSpan { offset: if index == 0 { -20 } else { 2 }, length: 10 })
             .collect(),
-        positive_delta: (0..40).map(|at| if at % 2 == 0 { 300 + seed as i64 } else { -200 }).collect(),
+        positive_delta: (0..40).map(|index| if index % 2 == 0 { 300 + seed as i64 } else { -200 }).collect(),
         ..Default::default()
     }
 }
@@ -206,9 +206,9 @@ fn classic_text() -> String {
         let _ = writeln!(out, "# HELP {name} How long requests took.\n# TYPE {name} histogram");
         for handler in 0..10 {
             let labels = format!("code=\"200\",handler=\"/api/v1/resource/{handler}\",method=\"get\"");
-            for (at, le) in BOUNDS.into_iter().enumerate() {
+            for (index, le) in BOUNDS.into_iter().enumerate() {
                 let le = if le.is_infinite() { "+Inf".to_owned() } else { le.to_string() };
-                let _ = writeln!(out, "{name}_bucket{{{labels},le=\"{le}\"}} {}", (at + 1) * 1000);
+                let _ = writeln!(out, "{name}_bucket{{{labels},le=\"{le}\"}} {}", (index + 1) * 1000);
             }
             let _ = writeln!(out, "{name}_sum{{{labels}}} 1.5\n{name}_count{{{labels}}} 12000");
         }
@@ -218,16 +218,16 @@ fn classic_text() -> String {
 
 fn parse(bencher: Bencher, body: &[u8], forms: HistogramForms) {
     let mut parser = ProtobufParser::default();
-    let mut visitor = Positional::default();
+    let mut visitor = PositionalVisitor::default();
     parser.set_histograms(forms);
     parser.feed(body, &mut visitor).unwrap();
-    let (samples, known) = (visitor.samples, visitor.texts.len());
+    let (samples, series_count) = (visitor.samples, visitor.texts.len());
     bencher.counter(BytesCount::of_slice(body)).counter(ItemsCount::new(samples)).bench_local(|| {
-        visitor.again();
+        visitor.reset();
         parser.reset();
         parser.feed(divan::black_box(body), &mut visitor).unwrap();
         parser.finish(&mut visitor).unwrap();
-        assert_eq!((visitor.texts.len(), visitor.samples), (known, samples));
+        assert_eq!((visitor.texts.len(), visitor.samples), (series_count, samples));
     });
 }
 
@@ -243,7 +243,7 @@ fn plain_series_learnt(bencher: Bencher) {
     let body = plain(7);
     bencher.counter(BytesCount::of_slice(&body)).bench_local(|| {
         let mut parser = ProtobufParser::default();
-        let mut visitor = Positional::default();
+        let mut visitor = PositionalVisitor::default();
         parser.feed(divan::black_box(&body), &mut visitor).unwrap();
         visitor.samples
     });
@@ -281,10 +281,10 @@ fn classic_histograms_converted(bencher: Bencher) {
 fn text_of_classic_histograms(bencher: Bencher) {
     let body = classic_text();
     let mut parser = Parser::default();
-    let mut visitor = Positional::default();
+    let mut visitor = PositionalVisitor::default();
     parser.feed(body.as_bytes(), &mut visitor).unwrap();
     bencher.counter(BytesCount::of_str(&body)).counter(ItemsCount::new(visitor.samples)).bench_local(|| {
-        visitor.again();
+        visitor.reset();
         parser.reset();
         parser.feed(divan::black_box(body.as_bytes()), &mut visitor).unwrap();
         visitor.samples
@@ -295,21 +295,23 @@ fn text_of_classic_histograms(bencher: Bencher) {
 fn text_of_classic_histograms_converted(bencher: Bencher, keep: bool) {
     let body = classic_text();
     let mut parser = Parser::default();
-    let mut visitor = Positional::default();
+    let mut visitor = PositionalVisitor::default();
     let mut state = ClassicHistograms::default();
     let mut scrape = || {
-        visitor.again();
+        visitor.reset();
         parser.reset();
         state.begin();
         state
-            .around(keep, &mut visitor, |visitor| parser.feed(divan::black_box(body.as_bytes()), visitor))
+            .with_converter(keep, &mut visitor, |visitor| {
+                parser.feed(divan::black_box(body.as_bytes()), visitor)
+            })
             .unwrap();
         state.finish(&mut visitor).unwrap();
         visitor.texts.len()
     };
-    let known = scrape();
+    let series_count = scrape();
     bencher
         .counter(BytesCount::of_str(&body))
         .counter(ItemsCount::new(1400_usize))
-        .bench_local(|| assert_eq!(scrape(), known, "no series is learned twice"));
+        .bench_local(|| assert_eq!(scrape(), series_count, "no series is learned twice"));
 }

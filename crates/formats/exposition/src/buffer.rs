@@ -47,23 +47,25 @@ impl LabelBuffer {
     /// duplicates has an empty value; they then collapse into one label with an empty value.
     pub fn sort(&mut self) -> Result<(), DuplicateLabel> {
         let text = &self.text;
-        let of = |range: &Range<u32>| &text[range.start as usize..range.end as usize];
-        self.pairs.sort_by(|a, b| of(&a.0).cmp(of(&b.0)).then_with(|| of(&a.1).len().cmp(&of(&b.1).len())));
+        let slice = |range: &Range<u32>| &text[range.start as usize..range.end as usize];
+        self.pairs.sort_by(|a, b| {
+            slice(&a.0).cmp(slice(&b.0)).then_with(|| slice(&a.1).len().cmp(&slice(&b.1).len()))
+        });
         // Empty values sort first among equal names, so a name's first label decides.
         if let Some(group) = self
             .pairs
-            .chunk_by(|a, b| of(&a.0) == of(&b.0))
+            .chunk_by(|a, b| slice(&a.0) == slice(&b.0))
             .find(|group| group.len() > 1 && !group[0].1.is_empty())
         {
-            return Err(DuplicateLabel { name: of(&group[0].0).into() });
+            return Err(DuplicateLabel { name: slice(&group[0].0).into() });
         }
-        self.pairs.dedup_by(|later, first| of(&later.0) == of(&first.0));
+        self.pairs.dedup_by(|later, first| slice(&later.0) == slice(&first.0));
         Ok(())
     }
 
     /// Iterates over the (name, value) pairs, which are sorted after [`LabelBuffer::sort`].
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> + Clone {
-        self.pairs.iter().map(|(name, value)| (self.of(name), self.of(value)))
+        self.pairs.iter().map(|(name, value)| (self.slice(name), self.slice(value)))
     }
 
     /// Returns the value of `name`, which may be empty. The search is linear because label sets are small.
@@ -84,7 +86,7 @@ impl LabelBuffer {
         self.pairs.is_empty()
     }
 
-    fn of(&self, range: &Range<u32>) -> &str {
+    fn slice(&self, range: &Range<u32>) -> &str {
         &self.text[range.start as usize..range.end as usize]
     }
 

@@ -4,7 +4,7 @@ use model::MetricType;
 
 use crate::error::Reason;
 use crate::series::{
-    Stop, continues_metric, is_space, quoted_end, skip_nul, skip_spaces, skip_while, starts_metric,
+    LexError, continues_metric, is_space, quoted_end, skip_nul, skip_spaces, skip_while, starts_metric,
 };
 use crate::visitor::Entry;
 
@@ -14,7 +14,7 @@ pub(crate) enum Comment<'a> {
     /// An ordinary comment.
     Plain(usize),
     /// Family metadata. `entry` is set if it was requested and its strings are valid UTF-8.
-    About { kind: Option<MetricType>, entry: Option<Entry<'a>>, end: usize },
+    Metadata { kind: Option<MetricType>, entry: Option<Entry<'a>>, end: usize },
     /// Prometheus treats a NUL in a comment that has no space after `#` as the end of the body.
     EndOfBody,
 }
@@ -28,7 +28,12 @@ enum Keyword {
 
 /// Parses the comment whose `#` is at `hash`. `newline` is the offset of the line's newline, but a quoted
 /// family name may extend past it.
-pub(crate) fn read(text: &[u8], hash: usize, newline: usize, want: bool) -> Result<Comment<'_>, Stop> {
+pub(crate) fn read(
+    text: &[u8],
+    hash: usize,
+    newline: usize,
+    want_entry: bool,
+) -> Result<Comment<'_>, LexError> {
     let word = skip_spaces(text, hash + 1);
     if word == hash + 1 {
         let nul = memchr::memchr(0, &text[word..newline]).is_some();
@@ -46,10 +51,10 @@ pub(crate) fn read(text: &[u8], hash: usize, newline: usize, want: bool) -> Resu
     };
     let name = skip_while(text, word + len, |byte| is_space(byte) || byte == 0);
     if keyword == Keyword::Unit {
-        let entry = if want { unit(&text[name..newline]) } else { None };
-        return Ok(Comment::About { kind: None, entry, end: newline });
+        let entry = if want_entry { unit(&text[name..newline]) } else { None };
+        return Ok(Comment::Metadata { kind: None, entry, end: newline });
     }
-    about(text, keyword, name, newline, want)
+    parse_metadata(text, keyword, name, newline, want_entry)
 }
 
 /// Matches a keyword with NULs between its letters, which Prometheus skips. Returns the keyword and its
@@ -64,24 +69,24 @@ fn keyword_with_nuls(line: &[u8]) -> Option<(Keyword, usize)> {
     })
 }
 
-fn about(
+fn parse_metadata(
     text: &[u8],
     keyword: Keyword,
     name: usize,
     newline: usize,
-    want: bool,
-) -> Result<Comment<'_>, Stop> {
+    want_entry: bool,
+) -> Result<Comment<'_>, LexError> {
     let first = text.get(name).copied().unwrap_or(b'\n');
     let (family, name_end) = if first == b'"' {
         let end = quoted_end(text, name)?;
         (&text[name + 1..end - 1], end)
     } else if starts_metric(first) {
-        if keyword == Keyword::Help && !want {
+        if keyword == Keyword::Help && !want_entry {
             // The end of the name does not affect validity, because anything may follow it.
-            return help_of(text, name, newline);
+            return validate_help(text, name, newline);
         }
-        if let Some(kind) = plain_type(&text[name..newline]).filter(|_| !want) {
-            return Ok(Comment::About { kind: Some(kind), entry: None, end: newline });
+        if let Some(kind) = plain_type(&text[name..newline]).filter(|_| !want_entry) {
+            return Ok(Comment::Metadata { kind: Some(kind), entry: None, end: newline });
         }
         let end = skip_while(text, name, continues_metric);
         (&text[name..end], end)
@@ -92,31 +97,31 @@ fn about(
     if text.get(name_end) == Some(&0) {
         return Err(Reason::Nul.into());
     }
-    let said = rest_of(&text[name_end..end]);
-    let family = want.then(|| simdutf8::basic::from_utf8(family).ok()).flatten();
+    let content = text_after_name(&text[name_end..end]);
+    let family = want_entry.then(|| simdutf8::basic::from_utf8(family).ok()).flatten();
     if keyword == Keyword::Help {
-        let text = simdutf8::basic::from_utf8(said).map_err(|_| Reason::HelpUtf8)?;
-        return Ok(Comment::About {
+        let text = simdutf8::basic::from_utf8(content).map_err(|_| Reason::HelpUtf8)?;
+        return Ok(Comment::Metadata {
             kind: None,
             entry: family.map(|family| Entry::Help { family, text }),
             end,
         });
     }
-    let kind = metric_type(said).ok_or(Reason::Type)?;
-    Ok(Comment::About { kind: Some(kind), entry: family.map(|family| Entry::Type { family, kind }), end })
+    let kind = metric_type(content).ok_or(Reason::Type)?;
+    Ok(Comment::Metadata { kind: Some(kind), entry: family.map(|family| Entry::Type { family, kind }), end })
 }
 
 /// Validates a HELP line with an unquoted name when the entry is not needed.
-fn help_of(text: &[u8], name: usize, newline: usize) -> Result<Comment<'_>, Stop> {
+fn validate_help(text: &[u8], name: usize, newline: usize) -> Result<Comment<'_>, LexError> {
     if is_plain(&text[name..newline]) {
-        return Ok(Comment::About { kind: None, entry: None, end: newline });
+        return Ok(Comment::Metadata { kind: None, entry: None, end: newline });
     }
     let name_end = skip_while(text, name, continues_metric);
     if text[name_end] == 0 {
         return Err(Reason::Nul.into());
     }
-    simdutf8::basic::from_utf8(rest_of(&text[name_end..newline])).map_err(|_| Reason::HelpUtf8)?;
-    Ok(Comment::About { kind: None, entry: None, end: newline })
+    simdutf8::basic::from_utf8(text_after_name(&text[name_end..newline])).map_err(|_| Reason::HelpUtf8)?;
+    Ok(Comment::Metadata { kind: None, entry: None, end: newline })
 }
 
 /// The fast path for a line that consists of an unquoted name, a space and a type.
@@ -136,22 +141,24 @@ fn is_metric_byte(byte: u8) -> bool {
 /// Returns whether all bytes are ASCII and none is NUL. There is no early exit within a block, so that the
 /// loop vectorizes.
 fn is_plain(text: &[u8]) -> bool {
-    let odd = |bytes: &[u8]| bytes.iter().fold(false, |odd, byte| odd | (byte.wrapping_sub(1) >= 0x7f));
+    let has_special = |bytes: &[u8]| {
+        bytes.iter().fold(false, |has_special, byte| has_special | (byte.wrapping_sub(1) >= 0x7f))
+    };
     let (blocks, rest) = text.as_chunks::<32>();
-    !blocks.iter().any(|block| odd(block)) && !odd(rest)
+    !blocks.iter().any(|block| has_special(block)) && !has_special(rest)
 }
 
 /// Returns the end of the line that contains `from`. This is past `newline` if a quoted name spans lines.
-fn line_end(text: &[u8], from: usize, newline: usize) -> Result<usize, Stop> {
+fn line_end(text: &[u8], from: usize, newline: usize) -> Result<usize, LexError> {
     if from <= newline {
         return Ok(newline);
     }
-    memchr::memchr(b'\n', &text[from..]).map(|at| from + at).ok_or(Stop::More)
+    memchr::memchr(b'\n', &text[from..]).map(|at| from + at).ok_or(LexError::Incomplete)
 }
 
 /// Returns the text after a family name without its separator, or nothing if the text has only whitespace and
 /// NULs.
-fn rest_of(text: &[u8]) -> &[u8] {
+fn text_after_name(text: &[u8]) -> &[u8] {
     if text.iter().all(|&byte| is_space(byte) || byte == 0) {
         return &[];
     }
@@ -178,22 +185,22 @@ fn unit(line: &[u8]) -> Option<Entry<'_>> {
 mod tests {
     use super::*;
 
-    fn read_line(line: &[u8]) -> Result<Comment<'_>, Stop> {
+    fn read_line(line: &[u8]) -> Result<Comment<'_>, LexError> {
         let newline = memchr::memchr(b'\n', line).unwrap();
-        let wanted = read(line, 0, newline, true);
+        let with_entry = read(line, 0, newline, true);
         // Requesting the entry must not change the result.
-        match (&wanted, read(line, 0, newline, false)) {
-            (Ok(Comment::About { kind, end, .. }), Ok(other)) => {
+        match (&with_entry, read(line, 0, newline, false)) {
+            (Ok(Comment::Metadata { kind, end, .. }), Ok(other)) => {
                 assert_eq!(
                     other,
-                    Comment::About { kind: *kind, entry: None, end: *end },
+                    Comment::Metadata { kind: *kind, entry: None, end: *end },
                     "{:?}",
                     String::from_utf8_lossy(line)
                 );
             }
             (one, other) => assert_eq!(*one, other, "{:?}", String::from_utf8_lossy(line)),
         }
-        wanted
+        with_entry
     }
 
     #[test]
@@ -218,7 +225,7 @@ mod tests {
             ("# UNIT a_seconds seconds\n", Some(Entry::Unit { family: "a_seconds", unit: "seconds" })),
         ];
         for (line, expected) in cases {
-            let Ok(Comment::About { entry, end, .. }) = read_line(line.as_bytes()) else {
+            let Ok(Comment::Metadata { entry, end, .. }) = read_line(line.as_bytes()) else {
                 panic!("{line:?}")
             };
             assert_eq!(entry, expected, "{line:?}");
@@ -271,9 +278,14 @@ mod tests {
             (b"# TYPE a unknown\n", Reason::Type),
         ];
         for (line, reason) in cases {
-            assert_eq!(read_line(line), Err(Stop::Bad(reason)), "{:?}", String::from_utf8_lossy(line));
+            assert_eq!(
+                read_line(line),
+                Err(LexError::Invalid(reason)),
+                "{:?}",
+                String::from_utf8_lossy(line)
+            );
         }
-        assert_eq!(read_line(b"# HELP \"a\n"), Err(Stop::More));
+        assert_eq!(read_line(b"# HELP \"a\n"), Err(LexError::Incomplete));
     }
 
     #[test]

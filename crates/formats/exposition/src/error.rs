@@ -19,7 +19,7 @@ pub enum Error<E> {
     Protobuf(#[from] ProtobufError),
     /// The visitor returned an error.
     #[error("{0}")]
-    Refused(E),
+    Rejected(E),
 }
 
 /// An invalid line.
@@ -139,17 +139,17 @@ pub enum Reason {
 
 fn excerpt(text: &[u8]) -> Box<str> {
     let line = text.split(|&byte| byte == b'\n').next().unwrap_or_default();
-    let shown = &line[..line.len().min(MAX_EXCERPT)];
-    let mut out = String::with_capacity(shown.len() + 5);
+    let prefix = &line[..line.len().min(MAX_EXCERPT)];
+    let mut out = String::with_capacity(prefix.len() + 5);
     out.push('"');
-    for chunk in shown.utf8_chunks() {
+    for chunk in prefix.utf8_chunks() {
         let _ = write!(out, "{}", chunk.valid().escape_debug());
         for byte in chunk.invalid() {
             let _ = write!(out, "\\x{byte:02x}");
         }
     }
     out.push('"');
-    if shown.len() < line.len() {
+    if prefix.len() < line.len() {
         out.push('…');
     }
     out.into_boxed_str()
@@ -170,8 +170,8 @@ mod tests {
         let mut long = vec![b'x'; 100];
         long[1] = 0xff;
         long[63] = 0xe2; // the excerpt ends inside a multi-byte character
-        let shown = excerpt(&long);
-        assert!(shown.starts_with("\"x\\xffx"), "{shown}");
-        assert!(shown.ends_with("\\xe2\"…"), "{shown}");
+        let prefix = excerpt(&long);
+        assert!(prefix.starts_with("\"x\\xffx"), "{prefix}");
+        assert!(prefix.ends_with("\\xe2\"…"), "{prefix}");
     }
 }

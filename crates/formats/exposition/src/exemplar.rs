@@ -9,7 +9,7 @@ pub const MAX_EXEMPLAR_CHARS: usize = 128;
 
 /// The reason why an exemplar is dropped. This does not make the body invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum RefusedExemplar {
+pub enum RejectedExemplar {
     /// The labels are too long.
     #[error("exemplar labels have more than {MAX_EXEMPLAR_CHARS} characters")]
     TooLong,
@@ -28,28 +28,28 @@ pub enum RefusedExemplar {
 /// milliseconds since the epoch.
 ///
 /// # Errors
-/// Returns [`RefusedExemplar`] if Prometheus would not store the exemplar.
-pub fn exemplar_of<'a>(
+/// Returns [`RejectedExemplar`] if Prometheus would not store the exemplar.
+pub fn build_exemplar<'a>(
     labels: impl IntoIterator<Item = (&'a str, &'a str)>,
     value: f64,
     timestamp: Option<i64>,
-) -> Result<Exemplar, RefusedExemplar> {
-    let (mut given, mut chars) = (0, 0);
-    let valued = labels.into_iter().filter(|(_, value)| !value.is_empty());
-    let labels: Labels = valued
+) -> Result<Exemplar, RejectedExemplar> {
+    let (mut label_count, mut chars) = (0, 0);
+    let non_empty = labels.into_iter().filter(|(_, value)| !value.is_empty());
+    let labels: Labels = non_empty
         .inspect(|(name, value)| {
-            given += 1;
+            label_count += 1;
             chars += name.chars().count() + value.chars().count();
         })
         .collect();
-    if labels.len() < given {
-        return Err(RefusedExemplar::DuplicateLabel);
+    if labels.len() < label_count {
+        return Err(RejectedExemplar::DuplicateLabel);
     }
     if labels.get("").is_some() {
-        return Err(RefusedExemplar::NoName);
+        return Err(RejectedExemplar::NoName);
     }
     if chars > MAX_EXEMPLAR_CHARS {
-        return Err(RefusedExemplar::TooLong);
+        return Err(RejectedExemplar::TooLong);
     }
     Ok(Exemplar { labels, value, timestamp })
 }
@@ -60,19 +60,22 @@ mod tests {
 
     #[test]
     fn labels_are_sorted_and_empty_values_dropped() {
-        let exemplar = exemplar_of([("b", "2"), ("c", ""), ("a", "1"), ("b", "")], 0.5, Some(7)).unwrap();
+        let exemplar = build_exemplar([("b", "2"), ("c", ""), ("a", "1"), ("b", "")], 0.5, Some(7)).unwrap();
         assert_eq!(exemplar.labels.to_string(), r#"{a="1", b="2"}"#);
         assert_eq!((exemplar.value, exemplar.timestamp), (0.5, Some(7)));
-        assert!(exemplar_of([], 1.0, None).unwrap().labels.is_empty());
+        assert!(build_exemplar([], 1.0, None).unwrap().labels.is_empty());
     }
 
     #[test]
     fn rejects_exemplars_prometheus_would_not_store() {
-        assert_eq!(exemplar_of([("a", "1"), ("a", "1")], 1.0, None), Err(RefusedExemplar::DuplicateLabel));
-        assert_eq!(exemplar_of([("", "1")], 1.0, None), Err(RefusedExemplar::NoName));
-        assert!(exemplar_of([("", "")], 1.0, None).is_ok());
+        assert_eq!(
+            build_exemplar([("a", "1"), ("a", "1")], 1.0, None),
+            Err(RejectedExemplar::DuplicateLabel)
+        );
+        assert_eq!(build_exemplar([("", "1")], 1.0, None), Err(RejectedExemplar::NoName));
+        assert!(build_exemplar([("", "")], 1.0, None).is_ok());
         let longest = "ü".repeat(MAX_EXEMPLAR_CHARS - 2);
-        assert!(exemplar_of([("äb", longest.as_str())], 1.0, None).is_ok());
-        assert_eq!(exemplar_of([("äbc", longest.as_str())], 1.0, None), Err(RefusedExemplar::TooLong));
+        assert!(build_exemplar([("äb", longest.as_str())], 1.0, None).is_ok());
+        assert_eq!(build_exemplar([("äbc", longest.as_str())], 1.0, None), Err(RejectedExemplar::TooLong));
     }
 }

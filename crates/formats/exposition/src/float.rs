@@ -9,10 +9,10 @@ const PLAIN_EXPONENTS: std::ops::Range<i32> = -4..6;
 
 /// The shortest mantissa that can be a rounding tie: 16 digits and a decimal point. With 15 digits or fewer,
 /// only one decimal is closest to a float.
-const TIED: usize = 17;
+const MIN_TIE_LEN: usize = 17;
 
 /// 2^53, the limit up to which an `f64` represents every integer.
-const MAX_WHOLE: f64 = 9_007_199_254_740_992.0;
+const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
 
 /// Formats a float for an OpenMetrics label value: the shortest digits that round-trip, always with a decimal
 /// point or an exponent.
@@ -33,7 +33,7 @@ pub fn open_metrics_float(value: f64) -> String {
     }
     let (mantissa, exponent) = shortest(value);
     if PLAIN_EXPONENTS.contains(&exponent) {
-        return plain(&mantissa, exponent);
+        return format_plain(&mantissa, exponent);
     }
     let sign = if exponent < 0 { '-' } else { '+' };
     let mut text = mantissa;
@@ -45,7 +45,7 @@ pub fn open_metrics_float(value: f64) -> String {
 /// decimal exponent. On a tie, Go chooses the even digit, while the standard library rounds up.
 fn shortest(value: f64) -> (String, i32) {
     // The fast path for counters. Floats in this range are at most 1 apart, so every digit is needed.
-    if value.fract() == 0.0 && value.abs() < MAX_WHOLE {
+    if value.fract() == 0.0 && value.abs() < MAX_EXACT_INTEGER {
         let mut digits = (value as i64).to_string();
         let first = 1 + usize::from(value < 0.0);
         let exponent = digits.len() - first;
@@ -57,7 +57,7 @@ fn shortest(value: f64) -> (String, i32) {
     }
     let scientific = format!("{value:e}");
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
-    if mantissa.len() < TIED {
+    if mantissa.len() < MIN_TIE_LEN {
         return (mantissa.to_owned(), exponent.parse().unwrap_or(0));
     }
     // 17 digits identify every float, so a tie appears as a 5 in at most the 18th digit, followed by zeros.
@@ -71,7 +71,7 @@ fn shortest(value: f64) -> (String, i32) {
 }
 
 /// Formats the number without an exponent and with at least one decimal place.
-fn plain(mantissa: &str, exponent: i32) -> String {
+fn format_plain(mantissa: &str, exponent: i32) -> String {
     let (sign, mantissa) = mantissa.strip_prefix('-').map_or(("", mantissa), |rest| ("-", rest));
     let mut digits = mantissa.replace('.', "");
     if exponent < 0 {

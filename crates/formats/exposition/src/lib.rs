@@ -30,10 +30,10 @@ mod visitor;
 
 pub use buffer::{DuplicateLabel, LabelBuffer};
 pub use error::{Error, Reason, SyntaxError};
-pub use exemplar::{MAX_EXEMPLAR_CHARS, RefusedExemplar, exemplar_of};
+pub use exemplar::{MAX_EXEMPLAR_CHARS, RejectedExemplar, build_exemplar};
 pub use float::open_metrics_float;
 pub use format::Format;
-pub use nhcb::{ClassicHistograms, ConvertError, Converting};
+pub use nhcb::{ClassicHistograms, ConvertError, ConvertingVisitor};
 pub use number::{NumberError, parse_value};
 pub use parser::{DEFAULT_MAX_LINE, Parser};
 pub use protobuf::{

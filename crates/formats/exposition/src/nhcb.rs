@@ -26,19 +26,19 @@ use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) use convert::ClassicHistogram;
 pub use convert::ConvertError;
-use lines::{Lines, Part};
+use lines::{LineCache, Part};
 
 use crate::buffer::LabelBuffer;
 use crate::error::Error;
 use crate::number::parse_value;
 use crate::series::{Series, Spans, is_space, quoted_end, skip_spaces, skip_while};
-use crate::visitor::{Comments, Entry, Visitor, known};
+use crate::visitor::{Comments, Entry, Visitor, lookup_row};
 
 /// The label that holds a bucket's upper bound.
 const BUCKET_LABEL: &str = "le";
 
 /// The placeholder row for lines that are not passed to the visitor.
-const HIDDEN: u32 = 0;
+const HIDDEN_ROW: u32 = 0;
 
 /// The per-target state for converting classic histograms: a cache of lines that persists between scrapes,
 /// and the histogram being collected.
@@ -46,11 +46,11 @@ const HIDDEN: u32 = 0;
 /// A cached line is recognized like any other series, without parsing its labels. The cache takes 32 bytes
 /// per line, plus the series text of each histogram.
 ///
-/// For each scrape, call [`ClassicHistograms::begin`], feed the parser inside [`ClassicHistograms::around`],
+/// For each scrape, call [`ClassicHistograms::begin`], feed the parser inside [`ClassicHistograms::with_converter`],
 /// and then call [`ClassicHistograms::finish`].
 #[derive(Debug, Default)]
 pub struct ClassicHistograms {
-    lines: Lines,
+    lines: LineCache,
     /// The unescaped family name of the last TYPE line, or empty if its type was not histogram.
     family: String,
     /// The hash of `family`.
@@ -74,7 +74,7 @@ impl ClassicHistograms {
         self.family.clear();
         self.current = None;
         self.failed = 0;
-        self.forget_parts();
+        self.reset_histogram();
     }
 
     /// Calls `parse` with a visitor that converts histograms and forwards events to `visitor`. `keep` selects
@@ -82,16 +82,16 @@ impl ClassicHistograms {
     ///
     /// # Errors
     /// Returns the error of `parse`, or that of `visitor` if it rejects a converted histogram.
-    pub fn around<V: Visitor>(
+    pub fn with_converter<V: Visitor>(
         &mut self,
         keep: bool,
         visitor: &mut V,
-        parse: impl FnOnce(&mut Converting<'_, V>) -> Result<(), Error<V::Error>>,
+        parse: impl FnOnce(&mut ConvertingVisitor<'_, V>) -> Result<(), Error<V::Error>>,
     ) -> Result<(), Error<V::Error>> {
-        let mut converting = Converting { state: self, keep, inner: visitor, refused: None };
+        let mut converting = ConvertingVisitor { state: self, keep, inner: visitor, rejected: None };
         let parsed = parse(&mut converting);
-        match converting.refused {
-            Some(refused) => Err(Error::Refused(refused)),
+        match converting.rejected {
+            Some(rejected) => Err(Error::Rejected(rejected)),
             None => parsed,
         }
     }
@@ -102,7 +102,7 @@ impl ClassicHistograms {
     /// # Errors
     /// Returns the visitor's error.
     pub fn finish<V: Visitor>(&mut self, visitor: &mut V) -> Result<u64, V::Error> {
-        self.tell(visitor)?;
+        self.emit(visitor)?;
         self.lines.finish();
         Ok(self.failed)
     }
@@ -114,16 +114,16 @@ impl ClassicHistograms {
     }
 
     /// Emits the collected histogram, if there is one.
-    fn tell<V: Visitor>(&mut self, visitor: &mut V) -> Result<(), V::Error> {
+    fn emit<V: Visitor>(&mut self, visitor: &mut V) -> Result<(), V::Error> {
         let Some(group) = self.collecting.take() else { return Ok(()) };
         let Some(histogram) = self.parts.convert().ok().filter(|histogram| histogram.validate().is_ok())
         else {
             self.failed += 1;
-            self.forget_parts();
+            self.reset_histogram();
             return Ok(());
         };
         let text = self.lines.text(group);
-        let row = match known(visitor, text) {
+        let row = match lookup_row(visitor, text) {
             Some(row) => row,
             None => learn(visitor, text)?,
         };
@@ -132,11 +132,11 @@ impl ClassicHistograms {
             visitor.created(row, created);
         }
         self.exemplars.drain(..).for_each(|exemplar| visitor.exemplar(row, exemplar));
-        self.forget_parts();
+        self.reset_histogram();
         Ok(())
     }
 
-    fn forget_parts(&mut self) {
+    fn reset_histogram(&mut self) {
         self.parts.clear();
         (self.collecting, self.timestamp, self.created) = (None, None, None);
         self.exemplars.clear();
@@ -159,7 +159,7 @@ impl ClassicHistograms {
 
     /// Classifies a new series. Returns its part and the hash of its histogram's labels, or `None` if it
     /// belongs to no histogram. The parsed labels remain in `labels`.
-    fn part_of(&mut self, series: &Series<'_>) -> Option<(Part, u64)> {
+    fn classify(&mut self, series: &Series<'_>) -> Option<(Part, u64)> {
         series.labels(&mut self.labels).ok()?;
         let part = match self.labels.get(METRIC_NAME)?.strip_prefix(&*self.family)? {
             "_sum" => Part::Sum,
@@ -203,33 +203,33 @@ fn learn<V: Visitor>(visitor: &mut V, text: &[u8]) -> Result<u32, V::Error> {
     visitor.learn(Series::new(text, &spans, MetricType::Histogram))
 }
 
-/// A visitor adapter that converts histograms. See [`ClassicHistograms::around`].
+/// A visitor adapter that converts histograms. See [`ClassicHistograms::with_converter`].
 #[derive(Debug)]
-pub struct Converting<'a, V: Visitor> {
+pub struct ConvertingVisitor<'a, V: Visitor> {
     state: &'a mut ClassicHistograms,
     keep: bool,
     inner: &'a mut V,
     /// A visitor error that could not be returned immediately.
-    refused: Option<V::Error>,
+    rejected: Option<V::Error>,
 }
 
-impl<V: Visitor> Converting<'_, V> {
+impl<V: Visitor> ConvertingVisitor<'_, V> {
     /// Ends the histogram that is being collected.
     fn close(&mut self) {
-        if self.refused.is_none() {
-            self.refused = self.state.tell(self.inner).err();
+        if self.rejected.is_none() {
+            self.rejected = self.state.emit(self.inner).err();
         }
     }
 
     /// Makes a cached line the current one and returns its row. The visitor is consulted only if the line is
     /// forwarded.
-    fn enter(&mut self, at: usize, text: &[u8]) -> Option<u32> {
-        let line = self.state.lines.get(at);
+    fn enter(&mut self, index: usize, text: &[u8]) -> Option<u32> {
+        let line = self.state.lines.get(index);
         if self.state.collecting.is_some_and(|group| group != line.group) {
             self.close();
         }
-        self.state.current = Some(at);
-        if self.is_hidden(line.part) { Some(HIDDEN) } else { known(self.inner, text) }
+        self.state.current = Some(index);
+        if self.is_hidden(line.part) { Some(HIDDEN_ROW) } else { lookup_row(self.inner, text) }
     }
 
     fn is_hidden(&self, part: Part) -> bool {
@@ -238,11 +238,11 @@ impl<V: Visitor> Converting<'_, V> {
 
     /// Returns the histogram part of the current line.
     fn current(&self) -> Part {
-        self.state.current.map_or(Part::Other, |at| self.state.lines.get(at).part)
+        self.state.current.map_or(Part::Other, |index| self.state.lines.get(index).part)
     }
 }
 
-impl<V: Visitor> Visitor for Converting<'_, V> {
+impl<V: Visitor> Visitor for ConvertingVisitor<'_, V> {
     type Error = V::Error;
 
     #[inline]
@@ -256,8 +256,8 @@ impl<V: Visitor> Visitor for Converting<'_, V> {
         if !self.state.in_section() {
             return self.inner.expected(text);
         }
-        let at = self.state.lines.expected(text, self.state.section)?;
-        self.enter(at, text)
+        let index = self.state.lines.expected(text, self.state.section)?;
+        self.enter(index, text)
     }
 
     fn find(&mut self, text: &[u8]) -> Option<u32> {
@@ -265,19 +265,19 @@ impl<V: Visitor> Visitor for Converting<'_, V> {
         if !self.state.in_section() {
             return self.inner.find(text);
         }
-        let at = self.state.lines.find(text, self.state.section)?;
-        self.enter(at, text)
+        let index = self.state.lines.find(text, self.state.section)?;
+        self.enter(index, text)
     }
 
     fn learn(&mut self, series: Series<'_>) -> Result<u32, Self::Error> {
         self.state.current = None;
         if self.state.in_section() {
-            let at = match self.state.lines.find(series.text(), self.state.section) {
-                Some(at) => at,
+            let index = match self.state.lines.find(series.text(), self.state.section) {
+                Some(index) => index,
                 None => {
                     let (part, group) = self
                         .state
-                        .part_of(&series)
+                        .classify(&series)
                         .map_or((Part::Other, None), |(part, hash)| (part, Some(hash)));
                     let ClassicHistograms { lines, labels, family, section, .. } = &mut *self.state;
                     lines.push(series.text(), *section, part, group, |text| {
@@ -287,7 +287,7 @@ impl<V: Visitor> Visitor for Converting<'_, V> {
                     })
                 }
             };
-            if let Some(row) = self.enter(at, series.text()) {
+            if let Some(row) = self.enter(index, series.text()) {
                 return Ok(row);
             }
         }
@@ -296,11 +296,11 @@ impl<V: Visitor> Visitor for Converting<'_, V> {
 
     #[inline]
     fn sample(&mut self, row: u32, value: f64, timestamp: Option<i64>) -> Result<(), Self::Error> {
-        if let Some(refused) = self.refused.take() {
-            return Err(refused);
+        if let Some(rejected) = self.rejected.take() {
+            return Err(rejected);
         }
-        let Some(at) = self.state.current else { return self.inner.sample(row, value, timestamp) };
-        let line = self.state.lines.pass(at);
+        let Some(index) = self.state.current else { return self.inner.sample(row, value, timestamp) };
+        let line = self.state.lines.advance(index);
         if line.part != Part::Other {
             self.state.collecting = Some(line.group);
         }

@@ -56,7 +56,7 @@ pub(crate) fn read_value(bytes: &[u8]) -> Option<(f64, usize)> {
 /// Normalizes NaN to the bit pattern of scraped NaNs, because other patterns could be mistaken for a
 /// staleness marker.
 #[inline]
-pub(crate) fn normal(value: f64) -> f64 {
+pub(crate) fn normalize_nan(value: f64) -> f64 {
     if value.is_nan() { f64::from_bits(NORMAL_NAN_BITS) } else { value }
 }
 
@@ -70,7 +70,7 @@ fn parse_any(token: &[u8]) -> Result<f64, NumberError> {
     let syntax =
         || if token.iter().any(unsupported) { NumberError::Unsupported } else { NumberError::Syntax };
     if !matches!(digits.first(), Some(b'0'..=b'9' | b'.')) {
-        return word(digits, negative, digits.len() < token.len()).ok_or_else(syntax);
+        return parse_special(digits, negative, digits.len() < token.len()).ok_or_else(syntax);
     }
     let value: f64 = fast_float2::parse(digits).map_err(|_| syntax())?;
     if value.is_infinite() {
@@ -79,7 +79,7 @@ fn parse_any(token: &[u8]) -> Result<f64, NumberError> {
     Ok(if negative { -value } else { value })
 }
 
-fn word(text: &[u8], negative: bool, signed: bool) -> Option<f64> {
+fn parse_special(text: &[u8], negative: bool, signed: bool) -> Option<f64> {
     if text.eq_ignore_ascii_case(b"inf") || text.eq_ignore_ascii_case(b"infinity") {
         return Some(if negative { f64::NEG_INFINITY } else { f64::INFINITY });
     }
@@ -94,49 +94,49 @@ pub(crate) fn scan_value(bytes: &[u8]) -> Option<(f64, usize)> {
     let negative = bytes.first() == Some(&b'-');
     let start = usize::from(negative);
     let mut mantissa = 0;
-    let mut at = digits(bytes, start, &mut mantissa);
-    let mut count = at - start;
+    let mut pos = digits(bytes, start, &mut mantissa);
+    let mut count = pos - start;
     let mut exponent = 0_i32;
-    if bytes.get(at) == Some(&b'.') {
-        let end = digits(bytes, at + 1, &mut mantissa);
-        let decimals = end - at - 1;
+    if bytes.get(pos) == Some(&b'.') {
+        let end = digits(bytes, pos + 1, &mut mantissa);
+        let decimals = end - pos - 1;
         count += decimals;
         exponent = -(decimals.min(MAX_DIGITS + 1) as i32);
-        at = end;
+        pos = end;
     }
     if count == 0 || count > MAX_DIGITS {
         return None;
     }
-    if matches!(bytes.get(at), Some(b'e' | b'E')) {
-        let (written, end) = scan_exponent(bytes, at + 1)?;
-        exponent += written;
-        at = end;
+    if matches!(bytes.get(pos), Some(b'e' | b'E')) {
+        let (explicit_exponent, end) = scan_exponent(bytes, pos + 1)?;
+        exponent += explicit_exponent;
+        pos = end;
     }
     if mantissa > MAX_EXACT {
         return None;
     }
     let power = POWERS.get(exponent.unsigned_abs() as usize)?;
     let value = if exponent < 0 { mantissa as f64 / power } else { mantissa as f64 * power };
-    Some((if negative { -value } else { value }, at))
+    Some((if negative { -value } else { value }, pos))
 }
 
-/// Accumulates the digits from `at` into `mantissa` and returns their end. The mantissa may wrap, so callers
+/// Accumulates the digits from `pos` into `mantissa` and returns their end. The mantissa may wrap, so callers
 /// check the number of digits.
 #[inline]
-fn digits(bytes: &[u8], mut at: usize, mantissa: &mut u64) -> usize {
-    while let Some(block) = bytes.get(at..).and_then(|rest| rest.first_chunk::<8>()) {
+fn digits(bytes: &[u8], mut pos: usize, mantissa: &mut u64) -> usize {
+    while let Some(block) = bytes.get(pos..).and_then(|rest| rest.first_chunk::<8>()) {
         let (value, count) = digit_block(u64::from_le_bytes(*block));
         *mantissa = mantissa.wrapping_mul(POWERS_U64[count]).wrapping_add(value);
-        at += count;
+        pos += count;
         if count < 8 {
-            return at;
+            return pos;
         }
     }
-    while let Some(digit) = bytes.get(at).map(|byte| byte.wrapping_sub(b'0')).filter(|digit| *digit < 10) {
+    while let Some(digit) = bytes.get(pos).map(|byte| byte.wrapping_sub(b'0')).filter(|digit| *digit < 10) {
         *mantissa = mantissa.wrapping_mul(10).wrapping_add(u64::from(digit));
-        at += 1;
+        pos += 1;
     }
-    at
+    pos
 }
 
 const POWERS_U64: [u64; 9] = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
@@ -145,11 +145,11 @@ const POWERS_U64: [u64; 9] = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_
 /// the whole word without a branch per digit (Lemire 2018, "Quickly parsing eight digits").
 #[inline]
 fn digit_block(block: u64) -> (u64, usize) {
-    const EACH: u64 = 0x0101_0101_0101_0101;
-    let values = block ^ (EACH * u64::from(b'0'));
+    const EACH_BYTE: u64 = 0x0101_0101_0101_0101;
+    let values = block ^ (EACH_BYTE * u64::from(b'0'));
     // Sets the high bit of each non-digit byte, which is either above 9 or already had its high bit set.
-    let others = (values.wrapping_add(EACH * 0x76) | values) & (EACH * 0x80);
-    let count = (others.trailing_zeros() / 8) as usize;
+    let non_digits = (values.wrapping_add(EACH_BYTE * 0x76) | values) & (EACH_BYTE * 0x80);
+    let count = (non_digits.trailing_zeros() / 8) as usize;
     if count == 0 {
         return (0, 0);
     }
@@ -162,15 +162,15 @@ fn digit_block(block: u64) -> (u64, usize) {
 }
 
 #[inline]
-fn scan_exponent(bytes: &[u8], mut at: usize) -> Option<(i32, usize)> {
-    let negative = bytes.get(at) == Some(&b'-');
-    if negative || bytes.get(at) == Some(&b'+') {
-        at += 1;
+fn scan_exponent(bytes: &[u8], mut pos: usize) -> Option<(i32, usize)> {
+    let negative = bytes.get(pos) == Some(&b'-');
+    if negative || bytes.get(pos) == Some(&b'+') {
+        pos += 1;
     }
     let mut value = 0;
-    let end = digits(bytes, at, &mut value);
+    let end = digits(bytes, pos, &mut value);
     // No float needs more than four exponent digits. Longer exponents take the slow path.
-    if end == at || end - at > 4 {
+    if end == pos || end - pos > 4 {
         return None;
     }
     let value = value as i32;

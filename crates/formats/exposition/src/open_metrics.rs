@@ -10,5 +10,5 @@
 
 pub(crate) mod comment;
 pub(crate) mod series;
-pub(crate) mod starts;
+pub(crate) mod start_timestamps;
 pub(crate) mod tail;

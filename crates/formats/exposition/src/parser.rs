@@ -13,15 +13,15 @@ use model::MetricType;
 use crate::error::{Error, Reason, SyntaxError};
 use crate::format::Format;
 use crate::open_metrics::series::LabelSpans;
-use crate::open_metrics::starts::Starts;
-use crate::series::{Spans, Stop};
+use crate::open_metrics::start_timestamps::StartTimestamps;
+use crate::series::{LexError, Spans};
 use crate::visitor::Visitor;
 
 /// The default line size limit. It is two thousand times a typical line, but still small relative to a body.
 pub const DEFAULT_MAX_LINE: usize = 1 << 20;
 
 /// The maximum capacity of the carry buffer that is retained between bodies. Typical lines are far shorter.
-const MAX_KEPT_CARRY: usize = 16 << 10;
+const MAX_RETAINED_CARRY: usize = 16 << 10;
 
 /// A push parser for one body at a time.
 ///
@@ -39,9 +39,9 @@ const MAX_KEPT_CARRY: usize = 16 << 10;
 ///     }
 /// }
 /// let (mut parser, mut sum) = (Parser::default(), Sum(0.0));
-/// parser.feed(b"a 1\nb{c=\"d", &mut sum).unwrap();
-/// parser.feed(b"\"} 2", &mut sum).unwrap();
-/// parser.finish(&mut sum).unwrap();
+/// parser.feed(b"a 1\nb{c=\"d", &mut sum).decode_message();
+/// parser.feed(b"\"} 2", &mut sum).decode_message();
+/// parser.finish(&mut sum).decode_message();
 /// assert_eq!(sum.0, 3.0);
 /// ```
 #[derive(Debug)]
@@ -56,7 +56,7 @@ pub struct Parser {
     /// The type from the last TYPE line.
     kind: MetricType,
     /// Whether a TYPE line has occurred since this flag was reset.
-    typed: bool,
+    saw_type: bool,
     /// Whether the last line was a comment, in which case the next line does not start a run of comments.
     in_comments: bool,
     spans: Spans,
@@ -68,9 +68,9 @@ pub struct Parser {
     /// following fields apply only to OpenMetrics.
     help_line: Option<u64>,
     skip_created: bool,
-    starts: Starts,
+    start_timestamps: StartTimestamps,
     exemplar_labels: LabelSpans,
-    refused_exemplars: u64,
+    rejected_exemplars: u64,
 }
 
 impl Default for Parser {
@@ -88,7 +88,7 @@ impl Parser {
             retry_at: 0,
             line: 0,
             kind: MetricType::Unknown,
-            typed: false,
+            saw_type: false,
             in_comments: false,
             spans: Spans::default(),
             max_line: max_line.min(u32::MAX as usize / 2),
@@ -96,9 +96,9 @@ impl Parser {
             format: Format::PrometheusText,
             help_line: None,
             skip_created: false,
-            starts: Starts::default(),
+            start_timestamps: StartTimestamps::default(),
             exemplar_labels: LabelSpans::new(),
-            refused_exemplars: 0,
+            rejected_exemplars: 0,
         }
     }
 
@@ -111,7 +111,7 @@ impl Parser {
     /// enlarged it.
     pub fn reset_for(&mut self, format: Format) {
         self.carry.clear();
-        if self.carry.capacity() > MAX_KEPT_CARRY {
+        if self.carry.capacity() > MAX_RETAINED_CARRY {
             self.carry = Vec::new();
         }
         self.retry_at = 0;
@@ -122,15 +122,15 @@ impl Parser {
         self.format = format;
         self.help_line = None;
         self.skip_created = format == Format::OpenMetrics { skip_created: true };
-        self.starts.reset();
-        self.refused_exemplars = 0;
+        self.start_timestamps.reset();
+        self.rejected_exemplars = 0;
     }
 
     /// Returns the number of exemplars in the body that were dropped because Prometheus would not store them.
-    /// See [`crate::RefusedExemplar`].
+    /// See [`crate::RejectedExemplar`].
     #[must_use]
-    pub fn refused_exemplars(&self) -> u64 {
-        self.refused_exemplars
+    pub fn rejected_exemplars(&self) -> u64 {
+        self.rejected_exemplars
     }
 
     /// Parses the lines that `bytes` complete.
@@ -140,8 +140,8 @@ impl Parser {
     /// unusable until [`Parser::reset`].
     pub fn feed<V: Visitor>(&mut self, mut bytes: &[u8], visitor: &mut V) -> Result<(), Error<V::Error>> {
         while !self.carry.is_empty() && !self.ended {
-            let Some(newline) = memchr(b'\n', bytes) else { return self.keep(bytes, visitor) };
-            self.keep(&bytes[..=newline], visitor)?;
+            let Some(newline) = memchr(b'\n', bytes) else { return self.append_carry(bytes, visitor) };
+            self.append_carry(&bytes[..=newline], visitor)?;
             bytes = &bytes[newline + 1..];
             if self.carry.len() >= self.retry_at {
                 self.retry(visitor)?;
@@ -152,8 +152,8 @@ impl Parser {
         }
         let used = self.lines(bytes, visitor)?;
         if !self.ended {
-            self.keep(&bytes[used..], visitor)?;
-            self.expect_more();
+            self.append_carry(&bytes[used..], visitor)?;
+            self.update_retry_at();
         }
         Ok(())
     }
@@ -194,16 +194,16 @@ impl Parser {
     }
 
     /// Appends to the incomplete line.
-    fn keep<V: Visitor>(&mut self, bytes: &[u8], visitor: &mut V) -> Result<(), Error<V::Error>> {
+    fn append_carry<V: Visitor>(&mut self, bytes: &[u8], visitor: &mut V) -> Result<(), Error<V::Error>> {
         // A trailing newline does not count toward the line's length.
         let len = |carry: &Vec<u8>| carry.len() - usize::from(carry.last() == Some(&b'\n'));
         // Limit the copy: one byte over the limit is enough to detect a line that is too long.
-        let room = (self.max_line + 2).saturating_sub(self.carry.len());
-        self.carry.extend_from_slice(&bytes[..bytes.len().min(room)]);
+        let remaining = (self.max_line + 2).saturating_sub(self.carry.len());
+        self.carry.extend_from_slice(&bytes[..bytes.len().min(remaining)]);
         if len(&self.carry) > self.max_line && self.retry_at > 0 && memchr(b'\n', &self.carry).is_some() {
             self.retry(visitor)?;
-            if room < bytes.len() && !self.ended {
-                return self.keep(&bytes[room..], visitor);
+            if remaining < bytes.len() && !self.ended {
+                return self.append_carry(&bytes[remaining..], visitor);
             }
         }
         if len(&self.carry) > self.max_line {
@@ -218,12 +218,12 @@ impl Parser {
         let used = self.lines(&carry, visitor);
         self.carry = carry;
         self.carry.drain(..used?);
-        self.expect_more();
+        self.update_retry_at();
         Ok(())
     }
 
     /// Sets the length at which the incomplete line is parsed again.
-    fn expect_more(&mut self) {
+    fn update_retry_at(&mut self) {
         let spans_lines = memchr(b'\n', &self.carry).is_some();
         self.retry_at = if spans_lines { self.carry.len() + self.carry.len() / 2 } else { 0 };
     }
@@ -238,18 +238,18 @@ impl Parser {
     }
 
     /// Converts a line's end offset to the number of bytes consumed, and updates the line count.
-    fn complete<E>(&mut self, rest: &[u8], end: Result<usize, Stop>) -> Result<Option<usize>, Error<E>> {
+    fn complete<E>(&mut self, rest: &[u8], end: Result<usize, LexError>) -> Result<Option<usize>, Error<E>> {
         match end {
             Ok(end) if end > self.max_line => Err(self.error(rest, Reason::TooLong { max: self.max_line })),
             Ok(end) => {
                 self.line += memchr::memchr_iter(b'\n', &rest[..=end]).count() as u64;
                 Ok(Some(end + 1))
             }
-            Err(Stop::More) if rest.len() > self.max_line + 1 => {
+            Err(LexError::Incomplete) if rest.len() > self.max_line + 1 => {
                 Err(self.error(rest, Reason::TooLong { max: self.max_line }))
             }
-            Err(Stop::More) => Ok(None),
-            Err(Stop::Bad(reason)) => Err(self.error(rest, reason)),
+            Err(LexError::Incomplete) => Ok(None),
+            Err(LexError::Invalid(reason)) => Err(self.error(rest, reason)),
         }
     }
 

@@ -16,16 +16,16 @@
 //! - Whether a histogram is native is decided per metric, not per family.
 //! - Spans that do not match their buckets are rejected in every metric, not only in the first of a family.
 
+mod emit;
 mod error;
 mod histogram;
 mod metric;
-mod tell;
 mod wire;
 
 pub use error::{Malformed, ProtobufError, ProtobufReason};
 
+use emit::{Abort, FamilySeries, Scratch};
 use metric::{Family, text};
-use tell::{FamilySeries, Halt, Scratch};
 use wire::{Cursor, find};
 
 use std::borrow::Cow;
@@ -41,7 +41,7 @@ use crate::visitor::{Entry, Visitor};
 pub const DEFAULT_MAX_MESSAGE: usize = 256 << 20;
 
 /// The maximum buffer capacity that is retained between bodies.
-const MAX_KEPT_CARRY: usize = 64 << 10;
+const MAX_RETAINED_CARRY: usize = 64 << 10;
 
 /// The maximum size of a length prefix (Go: `binary.MaxVarintLen32`).
 const MAX_LENGTH_BYTES: usize = 5;
@@ -105,8 +105,8 @@ impl ProtobufParser {
     /// Resets the parser for a new body. Buffers are kept unless an unusually long message enlarged them.
     pub fn reset(&mut self) {
         self.carry.clear();
-        self.carry.shrink_to(MAX_KEPT_CARRY);
-        self.scratch.shrink(MAX_KEPT_CARRY);
+        self.carry.shrink_to(MAX_RETAINED_CARRY);
+        self.scratch.shrink(MAX_RETAINED_CARRY);
         self.messages = 0;
     }
 
@@ -155,13 +155,13 @@ impl ProtobufParser {
     /// incomplete.
     fn frame<E>(&self, bytes: &[u8]) -> Result<Option<(usize, usize)>, Error<E>> {
         let mut length = 0;
-        for (at, byte) in bytes.iter().take(MAX_LENGTH_BYTES).enumerate() {
-            length |= u64::from(byte & 0x7f) << (7 * at);
+        for (index, byte) in bytes.iter().take(MAX_LENGTH_BYTES).enumerate() {
+            length |= u64::from(byte & 0x7f) << (7 * index);
             if *byte < 0x80 {
                 if length > self.max_message as u64 {
                     return Err(self.error(b"", ProtobufReason::TooLong { length, max: self.max_message }));
                 }
-                return Ok(Some((at + 1, at + 1 + length as usize)));
+                return Ok(Some((index + 1, index + 1 + length as usize)));
             }
         }
         if bytes.len() < MAX_LENGTH_BYTES { Ok(None) } else { Err(self.error(b"", ProtobufReason::Length)) }
@@ -169,32 +169,32 @@ impl ProtobufParser {
 
     fn message<V: Visitor>(&mut self, message: &[u8], visitor: &mut V) -> Result<(), Error<V::Error>> {
         let mut family = Family::default();
-        let told = family.read(message).map_err(Halt::from).and_then(|()| self.family(&family, visitor));
-        told.map_err(|halt| match halt {
-            Halt::Bad(reason) => self.error(family.name, reason),
-            Halt::Refused(error) => Error::Refused(error),
+        let result = family.read(message).map_err(Abort::from).and_then(|()| self.family(&family, visitor));
+        result.map_err(|abort| match abort {
+            Abort::Invalid(reason) => self.error(family.name, reason),
+            Abort::Rejected(error) => Error::Rejected(error),
         })?;
         self.messages += 1;
         Ok(())
     }
 
-    fn family<V: Visitor>(&mut self, family: &Family<'_>, visitor: &mut V) -> Result<(), Halt<V::Error>> {
+    fn family<V: Visitor>(&mut self, family: &Family<'_>, visitor: &mut V) -> Result<(), Abort<V::Error>> {
         // As in Prometheus, a family without metrics is not validated.
         let Some(metrics) = family.metrics else { return Ok(()) };
-        if family.name.is_empty() || !is_text(family.name) {
+        if family.name.is_empty() || !is_utf8(family.name) {
             return Err(ProtobufReason::MetricName.into());
         }
-        if !is_text(family.help) {
+        if !is_utf8(family.help) {
             return Err(ProtobufReason::HelpUtf8.into());
         }
         let kind = metric_type(family.kind).ok_or(ProtobufReason::MetricType(family.kind))?;
         if visitor.wants_metadata() {
-            tell_metadata(family, kind, visitor);
+            emit_metadata(family, kind, visitor);
         }
         let series = FamilySeries { name: family.name, hash: xxh3_64(family.name), kind, forms: self.forms };
         let mut metrics = Cursor::new(metrics);
         while let Some(metric) = find(&mut metrics, Family::METRIC)? {
-            series.tell(metric, &mut self.scratch, visitor)?;
+            series.emit(metric, &mut self.scratch, visitor)?;
         }
         Ok(())
     }
@@ -205,13 +205,13 @@ impl ProtobufParser {
 }
 
 /// Validates UTF-8, with a fast path for ASCII.
-fn is_text(bytes: &[u8]) -> bool {
+fn is_utf8(bytes: &[u8]) -> bool {
     bytes.is_ascii() || text(bytes).is_some()
 }
 
 /// Emits a family's metadata in the same order as Prometheus. A unit that is not valid UTF-8 is skipped,
 /// because Prometheus does not validate it.
-fn tell_metadata<V: Visitor>(family: &Family<'_>, kind: MetricType, visitor: &mut V) {
+fn emit_metadata<V: Visitor>(family: &Family<'_>, kind: MetricType, visitor: &mut V) {
     let name = text(family.name).unwrap_or_default();
     visitor.metadata(Entry::Help { family: name, text: &escape_help(text(family.help).unwrap_or_default()) });
     if let Some(unit) = text(family.unit).filter(|unit| !unit.is_empty()) {

@@ -14,30 +14,30 @@ use crate::visitor::{Comments, Entry, Visitor};
 pub(crate) struct Recorder {
     /// `name{label=value,…}` of each row.
     rows: Vec<String>,
-    known: HashMap<Vec<u8>, u32>,
+    row_index: HashMap<Vec<u8>, u32>,
     /// The series text of each row.
     texts: Vec<Vec<u8>>,
     next: usize,
     /// The number of series that were recognized at their expected position.
     pub(crate) expected: usize,
-    pub(crate) learnt: usize,
+    pub(crate) learned: usize,
     pub(crate) lines: Vec<String>,
     /// The learned runs of comments, which are recognized if `skips_comments` is set.
     runs: Vec<(Vec<u8>, Comments)>,
     pub(crate) skips_comments: bool,
     /// The 0-based index of the sample or histogram to reject.
-    pub(crate) refuse_at: Option<usize>,
+    pub(crate) reject_at: Option<usize>,
     samples: usize,
 }
 
 /// The recorder's error.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Refused;
+pub(crate) struct Rejected;
 
 impl Recorder {
     /// Resets the recorder for the next body.
-    pub(crate) fn again(&mut self) {
-        (self.next, self.expected, self.learnt, self.samples) = (0, 0, 0, 0);
+    pub(crate) fn reset(&mut self) {
+        (self.next, self.expected, self.learned, self.samples) = (0, 0, 0, 0);
         self.lines.clear();
     }
 
@@ -46,14 +46,14 @@ impl Recorder {
         self.lines.iter().map(String::as_str).filter(|line| !line.starts_with('#')).collect()
     }
 
-    fn count(&mut self) -> Result<(), Refused> {
+    fn count(&mut self) -> Result<(), Rejected> {
         self.samples += 1;
-        if self.refuse_at == Some(self.samples - 1) { Err(Refused) } else { Ok(()) }
+        if self.reject_at == Some(self.samples - 1) { Err(Rejected) } else { Ok(()) }
     }
 }
 
 impl Visitor for Recorder {
-    type Error = Refused;
+    type Error = Rejected;
 
     fn expected_len(&self) -> usize {
         self.texts.get(self.next).filter(|text| !text.contains(&b'\n')).map_or(0, Vec::len)
@@ -66,10 +66,10 @@ impl Visitor for Recorder {
     }
 
     fn find(&mut self, text: &[u8]) -> Option<u32> {
-        self.known.get(text).copied()
+        self.row_index.get(text).copied()
     }
 
-    fn learn(&mut self, series: Series<'_>) -> Result<u32, Refused> {
+    fn learn(&mut self, series: Series<'_>) -> Result<u32, Rejected> {
         let mut labels = LabelBuffer::default();
         let mut row = match series.labels(&mut labels) {
             Ok(()) => labels.get("__name__").unwrap_or_default().to_owned(),
@@ -85,29 +85,38 @@ impl Visitor for Recorder {
         }
         self.rows.push(row);
         self.texts.push(series.text().to_vec());
-        self.known.insert(series.text().to_vec(), self.rows.len() as u32 - 1);
-        self.learnt += 1;
+        self.row_index.insert(series.text().to_vec(), self.rows.len() as u32 - 1);
+        self.learned += 1;
         Ok(self.rows.len() as u32 - 1)
     }
 
-    fn sample(&mut self, row: u32, value: f64, timestamp: Option<i64>) -> Result<(), Refused> {
+    fn sample(&mut self, row: u32, value: f64, timestamp: Option<i64>) -> Result<(), Rejected> {
         self.count()?;
         self.next = row as usize + 1;
-        self.lines.push(format!("{} {value}{}", self.rows[row as usize], at(timestamp)));
+        self.lines.push(format!("{} {value}{}", self.rows[row as usize], format_timestamp(timestamp)));
         Ok(())
     }
 
-    fn histogram(&mut self, row: u32, histogram: Histogram, timestamp: Option<i64>) -> Result<(), Refused> {
+    fn histogram(&mut self, row: u32, histogram: Histogram, timestamp: Option<i64>) -> Result<(), Rejected> {
         self.count()?;
         self.next = row as usize + 1;
-        self.lines.push(format!("{} {}{}", self.rows[row as usize], shown(&histogram), at(timestamp)));
+        self.lines.push(format!(
+            "{} {}{}",
+            self.rows[row as usize],
+            format_histogram(&histogram),
+            format_timestamp(timestamp)
+        ));
         Ok(())
     }
 
     fn exemplar(&mut self, row: u32, exemplar: Exemplar) {
         let row = &self.rows[row as usize];
         let labels = &exemplar.labels;
-        self.lines.push(format!("{row} exemplar {labels} {}{}", exemplar.value, at(exemplar.timestamp)));
+        self.lines.push(format!(
+            "{row} exemplar {labels} {}{}",
+            exemplar.value,
+            format_timestamp(exemplar.timestamp)
+        ));
     }
 
     fn created(&mut self, row: u32, created: i64) {
@@ -134,22 +143,28 @@ impl Visitor for Recorder {
     }
 }
 
-fn at(timestamp: Option<i64>) -> String {
+fn format_timestamp(timestamp: Option<i64>) -> String {
     timestamp.map_or(String::new(), |timestamp| format!(" @{timestamp}"))
 }
 
-fn shown(histogram: &Histogram) -> String {
+fn format_histogram(histogram: &Histogram) -> String {
     let spans = |spans: &[Span]| {
         spans.iter().map(|span| format!("{}:{}", span.offset, span.length)).collect::<Vec<_>>().join(" ")
     };
     let (positive, negative) = (spans(&histogram.positive_spans), spans(&histogram.negative_spans));
     let mut out = format!("schema {} sum {}", histogram.schema, histogram.sum);
     let _ = match &histogram.counts {
-        Counts::Integer { count, zero_count, positive: above, negative: below } => {
-            write!(out, " count {count} zero {zero_count} [{positive}] {above:?} [{negative}] {below:?}")
+        Counts::Integer { count, zero_count, positive: positive_buckets, negative: negative_buckets } => {
+            write!(
+                out,
+                " count {count} zero {zero_count} [{positive}] {positive_buckets:?} [{negative}] {negative_buckets:?}"
+            )
         }
-        Counts::Float { count, zero_count, positive: above, negative: below } => {
-            write!(out, " count {count:?} zero {zero_count:?} [{positive}] {above:?} [{negative}] {below:?}")
+        Counts::Float { count, zero_count, positive: positive_buckets, negative: negative_buckets } => {
+            write!(
+                out,
+                " count {count:?} zero {zero_count:?} [{positive}] {positive_buckets:?} [{negative}] {negative_buckets:?}"
+            )
         }
     };
     if histogram.zero_threshold != 0.0 {

@@ -24,7 +24,7 @@ impl SeriesText {
             self.bytes.extend_from_slice(b"{\"");
         }
         let start = self.bytes.len();
-        self.escaped(name);
+        self.push_escaped(name);
         self.bytes.extend_from_slice(suffix.as_bytes());
         self.spans.metric = Some(self.span(start));
         if self.braced {
@@ -39,12 +39,12 @@ impl SeriesText {
         let quote = !is_plain(name, |_| false);
         self.bytes.extend(quote.then_some(b'"'));
         let start = self.bytes.len();
-        self.escaped(name);
+        self.push_escaped(name);
         let name = self.span(start);
         self.bytes.extend(quote.then_some(b'"'));
         self.bytes.extend_from_slice(b"=\"");
         let start = self.bytes.len();
-        self.escaped(value);
+        self.push_escaped(value);
         let value = self.span(start);
         self.bytes.push(b'"');
         self.spans.labels.push((name, value));
@@ -74,7 +74,7 @@ impl SeriesText {
         }
     }
 
-    fn escaped(&mut self, mut text: &str) {
+    fn push_escaped(&mut self, mut text: &str) {
         while let Some(at) = memchr::memchr3(b'\\', b'"', b'\n', text.as_bytes()) {
             self.bytes.extend_from_slice(&text.as_bytes()[..at]);
             self.bytes.extend_from_slice(match text.as_bytes()[at] {
@@ -93,9 +93,9 @@ impl SeriesText {
 }
 
 /// Whether a name needs no quotes.
-fn is_plain(name: &str, also: impl Fn(u8) -> bool) -> bool {
+fn is_plain(name: &str, allow_extra: impl Fn(u8) -> bool) -> bool {
     let bytes = name.as_bytes();
-    let allowed = |byte: u8| byte != b':' || also(byte);
+    let allowed = |byte: u8| byte != b':' || allow_extra(byte);
     bytes.first().is_some_and(|&first| starts_metric(first))
         && bytes.iter().all(|&byte| continues_metric(byte) && allowed(byte))
 }
@@ -159,7 +159,7 @@ mod tests {
         let text = rendered("m", "", &[]);
         let series = text.series(b"id", MetricType::Counter);
         assert_eq!(
-            (series.text(), series.shown(), series.kind()),
+            (series.text(), series.display_text(), series.kind()),
             (&b"id"[..], &b"m"[..], MetricType::Counter)
         );
     }

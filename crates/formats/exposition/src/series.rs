@@ -18,16 +18,16 @@ use crate::number::parse_value;
 
 /// Why lexing stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stop {
+pub(crate) enum LexError {
     /// The input ends within a token.
-    More,
+    Incomplete,
     /// The input is invalid regardless of what follows.
-    Bad(Reason),
+    Invalid(Reason),
 }
 
-impl From<Reason> for Stop {
+impl From<Reason> for LexError {
     fn from(reason: Reason) -> Self {
-        Self::Bad(reason)
+        Self::Invalid(reason)
     }
 }
 
@@ -47,21 +47,21 @@ pub struct Series<'a> {
     /// The bytes that identify the series.
     text: &'a [u8],
     /// The text that the spans refer to.
-    written: &'a [u8],
+    source: &'a [u8],
     spans: &'a Spans,
     kind: MetricType,
     /// Whether `le` and `quantile` values are already normalized.
-    exact: bool,
+    normalized: bool,
 }
 
 impl<'a> Series<'a> {
     pub(crate) fn new(text: &'a [u8], spans: &'a Spans, kind: MetricType) -> Self {
-        Self { text, written: text, spans, kind, exact: false }
+        Self { text, source: text, spans, kind, normalized: false }
     }
 
-    /// Creates a series for a binary format. `written` is its rendered text, and `text` is its ID.
-    pub(crate) fn rendered(text: &'a [u8], written: &'a [u8], spans: &'a Spans, kind: MetricType) -> Self {
-        Self { text, written, spans, kind, exact: true }
+    /// Creates a series for a binary format. `source` is its rendered text, and `text` is its ID.
+    pub(crate) fn rendered(text: &'a [u8], source: &'a [u8], spans: &'a Spans, kind: MetricType) -> Self {
+        Self { text, source, spans, kind, normalized: true }
     }
 
     /// Returns the bytes that identify the series, as passed to [`crate::Visitor::find`] and
@@ -74,8 +74,8 @@ impl<'a> Series<'a> {
 
     /// Returns the series in readable form, for error messages.
     #[must_use]
-    pub fn shown(&self) -> &'a [u8] {
-        self.written
+    pub fn display_text(&self) -> &'a [u8] {
+        self.source
     }
 
     /// Returns the type from the last `# TYPE` line before the series. As in Prometheus, that line may belong
@@ -94,10 +94,10 @@ impl<'a> Series<'a> {
     pub fn labels(&self, into: &mut LabelBuffer) -> Result<(), DuplicateLabel> {
         into.clear();
         if let Some(metric) = &self.spans.metric {
-            into.push_escaped(METRIC_NAME, self.at(metric));
+            into.push_escaped(METRIC_NAME, self.slice(metric));
         }
         for (name, value) in &self.spans.labels {
-            let (name, value) = (self.at(name), self.at(value));
+            let (name, value) = (self.slice(name), self.slice(value));
             match self.float_label(name, value) {
                 Some(float) => into.push(name, &float),
                 None => into.push_escaped(name, value),
@@ -107,14 +107,14 @@ impl<'a> Series<'a> {
     }
 
     fn float_label(&self, name: &str, value: &str) -> Option<String> {
-        let floats = !self.exact
+        let is_float_label = !self.normalized
             && matches!((self.kind, name), (MetricType::Summary, "quantile") | (MetricType::Histogram, "le"));
-        floats.then(|| parse_value(value.as_bytes()).ok()).flatten().map(open_metrics_float)
+        is_float_label.then(|| parse_value(value.as_bytes()).ok()).flatten().map(open_metrics_float)
     }
 
-    fn at(&self, span: &Span) -> &'a str {
+    fn slice(&self, span: &Span) -> &'a str {
         // The lexer checked the spans.
-        std::str::from_utf8(&self.written[span.start as usize..span.end as usize]).unwrap_or_default()
+        std::str::from_utf8(&self.source[span.start as usize..span.end as usize]).unwrap_or_default()
     }
 }
 
@@ -132,8 +132,8 @@ pub fn parse_series(
     let reason = match spans.lex(text) {
         Ok(end) if end == text.len() => return Ok(Series::new(text, &spans, kind).labels(into)),
         Ok(_) => Reason::Value,
-        Err(Stop::More) => Reason::Unterminated,
-        Err(Stop::Bad(reason)) => reason,
+        Err(LexError::Incomplete) => Reason::Unterminated,
+        Err(LexError::Invalid(reason)) => reason,
     };
     Err(SyntaxError::new(1, text, reason))
 }
@@ -150,31 +150,31 @@ enum Token {
 impl Spans {
     /// Lexes the series at the start of `text` and returns its end. `text` may continue after the series.
     /// More input is needed only if it ends inside the series or directly after an unquoted name.
-    pub(crate) fn lex(&mut self, text: &[u8]) -> Result<usize, Stop> {
+    pub(crate) fn lex(&mut self, text: &[u8]) -> Result<usize, LexError> {
         self.metric = None;
         self.labels.clear();
         let start = skip_spaces(text, 0);
-        let mut at = start;
+        let mut pos = start;
         if text.get(start).copied().is_some_and(starts_metric) {
-            at = skip_while(text, start, continues_metric);
+            pos = skip_while(text, start, continues_metric);
             // The span starts at 0 instead of `start`, because Prometheus includes leading spaces in the
             // name.
-            self.metric = Some(span(0, at));
-            let brace = skip_spaces(text, at);
+            self.metric = Some(span(0, pos));
+            let brace = skip_spaces(text, pos);
             if text.get(brace) != Some(&b'{') {
-                return Ok(at);
+                return Ok(pos);
             }
-            at = brace;
+            pos = brace;
         }
-        match text.get(at) {
-            Some(b'{') => self.braces(text, at + 1),
+        match text.get(pos) {
+            Some(b'{') => self.braces(text, pos + 1),
             Some(_) => Err(Reason::Start.into()),
-            None => Err(Stop::More),
+            None => Err(LexError::Incomplete),
         }
     }
 
-    fn braces(&mut self, text: &[u8], mut at: usize) -> Result<usize, Stop> {
-        let mut token = next_token(text, &mut at)?;
+    fn braces(&mut self, text: &[u8], mut pos: usize) -> Result<usize, LexError> {
+        let mut token = next_token(text, &mut pos)?;
         loop {
             let (name, quoted) = match token {
                 Token::Close => break,
@@ -182,7 +182,7 @@ impl Spans {
                 Token::Quoted(name) => (name, true),
                 Token::Equal | Token::Comma => return Err(Reason::LabelName.into()),
             };
-            token = next_token(text, &mut at)?;
+            token = next_token(text, &mut pos)?;
             if quoted && matches!(token, Token::Comma | Token::Close) {
                 if self.metric.replace(name).is_some() {
                     return Err(Reason::SecondName.into());
@@ -190,86 +190,86 @@ impl Spans {
                 if token == Token::Close {
                     break;
                 }
-                token = next_token(text, &mut at)?;
+                token = next_token(text, &mut pos)?;
                 continue;
             }
             if token != Token::Equal {
                 return Err(Reason::Equal.into());
             }
-            let value = label_value(text, &mut at)?;
+            let value = label_value(text, &mut pos)?;
             self.labels.push((name, value));
-            token = next_token(text, &mut at)?;
+            token = next_token(text, &mut pos)?;
             if token == Token::Comma {
-                token = next_token(text, &mut at)?;
+                token = next_token(text, &mut pos)?;
             }
         }
         if self.metric.is_none() {
             return Err(Reason::NoName.into());
         }
-        Ok(at)
+        Ok(pos)
     }
 }
 
-fn next_token(text: &[u8], at: &mut usize) -> Result<Token, Stop> {
-    *at = skip_spaces(text, *at);
-    let start = *at;
-    let Some(&first) = text.get(start) else { return Err(Stop::More) };
-    *at += 1;
+fn next_token(text: &[u8], pos: &mut usize) -> Result<Token, LexError> {
+    *pos = skip_spaces(text, *pos);
+    let start = *pos;
+    let Some(&first) = text.get(start) else { return Err(LexError::Incomplete) };
+    *pos += 1;
     match first {
         b'}' => Ok(Token::Close),
         b'=' => Ok(Token::Equal),
         b',' => Ok(Token::Comma),
         b'"' => {
             let end = quoted_end(text, start)?;
-            *at = end;
+            *pos = end;
             check_utf8(&text[start..end], Reason::NameUtf8)?;
             Ok(Token::Quoted(span(start + 1, end - 1)))
         }
         byte if starts_label(byte) => {
-            *at = skip_while(text, start, continues_label);
-            Ok(Token::Name(span(start, *at)))
+            *pos = skip_while(text, start, continues_label);
+            Ok(Token::Name(span(start, *pos)))
         }
         0 => Err(Reason::Nul.into()),
         _ => Err(Reason::LabelName.into()),
     }
 }
 
-fn label_value(text: &[u8], at: &mut usize) -> Result<Span, Stop> {
+fn label_value(text: &[u8], pos: &mut usize) -> Result<Span, LexError> {
     // Prometheus also skips NULs that follow whitespace before a value.
-    let spaces = text.get(*at).is_some_and(|byte| is_space(*byte));
-    let start = skip_while(text, *at, |byte| spaces && (is_space(byte) || byte == 0));
+    let spaces = text.get(*pos).is_some_and(|byte| is_space(*byte));
+    let start = skip_while(text, *pos, |byte| spaces && (is_space(byte) || byte == 0));
     match text.get(start) {
         Some(b'"') => {}
         Some(_) => return Err(Reason::LabelValue.into()),
-        None => return Err(Stop::More),
+        None => return Err(LexError::Incomplete),
     }
     let end = value_end::<true>(text, start)?;
     check_utf8(&text[start..end], Reason::ValueUtf8)?;
-    *at = end;
+    *pos = end;
     Ok(span(start + 1, end - 1))
 }
 
 /// Returns the end of the label value whose opening quote is at `start`, after the closing quote and any
 /// following NULs. The Prometheus lexers skip those NULs and treat the last byte as the quote, so the value
 /// extends to the second-to-last byte.
-pub(crate) fn value_end<const MAY_SPAN_LINES: bool>(text: &[u8], start: usize) -> Result<usize, Stop> {
-    let mut at = start + 1;
+pub(crate) fn value_end<const MAY_SPAN_LINES: bool>(text: &[u8], start: usize) -> Result<usize, LexError> {
+    let mut pos = start + 1;
     loop {
         let found = if MAY_SPAN_LINES {
-            memchr::memchr2(b'"', b'\\', &text[at..])
+            memchr::memchr2(b'"', b'\\', &text[pos..])
         } else {
-            memchr::memchr3(b'"', b'\\', b'\n', &text[at..])
+            memchr::memchr3(b'"', b'\\', b'\n', &text[pos..])
         };
-        at += found.ok_or(Stop::More)?;
-        match text[at] {
-            b'"' => return Ok(skip_nul(text, at + 1)),
+        pos += found.ok_or(LexError::Incomplete)?;
+        match text[pos] {
+            b'"' => return Ok(skip_nul(text, pos + 1)),
             b'\\' => {
-                at = skip_nul(text, at + 1);
+                pos = skip_nul(text, pos + 1);
                 // A backslash must be followed by a character on the same line.
-                if *text.get(at).ok_or(Stop::More)? == b'\n' {
+                if *text.get(pos).ok_or(LexError::Incomplete)? == b'\n' {
                     return Err(Reason::Unterminated.into());
                 }
-                at += 1;
+                pos += 1;
             }
             _ => return Err(Reason::Unterminated.into()),
         }
@@ -278,39 +278,41 @@ pub(crate) fn value_end<const MAY_SPAN_LINES: bool>(text: &[u8], start: usize) -
 
 /// Returns the offset after the closing quote of the name that starts at `start`. The name must not contain
 /// NUL.
-pub(crate) fn quoted_end(text: &[u8], start: usize) -> Result<usize, Stop> {
-    let mut at = start + 1;
+pub(crate) fn quoted_end(text: &[u8], start: usize) -> Result<usize, LexError> {
+    let mut pos = start + 1;
     loop {
-        let Some(found) = memchr::memchr3(b'"', b'\\', 0, &text[at..]) else { return Err(Stop::More) };
-        at += found;
-        match (text[at], text.get(at + 1)) {
-            (b'"', _) => return Ok(at + 1),
+        let Some(found) = memchr::memchr3(b'"', b'\\', 0, &text[pos..]) else {
+            return Err(LexError::Incomplete);
+        };
+        pos += found;
+        match (text[pos], text.get(pos + 1)) {
+            (b'"', _) => return Ok(pos + 1),
             (0, _) | (_, Some(0)) => return Err(Reason::Nul.into()),
-            (_, None) => return Err(Stop::More),
+            (_, None) => return Err(LexError::Incomplete),
             // A backslash must be followed by a character on the same line.
             (_, Some(b'\n')) => return Err(Reason::Unterminated.into()),
-            (_, Some(_)) => at += 2,
+            (_, Some(_)) => pos += 2,
         }
     }
 }
 
-pub(crate) fn check_utf8(text: &[u8], reason: Reason) -> Result<(), Stop> {
+pub(crate) fn check_utf8(text: &[u8], reason: Reason) -> Result<(), LexError> {
     simdutf8::basic::from_utf8(text).map(drop).map_err(|_| reason.into())
 }
 
-pub(crate) fn skip_spaces(text: &[u8], at: usize) -> usize {
-    skip_while(text, at, is_space)
+pub(crate) fn skip_spaces(text: &[u8], pos: usize) -> usize {
+    skip_while(text, pos, is_space)
 }
 
-pub(crate) fn skip_nul(text: &[u8], at: usize) -> usize {
-    skip_while(text, at, |byte| byte == 0)
+pub(crate) fn skip_nul(text: &[u8], pos: usize) -> usize {
+    skip_while(text, pos, |byte| byte == 0)
 }
 
-pub(crate) fn skip_while(text: &[u8], mut at: usize, keep: impl Fn(u8) -> bool) -> usize {
-    while text.get(at).is_some_and(|&byte| keep(byte)) {
-        at += 1;
+pub(crate) fn skip_while(text: &[u8], mut pos: usize, keep: impl Fn(u8) -> bool) -> usize {
+    while text.get(pos).is_some_and(|&byte| keep(byte)) {
+        pos += 1;
     }
-    at
+    pos
 }
 
 pub(crate) fn is_space(byte: u8) -> bool {

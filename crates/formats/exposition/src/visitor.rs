@@ -132,7 +132,7 @@ pub trait Visitor {
     }
 
     /// Receives an exemplar for the most recent sample or histogram. It is one that Prometheus would store;
-    /// see [`crate::exemplar_of`]. If it has no timestamp, that of the sample applies.
+    /// see [`crate::build_exemplar`]. If it has no timestamp, that of the sample applies.
     fn exemplar(&mut self, _row: u32, _exemplar: Exemplar) {}
 
     /// Receives a row's start timestamp in milliseconds since the epoch, which is never 0.
@@ -159,7 +159,7 @@ pub trait Visitor {
 
 /// Looks up the row of a known series, calling the visitor's methods in the documented order.
 #[inline]
-pub(crate) fn known<V: Visitor>(visitor: &mut V, text: &[u8]) -> Option<u32> {
+pub(crate) fn lookup_row<V: Visitor>(visitor: &mut V, text: &[u8]) -> Option<u32> {
     if visitor.expected_len() == text.len()
         && let Some(row) = visitor.expected(text)
     {

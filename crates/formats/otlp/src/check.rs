@@ -5,50 +5,57 @@
 use proto::wire::{Malformed, Reader, Value};
 use proto::write;
 
-use crate::schema::{Field, Holds, Message, PAIR};
+use crate::schema::{Field, FieldType, KEY_VALUE, Message};
 
 /// The maximum nesting depth of messages, which matches typed decoders (prost's `RECURSION_LIMIT`).
 pub(crate) const MAX_DEPTH: u32 = 100;
 
 /// The reason why validation failed.
-pub(crate) enum Fault {
+pub(crate) enum ValidationError {
     /// A string is not valid UTF-8, which can be repaired.
-    Text,
+    InvalidUtf8,
     /// The message cannot be decoded.
     Malformed(Malformed),
 }
 
-impl From<Malformed> for Fault {
+impl From<Malformed> for ValidationError {
     fn from(error: Malformed) -> Self {
         Self::Malformed(error)
     }
 }
 
 /// Validates a message recursively and returns the number of items in it.
-pub(crate) fn check(bytes: &[u8], message: &'static Message) -> Result<u32, Fault> {
+pub(crate) fn check(bytes: &[u8], message: &'static Message) -> Result<u32, ValidationError> {
     let mut items = 0;
-    walk(Reader::new(bytes), message, MAX_DEPTH, &mut items)?;
+    check_message(Reader::new(bytes), message, MAX_DEPTH, &mut items)?;
     Ok(items)
 }
 
-fn walk(mut rest: Reader<'_>, message: &'static Message, depth: u32, items: &mut u32) -> Result<(), Fault> {
+fn check_message(
+    mut rest: Reader<'_>,
+    message: &'static Message,
+    depth: u32,
+    items: &mut u32,
+) -> Result<(), ValidationError> {
     if depth == 0 {
         return Err(Malformed("messages are nested too deeply").into());
     }
     *items += u32::from(message.is_item);
     while let Some((number, value)) = rest.field()? {
         let Some(field) = message.field(number) else { continue };
-        match (field.holds, value) {
-            (Holds::Message(inner), Value::Bytes(content))
-                if std::ptr::eq(inner, &PAIR) && is_plain_pair(content.rest()) => {}
-            (Holds::Message(inner), Value::Bytes(content)) => walk(content, inner, depth - 1, items)?,
-            (Holds::Text, Value::Bytes(text)) => {
+        match (field.field_type, value) {
+            (FieldType::Message(inner), Value::Bytes(content))
+                if std::ptr::eq(inner, &KEY_VALUE) && is_plain_pair(content.rest()) => {}
+            (FieldType::Message(inner), Value::Bytes(content)) => {
+                check_message(content, inner, depth - 1, items)?
+            }
+            (FieldType::Text, Value::Bytes(text)) => {
                 // Most strings are short and ASCII, which is faster to check.
                 if !text.rest().is_ascii() {
-                    std::str::from_utf8(text.rest()).map_err(|_| Fault::Text)?;
+                    std::str::from_utf8(text.rest()).map_err(|_| ValidationError::InvalidUtf8)?;
                 }
             }
-            (holds, value) => leaf(field, holds, value)?,
+            (field_type, value) => check_scalar(field, field_type, value)?,
         }
     }
     Ok(())
@@ -63,24 +70,27 @@ fn is_plain_pair(pair: &[u8]) -> bool {
 }
 
 /// Checks that a scalar value matches the field's type.
-fn leaf(field: &Field, holds: Holds, value: Value<'_>) -> Result<(), Malformed> {
-    match (holds, value) {
-        (Holds::Bytes, Value::Bytes(_))
-        | (Holds::Flag | Holds::Short | Holds::Long | Holds::Signed | Holds::Choice(..), Value::Varint(_))
-        | (Holds::Fixed32, Value::Fixed32(_))
-        | (Holds::Fixed64 | Holds::SignedFixed64 | Holds::Double, Value::Fixed64(_)) => Ok(()),
-        (Holds::Id(len), Value::Bytes(id)) if id.is_empty() || id.rest().len() == len => Ok(()),
-        (Holds::Id(_), Value::Bytes(_)) => Err(Malformed("invalid trace ID or span ID length")),
-        (_, Value::Bytes(packed)) if field.repeated => numbers(holds, packed),
+fn check_scalar(field: &Field, field_type: FieldType, value: Value<'_>) -> Result<(), Malformed> {
+    match (field_type, value) {
+        (FieldType::Bytes, Value::Bytes(_))
+        | (
+            FieldType::Bool | FieldType::Int32 | FieldType::Int64 | FieldType::SInt32 | FieldType::Enum(..),
+            Value::Varint(_),
+        )
+        | (FieldType::Fixed32, Value::Fixed32(_))
+        | (FieldType::Fixed64 | FieldType::SignedFixed64 | FieldType::Double, Value::Fixed64(_)) => Ok(()),
+        (FieldType::Id(len), Value::Bytes(id)) if id.is_empty() || id.rest().len() == len => Ok(()),
+        (FieldType::Id(_), Value::Bytes(_)) => Err(Malformed("invalid trace ID or span ID length")),
+        (_, Value::Bytes(packed)) if field.repeated => check_packed(field_type, packed),
         _ => Err(Malformed("a field has the wrong wire type")),
     }
 }
 
 /// Validates a packed repeated field.
-fn numbers(holds: Holds, mut packed: Reader<'_>) -> Result<(), Malformed> {
-    match holds {
-        Holds::Fixed64 | Holds::Double if packed.rest().len().is_multiple_of(8) => Ok(()),
-        Holds::Long => {
+fn check_packed(field_type: FieldType, mut packed: Reader<'_>) -> Result<(), Malformed> {
+    match field_type {
+        FieldType::Fixed64 | FieldType::Double if packed.rest().len().is_multiple_of(8) => Ok(()),
+        FieldType::Int64 => {
             while !packed.is_empty() {
                 packed.varint()?;
             }
@@ -92,15 +102,15 @@ fn numbers(holds: Holds, mut packed: Reader<'_>) -> Result<(), Malformed> {
 
 /// Copies a message, replacing invalid UTF-8 with U+FFFD. Clients in several languages truncate strings in
 /// the middle of a character.
-pub(crate) fn mend(mut rest: Reader<'_>, message: &'static Message, depth: u32, out: &mut Vec<u8>) {
+pub(crate) fn repair_utf8(mut rest: Reader<'_>, message: &'static Message, depth: u32, out: &mut Vec<u8>) {
     while let (from, Ok(Some((number, value)))) = (rest.rest(), rest.field()) {
-        let holds = message.field(number).map(|field| field.holds);
-        match (holds, value) {
-            (Some(Holds::Text), Value::Bytes(text)) => {
+        let field_type = message.field(number).map(|field| field.field_type);
+        match (field_type, value) {
+            (Some(FieldType::Text), Value::Bytes(text)) => {
                 write::bytes(number, String::from_utf8_lossy(text.rest()).as_bytes(), out);
             }
-            (Some(Holds::Message(inner)), Value::Bytes(content)) if depth > 0 => {
-                write::message(number, out, |out| mend(content, inner, depth - 1, out));
+            (Some(FieldType::Message(inner)), Value::Bytes(content)) if depth > 0 => {
+                write::message(number, out, |out| repair_utf8(content, inner, depth - 1, out));
             }
             _ => out.extend_from_slice(&from[..from.len() - rest.rest().len()]),
         }
@@ -125,7 +135,7 @@ mod tests {
             if let Some((at, byte)) = damage.filter(|(at, _)| *at < pair.len()) {
                 pair[at] = byte;
             }
-            prop_assert!(!is_plain_pair(&pair) || check(&pair, &PAIR).is_ok());
+            prop_assert!(!is_plain_pair(&pair) || check(&pair, &KEY_VALUE).is_ok());
         }
     }
 }

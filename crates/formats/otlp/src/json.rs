@@ -13,7 +13,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Seq
 use serde_json::value::RawValue;
 
 use crate::Kind;
-use crate::schema::{Field, Holds, Message, request};
+use crate::schema::{Field, FieldType, Message, request};
 use crate::value::text;
 
 /// Transcodes an export request from JSON to protobuf.
@@ -23,27 +23,27 @@ use crate::value::text;
 pub fn from_json(kind: Kind, json: &[u8]) -> Result<Vec<u8>, String> {
     let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
     // One string that was truncated within a character must not cause the whole request to be rejected.
-    read(kind, json).or_else(|error| match model::mended_json(json) {
-        mended if mended == json => Err(error),
-        mended => read(kind, &mended),
+    read(kind, json).or_else(|error| match model::repair_json(json) {
+        repaired if repaired == json => Err(error),
+        repaired => read(kind, &repaired),
     })
 }
 
 fn read(kind: Kind, json: &[u8]) -> Result<Vec<u8>, String> {
     let mut out = Vec::with_capacity(json.len() / 2);
     let mut deserializer = serde_json::Deserializer::from_slice(json);
-    let read = Content { message: request(kind), out: &mut out }.deserialize(&mut deserializer);
+    let read = MessageSeed { message: request(kind), out: &mut out }.deserialize(&mut deserializer);
     read.and_then(|()| deserializer.end()).map_err(|error| error.to_string())?;
     Ok(out)
 }
 
 /// Transcodes the fields of a message.
-struct Content<'o> {
+struct MessageSeed<'o> {
     message: &'static Message,
     out: &'o mut Vec<u8>,
 }
 
-impl<'de> DeserializeSeed<'de> for Content<'_> {
+impl<'de> DeserializeSeed<'de> for MessageSeed<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -51,7 +51,7 @@ impl<'de> DeserializeSeed<'de> for Content<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Content<'_> {
+impl<'de> Visitor<'de> for MessageSeed<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -64,9 +64,11 @@ impl<'de> Visitor<'de> for Content<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         while let Some(key) = map.next_key::<Key<'_>>()? {
-            match self.message.fields.iter().find(|field| is_named(field.name, &key.0)) {
-                Some(field) if field.repeated => map.next_value_seed(Several { field, out: self.out })?,
-                Some(field) => map.next_value_seed(One { field, out: self.out })?,
+            match self.message.fields.iter().find(|field| matches_field_name(field.name, &key.0)) {
+                Some(field) if field.repeated => {
+                    map.next_value_seed(RepeatedSeed { field, out: self.out })?
+                }
+                Some(field) => map.next_value_seed(ValueSeed { field, out: self.out })?,
                 None => drop(map.next_value::<IgnoredAny>()?),
             }
         }
@@ -79,7 +81,7 @@ struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
 
 /// Matches a JSON key against a field name. The specification forbids the snake_case names of the `.proto`
 /// files, but the Go collector accepts them, so this does too.
-fn is_named(name: &str, key: &str) -> bool {
+fn matches_field_name(name: &str, key: &str) -> bool {
     let mut key = key.chars();
     let same = name.chars().all(|letter| match key.next() {
         Some('_') => key.next().is_some_and(|next| next.to_ascii_uppercase() == letter),
@@ -89,12 +91,12 @@ fn is_named(name: &str, key: &str) -> bool {
 }
 
 /// Transcodes a repeated field.
-struct Several<'o> {
+struct RepeatedSeed<'o> {
     field: &'static Field,
     out: &'o mut Vec<u8>,
 }
 
-impl<'de> DeserializeSeed<'de> for Several<'_> {
+impl<'de> DeserializeSeed<'de> for RepeatedSeed<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -102,7 +104,7 @@ impl<'de> DeserializeSeed<'de> for Several<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Several<'_> {
+impl<'de> Visitor<'de> for RepeatedSeed<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -114,36 +116,36 @@ impl<'de> Visitor<'de> for Several<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        while list.next_element_seed(One { field: self.field, out: self.out })?.is_some() {}
+        while list.next_element_seed(ValueSeed { field: self.field, out: self.out })?.is_some() {}
         Ok(())
     }
 }
 
 /// Transcodes a single value.
-struct One<'o> {
+struct ValueSeed<'o> {
     field: &'static Field,
     out: &'o mut Vec<u8>,
 }
 
-impl<'de> DeserializeSeed<'de> for One<'_> {
+impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
         let Self { field, out } = self;
-        if let Holds::Message(message) = field.holds {
+        if let FieldType::Message(message) = field.field_type {
             return write::message(field.number, out, |out| {
-                Content { message, out }.deserialize(deserializer)
+                MessageSeed { message, out }.deserialize(deserializer)
             });
         }
-        let scalar = match field.holds {
+        let scalar = match field.field_type {
             // The float parsing of `serde_json` can be off in the last digit.
-            Holds::Double => match Option::<&RawValue>::deserialize(deserializer)? {
-                Some(written) => Scalar::Text(written.get().trim_matches('"').to_owned()),
+            FieldType::Double => match Option::<&RawValue>::deserialize(deserializer)? {
+                Some(text) => Scalar::Text(text.get().trim_matches('"').to_owned()),
                 None => Scalar::Null,
             },
-            _ => deserializer.deserialize_any(AnyScalar)?,
+            _ => deserializer.deserialize_any(ScalarVisitor)?,
         };
-        put(field, &scalar, out)
+        write_scalar(field, &scalar, out)
             .ok_or_else(|| Error::custom(format_args!("invalid value {scalar} for field {:?}", field.name)))
     }
 }
@@ -152,7 +154,7 @@ impl<'de> DeserializeSeed<'de> for One<'_> {
 #[derive(Debug)]
 enum Scalar {
     Null,
-    Flag(bool),
+    Bool(bool),
     Int(i128),
     Double(f64),
     Text(String),
@@ -162,17 +164,17 @@ impl fmt::Display for Scalar {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Null => f.write_str("null"),
-            Self::Flag(flag) => flag.fmt(f),
+            Self::Bool(flag) => flag.fmt(f),
             Self::Int(number) => number.fmt(f),
             Self::Double(number) => number.fmt(f),
-            Self::Text(text) => write!(f, "{text:.50?}", text = model::Short(&text)),
+            Self::Text(text) => write!(f, "{text:.50?}", text = model::Truncated(&text)),
         }
     }
 }
 
-struct AnyScalar;
+struct ScalarVisitor;
 
-impl Visitor<'_> for AnyScalar {
+impl Visitor<'_> for ScalarVisitor {
     type Value = Scalar;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -184,7 +186,7 @@ impl Visitor<'_> for AnyScalar {
     }
 
     fn visit_bool<E>(self, flag: bool) -> Result<Scalar, E> {
-        Ok(Scalar::Flag(flag))
+        Ok(Scalar::Bool(flag))
     }
 
     fn visit_i64<E>(self, number: i64) -> Result<Scalar, E> {
@@ -205,38 +207,38 @@ impl Visitor<'_> for AnyScalar {
 }
 
 /// Writes a field. Returns `None` if the value does not match the field's type.
-fn put(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()> {
+fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()> {
     if matches!(scalar, Scalar::Null) {
         return Some(());
     }
-    let (number, holds) = (field.number, field.holds);
-    match holds {
-        Holds::Text => write::bytes(number, as_text(scalar)?.as_bytes(), out),
-        Holds::Bytes => {
+    let (number, field_type) = (field.number, field.field_type);
+    match field_type {
+        FieldType::Text => write::bytes(number, as_text(scalar)?.as_bytes(), out),
+        FieldType::Bytes => {
             let text = as_text(scalar)?;
             let bytes = STANDARD.decode(text).or_else(|_| STANDARD_NO_PAD.decode(text)).ok()?;
             write::bytes(number, &bytes, out);
         }
-        Holds::Id(len) => {
+        FieldType::Id(len) => {
             let id = from_hex(as_text(scalar)?)?;
             if id.is_empty() {
                 return Some(());
             }
             write::bytes(number, Some(id).filter(|id| id.len() == len)?.as_slice(), out);
         }
-        Holds::Flag => write::number(number, as_flag(scalar)?.into(), out),
-        Holds::Short => write::number(number, u64::from(u32::try_from(as_int(scalar)?).ok()?), out),
-        Holds::Long => write::number(number, as_bits(as_int(scalar)?)?, out),
-        Holds::Signed => {
+        FieldType::Bool => write::number(number, as_bool(scalar)?.into(), out),
+        FieldType::Int32 => write::number(number, u64::from(u32::try_from(as_int(scalar)?).ok()?), out),
+        FieldType::Int64 => write::number(number, as_bits(as_int(scalar)?)?, out),
+        FieldType::SInt32 => {
             write::number(number, write::zigzag(i32::try_from(as_int(scalar)?).ok()?.into()), out)
         }
-        Holds::Choice(prefix, names) => write::number(number, choice(scalar, prefix, names)?, out),
-        Holds::Fixed32 => write::fixed32(number, u32::try_from(as_int(scalar)?).ok()?, out),
-        Holds::Fixed64 => write::fixed64(number, u64::try_from(as_int(scalar)?).ok()?, out),
-        Holds::SignedFixed64 => write::fixed64(number, i64::try_from(as_int(scalar)?).ok()? as u64, out),
+        FieldType::Enum(prefix, names) => write::number(number, enum_number(scalar, prefix, names)?, out),
+        FieldType::Fixed32 => write::fixed32(number, u32::try_from(as_int(scalar)?).ok()?, out),
+        FieldType::Fixed64 => write::fixed64(number, u64::try_from(as_int(scalar)?).ok()?, out),
+        FieldType::SignedFixed64 => write::fixed64(number, i64::try_from(as_int(scalar)?).ok()? as u64, out),
         // This also accepts NaN and Infinity.
-        Holds::Double => write::fixed64(number, as_text(scalar)?.parse::<f64>().ok()?.to_bits(), out),
-        Holds::Message(_) => return None,
+        FieldType::Double => write::fixed64(number, as_text(scalar)?.parse::<f64>().ok()?.to_bits(), out),
+        FieldType::Message(_) => return None,
     }
     Some(())
 }
@@ -245,8 +247,8 @@ fn as_text(scalar: &Scalar) -> Option<&str> {
     if let Scalar::Text(text) = scalar { Some(text) } else { None }
 }
 
-fn as_flag(scalar: &Scalar) -> Option<bool> {
-    if let Scalar::Flag(flag) = scalar { Some(*flag) } else { None }
+fn as_bool(scalar: &Scalar) -> Option<bool> {
+    if let Scalar::Bool(flag) = scalar { Some(*flag) } else { None }
 }
 
 /// Converts an integer, a numeric string or an integral float.
@@ -264,9 +266,9 @@ fn as_bits(number: i128) -> Option<u64> {
     u64::try_from(number).or_else(|_| i64::try_from(number).map(|number| number as u64)).ok()
 }
 
-fn choice(scalar: &Scalar, prefix: &str, names: &[&str]) -> Option<u64> {
-    let named = as_text(scalar).and_then(|text| text.strip_prefix(prefix));
-    match named {
+fn enum_number(scalar: &Scalar, prefix: &str, names: &[&str]) -> Option<u64> {
+    let suffix = as_text(scalar).and_then(|text| text.strip_prefix(prefix));
+    match suffix {
         Some(name) => names.iter().position(|other| *other == name).map(|at| at as u64),
         None => i32::try_from(as_int(scalar)?).ok().map(|number| i64::from(number) as u64),
     }
@@ -283,15 +285,15 @@ fn from_hex(text: &str) -> Option<Vec<u8>> {
 #[must_use]
 pub fn to_json(kind: Kind, request_bytes: &[u8]) -> String {
     let mut out = String::with_capacity(request_bytes.len() * 3);
-    object(request(kind), request_bytes, &mut out);
+    write_object(request(kind), request_bytes, &mut out);
     out
 }
 
-fn object(message: &'static Message, content: &[u8], out: &mut String) {
+fn write_object(message: &'static Message, content: &[u8], out: &mut String) {
     out.push('{');
     let mut is_first = true;
     for field in message.fields {
-        let mut values = of_field(content, field).peekable();
+        let mut values = field_values(content, field).peekable();
         if values.peek().is_none() {
             continue;
         }
@@ -305,31 +307,31 @@ fn object(message: &'static Message, content: &[u8], out: &mut String) {
                 if at > 0 {
                     out.push(',');
                 }
-                one(field.holds, value, out);
+                write_value(field.field_type, value, out);
             }
             out.push(']');
         } else if let Some(value) = values.last() {
-            one(field.holds, value, out);
+            write_value(field.field_type, value, out);
         }
     }
     out.push('}');
 }
 
 /// Iterates over the values of a field, unpacking packed values.
-fn of_field<'a>(content: &'a [u8], field: &'static Field) -> impl Iterator<Item = Value<'a>> {
+fn field_values<'a>(content: &'a [u8], field: &'static Field) -> impl Iterator<Item = Value<'a>> {
     let mut rest = Reader::new(content);
     let mut packed = Reader::new(&[]);
     std::iter::from_fn(move || {
         loop {
             if !packed.is_empty() {
-                return match field.holds {
-                    Holds::Long => packed.varint().ok().map(Value::Varint),
+                return match field.field_type {
+                    FieldType::Int64 => packed.varint().ok().map(Value::Varint),
                     _ => packed.double().ok().map(|number| Value::Fixed64(number.to_bits())),
                 };
             }
-            match (rest.field().ok()??, field.holds) {
+            match (rest.field().ok()??, field.field_type) {
                 ((number, _), _) if number != field.number => {}
-                ((_, Value::Bytes(numbers)), Holds::Fixed64 | Holds::Double | Holds::Long) => {
+                ((_, Value::Bytes(numbers)), FieldType::Fixed64 | FieldType::Double | FieldType::Int64) => {
                     packed = numbers
                 }
                 ((_, value), _) => return Some(value),
@@ -338,27 +340,29 @@ fn of_field<'a>(content: &'a [u8], field: &'static Field) -> impl Iterator<Item 
     })
 }
 
-fn one(holds: Holds, value: Value<'_>, out: &mut String) {
-    let written = match (holds, value) {
-        (Holds::Message(message), Value::Bytes(content)) => return object(message, content.rest(), out),
-        (Holds::Text, Value::Bytes(content)) => serde_json::Value::from(text(content.rest())).to_string(),
-        (Holds::Bytes, Value::Bytes(content)) => format!("\"{}\"", STANDARD.encode(content.rest())),
-        (Holds::Id(_), Value::Bytes(content)) => format!("\"{}\"", hex(content.rest())),
-        (Holds::Flag, Value::Varint(flag)) => (flag != 0).to_string(),
-        (Holds::Signed, Value::Varint(number)) => signed(number).to_string(),
-        (Holds::Long, Value::Varint(number)) => format!("\"{}\"", number as i64),
+fn write_value(field_type: FieldType, value: Value<'_>, out: &mut String) {
+    let encoded = match (field_type, value) {
+        (FieldType::Message(message), Value::Bytes(content)) => {
+            return write_object(message, content.rest(), out);
+        }
+        (FieldType::Text, Value::Bytes(content)) => serde_json::Value::from(text(content.rest())).to_string(),
+        (FieldType::Bytes, Value::Bytes(content)) => format!("\"{}\"", STANDARD.encode(content.rest())),
+        (FieldType::Id(_), Value::Bytes(content)) => format!("\"{}\"", hex(content.rest())),
+        (FieldType::Bool, Value::Varint(flag)) => (flag != 0).to_string(),
+        (FieldType::SInt32, Value::Varint(number)) => signed(number).to_string(),
+        (FieldType::Int64, Value::Varint(number)) => format!("\"{}\"", number as i64),
         (_, Value::Varint(number)) => number.to_string(),
         (_, Value::Fixed32(number)) => number.to_string(),
-        (Holds::Double, Value::Fixed64(bits)) => double(f64::from_bits(bits)),
-        (Holds::SignedFixed64, Value::Fixed64(bits)) => format!("\"{}\"", bits as i64),
+        (FieldType::Double, Value::Fixed64(bits)) => format_double(f64::from_bits(bits)),
+        (FieldType::SignedFixed64, Value::Fixed64(bits)) => format!("\"{}\"", bits as i64),
         (_, Value::Fixed64(bits)) => format!("\"{bits}\""),
         _ => "null".to_owned(),
     };
-    out.push_str(&written);
+    out.push_str(&encoded);
 }
 
 /// Formats a double as a JSON number, or as protobuf's string for NaN and infinities.
-fn double(number: f64) -> String {
+fn format_double(number: f64) -> String {
     match number {
         number if number.is_nan() => "\"NaN\"".to_owned(),
         f64::INFINITY => "\"Infinity\"".to_owned(),

@@ -1,22 +1,22 @@
 //! OpenTelemetry data, kept in its protobuf encoding.
 //!
-//! The bytes are validated once on arrival ([`Telemetry::received`]). Merging concatenates export requests,
+//! The bytes are validated once on arrival ([`Telemetry::validate`]). Merging concatenates export requests,
 //! and only edits copy data ([`Telemetry::rewrite`]).
 //!
 //! The crate contains no networking or configuration code. The typed messages in `proto` are used only by
 //! tests.
 
+mod builder;
 mod check;
-mod gather;
+pub mod encode;
 mod json;
-pub mod make;
 mod message;
 mod origin;
 mod packed;
+mod render;
 mod rewrite;
 pub mod schema;
 mod seek;
-mod show;
 pub mod span;
 mod split;
 mod telemetry;
@@ -25,14 +25,14 @@ mod walk;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub use gather::Gather;
+pub use builder::ExportBuilder;
 pub use json::{from_json, hex, id, to_json};
-pub use message::{Message, Raw};
-pub use origin::{Named, Origin};
+pub use message::{FieldValue, Message};
+pub use origin::{NameValuePairs, Origin};
 pub use rewrite::{Entry, Level};
 pub use telemetry::{Kind, Otlp, Part, Telemetry};
 pub use value::{Value, json_object, json_text, write_pair};
-pub use walk::{Group, Points, Shape};
+pub use walk::{Group, MetricKind, Points};
 
 /// Returns the current time in nanoseconds since the epoch.
 #[must_use]

@@ -6,12 +6,12 @@ use std::borrow::Cow;
 use proto::wire::{self, Reader};
 use proto::write;
 
-use crate::seek::{inner, seek};
+use crate::seek::{seek, split_payload};
 use crate::value::{self, Value};
 
 /// A field value in its wire representation.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Raw<'a> {
+pub enum FieldValue<'a> {
     /// A varint.
     Number(u64),
     /// Eight bytes.
@@ -22,7 +22,7 @@ pub enum Raw<'a> {
     Bytes(Cow<'a, [u8]>),
 }
 
-impl<'a> From<wire::Value<'a>> for Raw<'a> {
+impl<'a> From<wire::Value<'a>> for FieldValue<'a> {
     fn from(value: wire::Value<'a>) -> Self {
         match value {
             wire::Value::Varint(number) => Self::Number(number),
@@ -33,13 +33,13 @@ impl<'a> From<wire::Value<'a>> for Raw<'a> {
     }
 }
 
-impl Raw<'_> {
-    fn into_owned(self) -> Raw<'static> {
+impl FieldValue<'_> {
+    fn into_owned(self) -> FieldValue<'static> {
         match self {
-            Self::Number(value) => Raw::Number(value),
-            Self::Fixed64(value) => Raw::Fixed64(value),
-            Self::Fixed32(value) => Raw::Fixed32(value),
-            Self::Bytes(content) => Raw::Bytes(content.into_owned().into()),
+            Self::Number(value) => FieldValue::Number(value),
+            Self::Fixed64(value) => FieldValue::Fixed64(value),
+            Self::Fixed32(value) => FieldValue::Fixed32(value),
+            Self::Bytes(content) => FieldValue::Bytes(content.into_owned().into()),
         }
     }
 
@@ -67,16 +67,16 @@ impl Raw<'_> {
 pub struct Message<'a> {
     /// The original bytes, which are authoritative until the message is opened.
     content: &'a [u8],
-    fields: Vec<(u32, Raw<'a>)>,
+    fields: Vec<(u32, FieldValue<'a>)>,
     /// Appended attributes. Adding an attribute is the most common edit and does not open the message.
-    added: Option<Added>,
+    added: Option<AppendedAttributes>,
     is_open: bool,
     is_changed: bool,
 }
 
 /// Attributes that were added without opening the message.
 #[derive(Clone, Debug)]
-struct Added {
+struct AppendedAttributes {
     number: u32,
     /// The offset in the content at which the existing attributes end.
     at: usize,
@@ -93,7 +93,7 @@ impl<'a> Message<'a> {
 
     /// Wraps borrowed or owned bytes, such as the result of an edit.
     #[must_use]
-    pub fn of(content: Cow<'a, [u8]>) -> Self {
+    pub fn from_cow(content: Cow<'a, [u8]>) -> Self {
         match content {
             Cow::Borrowed(content) => Self::new(content),
             Cow::Owned(content) => {
@@ -103,21 +103,21 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Wraps an encoded message, omitting the fields for which `goes` returns true.
-    pub(crate) fn without(content: &'a [u8], goes: impl Fn(u32) -> bool) -> Self {
+    /// Wraps an encoded message, omitting the fields for which `should_remove` returns true.
+    pub(crate) fn without(content: &'a [u8], should_remove: impl Fn(u32) -> bool) -> Self {
         let mut message = Self::new(content);
-        message.open().retain(|(number, _)| !goes(*number));
+        message.open().retain(|(number, _)| !should_remove(*number));
         Self { is_changed: false, ..message }
     }
 
     /// Wraps an encoded message, reusing the field buffer of another message.
-    pub(crate) fn reusing(content: &'a [u8], mut fields: Vec<(u32, Raw<'a>)>) -> Self {
+    pub(crate) fn reusing(content: &'a [u8], mut fields: Vec<(u32, FieldValue<'a>)>) -> Self {
         fields.clear();
         Self { content, fields, ..Self::default() }
     }
 
     /// Returns the field buffer for reuse.
-    pub(crate) fn into_memory(self) -> Vec<(u32, Raw<'a>)> {
+    pub(crate) fn into_field_buffer(self) -> Vec<(u32, FieldValue<'a>)> {
         self.fields
     }
 
@@ -154,21 +154,21 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Calls `see` for each field in order, until it returns false.
-    pub fn each(&self, see: &mut dyn FnMut(u32, &Raw<'a>) -> bool) {
+    /// Calls `visit` for each field in order, until it returns false.
+    pub fn for_each_field(&self, visit: &mut dyn FnMut(u32, &FieldValue<'a>) -> bool) {
         if self.is_open {
-            let _all = self.fields.iter().all(|(number, value)| see(*number, value));
+            let _all = self.fields.iter().all(|(number, value)| visit(*number, value));
             return;
         }
         let (before, added, after) = self.pieces();
-        let _all = fields_of(before).all(|(number, value)| see(number, &value))
-            && fields_of(added).all(|(number, value)| see(number, &value.into_owned()))
-            && fields_of(after).all(|(number, value)| see(number, &value));
+        let _all = fields_of(before).all(|(number, value)| visit(number, &value))
+            && fields_of(added).all(|(number, value)| visit(number, &value.into_owned()))
+            && fields_of(after).all(|(number, value)| visit(number, &value));
     }
 
     /// Returns the value of a field, or the last value if the field is repeated.
     #[must_use]
-    pub fn get(&self, number: u32) -> Option<Raw<'a>> {
+    pub fn get(&self, number: u32) -> Option<FieldValue<'a>> {
         if self.is_open {
             return self.fields.iter().rfind(|(other, _)| *other == number).map(|(_, value)| value.clone());
         }
@@ -181,15 +181,15 @@ impl<'a> Message<'a> {
             let Ok(Some((_, value))) = reader.field() else { break };
             (rest, found) = (reader.rest(), Some(value));
         }
-        found.map(Raw::from)
+        found.map(FieldValue::from)
     }
 
     /// Returns an integer field or the bits of a double, or 0 if the field is absent.
     #[must_use]
     pub fn number(&self, number: u32) -> u64 {
         match self.get(number) {
-            Some(Raw::Number(value) | Raw::Fixed64(value)) => value,
-            Some(Raw::Fixed32(value)) => value.into(),
+            Some(FieldValue::Number(value) | FieldValue::Fixed64(value)) => value,
+            Some(FieldValue::Fixed32(value)) => value.into(),
             _ => 0,
         }
     }
@@ -197,13 +197,13 @@ impl<'a> Message<'a> {
     /// Returns a double field, if present.
     #[must_use]
     pub fn double(&self, number: u32) -> Option<f64> {
-        if let Some(Raw::Fixed64(bits)) = self.get(number) { Some(f64::from_bits(bits)) } else { None }
+        if let Some(FieldValue::Fixed64(bits)) = self.get(number) { Some(f64::from_bits(bits)) } else { None }
     }
 
     /// Returns a bytes field, which is empty if absent.
     #[must_use]
     pub fn bytes(&self, number: u32) -> Cow<'a, [u8]> {
-        if let Some(Raw::Bytes(content)) = self.get(number) { content } else { Cow::default() }
+        if let Some(FieldValue::Bytes(content)) = self.get(number) { content } else { Cow::default() }
     }
 
     /// Returns a string field, which is empty if absent.
@@ -219,19 +219,19 @@ impl<'a> Message<'a> {
     #[must_use]
     pub fn value(&self, number: u32) -> Option<Value<'a>> {
         match self.get(number)? {
-            Raw::Bytes(Cow::Borrowed(content)) => Some(Value::read(content)),
-            Raw::Bytes(Cow::Owned(content)) => Some(Value::read(&content).into_owned()),
+            FieldValue::Bytes(Cow::Borrowed(content)) => Some(Value::read(content)),
+            FieldValue::Bytes(Cow::Owned(content)) => Some(Value::read(&content).into_owned()),
             _ => None,
         }
     }
 
     /// Sets a field. `None`, 0 and empty values remove it.
-    pub fn set(&mut self, number: u32, value: Option<Raw<'a>>) {
+    pub fn set(&mut self, number: u32, value: Option<FieldValue<'a>>) {
         self.replace(number, value.filter(|value| !value.is_default()));
     }
 
     /// Replaces all values of a field. Default values are kept, as members of a `oneof` require.
-    pub fn replace(&mut self, number: u32, values: impl IntoIterator<Item = Raw<'a>>) {
+    pub fn replace(&mut self, number: u32, values: impl IntoIterator<Item = FieldValue<'a>>) {
         let fields = self.open();
         let at = fields.iter().position(|(other, _)| *other >= number).unwrap_or(fields.len());
         fields.retain(|(other, _)| *other != number);
@@ -242,11 +242,11 @@ impl<'a> Message<'a> {
     pub fn set_value(&mut self, number: u32, value: &Value<'a>) {
         let mut content = Vec::new();
         value.write(&mut content);
-        self.replace(number, [Raw::Bytes(content.into())]);
+        self.replace(number, [FieldValue::Bytes(content.into())]);
     }
 
     /// Opens the message, marks it as changed and returns its fields.
-    fn open(&mut self) -> &mut Vec<(u32, Raw<'a>)> {
+    fn open(&mut self) -> &mut Vec<(u32, FieldValue<'a>)> {
         self.is_changed = true;
         if !self.is_open {
             let mut fields = std::mem::take(&mut self.fields);
@@ -270,12 +270,12 @@ impl<'a> Message<'a> {
             return pair(self.content, number, key).ok().map(value_of).or_else(added);
         }
         let mut found = None;
-        self.each(&mut |other, field| {
-            let is_it = other == number && is_of(field, key);
-            if is_it {
+        self.for_each_field(&mut |other, field| {
+            let is_match = other == number && has_key(field, key);
+            if is_match {
                 found = Some(value::raw_pair(field).1);
             }
-            !is_it
+            !is_match
         });
         found
     }
@@ -284,7 +284,7 @@ impl<'a> Message<'a> {
     #[must_use]
     pub fn attributes(&self, number: u32) -> Vec<(Cow<'a, str>, Value<'a>)> {
         let mut all = Vec::new();
-        self.each(&mut |other, field| {
+        self.for_each_field(&mut |other, field| {
             if other == number {
                 all.push(value::raw_pair(field));
             }
@@ -295,30 +295,34 @@ impl<'a> Message<'a> {
 
     /// Replaces an attribute, or appends it if it is new.
     pub fn set_attribute(&mut self, number: u32, key: &str, value: &Value<'_>) {
-        if let Some(added) = self.room_for(number, key) {
+        if let Some(added) = self.append_buffer(number, key) {
             return write::message(number, added, |out| value::write_pair(key, value, out));
         }
         let mut content = Vec::with_capacity(key.len() + 32);
         value::write_pair(key, value, &mut content);
         let fields = self.open();
-        let of_key = |(other, field): &(u32, Raw<'a>)| *other == number && is_of(field, key);
-        match fields.iter().position(of_key) {
-            Some(at) => fields[at].1 = Raw::Bytes(content.into()),
+        let matches_key = |(other, field): &(u32, FieldValue<'a>)| *other == number && has_key(field, key);
+        match fields.iter().position(matches_key) {
+            Some(at) => fields[at].1 = FieldValue::Bytes(content.into()),
             None => {
                 let at = fields.iter().rposition(|(other, _)| *other <= number).map_or(0, |last| last + 1);
-                fields.insert(at, (number, Raw::Bytes(content.into())));
+                fields.insert(at, (number, FieldValue::Bytes(content.into())));
             }
         }
     }
 
     /// Returns the buffer to which an attribute can be appended without opening the message. This requires a
     /// new key and at least one existing attribute.
-    fn room_for(&mut self, number: u32, key: &str) -> Option<&mut Vec<u8>> {
+    fn append_buffer(&mut self, number: u32, key: &str) -> Option<&mut Vec<u8>> {
         if self.is_open {
             return None;
         }
         let at = pair(self.content, number, key).err().filter(|end| *end > 0)?;
-        let added = self.added.get_or_insert_with(|| Added { number, at, fields: Vec::with_capacity(64) });
+        let added = self.added.get_or_insert_with(|| AppendedAttributes {
+            number,
+            at,
+            fields: Vec::with_capacity(64),
+        });
         self.is_changed = true;
         (added.number == number && pair(&added.fields, number, key).is_err()).then_some(&mut added.fields)
     }
@@ -328,39 +332,39 @@ impl<'a> Message<'a> {
         let write = |(key, value): &(Cow<'_, str>, Value<'_>)| {
             let mut content = Vec::new();
             value::write_pair(key, value, &mut content);
-            Raw::Bytes(content.into())
+            FieldValue::Bytes(content.into())
         };
         self.replace(number, pairs.iter().map(write));
     }
 
-    /// Retains the attributes for which `keeps` returns true. The message is opened only if one is removed.
-    pub fn retain_attributes(&mut self, number: u32, mut keeps: impl FnMut(&str) -> bool) {
-        let mut goes = false;
-        self.each(&mut |other, field| {
-            goes |= other == number && !keeps(&key_of(field));
-            !goes
+    /// Retains the attributes for which `keep` returns true. The message is opened only if one is removed.
+    pub fn retain_attributes(&mut self, number: u32, mut keep: impl FnMut(&str) -> bool) {
+        let mut should_remove = false;
+        self.for_each_field(&mut |other, field| {
+            should_remove |= other == number && !keep(&key_of(field));
+            !should_remove
         });
-        if goes {
-            self.open().retain(|(other, field)| *other != number || keeps(&key_of(field)));
+        if should_remove {
+            self.open().retain(|(other, field)| *other != number || keep(&key_of(field)));
         }
     }
 
     /// Removes an attribute and returns whether it was present.
     pub fn remove_attribute(&mut self, number: u32, key: &str) -> bool {
-        let is_it = |(other, field): &(u32, Raw<'a>)| *other == number && is_of(field, key);
-        let is_there = if self.is_open {
-            self.fields.iter().any(is_it)
+        let is_match = |(other, field): &(u32, FieldValue<'a>)| *other == number && has_key(field, key);
+        let is_present = if self.is_open {
+            self.fields.iter().any(is_match)
         } else {
             [self.content, self.pieces().1].iter().any(|fields| pair(fields, number, key).is_ok())
         };
-        if is_there {
-            self.open().retain(|field| !is_it(field));
+        if is_present {
+            self.open().retain(|field| !is_match(field));
         }
-        is_there
+        is_present
     }
 }
 
-fn fields_of(content: &[u8]) -> impl Iterator<Item = (u32, Raw<'_>)> {
+fn fields_of(content: &[u8]) -> impl Iterator<Item = (u32, FieldValue<'_>)> {
     let mut rest = Reader::new(content);
     std::iter::from_fn(move || rest.field().ok()?.map(|(number, value)| (number, value.into())))
 }
@@ -369,9 +373,9 @@ fn fields_of(content: &[u8]) -> impl Iterator<Item = (u32, Raw<'_>)> {
 /// or 0 without attributes.
 fn pair<'a>(content: &'a [u8], number: u32, key: &str) -> Result<&'a [u8], usize> {
     let mut rest = content;
-    while let Some((pair, after)) = seek(rest, number).and_then(inner) {
-        if value::has_key(pair, key) {
-            return Ok(pair);
+    while let Some((key_value, after)) = seek(rest, number).and_then(split_payload) {
+        if value::has_key(key_value, key) {
+            return Ok(key_value);
         }
         rest = after;
     }
@@ -379,15 +383,15 @@ fn pair<'a>(content: &'a [u8], number: u32, key: &str) -> Result<&'a [u8], usize
 }
 
 fn value_of(pair: &[u8]) -> Value<'_> {
-    seek(pair, 2).and_then(inner).map_or(Value::Empty, |(value, _)| Value::read(value))
+    seek(pair, 2).and_then(split_payload).map_or(Value::Empty, |(value, _)| Value::read(value))
 }
 
-fn is_of(field: &Raw<'_>, key: &str) -> bool {
-    matches!(field, Raw::Bytes(content) if value::has_key(content, key))
+fn has_key(field: &FieldValue<'_>, key: &str) -> bool {
+    matches!(field, FieldValue::Bytes(content) if value::has_key(content, key))
 }
 
-fn key_of<'f>(field: &'f Raw<'_>) -> Cow<'f, str> {
-    if let Raw::Bytes(content) = field { value::text(value::key(content)) } else { Cow::default() }
+fn key_of<'f>(field: &'f FieldValue<'_>) -> Cow<'f, str> {
+    if let FieldValue::Bytes(content) = field { value::text(value::key(content)) } else { Cow::default() }
 }
 
 #[cfg(test)]
@@ -406,7 +410,7 @@ mod tests {
         out
     }
 
-    fn written(message: &Message<'_>) -> Vec<u8> {
+    fn encode(message: &Message<'_>) -> Vec<u8> {
         let mut out = Vec::new();
         message.write(&mut out);
         out
@@ -419,7 +423,7 @@ mod tests {
         assert_eq!((message.text(5).as_ref(), message.number(10)), ("name", 3));
         assert_eq!(message.attribute(9, "a"), Some(Value::Int(1)));
         assert!(!message.remove_attribute(9, "b") && !message.is_changed());
-        assert_eq!(written(&message), content);
+        assert_eq!(encode(&message), content);
     }
 
     #[test]
@@ -430,16 +434,16 @@ mod tests {
         edited.set_attribute(9, "c", &Value::Double(0.5));
         assert!(edited.remove_attribute(9, "b"));
         let expected = [("a", Value::Bool(true)), ("c", Value::Double(0.5))];
-        assert_eq!(written(&edited), message(&expected));
+        assert_eq!(encode(&edited), message(&expected));
     }
 
     proptest! {
         #[test]
         fn edits_give_same_result_for_open_and_closed_messages(
             edits in proptest::collection::vec((any::<bool>(), "[a-d]", any::<i64>()), 0..6),
-            known in 0_usize..3,
+            existing in 0_usize..3,
         ) {
-            let content = message(&[("a", 1.into()), ("b", "x".into())][..known]);
+            let content = message(&[("a", 1.into()), ("b", "x".into())][..existing]);
             let (mut closed, mut open) = (Message::new(&content), Message::without(&content, |_| false));
             for (sets, key, value) in edits {
                 if sets {
@@ -451,7 +455,7 @@ mod tests {
                 prop_assert_eq!(closed.attribute(9, &key), open.attribute(9, &key));
                 prop_assert_eq!(closed.attributes(9), open.attributes(9));
                 prop_assert_eq!((closed.get(9), closed.get(10)), (open.get(9), open.get(10)));
-                prop_assert_eq!(written(&closed), written(&open));
+                prop_assert_eq!(encode(&closed), encode(&open));
             }
         }
     }
@@ -459,9 +463,9 @@ mod tests {
     #[test]
     fn fields_are_written_in_numeric_order_without_defaults() {
         let mut edited = Message::default();
-        edited.set(10, Some(Raw::Number(3)));
-        edited.set(5, Some(Raw::Bytes(b"name"[..].into())));
-        edited.set(7, Some(Raw::Fixed64(0)));
-        assert_eq!(written(&edited), message(&[]));
+        edited.set(10, Some(FieldValue::Number(3)));
+        edited.set(5, Some(FieldValue::Bytes(b"name"[..].into())));
+        edited.set(7, Some(FieldValue::Fixed64(0)));
+        assert_eq!(encode(&edited), message(&[]));
     }
 }

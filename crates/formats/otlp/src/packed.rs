@@ -3,19 +3,19 @@
 
 use proto::wire::Reader;
 
-use crate::message::{Message, Raw};
+use crate::message::{FieldValue, Message};
 
 impl Message<'_> {
     /// The values of a `repeated fixed64`.
     #[must_use]
-    pub fn longs(&self, number: u32) -> Vec<u64> {
+    pub fn fixed64s(&self, number: u32) -> Vec<u64> {
         self.numbers(number, |packed| packed.double().ok().map(f64::to_bits))
     }
 
     /// The values of a `repeated double`.
     #[must_use]
     pub fn doubles(&self, number: u32) -> Vec<f64> {
-        self.longs(number).into_iter().map(f64::from_bits).collect()
+        self.fixed64s(number).into_iter().map(f64::from_bits).collect()
     }
 
     /// The values of a `repeated uint64`.
@@ -25,19 +25,19 @@ impl Message<'_> {
     }
 
     fn numbers(&self, number: u32, next: impl Fn(&mut Reader<'_>) -> Option<u64>) -> Vec<u64> {
-        let mut found = Vec::new();
-        self.each(&mut |other, value| {
+        let mut values = Vec::new();
+        self.for_each_field(&mut |other, value| {
             match value {
                 _ if other != number => {}
-                Raw::Number(value) | Raw::Fixed64(value) => found.push(*value),
-                Raw::Fixed32(_) => {}
-                Raw::Bytes(packed) => {
+                FieldValue::Number(value) | FieldValue::Fixed64(value) => values.push(*value),
+                FieldValue::Fixed32(_) => {}
+                FieldValue::Bytes(packed) => {
                     let mut packed = Reader::new(packed);
-                    found.extend(std::iter::from_fn(|| next(&mut packed)));
+                    values.extend(std::iter::from_fn(|| next(&mut packed)));
                 }
             }
             true
         });
-        found
+        values
     }
 }

@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 use proto::wire::Reader;
-use proto::write::{self, Open, varint_len};
+use proto::write::{self, OpenMessage, varint_len};
 
 use crate::check;
-use crate::message::{Message, Raw};
+use crate::message::{FieldValue, Message};
 use crate::origin::Origin;
 use crate::schema;
 use crate::telemetry::{Kind, Part, Telemetry};
-use crate::value::contents;
-use crate::walk::{Group, Shape};
+use crate::value::length_delimited_fields;
+use crate::walk::{Group, MetricKind};
 
 /// The level at which entries are visited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +39,7 @@ pub struct Entry<'a> {
     /// The metric's data message, such as a `Sum`, without its points.
     pub data: Message<'a>,
     /// The metric type.
-    pub shape: Shape,
+    pub shape: MetricKind,
     /// The span, log record or data point; at [`Level::Metric`], the metric with its points.
     pub item: Message<'a>,
     /// The current span event while iterating over events; empty otherwise.
@@ -61,29 +61,29 @@ impl Entry<'_> {
 
     /// Calls `edit` for each span event, with the event in [`Entry::event`] and its index as the argument.
     /// Events for which `edit` returns false are removed.
-    pub fn each_event(&mut self, mut edit: impl FnMut(&mut Self, usize) -> bool) {
+    pub fn retain_events(&mut self, mut edit: impl FnMut(&mut Self, usize) -> bool) {
         const EVENTS: u32 = 11;
         let (mut events, mut is_changed) = (Vec::new(), false);
-        self.item.each(&mut |number, field| {
-            if let (EVENTS, Raw::Bytes(content)) = (number, field) {
+        self.item.for_each_field(&mut |number, field| {
+            if let (EVENTS, FieldValue::Bytes(content)) = (number, field) {
                 events.push(content.clone());
             }
             true
         });
-        let mut left = Vec::with_capacity(events.len());
+        let mut retained = Vec::with_capacity(events.len());
         for (number, content) in events.into_iter().enumerate() {
-            self.event = Message::of(content.clone());
-            let stays = edit(self, number);
-            is_changed |= !stays || self.event.is_changed();
-            if stays {
+            self.event = Message::from_cow(content.clone());
+            let keep = edit(self, number);
+            is_changed |= !keep || self.event.is_changed();
+            if keep {
                 let mut bytes = Vec::new();
                 self.event.write(&mut bytes);
-                left.push(Raw::Bytes(bytes.into()));
+                retained.push(FieldValue::Bytes(bytes.into()));
             }
         }
         self.event = Message::default();
         if is_changed {
-            self.item.replace(EVENTS, left);
+            self.item.replace(EVENTS, retained);
         }
     }
 }
@@ -103,7 +103,7 @@ impl Telemetry {
         for part in self.into_parts() {
             let part = rewrite(kind, level, part, edit);
             if part.bytes.is_empty() {
-                part.receipt.settle();
+                part.receipt.acknowledge();
             } else {
                 rewritten.push(part);
             }
@@ -113,67 +113,68 @@ impl Telemetry {
 }
 
 fn rewrite(kind: Kind, level: Level, part: Part, edit: &mut Edit<'_>) -> Part {
-    let mut pass = Pass::new(kind, level, &part, edit);
-    for (_, resource) in contents(Reader::new(&part.bytes)) {
-        pass.group(resource, 0);
+    let mut pass = RewritePass::new(kind, level, &part, edit);
+    for (_, resource) in length_delimited_fields(Reader::new(&part.bytes)) {
+        pass.rewrite_group(resource, 0);
     }
     if !pass.is_changed {
         return part;
     }
-    let (out, gone) = (pass.out, pass.gone);
-    Part { bytes: Bytes::from(out), items: part.items.saturating_sub(gone), ..part }
+    let (out, removed_items) = (pass.out, pass.removed_items);
+    Part { bytes: Bytes::from(out), items: part.items.saturating_sub(removed_items), ..part }
 }
 
 /// One pass through a part.
-struct Pass<'a, 'e, 'f> {
+struct RewritePass<'a, 'e, 'f> {
     level: Level,
     edit: &'e mut Edit<'f>,
     entry: Entry<'a>,
     out: Vec<u8>,
     is_changed: bool,
     /// The number of removed items.
-    gone: usize,
+    removed_items: usize,
     /// The field buffer, which is reused between items.
-    spare: Vec<(u32, Raw<'a>)>,
+    field_buffer: Vec<(u32, FieldValue<'a>)>,
 }
 
-impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
+impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
     fn new(kind: Kind, level: Level, part: &'a Part, edit: &'e mut Edit<'f>) -> Self {
         let [resource, scope, metric, data, item, event] = [(); 6].map(|()| Message::default());
-        let (shape, origin) = (Shape::default(), part.origin.as_deref());
+        let (shape, origin) = (MetricKind::default(), part.origin.as_deref());
         let entry = Entry { kind, resource, scope, metric, data, shape, item, event, origin };
         // Reserve space for one new attribute per item, because growing would copy the whole buffer.
         let out = Vec::with_capacity(part.bytes.len() + part.items * 32 + 1024);
-        Self { level, edit, entry, out, is_changed: false, gone: 0, spare: Vec::new() }
+        Self { level, edit, entry, out, is_changed: false, removed_items: 0, field_buffer: Vec::new() }
     }
 
-    fn about(&mut self, depth: usize) -> &mut Message<'a> {
+    fn group_header(&mut self, depth: usize) -> &mut Message<'a> {
         if depth == 0 { &mut self.entry.resource } else { &mut self.entry.scope }
     }
 
     /// Rewrites a resource or a scope and returns whether it is kept.
-    fn group(&mut self, content: &'a [u8], depth: usize) -> bool {
+    fn rewrite_group(&mut self, content: &'a [u8], depth: usize) -> bool {
         let group = Group::read(content);
-        *self.about(depth) = group.about();
-        let is_it = depth == usize::from(self.level != Level::Resource) && self.level <= Level::Scope;
-        if is_it && !(self.edit)(&mut self.entry) {
+        *self.group_header(depth) = group.header();
+        let is_target_level =
+            depth == usize::from(self.level != Level::Resource) && self.level <= Level::Scope;
+        if is_target_level && !(self.edit)(&mut self.entry) {
             return self.drop_group(content, depth);
         }
-        let open = Open::new([1, 2][depth], varint_len(content.len() as u64), &mut self.out);
+        let open = OpenMessage::new([1, 2][depth], varint_len(content.len() as u64), &mut self.out);
         let header_at = self.out.len();
-        let mut header_len = self.header(depth, header_at, 0);
+        let mut header_len = self.write_header(depth, header_at, 0);
         let (mut inner, mut kept) = (0, 0);
-        for content in group.inner() {
+        for content in group.children() {
             inner += 1;
-            kept += usize::from(self.inner(content, depth));
+            kept += usize::from(self.rewrite_child(content, depth));
         }
         if inner > 0 && kept == 0 {
             open.remove(&mut self.out);
             return false;
         }
-        if self.about(depth).is_changed() {
+        if self.group_header(depth).is_changed() {
             self.is_changed = true;
-            header_len = self.header(depth, header_at, header_len);
+            header_len = self.write_header(depth, header_at, header_len);
         }
         debug_assert!(header_at + header_len <= self.out.len());
         if !group.schema_url().is_empty() {
@@ -184,11 +185,11 @@ impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
     }
 
     /// Replaces `len` bytes at `at` with the group's resource or scope, and returns the new length.
-    fn header(&mut self, depth: usize, at: usize, len: usize) -> usize {
-        let about = std::mem::take(self.about(depth));
+    fn write_header(&mut self, depth: usize, at: usize, len: usize) -> usize {
+        let group_header = std::mem::take(self.group_header(depth));
         let mut header = Vec::new();
-        write::message(1, &mut header, |out| about.write(out));
-        *self.about(depth) = about;
+        write::message(1, &mut header, |out| group_header.write(out));
+        *self.group_header(depth) = group_header;
         let written = header.len();
         self.out.splice(at..at + len, header);
         written
@@ -196,48 +197,50 @@ impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
 
     fn drop_group(&mut self, content: &[u8], depth: usize) -> bool {
         let request = schema::request(self.entry.kind);
-        let schema = schema::inner(request, 1)
-            .and_then(|group| if depth == 0 { Some(group) } else { schema::inner(group, 2) });
-        self.gone += schema.and_then(|schema| check::check(content, schema).ok()).unwrap_or(0) as usize;
+        let schema = schema::nested(request, 1)
+            .and_then(|group| if depth == 0 { Some(group) } else { schema::nested(group, 2) });
+        self.removed_items +=
+            schema.and_then(|schema| check::check(content, schema).ok()).unwrap_or(0) as usize;
         self.is_changed = true;
         false
     }
 
     /// Rewrites a child of a group and returns whether it is kept.
-    fn inner(&mut self, content: &'a [u8], depth: usize) -> bool {
+    fn rewrite_child(&mut self, content: &'a [u8], depth: usize) -> bool {
         let is_metric = self.entry.kind == Kind::Metrics;
         match (depth, self.level) {
             (0, Level::Resource) | (1, Level::Resource | Level::Scope) => {
                 write::bytes(2, content, &mut self.out);
                 true
             }
-            (0, _) => self.group(content, 1),
-            (_, Level::Item) if is_metric => self.metric(content),
-            _ => self.item(2, content),
+            (0, _) => self.rewrite_group(content, 1),
+            (_, Level::Item) if is_metric => self.rewrite_metric(content),
+            _ => self.rewrite_item(2, content),
         }
     }
 
     /// Rewrites the data points of a metric and returns whether the metric is kept.
-    fn metric(&mut self, content: &'a [u8]) -> bool {
-        let data = contents(Reader::new(content))
-            .filter_map(|(number, content)| Some((Shape::of(number)?, content)))
+    fn rewrite_metric(&mut self, content: &'a [u8]) -> bool {
+        let data = length_delimited_fields(Reader::new(content))
+            .filter_map(|(number, content)| Some((MetricKind::from_field_number(number)?, content)))
             .last();
         let Some((shape, data)) = data else {
             write::bytes(2, content, &mut self.out);
             return true;
         };
         self.entry.shape = shape;
-        self.entry.metric = Message::without(content, |number| Shape::of(number).is_some());
+        self.entry.metric =
+            Message::without(content, |number| MetricKind::from_field_number(number).is_some());
         self.entry.data = Message::without(data, |number| number == 1);
-        let open = Open::new(2, varint_len(content.len() as u64), &mut self.out);
+        let open = OpenMessage::new(2, varint_len(content.len() as u64), &mut self.out);
         let header_at = self.out.len();
         self.entry.metric.write(&mut self.out);
         let header_end = self.out.len();
-        let inner = Open::new(shape as u32, varint_len(data.len() as u64), &mut self.out);
+        let inner = OpenMessage::new(shape as u32, varint_len(data.len() as u64), &mut self.out);
         let (mut points, mut kept) = (0, 0);
-        for (_, point) in contents(Reader::new(data)).filter(|(number, _)| *number == 1) {
+        for (_, point) in length_delimited_fields(Reader::new(data)).filter(|(number, _)| *number == 1) {
             points += 1;
-            kept += usize::from(self.item(1, point));
+            kept += usize::from(self.rewrite_item(1, point));
         }
         if points > 0 && kept == 0 {
             open.remove(&mut self.out);
@@ -256,28 +259,28 @@ impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
     }
 
     /// Edits an item and returns whether it is kept.
-    fn item(&mut self, number: u32, content: &'a [u8]) -> bool {
-        self.entry.item = Message::reusing(content, std::mem::take(&mut self.spare));
-        let stays = (self.edit)(&mut self.entry);
+    fn rewrite_item(&mut self, number: u32, content: &'a [u8]) -> bool {
+        self.entry.item = Message::reusing(content, std::mem::take(&mut self.field_buffer));
+        let keep = (self.edit)(&mut self.entry);
         let item = std::mem::take(&mut self.entry.item);
-        if !stays {
+        if !keep {
             self.is_changed = true;
-            self.gone += self.items_in(content);
+            self.removed_items += self.items_in(content);
         } else if item.is_changed() {
             self.is_changed = true;
-            let open = Open::new(number, varint_len(content.len() as u64), &mut self.out);
+            let open = OpenMessage::new(number, varint_len(content.len() as u64), &mut self.out);
             item.write(&mut self.out);
             open.close(&mut self.out);
         } else {
             write::bytes(number, content, &mut self.out);
         }
-        self.spare = item.into_memory();
-        stays
+        self.field_buffer = item.into_field_buffer();
+        keep
     }
 
     fn items_in(&self, item: &[u8]) -> usize {
         if self.entry.kind == Kind::Metrics && self.level == Level::Metric {
-            crate::Points::of(item).map_or(0, |points| points.iter().count())
+            crate::Points::from_metric(item).map_or(0, |points| points.iter().count())
         } else {
             1
         }

@@ -23,14 +23,14 @@ pub struct Field {
     /// The JSON name.
     pub name: &'static str,
     /// The field's type.
-    pub holds: Holds,
+    pub field_type: FieldType,
     /// Whether the field is repeated.
     pub repeated: bool,
 }
 
 /// The type of a field.
 #[derive(Clone, Copy)]
-pub enum Holds {
+pub enum FieldType {
     /// A string.
     Text,
     /// Bytes; in JSON, base64.
@@ -38,15 +38,15 @@ pub enum Holds {
     /// An ID that is empty or has the given length; in JSON, hexadecimal.
     Id(usize),
     /// A boolean.
-    Flag,
+    Bool,
     /// `uint32` or `int32`.
-    Short,
+    Int32,
     /// `uint64` or `int64`; in JSON, a string.
-    Long,
+    Int64,
     /// `sint32`.
-    Signed,
+    SInt32,
     /// An enum: the prefix of its JSON names, and the names in numeric order from 0.
-    Choice(&'static str, &'static [&'static str]),
+    Enum(&'static str, &'static [&'static str]),
     /// `fixed32`.
     Fixed32,
     /// `fixed64`; in JSON, a string.
@@ -82,20 +82,20 @@ impl Message {
     }
 }
 
-const fn one(number: u32, name: &'static str, holds: Holds) -> Field {
-    Field { number, name, holds, repeated: false }
+const fn singular(number: u32, name: &'static str, field_type: FieldType) -> Field {
+    Field { number, name, field_type, repeated: false }
 }
 
-const fn many(number: u32, name: &'static str, holds: Holds) -> Field {
-    Field { number, name, holds, repeated: true }
+const fn repeated(number: u32, name: &'static str, field_type: FieldType) -> Field {
+    Field { number, name, field_type, repeated: true }
 }
 
-const fn message(number: u32, name: &'static str, of: &'static Message) -> Field {
-    one(number, name, Holds::Message(of))
+const fn message(number: u32, name: &'static str, schema: &'static Message) -> Field {
+    singular(number, name, FieldType::Message(schema))
 }
 
-const fn messages(number: u32, name: &'static str, of: &'static Message) -> Field {
-    many(number, name, Holds::Message(of))
+const fn messages(number: u32, name: &'static str, schema: &'static Message) -> Field {
+    repeated(number, name, FieldType::Message(schema))
 }
 
 /// Returns the schema of a signal's export request.
@@ -109,8 +109,8 @@ pub const fn request(kind: Kind) -> &'static Message {
 }
 
 /// Returns the schema of a nested message.
-pub(crate) fn inner(of: &Message, number: u32) -> Option<&'static Message> {
-    if let Holds::Message(inner) = of.field(number)?.holds { Some(inner) } else { None }
+pub(crate) fn nested(schema: &Message, number: u32) -> Option<&'static Message> {
+    if let FieldType::Message(nested) = schema.field(number)?.field_type { Some(nested) } else { None }
 }
 
 static TRACES: Message = Message::new(&[messages(1, "resourceSpans", &RESOURCE_SPANS)]);
@@ -120,106 +120,110 @@ static LOGS: Message = Message::new(&[messages(1, "resourceLogs", &RESOURCE_LOGS
 static RESOURCE_SPANS: Message = Message::new(&[
     message(1, "resource", &RESOURCE),
     messages(2, "scopeSpans", &SCOPE_SPANS),
-    one(3, "schemaUrl", Holds::Text),
+    singular(3, "schemaUrl", FieldType::Text),
 ]);
 static RESOURCE_METRICS: Message = Message::new(&[
     message(1, "resource", &RESOURCE),
     messages(2, "scopeMetrics", &SCOPE_METRICS),
-    one(3, "schemaUrl", Holds::Text),
+    singular(3, "schemaUrl", FieldType::Text),
 ]);
 static RESOURCE_LOGS: Message = Message::new(&[
     message(1, "resource", &RESOURCE),
     messages(2, "scopeLogs", &SCOPE_LOGS),
-    one(3, "schemaUrl", Holds::Text),
+    singular(3, "schemaUrl", FieldType::Text),
 ]);
 
 static SCOPE_SPANS: Message = Message::new(&[
     message(1, "scope", &SCOPE),
     messages(2, "spans", &SPAN),
-    one(3, "schemaUrl", Holds::Text),
+    singular(3, "schemaUrl", FieldType::Text),
 ]);
 static SCOPE_METRICS: Message = Message::new(&[
     message(1, "scope", &SCOPE),
     messages(2, "metrics", &METRIC),
-    one(3, "schemaUrl", Holds::Text),
+    singular(3, "schemaUrl", FieldType::Text),
 ]);
 static SCOPE_LOGS: Message = Message::new(&[
     message(1, "scope", &SCOPE),
     messages(2, "logRecords", &LOG_RECORD),
-    one(3, "schemaUrl", Holds::Text),
+    singular(3, "schemaUrl", FieldType::Text),
 ]);
 
 /// The schema of `AnyValue`.
 pub static VALUE: Message = Message::new(&[
-    one(1, "stringValue", Holds::Text),
-    one(2, "boolValue", Holds::Flag),
-    one(3, "intValue", Holds::Long),
-    one(4, "doubleValue", Holds::Double),
+    singular(1, "stringValue", FieldType::Text),
+    singular(2, "boolValue", FieldType::Bool),
+    singular(3, "intValue", FieldType::Int64),
+    singular(4, "doubleValue", FieldType::Double),
     message(5, "arrayValue", &LIST),
     message(6, "kvlistValue", &MAP),
-    one(7, "bytesValue", Holds::Bytes),
+    singular(7, "bytesValue", FieldType::Bytes),
 ]);
 static LIST: Message = Message::new(&[messages(1, "values", &VALUE)]);
-static MAP: Message = Message::new(&[messages(1, "values", &PAIR)]);
-pub(crate) static PAIR: Message = Message::new(&[one(1, "key", Holds::Text), message(2, "value", &VALUE)]);
+static MAP: Message = Message::new(&[messages(1, "values", &KEY_VALUE)]);
+pub(crate) static KEY_VALUE: Message =
+    Message::new(&[singular(1, "key", FieldType::Text), message(2, "value", &VALUE)]);
 
 static RESOURCE: Message = Message::new(&[
-    messages(1, "attributes", &PAIR),
-    one(2, "droppedAttributesCount", Holds::Short),
+    messages(1, "attributes", &KEY_VALUE),
+    singular(2, "droppedAttributesCount", FieldType::Int32),
     messages(3, "entityRefs", &ENTITY),
 ]);
 static ENTITY: Message = Message::new(&[
-    one(1, "schemaUrl", Holds::Text),
-    one(2, "type", Holds::Text),
-    many(3, "idKeys", Holds::Text),
-    many(4, "descriptionKeys", Holds::Text),
+    singular(1, "schemaUrl", FieldType::Text),
+    singular(2, "type", FieldType::Text),
+    repeated(3, "idKeys", FieldType::Text),
+    repeated(4, "descriptionKeys", FieldType::Text),
 ]);
 static SCOPE: Message = Message::new(&[
-    one(1, "name", Holds::Text),
-    one(2, "version", Holds::Text),
-    messages(3, "attributes", &PAIR),
-    one(4, "droppedAttributesCount", Holds::Short),
+    singular(1, "name", FieldType::Text),
+    singular(2, "version", FieldType::Text),
+    messages(3, "attributes", &KEY_VALUE),
+    singular(4, "droppedAttributesCount", FieldType::Int32),
 ]);
 
 static SPAN: Message = Message::item(&[
-    one(1, "traceId", Holds::Id(16)),
-    one(2, "spanId", Holds::Id(8)),
-    one(3, "traceState", Holds::Text),
-    one(4, "parentSpanId", Holds::Id(8)),
-    one(5, "name", Holds::Text),
-    one(
+    singular(1, "traceId", FieldType::Id(16)),
+    singular(2, "spanId", FieldType::Id(8)),
+    singular(3, "traceState", FieldType::Text),
+    singular(4, "parentSpanId", FieldType::Id(8)),
+    singular(5, "name", FieldType::Text),
+    singular(
         6,
         "kind",
-        Holds::Choice("SPAN_KIND_", &["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"]),
+        FieldType::Enum(
+            "SPAN_KIND_",
+            &["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"],
+        ),
     ),
-    one(7, "startTimeUnixNano", Holds::Fixed64),
-    one(8, "endTimeUnixNano", Holds::Fixed64),
-    messages(9, "attributes", &PAIR),
-    one(10, "droppedAttributesCount", Holds::Short),
+    singular(7, "startTimeUnixNano", FieldType::Fixed64),
+    singular(8, "endTimeUnixNano", FieldType::Fixed64),
+    messages(9, "attributes", &KEY_VALUE),
+    singular(10, "droppedAttributesCount", FieldType::Int32),
     messages(11, "events", &EVENT),
-    one(12, "droppedEventsCount", Holds::Short),
+    singular(12, "droppedEventsCount", FieldType::Int32),
     messages(13, "links", &LINK),
-    one(14, "droppedLinksCount", Holds::Short),
+    singular(14, "droppedLinksCount", FieldType::Int32),
     message(15, "status", &STATUS),
-    one(16, "flags", Holds::Fixed32),
+    singular(16, "flags", FieldType::Fixed32),
 ]);
 static EVENT: Message = Message::new(&[
-    one(1, "timeUnixNano", Holds::Fixed64),
-    one(2, "name", Holds::Text),
-    messages(3, "attributes", &PAIR),
-    one(4, "droppedAttributesCount", Holds::Short),
+    singular(1, "timeUnixNano", FieldType::Fixed64),
+    singular(2, "name", FieldType::Text),
+    messages(3, "attributes", &KEY_VALUE),
+    singular(4, "droppedAttributesCount", FieldType::Int32),
 ]);
 static LINK: Message = Message::new(&[
-    one(1, "traceId", Holds::Id(16)),
-    one(2, "spanId", Holds::Id(8)),
-    one(3, "traceState", Holds::Text),
-    messages(4, "attributes", &PAIR),
-    one(5, "droppedAttributesCount", Holds::Short),
-    one(6, "flags", Holds::Fixed32),
+    singular(1, "traceId", FieldType::Id(16)),
+    singular(2, "spanId", FieldType::Id(8)),
+    singular(3, "traceState", FieldType::Text),
+    messages(4, "attributes", &KEY_VALUE),
+    singular(5, "droppedAttributesCount", FieldType::Int32),
+    singular(6, "flags", FieldType::Fixed32),
 ]);
 static STATUS: Message = Message::new(&[
-    one(2, "message", Holds::Text),
-    one(3, "code", Holds::Choice("STATUS_CODE_", &["UNSET", "OK", "ERROR"])),
+    singular(2, "message", FieldType::Text),
+    singular(3, "code", FieldType::Enum("STATUS_CODE_", &["UNSET", "OK", "ERROR"])),
 ]);
 
 /// The severity names in numeric order from 0.
@@ -229,101 +233,103 @@ pub const SEVERITIES: &[&str] = &[
     "INFO4", "WARN", "WARN2", "WARN3", "WARN4", "ERROR", "ERROR2", "ERROR3", "ERROR4", "FATAL", "FATAL2", "FATAL3", "FATAL4",
 ];
 static LOG_RECORD: Message = Message::item(&[
-    one(1, "timeUnixNano", Holds::Fixed64),
-    one(2, "severityNumber", Holds::Choice("SEVERITY_NUMBER_", SEVERITIES)),
-    one(3, "severityText", Holds::Text),
+    singular(1, "timeUnixNano", FieldType::Fixed64),
+    singular(2, "severityNumber", FieldType::Enum("SEVERITY_NUMBER_", SEVERITIES)),
+    singular(3, "severityText", FieldType::Text),
     message(5, "body", &VALUE),
-    messages(6, "attributes", &PAIR),
-    one(7, "droppedAttributesCount", Holds::Short),
-    one(8, "flags", Holds::Fixed32),
-    one(9, "traceId", Holds::Id(16)),
-    one(10, "spanId", Holds::Id(8)),
-    one(11, "observedTimeUnixNano", Holds::Fixed64),
-    one(12, "eventName", Holds::Text),
+    messages(6, "attributes", &KEY_VALUE),
+    singular(7, "droppedAttributesCount", FieldType::Int32),
+    singular(8, "flags", FieldType::Fixed32),
+    singular(9, "traceId", FieldType::Id(16)),
+    singular(10, "spanId", FieldType::Id(8)),
+    singular(11, "observedTimeUnixNano", FieldType::Fixed64),
+    singular(12, "eventName", FieldType::Text),
 ]);
 
-const TEMPORALITY: Holds = Holds::Choice("AGGREGATION_TEMPORALITY_", &["UNSPECIFIED", "DELTA", "CUMULATIVE"]);
+const TEMPORALITY: FieldType =
+    FieldType::Enum("AGGREGATION_TEMPORALITY_", &["UNSPECIFIED", "DELTA", "CUMULATIVE"]);
 static METRIC: Message = Message::new(&[
-    one(1, "name", Holds::Text),
-    one(2, "description", Holds::Text),
-    one(3, "unit", Holds::Text),
+    singular(1, "name", FieldType::Text),
+    singular(2, "description", FieldType::Text),
+    singular(3, "unit", FieldType::Text),
     message(5, "gauge", &GAUGE),
     message(7, "sum", &SUM),
     message(9, "histogram", &HISTOGRAM),
     message(10, "exponentialHistogram", &EXPONENTIAL),
     message(11, "summary", &SUMMARY),
-    messages(12, "metadata", &PAIR),
+    messages(12, "metadata", &KEY_VALUE),
 ]);
 static GAUGE: Message = Message::new(&[messages(1, "dataPoints", &NUMBER)]);
 static SUM: Message = Message::new(&[
     messages(1, "dataPoints", &NUMBER),
-    one(2, "aggregationTemporality", TEMPORALITY),
-    one(3, "isMonotonic", Holds::Flag),
+    singular(2, "aggregationTemporality", TEMPORALITY),
+    singular(3, "isMonotonic", FieldType::Bool),
 ]);
 static HISTOGRAM: Message = Message::new(&[
     messages(1, "dataPoints", &HISTOGRAM_POINT),
-    one(2, "aggregationTemporality", TEMPORALITY),
+    singular(2, "aggregationTemporality", TEMPORALITY),
 ]);
 static EXPONENTIAL: Message = Message::new(&[
     messages(1, "dataPoints", &EXPONENTIAL_POINT),
-    one(2, "aggregationTemporality", TEMPORALITY),
+    singular(2, "aggregationTemporality", TEMPORALITY),
 ]);
 static SUMMARY: Message = Message::new(&[messages(1, "dataPoints", &SUMMARY_POINT)]);
 static NUMBER: Message = Message::item(&[
-    one(2, "startTimeUnixNano", Holds::Fixed64),
-    one(3, "timeUnixNano", Holds::Fixed64),
-    one(4, "asDouble", Holds::Double),
+    singular(2, "startTimeUnixNano", FieldType::Fixed64),
+    singular(3, "timeUnixNano", FieldType::Fixed64),
+    singular(4, "asDouble", FieldType::Double),
     messages(5, "exemplars", &EXEMPLAR),
-    one(6, "asInt", Holds::SignedFixed64),
-    messages(7, "attributes", &PAIR),
-    one(8, "flags", Holds::Short),
+    singular(6, "asInt", FieldType::SignedFixed64),
+    messages(7, "attributes", &KEY_VALUE),
+    singular(8, "flags", FieldType::Int32),
 ]);
 static HISTOGRAM_POINT: Message = Message::item(&[
-    one(2, "startTimeUnixNano", Holds::Fixed64),
-    one(3, "timeUnixNano", Holds::Fixed64),
-    one(4, "count", Holds::Fixed64),
-    one(5, "sum", Holds::Double),
-    many(6, "bucketCounts", Holds::Fixed64),
-    many(7, "explicitBounds", Holds::Double),
+    singular(2, "startTimeUnixNano", FieldType::Fixed64),
+    singular(3, "timeUnixNano", FieldType::Fixed64),
+    singular(4, "count", FieldType::Fixed64),
+    singular(5, "sum", FieldType::Double),
+    repeated(6, "bucketCounts", FieldType::Fixed64),
+    repeated(7, "explicitBounds", FieldType::Double),
     messages(8, "exemplars", &EXEMPLAR),
-    messages(9, "attributes", &PAIR),
-    one(10, "flags", Holds::Short),
-    one(11, "min", Holds::Double),
-    one(12, "max", Holds::Double),
+    messages(9, "attributes", &KEY_VALUE),
+    singular(10, "flags", FieldType::Int32),
+    singular(11, "min", FieldType::Double),
+    singular(12, "max", FieldType::Double),
 ]);
 static EXPONENTIAL_POINT: Message = Message::item(&[
-    messages(1, "attributes", &PAIR),
-    one(2, "startTimeUnixNano", Holds::Fixed64),
-    one(3, "timeUnixNano", Holds::Fixed64),
-    one(4, "count", Holds::Fixed64),
-    one(5, "sum", Holds::Double),
-    one(6, "scale", Holds::Signed),
-    one(7, "zeroCount", Holds::Fixed64),
+    messages(1, "attributes", &KEY_VALUE),
+    singular(2, "startTimeUnixNano", FieldType::Fixed64),
+    singular(3, "timeUnixNano", FieldType::Fixed64),
+    singular(4, "count", FieldType::Fixed64),
+    singular(5, "sum", FieldType::Double),
+    singular(6, "scale", FieldType::SInt32),
+    singular(7, "zeroCount", FieldType::Fixed64),
     message(8, "positive", &BUCKETS),
     message(9, "negative", &BUCKETS),
-    one(10, "flags", Holds::Short),
+    singular(10, "flags", FieldType::Int32),
     messages(11, "exemplars", &EXEMPLAR),
-    one(12, "min", Holds::Double),
-    one(13, "max", Holds::Double),
-    one(14, "zeroThreshold", Holds::Double),
+    singular(12, "min", FieldType::Double),
+    singular(13, "max", FieldType::Double),
+    singular(14, "zeroThreshold", FieldType::Double),
 ]);
 static BUCKETS: Message =
-    Message::new(&[one(1, "offset", Holds::Signed), many(2, "bucketCounts", Holds::Long)]);
+    Message::new(&[singular(1, "offset", FieldType::SInt32), repeated(2, "bucketCounts", FieldType::Int64)]);
 static SUMMARY_POINT: Message = Message::item(&[
-    one(2, "startTimeUnixNano", Holds::Fixed64),
-    one(3, "timeUnixNano", Holds::Fixed64),
-    one(4, "count", Holds::Fixed64),
-    one(5, "sum", Holds::Double),
+    singular(2, "startTimeUnixNano", FieldType::Fixed64),
+    singular(3, "timeUnixNano", FieldType::Fixed64),
+    singular(4, "count", FieldType::Fixed64),
+    singular(5, "sum", FieldType::Double),
     messages(6, "quantileValues", &QUANTILE),
-    messages(7, "attributes", &PAIR),
-    one(8, "flags", Holds::Short),
+    messages(7, "attributes", &KEY_VALUE),
+    singular(8, "flags", FieldType::Int32),
 ]);
-static QUANTILE: Message = Message::new(&[one(1, "quantile", Holds::Double), one(2, "value", Holds::Double)]);
+static QUANTILE: Message =
+    Message::new(&[singular(1, "quantile", FieldType::Double), singular(2, "value", FieldType::Double)]);
 static EXEMPLAR: Message = Message::new(&[
-    one(2, "timeUnixNano", Holds::Fixed64),
-    one(3, "asDouble", Holds::Double),
-    one(4, "spanId", Holds::Id(8)),
-    one(5, "traceId", Holds::Id(16)),
-    one(6, "asInt", Holds::SignedFixed64),
-    messages(7, "filteredAttributes", &PAIR),
+    singular(2, "timeUnixNano", FieldType::Fixed64),
+    singular(3, "asDouble", FieldType::Double),
+    singular(4, "spanId", FieldType::Id(8)),
+    singular(5, "traceId", FieldType::Id(16)),
+    singular(6, "asInt", FieldType::SignedFixed64),
+    messages(7, "filteredAttributes", &KEY_VALUE),
 ]);

@@ -21,30 +21,30 @@ pub(crate) fn seek(mut rest: &[u8], number: u32) -> Option<&[u8]> {
     }
 }
 
-/// Splits off the payload of the length-delimited field at the start of `from`, and returns it with the
+/// Splits off the payload of the length-delimited field at the start of `bytes`, and returns it with the
 /// remainder.
 #[inline]
-pub(crate) fn inner(from: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (tag, after) = varint(from)?;
+pub(crate) fn split_payload(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (tag, after) = varint(bytes)?;
     let (len, after) = varint(after)?;
     if tag & 7 == 2 { after.split_at_checked(usize::try_from(len).ok()?) } else { None }
 }
 
 #[inline(always)]
-fn varint(from: &[u8]) -> Option<(u64, &[u8])> {
-    match from {
+fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    match bytes {
         [byte, rest @ ..] if *byte < 0x80 => Some((u64::from(*byte), rest)),
-        _ => long(from),
+        _ => multi_byte_varint(bytes),
     }
 }
 
 #[cold]
-fn long(from: &[u8]) -> Option<(u64, &[u8])> {
+fn multi_byte_varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let mut value = 0;
-    for (at, byte) in from.iter().take(10).enumerate() {
+    for (at, byte) in bytes.iter().take(10).enumerate() {
         value |= u64::from(byte & 0x7f) << (7 * at);
         if byte & 0x80 == 0 {
-            return Some((value, &from[at + 1..]));
+            return Some((value, &bytes[at + 1..]));
         }
     }
     None
@@ -65,10 +65,10 @@ mod tests {
         write::bytes(4, &[9; 200], &mut message);
         write::bytes(16, b"found", &mut message);
         write::bytes(16, b"again", &mut message);
-        let (first, rest) = seek(&message, 16).and_then(inner).unwrap();
-        let (second, rest) = seek(rest, 16).and_then(inner).unwrap();
+        let (first, rest) = seek(&message, 16).and_then(split_payload).unwrap();
+        let (second, rest) = seek(rest, 16).and_then(split_payload).unwrap();
         assert_eq!((first, second, seek(rest, 16)), (&b"found"[..], &b"again"[..], None));
         assert_eq!((seek(&message, 5), seek(&[0x0a, 5, 1], 2), seek(&[0xff; 20], 1)), (None, None, None));
-        assert_eq!(inner(&message), None);
+        assert_eq!(split_payload(&message), None);
     }
 }

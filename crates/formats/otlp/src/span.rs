@@ -72,10 +72,10 @@ pub fn write_attributes(field: u32, attributes: &Attributes<'_>, out: &mut Vec<u
 impl Span<'_> {
     /// Writes the span as a field of a `ScopeSpans`.
     pub fn write(&self, out: &mut Vec<u8>) {
-        write::message(2, out, |out| self.content(out));
+        write::message(2, out, |out| self.write_fields(out));
     }
 
-    fn content(&self, out: &mut Vec<u8>) {
+    fn write_fields(&self, out: &mut Vec<u8>) {
         let text = |field, text: &str, out: &mut Vec<u8>| {
             if !text.is_empty() {
                 write::bytes(field, text.as_bytes(), out);

@@ -3,10 +3,10 @@
 use std::mem::{replace, take};
 
 use proto::wire::{Reader, Value};
-use proto::write::{self, Open};
+use proto::write::{self, OpenMessage};
 
 use crate::telemetry::{Kind, Part, Telemetry};
-use crate::walk::Shape;
+use crate::walk::MetricKind;
 
 impl Telemetry {
     /// Splits into pieces of at most `max_items` items and `max_bytes` bytes. A single larger item exceeds
@@ -18,7 +18,7 @@ impl Telemetry {
         let (mut items, mut bytes) = (0, 0);
         for part in self.into_parts() {
             if part.items == 0 {
-                part.receipt.settle(); // an empty request counts as delivered
+                part.receipt.acknowledge(); // an empty request counts as delivered
                 continue;
             }
             if part.items + items <= max_items && part.bytes.len() + bytes <= max_bytes {
@@ -26,8 +26,8 @@ impl Telemetry {
                 last.push(part);
                 continue;
             }
-            let room = (max_items.saturating_sub(items), max_bytes.saturating_sub(bytes));
-            for piece in cut(kind, &part, room, (max_items, max_bytes)) {
+            let capacity = (max_items.saturating_sub(items), max_bytes.saturating_sub(bytes));
+            for piece in split_part(kind, &part, capacity, (max_items, max_bytes)) {
                 if piece.items + items > max_items || piece.bytes.len() + bytes > max_bytes {
                     let full = replace(&mut last, Self::empty(kind));
                     pieces.extend(Some(full).filter(|full| !full.is_empty()));
@@ -36,21 +36,33 @@ impl Telemetry {
                 (items, bytes) = (items + piece.items, bytes + piece.bytes.len());
                 last.push(piece);
             }
-            part.receipt.settle(); // the pieces hold their own receipts
+            part.receipt.acknowledge(); // the pieces hold their own receipts
         }
         pieces.extend(Some(last).filter(|last| !last.is_empty()));
         pieces
     }
 }
 
-/// Splits a part. `first` has the limits of the first piece, which may be lower than those of the `others`.
-fn cut(kind: Kind, part: &Part, first: (usize, usize), others: (usize, usize)) -> Vec<Part> {
-    let mut cutter =
-        Cutter { kind, room: first, others, out: Vec::new(), items: 0, frames: Vec::new(), cut: vec![] };
-    cutter.inside(&part.bytes, 0);
-    cutter.turn();
+/// Splits a part. `first_limits` has the limits of the first piece, which may be lower than those of the `later_limits`.
+fn split_part(
+    kind: Kind,
+    part: &Part,
+    first_limits: (usize, usize),
+    later_limits: (usize, usize),
+) -> Vec<Part> {
+    let mut splitter = Splitter {
+        kind,
+        capacity: first_limits,
+        later_limits,
+        out: Vec::new(),
+        items: 0,
+        frames: Vec::new(),
+        pieces: vec![],
+    };
+    splitter.copy_children(&part.bytes, 0);
+    splitter.start_next_piece();
     let piece = |(bytes, items): (Vec<u8>, usize)| Part { bytes: bytes.into(), items, ..part.clone() };
-    cutter.cut.into_iter().map(piece).collect()
+    splitter.pieces.into_iter().map(piece).collect()
 }
 
 /// An enclosing message that is being written. Its fields, except for its children, are repeated in each
@@ -58,34 +70,34 @@ fn cut(kind: Kind, part: &Part, first: (usize, usize), others: (usize, usize)) -
 struct Frame<'a> {
     number: u32,
     content: &'a [u8],
-    open: Open,
+    open: OpenMessage,
     /// The number of bytes and items in the piece before this message.
     before: (usize, usize),
 }
 
-struct Cutter<'a> {
+struct Splitter<'a> {
     kind: Kind,
     /// The item and byte limits of the current piece. `others` has those of later pieces.
-    room: (usize, usize),
-    others: (usize, usize),
+    capacity: (usize, usize),
+    later_limits: (usize, usize),
     out: Vec<u8>,
     items: usize,
     /// The stack of enclosing messages.
     frames: Vec<Frame<'a>>,
-    cut: Vec<(Vec<u8>, usize)>,
+    pieces: Vec<(Vec<u8>, usize)>,
 }
 
-impl<'a> Cutter<'a> {
+impl<'a> Splitter<'a> {
     /// Copies the children of a message at nesting level `depth`.
-    fn inside(&mut self, content: &'a [u8], depth: usize) {
+    fn copy_children(&mut self, content: &'a [u8], depth: usize) {
         let mut rest = Reader::new(content);
         while let Ok(Some((number, value))) = rest.field() {
             let Value::Bytes(inner) = value else { continue };
-            match self.is_inner(depth, number) {
+            match self.classify_field(depth, number) {
                 Some(true) => self.item(number, inner.rest()),
                 Some(false) => {
                     self.open(number, inner.rest(), depth + 1);
-                    self.inside(inner.rest(), depth + 1);
+                    self.copy_children(inner.rest(), depth + 1);
                     if let Some(frame) = self.frames.pop() {
                         frame.open.close(&mut self.out);
                     }
@@ -97,12 +109,12 @@ impl<'a> Cutter<'a> {
 
     /// Classifies a field: `Some(true)` is an item, `Some(false)` contains items, and `None` is neither. The
     /// levels are request, resource, scope, metric and data.
-    fn is_inner(&self, depth: usize, number: u32) -> Option<bool> {
+    fn classify_field(&self, depth: usize, number: u32) -> Option<bool> {
         let is_metric = self.kind == Kind::Metrics;
         match (depth, number) {
             (0, 1) | (1, 2) => Some(false),
             (2, 2) => Some(!is_metric),
-            (3, _) if Shape::of(number).is_some() => Some(false),
+            (3, _) if MetricKind::from_field_number(number).is_some() => Some(false),
             (4, 1) => Some(true),
             _ => None,
         }
@@ -111,10 +123,10 @@ impl<'a> Cutter<'a> {
     /// Starts a message and writes the fields that do not contain items.
     fn open(&mut self, number: u32, content: &'a [u8], depth: usize) {
         let before = (self.out.len(), self.items);
-        let open = Open::new(number, 3, &mut self.out);
+        let open = OpenMessage::new(number, 3, &mut self.out);
         let mut rest = Reader::new(content);
         while let (from, Ok(Some((number, _)))) = (rest.rest(), rest.field()) {
-            if self.is_inner(depth, number).is_none() {
+            if self.classify_field(depth, number).is_none() {
                 self.out.extend_from_slice(&from[..from.len() - rest.rest().len()]);
             }
         }
@@ -122,16 +134,16 @@ impl<'a> Cutter<'a> {
     }
 
     fn item(&mut self, number: u32, item: &[u8]) {
-        let is_full = self.items >= self.room.0 || self.out.len() + item.len() > self.room.1;
-        if is_full && self.items > 0 || self.room.0 == 0 {
-            self.turn();
+        let is_full = self.items >= self.capacity.0 || self.out.len() + item.len() > self.capacity.1;
+        if is_full && self.items > 0 || self.capacity.0 == 0 {
+            self.start_next_piece();
         }
         write::bytes(number, item, &mut self.out);
         self.items += 1;
     }
 
     /// Finishes the current piece and starts the next one with the same enclosing messages.
-    fn turn(&mut self) {
+    fn start_next_piece(&mut self) {
         let frames = take(&mut self.frames);
         // Remove enclosing messages that have no item in this piece.
         let filled = frames.iter().take_while(|frame| frame.before.1 < self.items).count();
@@ -141,9 +153,9 @@ impl<'a> Cutter<'a> {
         frames[..filled].iter().rev().for_each(|frame| frame.open.close(&mut self.out));
         let piece = (take(&mut self.out), take(&mut self.items));
         if piece.1 > 0 {
-            self.cut.push(piece);
+            self.pieces.push(piece);
         }
-        self.room = self.others;
+        self.capacity = self.later_limits;
         for (depth, frame) in frames.into_iter().enumerate() {
             self.open(frame.number, frame.content, depth + 1);
         }

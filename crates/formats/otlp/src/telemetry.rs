@@ -7,8 +7,8 @@ use model::flow::{Owned, Signal};
 use model::{ItemRef, Receipt};
 use proto::wire::{Malformed, Reader};
 
-use crate::check::{self, Fault, MAX_DEPTH};
-use crate::{Origin, schema, show};
+use crate::check::{self, MAX_DEPTH, ValidationError};
+use crate::{Origin, render, schema};
 
 /// An OpenTelemetry signal type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -86,27 +86,29 @@ impl Telemetry {
     ///
     /// # Errors
     /// Returns an error if the bytes are not a valid export request.
-    pub fn received(kind: Kind, bytes: Bytes) -> Result<Self, Malformed> {
+    pub fn validate(kind: Kind, bytes: Bytes) -> Result<Self, Malformed> {
         let schema = schema::request(kind);
         let (bytes, items) = match check::check(&bytes, schema) {
             Ok(items) => (bytes, items),
-            Err(Fault::Malformed(error)) => return Err(error),
-            Err(Fault::Text) => {
-                let mut mended = Vec::with_capacity(bytes.len() + 64);
-                check::mend(Reader::new(&bytes), schema, MAX_DEPTH, &mut mended);
-                match check::check(&mended, schema) {
-                    Ok(items) => (mended.into(), items),
-                    Err(Fault::Malformed(error)) => return Err(error),
-                    Err(Fault::Text) => return Err(Malformed("a string is not valid UTF-8")),
+            Err(ValidationError::Malformed(error)) => return Err(error),
+            Err(ValidationError::InvalidUtf8) => {
+                let mut repaired = Vec::with_capacity(bytes.len() + 64);
+                check::repair_utf8(Reader::new(&bytes), schema, MAX_DEPTH, &mut repaired);
+                match check::check(&repaired, schema) {
+                    Ok(items) => (repaired.into(), items),
+                    Err(ValidationError::Malformed(error)) => return Err(error),
+                    Err(ValidationError::InvalidUtf8) => {
+                        return Err(Malformed("a string is not valid UTF-8"));
+                    }
                 }
             }
         };
-        Ok(Self::of(kind, Part { bytes, items: items as usize, ..Part::default() }))
+        Ok(Self::from_part(kind, Part { bytes, items: items as usize, ..Part::default() }))
     }
 
     /// Wraps a part that is known to be valid.
     #[must_use]
-    pub fn of(kind: Kind, part: Part) -> Self {
+    pub fn from_part(kind: Kind, part: Part) -> Self {
         Self { kind, parts: vec![part] }
     }
 
@@ -170,9 +172,9 @@ impl Telemetry {
 
     /// Sets the origin and the receipt of every part. The previous receipts are acknowledged.
     #[must_use]
-    pub fn with(self, origin: Option<Arc<Origin>>, receipt: &Receipt) -> Self {
-        self.map(|Part { bytes, items, receipt: earlier, .. }| {
-            earlier.settle();
+    pub fn with_origin_and_receipt(self, origin: Option<Arc<Origin>>, receipt: &Receipt) -> Self {
+        self.map(|Part { bytes, items, receipt: previous, .. }| {
+            previous.acknowledge();
             Part { bytes, items, origin: origin.clone(), receipt: receipt.clone() }
         })
     }
@@ -184,8 +186,8 @@ pub enum Otlp {}
 impl Signal for Otlp {
     const RECEIVER: &'static str = "otelcol.Consumer";
     const ITEMS: &'static str = "OpenTelemetry items";
-    const ITEMS_BY_WAY: &'static [&'static str] = &["spans", "data points", "log records"];
-    const FANOUT: [&'static str; 3] = [
+    const ITEMS_BY_KIND: &'static [&'static str] = &["spans", "data points", "log records"];
+    const FANOUT_METRICS: [&'static str; 3] = [
         "collector_otelcol_fanout_latency",
         "collector_forwarded_otelcol_items_total",
         "collector_refused_otelcol_items_total",
@@ -197,7 +199,7 @@ impl Signal for Otlp {
         telemetry.kind
     }
 
-    fn way(kind: Kind) -> usize {
+    fn kind_index(kind: Kind) -> usize {
         kind as usize
     }
 
@@ -206,15 +208,15 @@ impl Signal for Otlp {
     }
 
     fn items<'a, 'b: 'a>(telemetry: &'a Telemetry) -> impl Iterator<Item = ItemRef<'a>> {
-        show::items(telemetry)
+        render::items(telemetry)
     }
 
-    fn settle(telemetry: Telemetry) {
-        telemetry.parts.into_iter().for_each(|part| part.receipt.settle());
+    fn acknowledge(telemetry: Telemetry) {
+        telemetry.parts.into_iter().for_each(|part| part.receipt.acknowledge());
     }
 }
 
 impl Owned for Otlp {
     const KINDS: &'static [Kind] = &Kind::ALL;
-    type Kept = Telemetry;
+    type OwnedData = Telemetry;
 }

@@ -8,8 +8,8 @@ use base64::engine::general_purpose::STANDARD;
 use proto::wire::{self, Reader};
 use proto::write;
 
-use crate::message::Raw;
-use crate::seek::{inner, seek};
+use crate::message::FieldValue;
+use crate::seek::{seek, split_payload};
 
 /// A decoded `AnyValue`.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -37,7 +37,7 @@ impl<'a> Value<'a> {
     /// Decodes a validated `AnyValue`.
     #[must_use]
     pub fn read(content: &'a [u8]) -> Self {
-        if let (Some(0x0a), Some((content, []))) = (content.first(), inner(content)) {
+        if let (Some(0x0a), Some((content, []))) = (content.first(), split_payload(content)) {
             return Self::Text(text(content)); // the common case: a single string
         }
         let mut rest = Reader::new(content);
@@ -48,11 +48,11 @@ impl<'a> Value<'a> {
                 (2, wire::Value::Varint(flag)) => Self::Bool(flag != 0),
                 (3, wire::Value::Varint(number)) => Self::Int(number as i64),
                 (4, wire::Value::Fixed64(bits)) => Self::Double(f64::from_bits(bits)),
-                (5, wire::Value::Bytes(list)) => {
-                    Self::List(contents(list).map(|(_, content)| Self::read(content)).collect())
-                }
+                (5, wire::Value::Bytes(list)) => Self::List(
+                    length_delimited_fields(list).map(|(_, content)| Self::read(content)).collect(),
+                ),
                 (6, wire::Value::Bytes(map)) => {
-                    Self::Map(contents(map).map(|(_, content)| pair(content)).collect())
+                    Self::Map(length_delimited_fields(map).map(|(_, content)| pair(content)).collect())
                 }
                 (7, wire::Value::Bytes(content)) => Self::Bytes(content.rest().into()),
                 _ => value,
@@ -127,24 +127,24 @@ impl<'a> Value<'a> {
         self.json(true, out);
     }
 
-    /// See [`text_in_json`] for `is_for_pages`.
-    fn json(&self, is_for_pages: bool, out: &mut String) {
+    /// See [`write_json_string`] for `escape_html`.
+    fn json(&self, escape_html: bool, out: &mut String) {
         match self {
             Self::Empty => out.push_str("null"),
-            Self::Text(text) => text_in_json(text, is_for_pages, out),
+            Self::Text(text) => write_json_string(text, escape_html, out),
             Self::Bool(flag) => out.push_str(if *flag { "true" } else { "false" }),
             Self::Int(number) => out.push_str(&number.to_string()),
-            Self::Double(number) => out.push_str(&double(*number)),
+            Self::Double(number) => out.push_str(&format_double(*number)),
             Self::Bytes(bytes) => json_text(&STANDARD.encode(bytes), out),
             Self::List(values) => {
                 out.push('[');
                 for (at, value) in values.iter().enumerate() {
                     out.push_str(if at > 0 { "," } else { "" });
-                    value.json(is_for_pages, out);
+                    value.json(escape_html, out);
                 }
                 out.push(']');
             }
-            Self::Map(pairs) => object(pairs, is_for_pages, out),
+            Self::Map(pairs) => write_object(pairs, escape_html, out),
         }
     }
 
@@ -157,32 +157,32 @@ impl<'a> Value<'a> {
 
 /// Appends attributes as a JSON object with sorted keys. For duplicate keys, the last value wins.
 pub fn json_object(pairs: &[(Cow<'_, str>, Value<'_>)], out: &mut String) {
-    object(pairs, true, out);
+    write_object(pairs, true, out);
 }
 
-fn object(pairs: &[(Cow<'_, str>, Value<'_>)], is_for_pages: bool, out: &mut String) {
+fn write_object(pairs: &[(Cow<'_, str>, Value<'_>)], escape_html: bool, out: &mut String) {
     let sorted: BTreeMap<&str, &Value<'_>> = pairs.iter().map(|(key, value)| (&**key, value)).collect();
     out.push('{');
     for (at, (key, value)) in sorted.into_iter().enumerate() {
         out.push_str(if at > 0 { "," } else { "" });
-        text_in_json(key, is_for_pages, out);
+        write_json_string(key, escape_html, out);
         out.push(':');
-        value.json(is_for_pages, out);
+        value.json(escape_html, out);
     }
     out.push('}');
 }
 
 /// Appends a JSON string. Like Go, this escapes `<`, `>` and `&` so that the output is safe in HTML.
 pub fn json_text(text: &str, out: &mut String) {
-    text_in_json(text, true, out);
+    write_json_string(text, true, out);
 }
 
-/// Appends a JSON string. `is_for_pages` enables the escaping of `<`, `>` and `&`, which Go omits when it
+/// Appends a JSON string. `escape_html` enables the escaping of `<`, `>` and `&`, which Go omits when it
 /// converts a value to a string.
-fn text_in_json(text: &str, is_for_pages: bool, out: &mut String) {
+fn write_json_string(text: &str, escape_html: bool, out: &mut String) {
     out.push('"');
-    for letter in text.chars() {
-        match letter {
+    for character in text.chars() {
+        match character {
             '"' => out.push_str("\\\""),
             '\\' => out.push_str("\\\\"),
             '\n' => out.push_str("\\n"),
@@ -190,21 +190,21 @@ fn text_in_json(text: &str, is_for_pages: bool, out: &mut String) {
             '\t' => out.push_str("\\t"),
             '\u{8}' => out.push_str("\\b"),
             '\u{c}' => out.push_str("\\f"),
-            '<' | '>' | '&' if !is_for_pages => out.push(letter),
+            '<' | '>' | '&' if !escape_html => out.push(character),
             '\0'..' ' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
-                out.push_str(&format!("\\u{:04x}", u32::from(letter)));
+                out.push_str(&format!("\\u{:04x}", u32::from(character)));
             }
-            _ => out.push(letter),
+            _ => out.push(character),
         }
     }
     out.push('"');
 }
 
 /// Formats a number like Go's JSON encoder, which uses an exponent below 1e-6 and from 1e21.
-fn double(number: f64) -> String {
-    let size = number.abs();
-    if size != 0.0 && !(1e-6..1e21).contains(&size) && size.is_finite() {
-        format!("{number:e}").replace('e', if size < 1.0 { "e" } else { "e+" })
+fn format_double(number: f64) -> String {
+    let magnitude = number.abs();
+    if magnitude != 0.0 && !(1e-6..1e21).contains(&magnitude) && magnitude.is_finite() {
+        format!("{number:e}").replace('e', if magnitude < 1.0 { "e" } else { "e+" })
     } else {
         number.to_string()
     }
@@ -234,7 +234,7 @@ pub(crate) fn text(content: &[u8]) -> Cow<'_, str> {
 }
 
 /// Iterates over the length-delimited fields of a message, with their field numbers.
-pub(crate) fn contents(mut rest: Reader<'_>) -> impl Iterator<Item = (u32, &[u8])> {
+pub(crate) fn length_delimited_fields(mut rest: Reader<'_>) -> impl Iterator<Item = (u32, &[u8])> {
     std::iter::from_fn(move || {
         while let Ok(Some((number, value))) = rest.field() {
             if let wire::Value::Bytes(content) = value {
@@ -248,7 +248,7 @@ pub(crate) fn contents(mut rest: Reader<'_>) -> impl Iterator<Item = (u32, &[u8]
 /// Reads a `KeyValue`.
 pub(crate) fn pair(content: &[u8]) -> (Cow<'_, str>, Value<'_>) {
     let (mut key, mut value) = (Cow::default(), Value::Empty);
-    for (number, content) in contents(Reader::new(content)) {
+    for (number, content) in length_delimited_fields(Reader::new(content)) {
         match number {
             1 => key = text(content),
             2 => value = Value::read(content),
@@ -260,7 +260,7 @@ pub(crate) fn pair(content: &[u8]) -> (Cow<'_, str>, Value<'_>) {
 
 /// The key of a `KeyValue`.
 pub(crate) fn key(content: &[u8]) -> &[u8] {
-    seek(content, 1).and_then(inner).map_or(&[], |(key, _)| key)
+    seek(content, 1).and_then(split_payload).map_or(&[], |(key, _)| key)
 }
 
 /// Whether a `KeyValue` has this key.
@@ -282,10 +282,10 @@ pub fn write_pair(key: &str, value: &Value<'_>, out: &mut Vec<u8>) {
 }
 
 /// Decodes a `KeyValue` from a field.
-pub(crate) fn raw_pair<'a>(field: &Raw<'a>) -> (Cow<'a, str>, Value<'a>) {
+pub(crate) fn raw_pair<'a>(field: &FieldValue<'a>) -> (Cow<'a, str>, Value<'a>) {
     match field {
-        Raw::Bytes(Cow::Borrowed(content)) => pair(content),
-        Raw::Bytes(Cow::Owned(content)) => {
+        FieldValue::Bytes(Cow::Borrowed(content)) => pair(content),
+        FieldValue::Bytes(Cow::Owned(content)) => {
             let (key, value) = pair(content);
             (key.into_owned().into(), value.into_owned())
         }

@@ -6,13 +6,13 @@ use proto::wire::{Reader, Value};
 
 use crate::message::Message;
 use crate::telemetry::Telemetry;
-use crate::value::{contents, text};
+use crate::value::{length_delimited_fields, text};
 
 /// A resource or a scope, with its children.
 #[derive(Clone, Copy, Debug)]
 pub struct Group<'a> {
     /// The `Resource` or `InstrumentationScope`.
-    about: &'a [u8],
+    header: &'a [u8],
     schema_url: &'a [u8],
     content: &'a [u8],
 }
@@ -20,10 +20,10 @@ pub struct Group<'a> {
 impl<'a> Group<'a> {
     /// Reads a `ResourceSpans`, a `ScopeSpans`, or their equivalent for metrics or logs.
     pub(crate) fn read(content: &'a [u8]) -> Self {
-        let mut group = Self { about: &[], schema_url: &[], content };
-        for (number, field) in contents(Reader::new(content)) {
+        let mut group = Self { header: &[], schema_url: &[], content };
+        for (number, field) in length_delimited_fields(Reader::new(content)) {
             match number {
-                1 => group.about = field,
+                1 => group.header = field,
                 3 => group.schema_url = field,
                 _ => {}
             }
@@ -33,8 +33,8 @@ impl<'a> Group<'a> {
 
     /// The resource or scope itself.
     #[must_use]
-    pub fn about(&self) -> Message<'a> {
-        Message::new(self.about)
+    pub fn header(&self) -> Message<'a> {
+        Message::new(self.header)
     }
 
     /// Returns the schema URL.
@@ -45,22 +45,24 @@ impl<'a> Group<'a> {
 
     /// The scopes of a resource.
     pub fn scopes(&self) -> impl Iterator<Item = Self> + use<'a> {
-        self.inner().map(Self::read)
+        self.children().map(Self::read)
     }
 
     /// The spans, metrics or log records of a scope.
     pub fn items(&self) -> impl Iterator<Item = Message<'a>> + use<'a> {
-        self.inner().map(Message::new)
+        self.children().map(Message::new)
     }
 
-    pub(crate) fn inner(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        contents(Reader::new(self.content)).filter(|(number, _)| *number == 2).map(|(_, content)| content)
+    pub(crate) fn children(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        length_delimited_fields(Reader::new(self.content))
+            .filter(|(number, _)| *number == 2)
+            .map(|(_, content)| content)
     }
 }
 
 /// The type of a metric. The discriminants are field numbers of `Metric`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Shape {
+pub enum MetricKind {
     /// A gauge.
     #[default]
     Gauge = 5,
@@ -74,8 +76,8 @@ pub enum Shape {
     Summary = 11,
 }
 
-impl Shape {
-    pub(crate) fn of(number: u32) -> Option<Self> {
+impl MetricKind {
+    pub(crate) fn from_field_number(number: u32) -> Option<Self> {
         Some(match number {
             5 => Self::Gauge,
             7 => Self::Sum,
@@ -101,7 +103,7 @@ impl Shape {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Points<'a> {
     /// The metric type.
-    pub shape: Shape,
+    pub shape: MetricKind,
     /// The aggregation temporality: 0 for unspecified, 1 for delta, 2 for cumulative.
     pub temporality: u64,
     /// Whether a sum is monotonic.
@@ -112,9 +114,9 @@ pub struct Points<'a> {
 impl<'a> Points<'a> {
     /// Reads the data points of a `Metric`. Returns `None` if the metric has no data.
     #[must_use]
-    pub fn of(metric: &'a [u8]) -> Option<Self> {
-        let (shape, content) = contents(Reader::new(metric))
-            .filter_map(|(number, content)| Some((Shape::of(number)?, content)))
+    pub fn from_metric(metric: &'a [u8]) -> Option<Self> {
+        let (shape, content) = length_delimited_fields(Reader::new(metric))
+            .filter_map(|(number, content)| Some((MetricKind::from_field_number(number)?, content)))
             .last()?;
         let mut points = Self { shape, content, ..Self::default() };
         let mut rest = Reader::new(content);
@@ -130,7 +132,9 @@ impl<'a> Points<'a> {
 
     /// Iterates over the encoded data points.
     pub fn iter(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        contents(Reader::new(self.content)).filter(|(number, _)| *number == 1).map(|(_, content)| content)
+        length_delimited_fields(Reader::new(self.content))
+            .filter(|(number, _)| *number == 1)
+            .map(|(_, content)| content)
     }
 }
 
@@ -138,6 +142,8 @@ impl Telemetry {
     /// Iterates over the resources.
     pub fn resources(&self) -> impl Iterator<Item = Group<'_>> {
         let parts = self.parts().iter();
-        parts.flat_map(|part| contents(Reader::new(&part.bytes))).map(|(_, content)| Group::read(content))
+        parts
+            .flat_map(|part| length_delimited_fields(Reader::new(&part.bytes)))
+            .map(|(_, content)| Group::read(content))
     }
 }

@@ -33,7 +33,7 @@ fn logs() -> Telemetry {
     );
     let records = vec![record; RECORDS].join(",");
     let json = format!(r#"{{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{records}]}}]}}]}}"#);
-    Telemetry::received(Kind::Logs, from_json(Kind::Logs, json.as_bytes()).unwrap().into()).unwrap()
+    Telemetry::validate(Kind::Logs, from_json(Kind::Logs, json.as_bytes()).unwrap().into()).unwrap()
 }
 
 #[divan::bench(args = [
@@ -48,12 +48,12 @@ fn condition(bencher: Bencher<'_, '_>, text: &str) {
     let (logs, condition) = (logs(), Condition::parse(text, Context::Log).unwrap());
     let scratch = Scratch::default();
     bencher.counter(ItemsCount::new(RECORDS)).with_inputs(|| logs.clone()).bench_local_values(|logs| {
-        let mut held = 0;
+        let mut matched = 0;
         let logs = logs.rewrite(Context::Log.level(), &mut |entry| {
-            held += usize::from(condition.holds(entry, &scratch).unwrap());
+            matched += usize::from(condition.evaluate(entry, &scratch).unwrap());
             true
         });
-        (logs, held)
+        (logs, matched)
     });
 }
 
@@ -80,7 +80,7 @@ fn statement(bencher: Bencher<'_, '_>, text: &str) {
 
 /// The baseline cost of iterating over the records. Subtract it from the other results.
 #[divan::bench]
-fn nothing(bencher: Bencher<'_, '_>) {
+fn baseline(bencher: Bencher<'_, '_>) {
     let logs = logs();
     bencher
         .counter(ItemsCount::new(RECORDS))

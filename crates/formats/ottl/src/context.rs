@@ -25,7 +25,7 @@ pub enum Context {
 
 /// The message of an entry that contains a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum EntryPart {
     Resource,
     Scope,
     /// The metric of a data point.
@@ -36,12 +36,12 @@ pub(crate) enum Part {
 }
 
 /// A path prefix, with the message and the fields that it refers to.
-type Group = (&'static str, Part, Fields);
+type PathPrefix = (&'static str, EntryPart, Fields);
 
-const RESOURCE: Group = ("resource", Part::Resource, fields::RESOURCE);
-const SCOPE: Group = ("scope", Part::Scope, fields::SCOPE);
-const OLD_SCOPE: Group = ("instrumentation_scope", Part::Scope, fields::SCOPE);
-const SPAN: Group = ("span", Part::Item, fields::SPAN);
+const RESOURCE: PathPrefix = ("resource", EntryPart::Resource, fields::RESOURCE);
+const SCOPE: PathPrefix = ("scope", EntryPart::Scope, fields::SCOPE);
+const OLD_SCOPE: PathPrefix = ("instrumentation_scope", EntryPart::Scope, fields::SCOPE);
+const SPAN: PathPrefix = ("span", EntryPart::Item, fields::SPAN);
 
 impl Context {
     /// All contexts, lowest first, which is the search order for context inference.
@@ -51,12 +51,12 @@ impl Context {
     /// Returns the name used in paths and configurations.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        self.groups()[0].0
+        self.prefixes()[0].0
     }
 
     /// Returns the context with this name.
     #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         let name = if name == OLD_SCOPE.0 { SCOPE.0 } else { name };
         Self::ALL.into_iter().find(|context| context.name() == name)
     }
@@ -74,7 +74,7 @@ impl Context {
 
     /// Returns whether the context exists for this signal.
     #[must_use]
-    pub fn is_in(self, kind: Kind) -> bool {
+    pub fn applies_to(self, kind: Kind) -> bool {
         match self {
             Self::Resource | Self::Scope => true,
             Self::Span | Self::SpanEvent => kind == Kind::Traces,
@@ -84,28 +84,28 @@ impl Context {
     }
 
     /// Returns the valid path prefixes, starting with the context's own name.
-    pub(crate) const fn groups(self) -> &'static [Group] {
+    pub(crate) const fn prefixes(self) -> &'static [PathPrefix] {
         match self {
             Self::Resource => &[RESOURCE],
             Self::Scope => &[SCOPE, OLD_SCOPE, RESOURCE],
             Self::Span => &[SPAN, SCOPE, OLD_SCOPE, RESOURCE],
             Self::SpanEvent => {
-                &[("spanevent", Part::Event, fields::SPAN_EVENT), SPAN, SCOPE, OLD_SCOPE, RESOURCE]
+                &[("spanevent", EntryPart::Event, fields::SPAN_EVENT), SPAN, SCOPE, OLD_SCOPE, RESOURCE]
             }
-            Self::Metric => &[("metric", Part::Item, fields::METRIC), SCOPE, OLD_SCOPE, RESOURCE],
+            Self::Metric => &[("metric", EntryPart::Item, fields::METRIC), SCOPE, OLD_SCOPE, RESOURCE],
             Self::DataPoint => &[
-                ("datapoint", Part::Item, fields::DATA_POINT),
-                ("metric", Part::Metric, fields::METRIC),
+                ("datapoint", EntryPart::Item, fields::DATA_POINT),
+                ("metric", EntryPart::Metric, fields::METRIC),
                 SCOPE,
                 OLD_SCOPE,
                 RESOURCE,
             ],
-            Self::Log => &[("log", Part::Item, fields::LOG), SCOPE, OLD_SCOPE, RESOURCE],
+            Self::Log => &[("log", EntryPart::Item, fields::LOG), SCOPE, OLD_SCOPE, RESOURCE],
         }
     }
 
     /// Returns the context's enums, each as a name prefix and the value names in numeric order.
-    pub(crate) const fn choices(self) -> &'static [(&'static str, &'static [&'static str])] {
+    pub(crate) const fn enums(self) -> &'static [(&'static str, &'static [&'static str])] {
         const METRIC: (&str, &[&str]) = ("AGGREGATION_TEMPORALITY_", &["UNSPECIFIED", "DELTA", "CUMULATIVE"]);
         const TYPE: (&str, &[&str]) = ("METRIC_DATA_TYPE_", &fields::METRIC_TYPES);
         match self {
@@ -120,8 +120,8 @@ impl Context {
     }
 
     /// Returns the numeric value of an enum symbol.
-    pub(crate) fn choice(self, name: &str) -> Option<i64> {
-        self.choices().iter().find_map(|(prefix, names)| {
+    pub(crate) fn enum_value(self, name: &str) -> Option<i64> {
+        self.enums().iter().find_map(|(prefix, names)| {
             let rest = name.strip_prefix(prefix)?;
             names.iter().position(|other| *other == rest).map(|at| at as i64)
         })

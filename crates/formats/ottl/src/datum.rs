@@ -28,8 +28,8 @@ pub(crate) enum Datum<'v> {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Messages<'v> {
     /// The type of the messages, named after their path.
-    pub of: &'static str,
-    pub each: Vec<Cow<'v, [u8]>>,
+    pub type_name: &'static str,
+    pub encoded: Vec<Cow<'v, [u8]>>,
 }
 
 pub(crate) const NIL: Datum<'static> = Datum::Plain(Value::Empty);
@@ -41,7 +41,7 @@ impl<'v, V: Into<Value<'v>>> From<V> for Datum<'v> {
 }
 
 impl<'v> Datum<'v> {
-    pub(crate) fn flag(flag: bool) -> Self {
+    pub(crate) fn from_bool(flag: bool) -> Self {
         Self::Plain(Value::Bool(flag))
     }
 
@@ -61,63 +61,63 @@ impl<'v> Datum<'v> {
     pub(crate) fn is_list(&self) -> bool {
         match self {
             Self::Plain(Value::List(_)) => true,
-            Self::Messages(messages) => !matches!(messages.of, "status" | "buckets"),
+            Self::Messages(messages) => !matches!(messages.type_name, "status" | "buckets"),
             _ => false,
         }
     }
 
     /// Describes the value's type for error messages.
-    pub(crate) fn kind(&self) -> &'static str {
+    pub(crate) fn type_name(&self) -> &'static str {
         match self {
-            Self::Plain(value) => kind(value),
+            Self::Plain(value) => type_name(value),
             Self::Time(..) => "a time",
             Self::Duration(_) => "a duration",
             Self::TraceId(_) => "a trace ID",
             Self::SpanId(_) => "a span ID",
-            Self::Messages(messages) => messages.of,
+            Self::Messages(messages) => messages.type_name,
         }
     }
 
     /// Returns a type mismatch error.
-    pub(crate) fn is_no<T>(&self, wanted: &str) -> Result<T, RunError> {
-        Err(format!("expected {wanted}, found {}", self.kind()).into())
+    pub(crate) fn type_mismatch<T>(&self, expected: &str) -> Result<T, RunError> {
+        Err(format!("expected {expected}, found {}", self.type_name()).into())
     }
 
     /// Converts to an attribute value, rejecting other types.
     pub(crate) fn into_value(self) -> Result<Value<'v>, RunError> {
-        if let Self::Plain(value) = self { Ok(value) } else { self.is_no("a valid attribute value") }
+        if let Self::Plain(value) = self { Ok(value) } else { self.type_mismatch("a valid attribute value") }
     }
 
     pub(crate) fn into_text(self) -> Result<Cow<'v, str>, RunError> {
-        if let Self::Plain(Value::Text(text)) = self { Ok(text) } else { self.is_no("a string") }
+        if let Self::Plain(Value::Text(text)) = self { Ok(text) } else { self.type_mismatch("a string") }
     }
 
     pub(crate) fn into_int(self) -> Result<i64, RunError> {
-        if let Self::Plain(Value::Int(number)) = self { Ok(number) } else { self.is_no("an integer") }
+        if let Self::Plain(Value::Int(number)) = self { Ok(number) } else { self.type_mismatch("an integer") }
     }
 
     pub(crate) fn into_double(self) -> Result<f64, RunError> {
-        if let Self::Plain(Value::Double(number)) = self { Ok(number) } else { self.is_no("a float") }
+        if let Self::Plain(Value::Double(number)) = self { Ok(number) } else { self.type_mismatch("a float") }
     }
 
-    pub(crate) fn into_flag(self) -> Result<bool, RunError> {
-        if let Self::Plain(Value::Bool(flag)) = self { Ok(flag) } else { self.is_no("a boolean") }
+    pub(crate) fn into_bool(self) -> Result<bool, RunError> {
+        if let Self::Plain(Value::Bool(flag)) = self { Ok(flag) } else { self.type_mismatch("a boolean") }
     }
 
     pub(crate) fn into_map(self) -> Result<Pairs<'v>, RunError> {
-        if let Self::Plain(Value::Map(pairs)) = self { Ok(pairs) } else { self.is_no("a map") }
+        if let Self::Plain(Value::Map(pairs)) = self { Ok(pairs) } else { self.type_mismatch("a map") }
     }
 
     pub(crate) fn into_list(self) -> Result<Vec<Value<'v>>, RunError> {
-        if let Self::Plain(Value::List(values)) = self { Ok(values) } else { self.is_no("a list") }
+        if let Self::Plain(Value::List(values)) = self { Ok(values) } else { self.type_mismatch("a list") }
     }
 
     pub(crate) fn into_time(self) -> Result<(Timestamp, TimeZone), RunError> {
-        if let Self::Time(time, zone) = self { Ok((time, zone)) } else { self.is_no("a time") }
+        if let Self::Time(time, zone) = self { Ok((time, zone)) } else { self.type_mismatch("a time") }
     }
 
     pub(crate) fn into_duration(self) -> Result<i64, RunError> {
-        if let Self::Duration(duration) = self { Ok(duration) } else { self.is_no("a duration") }
+        if let Self::Duration(duration) = self { Ok(duration) } else { self.type_mismatch("a duration") }
     }
 }
 
@@ -139,9 +139,9 @@ impl<'v> Datum<'v> {
             Self::Time(time, zone) => format!("\"{}\"", crate::functions::rfc3339(*time, zone)).into(),
             Self::Duration(duration) => duration.to_string().into(),
             // A list of numbers, as in the reference implementation. `trace_id.string` is the readable form.
-            Self::TraceId(id) => numbers(id),
-            Self::SpanId(id) => numbers(id),
-            Self::Messages(_) => return self.is_no("a value convertible to a string"),
+            Self::TraceId(id) => format_byte_list(id),
+            Self::SpanId(id) => format_byte_list(id),
+            Self::Messages(_) => return self.type_mismatch("a value convertible to a string"),
         }))
     }
 
@@ -149,10 +149,10 @@ impl<'v> Datum<'v> {
         Ok(match self {
             Self::Plain(Value::Empty) => None,
             Self::Plain(Value::Int(number)) => Some(*number),
-            Self::Plain(Value::Double(number)) => Some(number::truncated(*number)),
+            Self::Plain(Value::Double(number)) => Some(number::truncate(*number)),
             Self::Plain(Value::Bool(flag)) => Some((*flag).into()),
             Self::Plain(Value::Text(text)) => text.parse().ok(),
-            _ => return self.is_no("a number"),
+            _ => return self.type_mismatch("a number"),
         })
     }
 
@@ -164,12 +164,12 @@ impl<'v> Datum<'v> {
             Self::Plain(Value::Bool(flag)) => f64::from(u8::from(*flag)),
             Self::Plain(Value::Text(text)) => text
                 .parse()
-                .map_err(|_| format!("{text:.40?} is not a number", text = model::Short(&text)))?,
-            _ => return self.is_no("a number"),
+                .map_err(|_| format!("{text:.40?} is not a number", text = model::Truncated(&text)))?,
+            _ => return self.type_mismatch("a number"),
         }))
     }
 
-    pub(crate) fn to_flag(&self) -> Result<Option<bool>, RunError> {
+    pub(crate) fn to_bool(&self) -> Result<Option<bool>, RunError> {
         Ok(Some(match self {
             Self::Plain(Value::Empty) => return Ok(None),
             Self::Plain(Value::Int(number)) => *number != 0,
@@ -179,10 +179,12 @@ impl<'v> Datum<'v> {
                 "1" | "t" | "T" | "true" | "TRUE" | "True" => true,
                 "0" | "f" | "F" | "false" | "FALSE" | "False" => false,
                 _ => {
-                    return Err(format!("{text:.40?} is not a boolean", text = model::Short(&text)).into());
+                    return Err(
+                        format!("{text:.40?} is not a boolean", text = model::Truncated(&text)).into()
+                    );
                 }
             },
-            _ => return self.is_no("a boolean"),
+            _ => return self.type_mismatch("a boolean"),
         }))
     }
 
@@ -194,12 +196,12 @@ impl<'v> Datum<'v> {
             Self::Plain(Value::Int(number)) => number.to_be_bytes().to_vec(),
             Self::Plain(Value::Double(number)) => number.to_be_bytes().to_vec(),
             Self::Plain(Value::Bool(flag)) => vec![u8::from(*flag)],
-            _ => return self.is_no("a value convertible to bytes"),
+            _ => return self.type_mismatch("a value convertible to bytes"),
         })
     }
 }
 
-fn numbers(bytes: &[u8]) -> Cow<'static, str> {
+fn format_byte_list(bytes: &[u8]) -> Cow<'static, str> {
     format!("{bytes:?}").replace(' ', "").into()
 }
 
@@ -207,7 +209,7 @@ fn numbers(bytes: &[u8]) -> Cow<'static, str> {
 pub(crate) type Pairs<'v> = Vec<(Cow<'v, str>, Value<'v>)>;
 
 /// Describes the value's type for error messages.
-pub(crate) fn kind(value: &Value<'_>) -> &'static str {
+pub(crate) fn type_name(value: &Value<'_>) -> &'static str {
     match value {
         Value::Empty => "nil",
         Value::Text(_) => "a string",
@@ -221,7 +223,7 @@ pub(crate) fn kind(value: &Value<'_>) -> &'static str {
 }
 
 /// Returns a copy of the value that borrows its strings and bytes.
-pub(crate) fn lend<'v>(value: &'v Value<'_>) -> Value<'v> {
+pub(crate) fn borrow_value<'v>(value: &'v Value<'_>) -> Value<'v> {
     match value {
         Value::Empty => Value::Empty,
         Value::Text(text) => Value::Text(Cow::Borrowed(text)),
@@ -229,14 +231,14 @@ pub(crate) fn lend<'v>(value: &'v Value<'_>) -> Value<'v> {
         Value::Int(number) => Value::Int(*number),
         Value::Double(number) => Value::Double(*number),
         Value::Bytes(bytes) => Value::Bytes(Cow::Borrowed(bytes)),
-        Value::List(values) => Value::List(values.iter().map(lend).collect()),
-        Value::Map(pairs) => {
-            Value::Map(pairs.iter().map(|(key, value)| (Cow::Borrowed(key.as_ref()), lend(value))).collect())
-        }
+        Value::List(values) => Value::List(values.iter().map(borrow_value).collect()),
+        Value::Map(pairs) => Value::Map(
+            pairs.iter().map(|(key, value)| (Cow::Borrowed(key.as_ref()), borrow_value(value))).collect(),
+        ),
     }
 }
 
 /// Converts a value to the string that `body.string` and `stringify_all` produce.
-pub(crate) fn shown<'v>(value: &Value<'v>) -> Cow<'v, str> {
+pub(crate) fn stringify<'v>(value: &Value<'v>) -> Cow<'v, str> {
     if let Value::Text(text) = value { text.clone() } else { value.to_text().into_owned().into() }
 }

@@ -16,19 +16,19 @@ pub struct Error {
 
 impl Error {
     /// Attributes the error to item `number` of a list.
-    pub(crate) fn of(self, what: &str, number: usize) -> Self {
-        Self { location: format!("{what} {number}, "), ..self }
+    pub(crate) fn in_item(self, item_kind: &str, number: usize) -> Self {
+        Self { location: format!("{item_kind} {number}, "), ..self }
     }
 }
 
 /// An error at a byte offset, before the offset is converted to a column.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Fault {
+pub(crate) struct CompileError {
     pub at: usize,
     pub message: String,
 }
 
-impl Fault {
+impl CompileError {
     pub(crate) fn new(at: usize, message: impl Into<String>) -> Self {
         Self { at, message: message.into() }
     }
@@ -41,13 +41,13 @@ impl Fault {
 }
 
 /// Appends a suggestion of the most similar known name to a message.
-pub(crate) fn suggesting<'k>(
+pub(crate) fn with_suggestion<'k>(
     message: String,
     name: &'k str,
-    known: impl IntoIterator<Item = &'k str>,
+    candidates: impl IntoIterator<Item = &'k str>,
 ) -> String {
-    match syntax::nearest(known.into_iter().map(|known| (name, known))) {
-        Some(question) => format!("{message}; {question}"),
+    match syntax::nearest(candidates.into_iter().map(|candidates| (name, candidates))) {
+        Some(suggestion) => format!("{message}; {suggestion}"),
         None => message,
     }
 }

@@ -4,29 +4,29 @@ use otlp::Value;
 
 use crate::context::Context;
 use crate::datum::Datum;
-use crate::error::{Fault, RunError, suggesting};
-use crate::functions::{Arguments, Does, Row, row};
+use crate::error::{CompileError, RunError, with_suggestion};
+use crate::functions::{Arguments, FunctionDef, Implementation, definition};
 use crate::number;
-use crate::place::{Key, Place, View};
+use crate::path::{EvalContext, Key, ResolvedPath};
 use crate::read::constant;
-use crate::tree::{Call, Is, Node};
+use crate::tree::{Call, Node, NodeKind};
 
 /// A compiled expression.
 #[derive(Debug)]
 pub(crate) enum Expression {
     Constant(Datum<'static>),
-    Place(Place),
+    Path(ResolvedPath),
     Call(Box<Converter>),
     List(Vec<Expression>),
     Map(Vec<(Box<str>, Expression)>),
     Negated(Box<Expression>),
-    Sum(Box<(Expression, char, Expression)>),
+    Arithmetic(Box<(Expression, char, Expression)>),
 }
 
 /// A converter call, and the keys that index its result.
 #[derive(Debug)]
 pub(crate) struct Converter {
-    row: &'static Row,
+    definition: &'static FunctionDef,
     arguments: Arguments,
     keys: Vec<Key>,
 }
@@ -38,124 +38,133 @@ pub(crate) struct Compiler {
 }
 
 impl Compiler {
-    pub(crate) fn expression(self, node: &Node) -> Result<Expression, Fault> {
-        Ok(Expression::Constant(match &node.is {
-            Is::Nil => crate::datum::NIL,
-            Is::Text(text) => text.clone().into(),
-            Is::Bool(flag) => Datum::flag(*flag),
-            Is::Bytes(bytes) => Datum::Plain(Value::Bytes(bytes.clone().into())),
-            Is::Int(number) => (*number).into(),
-            Is::Double(number) => Datum::double(*number),
-            Is::Name(name) => self.choice(node.at, name)?.into(),
-            Is::Path(path) => return Ok(Expression::Place(Place::compile(path, self)?)),
-            Is::Call(call) => return Ok(Expression::Call(Box::new(self.converter(call)?))),
-            Is::List(nodes) => return self.list(nodes),
-            Is::Map(pairs) => return self.map(pairs),
-            Is::Negated(node) => return Ok(Expression::Negated(Box::new(self.expression(node)?))),
-            Is::Sum(left, sign, right) => {
-                let sides = (self.expression(left)?, *sign, self.expression(right)?);
-                return Ok(Expression::Sum(Box::new(sides)));
+    pub(crate) fn expression(self, node: &Node) -> Result<Expression, CompileError> {
+        Ok(Expression::Constant(match &node.kind {
+            NodeKind::Nil => crate::datum::NIL,
+            NodeKind::Text(text) => text.clone().into(),
+            NodeKind::Bool(flag) => Datum::from_bool(*flag),
+            NodeKind::Bytes(bytes) => Datum::Plain(Value::Bytes(bytes.clone().into())),
+            NodeKind::Int(number) => (*number).into(),
+            NodeKind::Double(number) => Datum::double(*number),
+            NodeKind::Name(name) => self.enum_value(node.at, name)?.into(),
+            NodeKind::Path(path) => return Ok(Expression::Path(ResolvedPath::compile(path, self)?)),
+            NodeKind::Call(call) => return Ok(Expression::Call(Box::new(self.converter(call)?))),
+            NodeKind::List(nodes) => return self.list(nodes),
+            NodeKind::Map(pairs) => return self.map(pairs),
+            NodeKind::Negated(node) => return Ok(Expression::Negated(Box::new(self.expression(node)?))),
+            NodeKind::Arithmetic(left, operator, right) => {
+                let operands = (self.expression(left)?, *operator, self.expression(right)?);
+                return Ok(Expression::Arithmetic(Box::new(operands)));
             }
         }))
     }
 
     /// Resolves an enum symbol.
-    fn choice(self, at: usize, name: &str) -> Result<i64, Fault> {
-        if let Some(number) = self.context.choice(name) {
+    fn enum_value(self, at: usize, name: &str) -> Result<i64, CompileError> {
+        if let Some(number) = self.context.enum_value(name) {
             return Ok(number);
         }
-        if row(name).is_some() {
-            return Err(Fault::new(at, format!("`{name}` is a function: call it, as in `{name}(…)`")));
+        if definition(name).is_some() {
+            return Err(CompileError::new(at, format!("`{name}` is a function: call it, as in `{name}(…)`")));
         }
-        let known = self
+        let candidates = self
             .context
-            .choices()
+            .enums()
             .iter()
             .flat_map(|(prefix, names)| names.iter().map(move |name| format!("{prefix}{name}")));
-        let known: Vec<String> = known.collect();
+        let candidates: Vec<String> = candidates.collect();
         let message = format!("unknown name `{name}` in the `{}` context", self.context.name());
-        Err(Fault::new(at, suggesting(message, name, known.iter().map(String::as_str))))
+        Err(CompileError::new(at, with_suggestion(message, name, candidates.iter().map(String::as_str))))
     }
 
-    fn list(self, nodes: &[Node]) -> Result<Expression, Fault> {
-        let each = nodes.iter().map(|node| self.expression(node)).collect::<Result<Vec<_>, _>>()?;
-        let constants: Option<Vec<_>> = each.iter().map(Expression::plain).collect();
+    fn list(self, nodes: &[Node]) -> Result<Expression, CompileError> {
+        let elements = nodes.iter().map(|node| self.expression(node)).collect::<Result<Vec<_>, _>>()?;
+        let constants: Option<Vec<_>> = elements.iter().map(Expression::constant_value).collect();
         Ok(match constants {
             Some(values) => Expression::Constant(Datum::Plain(Value::List(values))),
-            None => Expression::List(each),
+            None => Expression::List(elements),
         })
     }
 
-    fn map(self, pairs: &[(String, Node)]) -> Result<Expression, Fault> {
-        let mut each: Vec<(Box<str>, Expression)> = Vec::new();
+    fn map(self, pairs: &[(String, Node)]) -> Result<Expression, CompileError> {
+        let mut elements: Vec<(Box<str>, Expression)> = Vec::new();
         for (key, node) in pairs {
-            each.retain(|(other, _)| other.as_ref() != key); // the last duplicate wins
-            each.push((key.as_str().into(), self.expression(node)?));
+            elements.retain(|(other, _)| other.as_ref() != key); // the last duplicate wins
+            elements.push((key.as_str().into(), self.expression(node)?));
         }
-        let constants: Option<Vec<_>> =
-            each.iter().map(|(key, value)| Some((key.to_string().into(), value.plain()?))).collect();
+        let constants: Option<Vec<_>> = elements
+            .iter()
+            .map(|(key, value)| Some((key.to_string().into(), value.constant_value()?)))
+            .collect();
         Ok(match constants {
             Some(pairs) => Expression::Constant(Datum::Plain(Value::Map(pairs))),
-            None => Expression::Map(each),
+            None => Expression::Map(elements),
         })
     }
 
-    pub(crate) fn converter(self, call: &Call) -> Result<Converter, Fault> {
-        let row = self.function(call)?;
-        let arguments = Arguments::compile(row, call, self)?;
+    pub(crate) fn converter(self, call: &Call) -> Result<Converter, CompileError> {
+        let definition = self.function(call)?;
+        let arguments = Arguments::compile(definition, call, self)?;
         let keys = call.keys.iter().map(|key| Key::compile(key, self)).collect::<Result<Vec<_>, _>>()?;
-        Ok(Converter { row, arguments, keys })
+        Ok(Converter { definition, arguments, keys })
     }
 
     /// Resolves the function of a call in this context.
-    pub(crate) fn function(self, call: &Call) -> Result<&'static Row, Fault> {
-        crate::functions::find(&call.name, self.context).map_err(|message| Fault::new(call.at, message))
+    pub(crate) fn function(self, call: &Call) -> Result<&'static FunctionDef, CompileError> {
+        crate::functions::find(&call.name, self.context)
+            .map_err(|message| CompileError::new(call.at, message))
     }
 }
 
 impl Expression {
     /// Returns the value if the expression is a constant that an attribute can hold.
-    fn plain(&self) -> Option<Value<'static>> {
+    fn constant_value(&self) -> Option<Value<'static>> {
         if let Self::Constant(Datum::Plain(value)) = self { Some(value.clone()) } else { None }
     }
 
     /// Evaluates the expression. A path to a missing value yields `nil`.
-    pub(crate) fn eval<'v>(&'v self, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    pub(crate) fn eval<'v>(&'v self, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
         match self {
             Self::Constant(datum) => Ok(constant(datum)),
-            Self::Place(place) => place.read(view),
+            Self::Path(path) => path.read(view),
             Self::Call(call) => call.eval(view),
-            Self::List(each) => {
-                let values = each.iter().map(|each| each.eval(view)?.into_value());
+            Self::List(elements) => {
+                let values = elements.iter().map(|elements| elements.eval(view)?.into_value());
                 Ok(Datum::Plain(Value::List(values.collect::<Result<_, _>>()?)))
             }
-            Self::Map(each) => {
+            Self::Map(elements) => {
                 let pair = |(key, value): &'v (Box<str>, Self)| {
                     Ok((key.as_ref().into(), value.eval(view)?.into_value()?))
                 };
-                Ok(Datum::Plain(Value::Map(each.iter().map(pair).collect::<Result<_, RunError>>()?)))
+                Ok(Datum::Plain(Value::Map(elements.iter().map(pair).collect::<Result<_, RunError>>()?)))
             }
-            Self::Negated(inner) => number::negated(&inner.eval(view)?),
-            Self::Sum(sides) => number::combined(&sides.0.eval(view)?, sides.1, &sides.2.eval(view)?),
+            Self::Negated(inner) => number::negate(&inner.eval(view)?),
+            Self::Arithmetic(operands) => {
+                number::apply_operator(&operands.0.eval(view)?, operands.1, &operands.2.eval(view)?)
+            }
         }
     }
 }
 
 impl Converter {
-    pub(crate) fn eval<'v>(&'v self, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
-        let Does::Yield(function) = self.row.does else {
+    pub(crate) fn eval<'v>(&'v self, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+        let Implementation::Converter(function) = self.definition.implementation else {
             return Err("this function does not return a value".into());
         };
         let mut datum = function(&self.arguments, view)?;
         for key in &self.keys {
-            datum = strictly_below(datum, key, view)?;
+            datum = index_strictly(datum, key, view)?;
         }
         Ok(datum)
     }
 }
 
 /// Indexes a converter's result. Unlike with attributes, a missing key is an error.
-fn strictly_below<'v>(datum: Datum<'v>, key: &'v Key, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn index_strictly<'v>(
+    datum: Datum<'v>,
+    key: &'v Key,
+    view: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
     match datum {
         Datum::Plain(Value::Map(pairs)) => {
             let name = key.name(view)?;
@@ -168,6 +177,6 @@ fn strictly_below<'v>(datum: Datum<'v>, key: &'v Key, view: View<'_, 'v>) -> Res
             let index = key.index(values.len(), view)?;
             Ok(Datum::Plain(values.swap_remove(index)))
         }
-        other => other.is_no("a list or a map to index"),
+        other => other.type_mismatch("a list or a map to index"),
     }
 }

@@ -11,7 +11,7 @@ pub(crate) enum Access {
     /// An unsigned integer.
     Count(u32),
     /// An enum value.
-    Choice(u32),
+    Enum(u32),
     /// 32-bit flags. The `bool` is whether out-of-range values are rejected.
     Flags(u32, bool),
     /// A time in nanoseconds since the epoch.
@@ -40,13 +40,13 @@ pub(crate) enum Access {
     /// The event's index in its span.
     EventIndex,
     /// A field that depends on the metric's type.
-    Metric(OfMetric),
-    Point(OfPoint),
+    Metric(MetricField),
+    Point(PointField),
 }
 
 /// Fields of a metric's data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OfMetric {
+pub(crate) enum MetricField {
     Type,
     Temporality,
     IsMonotonic,
@@ -55,7 +55,7 @@ pub(crate) enum OfMetric {
 
 /// Fields of a data point whose field numbers depend on the type of the point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OfPoint {
+pub(crate) enum PointField {
     Attributes,
     Double,
     Int,
@@ -93,7 +93,7 @@ pub(crate) const SCOPE: Fields = &[
 pub(crate) const SPAN: Fields = &[
     ("attributes", Access::Attributes(9)),
     ("name", Access::Text(5)),
-    ("kind", Access::Choice(6)),
+    ("kind", Access::Enum(6)),
     ("kind.string", Access::KindText(false)),
     ("kind.deprecated_string", Access::KindText(true)),
     ("status", Access::Messages(15)),
@@ -131,7 +131,7 @@ pub(crate) const LOG: Fields = &[
     ("attributes", Access::Attributes(6)),
     ("body", Access::Value(5)),
     ("body.string", Access::ValueText(5)),
-    ("severity_number", Access::Choice(2)),
+    ("severity_number", Access::Enum(2)),
     ("severity_text", Access::Text(3)),
     ("time_unix_nano", Access::Nanos(1)),
     ("observed_time_unix_nano", Access::Nanos(11)),
@@ -150,34 +150,34 @@ pub(crate) const METRIC: Fields = &[
     ("name", Access::Text(1)),
     ("description", Access::Text(2)),
     ("unit", Access::Text(3)),
-    ("type", Access::Metric(OfMetric::Type)),
-    ("aggregation_temporality", Access::Metric(OfMetric::Temporality)),
-    ("is_monotonic", Access::Metric(OfMetric::IsMonotonic)),
-    ("data_points", Access::Metric(OfMetric::DataPoints)),
+    ("type", Access::Metric(MetricField::Type)),
+    ("aggregation_temporality", Access::Metric(MetricField::Temporality)),
+    ("is_monotonic", Access::Metric(MetricField::IsMonotonic)),
+    ("data_points", Access::Metric(MetricField::DataPoints)),
     ("metadata", Access::Attributes(12)),
 ];
 
 pub(crate) const DATA_POINT: Fields = &[
-    ("attributes", Access::Point(OfPoint::Attributes)),
-    ("value_double", Access::Point(OfPoint::Double)),
-    ("value_int", Access::Point(OfPoint::Int)),
+    ("attributes", Access::Point(PointField::Attributes)),
+    ("value_double", Access::Point(PointField::Double)),
+    ("value_int", Access::Point(PointField::Int)),
     ("start_time_unix_nano", Access::Nanos(2)),
     ("time_unix_nano", Access::Nanos(3)),
     ("start_time", Access::Time(2)),
     ("time", Access::Time(3)),
-    ("exemplars", Access::Point(OfPoint::Exemplars)),
-    ("flags", Access::Point(OfPoint::Flags)),
-    ("count", Access::Point(OfPoint::Count)),
-    ("sum", Access::Point(OfPoint::Sum)),
-    ("bucket_counts", Access::Point(OfPoint::BucketCounts)),
-    ("explicit_bounds", Access::Point(OfPoint::ExplicitBounds)),
-    ("scale", Access::Point(OfPoint::Scale)),
-    ("zero_count", Access::Point(OfPoint::ZeroCount)),
-    ("positive", Access::Point(OfPoint::Buckets(true))),
-    ("positive.offset", Access::Point(OfPoint::Offset(true))),
-    ("positive.bucket_counts", Access::Point(OfPoint::ScaledCounts(true))),
-    ("negative", Access::Point(OfPoint::Buckets(false))),
-    ("negative.offset", Access::Point(OfPoint::Offset(false))),
-    ("negative.bucket_counts", Access::Point(OfPoint::ScaledCounts(false))),
-    ("quantile_values", Access::Point(OfPoint::Quantiles)),
+    ("exemplars", Access::Point(PointField::Exemplars)),
+    ("flags", Access::Point(PointField::Flags)),
+    ("count", Access::Point(PointField::Count)),
+    ("sum", Access::Point(PointField::Sum)),
+    ("bucket_counts", Access::Point(PointField::BucketCounts)),
+    ("explicit_bounds", Access::Point(PointField::ExplicitBounds)),
+    ("scale", Access::Point(PointField::Scale)),
+    ("zero_count", Access::Point(PointField::ZeroCount)),
+    ("positive", Access::Point(PointField::Buckets(true))),
+    ("positive.offset", Access::Point(PointField::Offset(true))),
+    ("positive.bucket_counts", Access::Point(PointField::ScaledCounts(true))),
+    ("negative", Access::Point(PointField::Buckets(false))),
+    ("negative.offset", Access::Point(PointField::Offset(false))),
+    ("negative.bucket_counts", Access::Point(PointField::ScaledCounts(false))),
+    ("quantile_values", Access::Point(PointField::Quantiles)),
 ];

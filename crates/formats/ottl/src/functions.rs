@@ -2,9 +2,7 @@
 //! available, and its implementation
 //! (<https://github.com/open-telemetry/opentelemetry-collector-contrib/blob/main/pkg/ottl/ottlfuncs/README.md>).
 
-mod absent;
 mod arguments;
-mod clock;
 mod editors;
 mod flatten;
 mod grok;
@@ -15,9 +13,11 @@ mod parse;
 mod pattern;
 mod replace;
 mod spans;
-mod texts;
+mod strings;
+mod time_format;
 mod times;
 mod types;
+mod unsupported;
 mod url;
 mod xml;
 
@@ -27,49 +27,49 @@ pub(crate) use arguments::Arguments;
 
 use crate::context::Context;
 use crate::datum::Datum;
-use crate::error::{RunError, suggesting};
-use crate::place::View;
+use crate::error::{RunError, with_suggestion};
+use crate::path::EvalContext;
 use crate::scratch::Scratch;
 
 /// The definition of a function.
 #[derive(Debug)]
-pub(crate) struct Row {
+pub(crate) struct FunctionDef {
     pub name: &'static str,
     parameters: &'static [Parameter],
     /// The contexts in which the function is available. Empty means all contexts.
     contexts: &'static [Context],
-    pub does: Does,
+    pub implementation: Implementation,
     /// Validates the arguments beyond their types.
     check: fn(&Arguments) -> Result<(), String>,
 }
 
 /// A function that returns a value.
-type Converter = for<'v> fn(&'v Arguments, View<'_, 'v>) -> Result<Datum<'v>, RunError>;
+type Converter = for<'v> fn(&'v Arguments, EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError>;
 /// A function that modifies the record.
 type Editor = fn(&Arguments, &mut Entry<'_>, &mut Scratch) -> Result<(), RunError>;
 
 /// The implementation of a function.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Does {
-    Yield(Converter),
-    Edit(Editor),
+pub(crate) enum Implementation {
+    Converter(Converter),
+    Editor(Editor),
 }
 
 /// A function parameter.
 #[derive(Clone, Copy, Debug)]
 struct Parameter {
     name: &'static str,
-    takes: Takes,
+    kind: ParameterType,
     is_optional: bool,
 }
 
 /// The type of a parameter. Constants are checked when the statement is parsed, other arguments at run time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Takes {
+enum ParameterType {
     Any,
     Text,
     Int,
-    Flag,
+    Bool,
     Double,
     Map,
     List,
@@ -79,20 +79,20 @@ enum Takes {
     TextLike,
     IntLike,
     DoubleLike,
-    FlagLike,
+    BoolLike,
     BytesLike,
     /// List literals with elements of the corresponding type.
-    Anys,
-    Texts,
-    TextLikes,
+    AnyList,
+    TextList,
+    TextLikeList,
     /// A path to write to.
-    Place,
+    Path,
     /// This and the next four types accept only literals.
-    Word,
-    Words,
-    Whole,
-    Number,
-    Switch,
+    TextLiteral,
+    TextLiteralList,
+    IntLiteral,
+    DoubleLiteral,
+    BoolLiteral,
     /// A regular expression or a glob pattern, compiled once if it is constant.
     Pattern,
     Glob,
@@ -101,89 +101,105 @@ enum Takes {
     /// The name of a function from string to string.
     Function,
     /// A time format. `Zone` is a time zone name.
-    Clock,
+    TimeFormat,
     Zone,
 }
 
-const fn need(name: &'static str, takes: Takes) -> Parameter {
-    Parameter { name, takes, is_optional: false }
+const fn required(name: &'static str, kind: ParameterType) -> Parameter {
+    Parameter { name, kind, is_optional: false }
 }
 
-const fn may(name: &'static str, takes: Takes) -> Parameter {
-    Parameter { name, takes, is_optional: true }
+const fn optional(name: &'static str, kind: ParameterType) -> Parameter {
+    Parameter { name, kind, is_optional: true }
 }
 
-const fn yields(name: &'static str, parameters: &'static [Parameter], function: Converter) -> Row {
-    Row { name, parameters, contexts: &[], does: Does::Yield(function), check: |_| Ok(()) }
+const fn converter(name: &'static str, parameters: &'static [Parameter], function: Converter) -> FunctionDef {
+    FunctionDef {
+        name,
+        parameters,
+        contexts: &[],
+        implementation: Implementation::Converter(function),
+        check: |_| Ok(()),
+    }
 }
 
-const fn edits(name: &'static str, parameters: &'static [Parameter], function: Editor) -> Row {
-    Row { name, parameters, contexts: &[], does: Does::Edit(function), check: |_| Ok(()) }
+const fn editor(name: &'static str, parameters: &'static [Parameter], function: Editor) -> FunctionDef {
+    FunctionDef {
+        name,
+        parameters,
+        contexts: &[],
+        implementation: Implementation::Editor(function),
+        check: |_| Ok(()),
+    }
 }
 
-impl Row {
-    const fn only(self, contexts: &'static [Context]) -> Self {
+impl FunctionDef {
+    const fn only_in(self, contexts: &'static [Context]) -> Self {
         Self { contexts, ..self }
     }
 
-    const fn checked(self, check: fn(&Arguments) -> Result<(), String>) -> Self {
+    const fn with_check(self, check: fn(&Arguments) -> Result<(), String>) -> Self {
         Self { check, ..self }
     }
 
-    fn is_in(&self, context: Context) -> bool {
+    fn is_available_in(&self, context: Context) -> bool {
         self.contexts.is_empty() || self.contexts.contains(&context)
     }
 }
 
-fn rows() -> impl Iterator<Item = &'static Row> {
+fn definitions() -> impl Iterator<Item = &'static FunctionDef> {
     [
-        editors::ROWS,
-        flatten::ROWS,
-        replace::ROWS,
-        spans::ROWS,
-        metrics::ROWS,
-        texts::ROWS,
-        types::ROWS,
-        lists::ROWS,
-        times::ROWS,
-        parse::ROWS,
-        grok::ROWS,
-        hashes::ROWS,
-        url::ROWS,
-        xml::ROWS,
+        editors::FUNCTIONS,
+        flatten::FUNCTIONS,
+        replace::FUNCTIONS,
+        spans::FUNCTIONS,
+        metrics::FUNCTIONS,
+        strings::FUNCTIONS,
+        types::FUNCTIONS,
+        lists::FUNCTIONS,
+        times::FUNCTIONS,
+        parse::FUNCTIONS,
+        grok::FUNCTIONS,
+        hashes::FUNCTIONS,
+        url::FUNCTIONS,
+        xml::FUNCTIONS,
     ]
     .into_iter()
     .flatten()
 }
 
 /// Returns the function with this name.
-pub(crate) fn row(name: &str) -> Option<&'static Row> {
-    rows().find(|row| row.name == name)
+pub(crate) fn definition(name: &str) -> Option<&'static FunctionDef> {
+    definitions().find(|definition| definition.name == name)
 }
 
 /// Returns whether a function is defined in a context, including unsupported functions of the reference
 /// implementation.
-pub(crate) fn is_known(name: &str, context: Context) -> bool {
-    row(name).map_or_else(|| absent::reason(name).is_some(), |row| row.is_in(context))
+pub(crate) fn is_defined(name: &str, context: Context) -> bool {
+    definition(name)
+        .map_or_else(|| unsupported::reason(name).is_some(), |definition| definition.is_available_in(context))
 }
 
 /// Looks up a function in a context.
-pub(crate) fn find(name: &str, context: Context) -> Result<&'static Row, String> {
-    match row(name) {
-        Some(row) if row.is_in(context) => Ok(row),
-        Some(row) => {
-            let known: Vec<String> = row.contexts.iter().map(|other| format!("`{}`", other.name())).collect();
+pub(crate) fn find(name: &str, context: Context) -> Result<&'static FunctionDef, String> {
+    match definition(name) {
+        Some(definition) if definition.is_available_in(context) => Ok(definition),
+        Some(definition) => {
+            let names: Vec<String> =
+                definition.contexts.iter().map(|other| format!("`{}`", other.name())).collect();
             Err(format!(
                 "`{name}` is available only in the context {}, not in `{}`",
-                known.join(" or "),
+                names.join(" or "),
                 context.name()
             ))
         }
-        None => Err(match absent::reason(name) {
+        None => Err(match unsupported::reason(name) {
             Some(reason) => format!("`{name}` is not supported: {reason}"),
             None => {
-                let known = rows().filter(|row| row.is_in(context)).map(|row| row.name);
-                suggesting(format!("unknown function `{name}`"), name, known)
+                let names = definitions()
+                    .filter(|definition| definition.is_available_in(context))
+                    .map(|definition| definition.name);
+                with_suggestion(format!("unknown function `{name}`"), name, names)
             }
         }),
     }

@@ -3,10 +3,10 @@
 use otlp::Kind;
 
 use crate::context::Context;
-use crate::error::{Error, Fault};
+use crate::error::{CompileError, Error};
 use crate::functions;
 use crate::parser;
-use crate::tree::{Call, Is, Logic, Node, Path};
+use crate::tree::{BoolExpr, Call, Node, NodeKind, Path};
 
 /// Returns the lowest context that the paths of the statements and conditions refer to. For example, a single
 /// `datapoint.…` path makes all of them run per data point.
@@ -24,64 +24,67 @@ pub fn infer<'t>(
 ) -> Result<Context, Error> {
     let mut texts = Vec::new();
     for (at, text) in statements.into_iter().enumerate() {
-        let mut names = Names::default();
+        let mut names = UsedNames::default();
         let read = parser::statement(text).map(|tree| {
             names.call(&tree.edit);
             tree.condition.iter().for_each(|condition| names.logic(condition));
         });
-        read.map_err(|fault| fault.in_text(text).of("statement", at + 1))?;
+        read.map_err(|error| error.in_text(text).in_item("statement", at + 1))?;
         texts.push(("statement", at + 1, text, names));
     }
     for (at, text) in conditions.into_iter().enumerate() {
-        let mut names = Names::default();
+        let mut names = UsedNames::default();
         let read = parser::condition(text).map(|tree| names.logic(&tree));
-        read.map_err(|fault| fault.in_text(text).of("condition", at + 1))?;
+        read.map_err(|error| error.in_text(text).in_item("condition", at + 1))?;
         texts.push(("condition", at + 1, text, names));
     }
     let mut lowest: Option<Context> = None;
-    for (what, number, text, names) in &texts {
+    for (item_kind, number, text, names) in &texts {
         for path in &names.paths {
-            let context = named(path, kind).map_err(|fault| fault.in_text(text).of(what, *number))?;
-            let is_lower = |other| place(context) < place(other);
+            let context =
+                path_context(path, kind).map_err(|error| error.in_text(text).in_item(item_kind, *number))?;
+            let is_lower = |other| rank(context) < rank(other);
             lowest = Some(lowest.filter(|other| !is_lower(*other)).unwrap_or(context));
         }
     }
     let Some(lowest) = lowest else {
-        let fault = Fault::new(
+        let error = CompileError::new(
             0,
             format!(
                 "cannot infer the context: no path has a context prefix, such as `{}.attributes`",
-                item(kind).name()
+                example_context(kind).name()
             ),
         );
-        return Err(fault.in_text(""));
+        return Err(error.in_text(""));
     };
-    let knows = |context: Context| texts.iter().all(|(.., names)| names.unknown(context).is_none());
-    let below = Context::ALL.into_iter().filter(|context| context.is_in(kind) && *context != lowest);
-    let mut below = below.filter(|context| context.groups().iter().any(|(name, ..)| *name == lowest.name()));
-    if knows(lowest) {
+    let defines_all =
+        |context: Context| texts.iter().all(|(.., names)| names.first_undefined(context).is_none());
+    let below = Context::ALL.into_iter().filter(|context| context.applies_to(kind) && *context != lowest);
+    let mut below =
+        below.filter(|context| context.prefixes().iter().any(|(name, ..)| *name == lowest.name()));
+    if defines_all(lowest) {
         return Ok(lowest);
     }
-    below.find(|context| knows(*context)).map_or_else(
+    below.find(|context| defines_all(*context)).map_or_else(
         || {
-            let first = texts.iter().find_map(|(what, number, text, names)| {
-                let (at, name) = names.unknown(lowest)?;
+            let first = texts.iter().find_map(|(item_kind, number, text, names)| {
+                let (at, name) = names.first_undefined(lowest)?;
                 let message =
                     format!("`{name}` is not defined in `{}` or any context below it", lowest.name());
-                Some(Fault::new(at, message).in_text(text).of(what, *number))
+                Some(CompileError::new(at, message).in_text(text).in_item(item_kind, *number))
             });
-            Err(first.unwrap_or_else(|| Fault::new(0, "no context matches").in_text("")))
+            Err(first.unwrap_or_else(|| CompileError::new(0, "no context matches").in_text("")))
         },
         Ok,
     )
 }
 
-fn place(context: Context) -> usize {
+fn rank(context: Context) -> usize {
     Context::ALL.iter().position(|other| *other == context).unwrap_or(usize::MAX)
 }
 
 /// Returns the context that error messages use as an example for a signal.
-fn item(kind: Kind) -> Context {
+fn example_context(kind: Kind) -> Context {
     match kind {
         Kind::Traces => Context::Span,
         Kind::Metrics => Context::DataPoint,
@@ -90,40 +93,44 @@ fn item(kind: Kind) -> Context {
 }
 
 /// Returns the context that a path starts with.
-fn named(path: &Path, kind: Kind) -> Result<Context, Fault> {
+fn path_context(path: &Path, kind: Kind) -> Result<Context, CompileError> {
     let first = &path.fields[0].name;
-    let found = Context::named(first).filter(|context| path.fields.len() > 1 && context.is_in(kind));
+    let found = Context::from_name(first).filter(|context| path.fields.len() > 1 && context.applies_to(kind));
     found.ok_or_else(|| {
         let name = path.name();
-        let known: Vec<&str> =
-            Context::ALL.iter().filter(|c| c.is_in(kind)).map(|context| context.name()).collect();
-        let message = match Context::named(first).filter(|_| path.fields.len() > 1) {
+        let context_names: Vec<&str> =
+            Context::ALL.iter().filter(|c| c.applies_to(kind)).map(|context| context.name()).collect();
+        let message = match Context::from_name(first).filter(|_| path.fields.len() > 1) {
             Some(_) => {
-                format!("{} have no context `{first}`; expected one of {}", kind.name(), known.join(", "))
+                format!(
+                    "{} have no context `{first}`; expected one of {}",
+                    kind.name(),
+                    context_names.join(", ")
+                )
             }
             None => {
-                let own = item(kind).name();
+                let own = example_context(kind).name();
                 format!("`{name}` must start with a context name, such as `{own}.{name}`")
             }
         };
-        Fault::new(path.at, message)
+        CompileError::new(path.at, message)
     })
 }
 
 /// The names that a statement uses.
 #[derive(Default)]
-struct Names {
+struct UsedNames {
     paths: Vec<Path>,
     functions: Vec<(usize, String)>,
-    choices: Vec<(usize, String)>,
+    enum_symbols: Vec<(usize, String)>,
 }
 
-impl Names {
+impl UsedNames {
     /// Returns the first function or enum symbol that `context` does not define.
-    fn unknown(&self, context: Context) -> Option<(usize, &str)> {
-        let function = self.functions.iter().find(|(_, name)| !functions::is_known(name, context));
-        let choice = self.choices.iter().find(|(_, name)| context.choice(name).is_none());
-        function.or(choice).map(|(at, name)| (*at, name.as_str()))
+    fn first_undefined(&self, context: Context) -> Option<(usize, &str)> {
+        let function = self.functions.iter().find(|(_, name)| !functions::is_defined(name, context));
+        let enum_symbol = self.enum_symbols.iter().find(|(_, name)| context.enum_value(name).is_none());
+        function.or(enum_symbol).map(|(at, name)| (*at, name.as_str()))
     }
 
     fn call(&mut self, call: &Call) {
@@ -132,31 +139,33 @@ impl Names {
         call.keys.iter().for_each(|key| self.node(key));
     }
 
-    fn logic(&mut self, logic: &Logic) {
+    fn logic(&mut self, logic: &BoolExpr) {
         match logic {
-            Logic::Or(terms) | Logic::And(terms) => terms.iter().for_each(|term| self.logic(term)),
-            Logic::Not(inner) => self.logic(inner),
-            Logic::Compared(left, _, right) => {
+            BoolExpr::Or(terms) | BoolExpr::And(terms) => terms.iter().for_each(|term| self.logic(term)),
+            BoolExpr::Not(inner) => self.logic(inner),
+            BoolExpr::Comparison(left, _, right) => {
                 self.node(left);
                 self.node(right);
             }
-            Logic::Plain(node) => self.node(node),
+            BoolExpr::Plain(node) => self.node(node),
         }
     }
 
     fn node(&mut self, node: &Node) {
-        match &node.is {
-            Is::Path(path) => {
+        match &node.kind {
+            NodeKind::Path(path) => {
                 self.paths.push(path.clone());
                 path.fields.iter().flat_map(|field| &field.keys).for_each(|key| self.node(key));
             }
-            Is::Call(call) => self.call(call),
+            NodeKind::Call(call) => self.call(call),
             // A function name is not an enum symbol.
-            Is::Name(name) if functions::row(name).is_none() => self.choices.push((node.at, name.clone())),
-            Is::List(nodes) => nodes.iter().for_each(|node| self.node(node)),
-            Is::Map(pairs) => pairs.iter().for_each(|(_, node)| self.node(node)),
-            Is::Negated(inner) => self.node(inner),
-            Is::Sum(left, _, right) => {
+            NodeKind::Name(name) if functions::definition(name).is_none() => {
+                self.enum_symbols.push((node.at, name.clone()))
+            }
+            NodeKind::List(nodes) => nodes.iter().for_each(|node| self.node(node)),
+            NodeKind::Map(pairs) => pairs.iter().for_each(|(_, node)| self.node(node)),
+            NodeKind::Negated(inner) => self.node(inner),
+            NodeKind::Arithmetic(left, _, right) => {
                 self.node(left);
                 self.node(right);
             }

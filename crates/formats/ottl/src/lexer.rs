@@ -1,6 +1,6 @@
 //! The lexer, which splits a statement into tokens.
 
-use crate::error::Fault;
+use crate::error::CompileError;
 
 /// A token.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -16,7 +16,7 @@ pub(crate) enum Token<'t> {
     /// The digits after `0x`.
     Bytes(&'t str),
     /// An operator or punctuation.
-    Sign(&'static str),
+    Symbol(&'static str),
     /// The end of the input.
     End,
 }
@@ -28,36 +28,37 @@ impl std::fmt::Display for Token<'_> {
                 write!(f, "`{text:.40}`")
             }
             Self::Bytes(digits) => write!(f, "`0x{digits:.40}`"),
-            Self::Sign(sign) => write!(f, "`{sign}`"),
+            Self::Symbol(symbol) => write!(f, "`{symbol}`"),
             Self::End => f.write_str("end of input"),
         }
     }
 }
 
 /// The operators and punctuation, longest first.
-const SIGNS: [&str; 21] = [
+const SYMBOLS: [&str; 21] = [
     "==", "!=", ">=", "<=", "=>", ">", "<", "+", "-", "*", "/", "=", "(", ")", "[", "]", "{", "}", ":", ",",
     ".",
 ];
 
 /// Returns the tokens with their byte offsets. The last token is [`Token::End`].
-pub(crate) fn tokens(text: &str) -> Result<Vec<(usize, Token<'_>)>, Fault> {
-    let mut tokens = Vec::new();
+pub(crate) fn tokens(text: &str) -> Result<Vec<(usize, Token<'_>)>, CompileError> {
+    let mut result = Vec::new();
     let mut rest = text.trim_ascii_start();
     while !rest.is_empty() {
         let at = text.len() - rest.len();
-        let (token, len) = next(rest).map_err(|message| Fault::new(at, message))?;
-        tokens.push((at, token));
+        let (token, len) = next(rest).map_err(|message| CompileError::new(at, message))?;
+        result.push((at, token));
         rest = rest[len..].trim_ascii_start();
     }
-    tokens.push((text.len(), Token::End));
-    Ok(tokens)
+    result.push((text.len(), Token::End));
+    Ok(result)
 }
 
 /// Returns the first token and its length.
 fn next(text: &str) -> Result<(Token<'_>, usize), String> {
-    let count =
-        |from: usize, is_it: fn(&u8) -> bool| text.as_bytes()[from..].iter().take_while(|b| is_it(b)).count();
+    let count = |from: usize, predicate: fn(&u8) -> bool| {
+        text.as_bytes()[from..].iter().take_while(|b| predicate(b)).count()
+    };
     let first = text.as_bytes()[0];
     if first == b'"' {
         let len = text_len(text).ok_or("unterminated string literal")?;
@@ -71,11 +72,11 @@ fn next(text: &str) -> Result<(Token<'_>, usize), String> {
         let len = 2 + count(2, u8::is_ascii_hexdigit);
         return Ok((Token::Bytes(&text[2..len]), len));
     }
-    let whole = count(0, u8::is_ascii_digit);
-    let has_dot = text.as_bytes().get(whole) == Some(&b'.');
-    let fraction = if has_dot { count(whole + 1, u8::is_ascii_digit) } else { 0 };
-    if has_dot && whole + fraction > 0 {
-        let mut len = whole + 1 + fraction;
+    let integer_digits = count(0, u8::is_ascii_digit);
+    let has_dot = text.as_bytes().get(integer_digits) == Some(&b'.');
+    let fraction = if has_dot { count(integer_digits + 1, u8::is_ascii_digit) } else { 0 };
+    if has_dot && integer_digits + fraction > 0 {
+        let mut len = integer_digits + 1 + fraction;
         if matches!(text.as_bytes().get(len), Some(b'e' | b'E')) {
             let signed = usize::from(matches!(text.as_bytes().get(len + 1), Some(b'+' | b'-')));
             let digits =
@@ -84,11 +85,11 @@ fn next(text: &str) -> Result<(Token<'_>, usize), String> {
         }
         return Ok((Token::Double(&text[..len]), len));
     }
-    if whole > 0 {
-        return Ok((Token::Int(&text[..whole]), whole));
+    if integer_digits > 0 {
+        return Ok((Token::Int(&text[..integer_digits]), integer_digits));
     }
-    match SIGNS.iter().find(|sign| text.starts_with(**sign)) {
-        Some(sign) => Ok((Token::Sign(sign), sign.len())),
+    match SYMBOLS.iter().find(|symbol| text.starts_with(**symbol)) {
+        Some(symbol) => Ok((Token::Symbol(symbol), symbol.len())),
         None if first == b'\'' => Err("strings must use double quotes".to_owned()),
         None => Err(format!("unexpected character {:?}", text.chars().next().unwrap_or_default())),
     }
@@ -109,7 +110,7 @@ fn text_len(text: &str) -> Option<usize> {
 }
 
 /// Decodes a string literal with Go's escapes.
-pub(crate) fn unquoted(quoted: &str) -> Result<String, String> {
+pub(crate) fn unquote(quoted: &str) -> Result<String, String> {
     let mut rest = &quoted[1..quoted.len() - 1];
     let mut bytes = Vec::with_capacity(rest.len());
     while let Some((plain, escape)) = rest.split_once('\\') {

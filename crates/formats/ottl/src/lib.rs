@@ -10,7 +10,7 @@
 //! use ottl::{Context, Scratch, Statement};
 //!
 //! let json = br#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"severityText":"info"}]}]}]}"#;
-//! let logs = Telemetry::received(Kind::Logs, from_json(Kind::Logs, json)?.into())?;
+//! let logs = Telemetry::validate(Kind::Logs, from_json(Kind::Logs, json)?.into())?;
 //! let statement = Statement::parse(r#"set(attributes["level"], severity_text)"#, Context::Log)?;
 //! let mut scratch = Scratch::default();
 //! let logs = logs.rewrite(Context::Log.level(), &mut |entry| {
@@ -36,7 +36,7 @@ mod infer;
 mod lexer;
 mod number;
 mod parser;
-mod place;
+mod path;
 mod points;
 mod read;
 mod scratch;

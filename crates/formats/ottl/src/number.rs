@@ -8,46 +8,56 @@ use crate::error::RunError;
 
 /// Truncates to an integer. Out-of-range values become `i64::MIN`, as in the reference implementation on
 /// x86-64.
-pub(crate) fn truncated(number: f64) -> i64 {
+pub(crate) fn truncate(number: f64) -> i64 {
     let fits = (-9_223_372_036_854_775_808.0..9_223_372_036_854_775_808.0).contains(&number);
     if fits { number as i64 } else { i64::MIN }
 }
 
 /// `-value`
-pub(crate) fn negated(value: &Datum<'_>) -> Result<Datum<'static>, RunError> {
+pub(crate) fn negate(value: &Datum<'_>) -> Result<Datum<'static>, RunError> {
     match value {
         Datum::Plain(Value::Int(number)) => Ok(number.wrapping_neg().into()),
         Datum::Plain(Value::Double(number)) => Ok(Datum::double(-number)),
-        other => other.is_no("a number after `-`"),
+        other => other.type_mismatch("a number after `-`"),
     }
 }
 
 /// Applies a binary arithmetic operator.
-pub(crate) fn combined(left: &Datum<'_>, sign: char, right: &Datum<'_>) -> Result<Datum<'static>, RunError> {
+pub(crate) fn apply_operator(
+    left: &Datum<'_>,
+    operator: char,
+    right: &Datum<'_>,
+) -> Result<Datum<'static>, RunError> {
     use Datum::{Duration, Plain, Time};
     use Value::{Double, Int};
     match (left, right) {
-        (Plain(Int(left)), Plain(Int(right))) => whole(*left, sign, *right),
-        (Plain(Int(left)), Plain(Double(right))) => broken(*left as f64, sign, *right),
-        (Plain(Double(left)), Plain(Int(right))) => broken(*left, sign, *right as f64),
-        (Plain(Double(left)), Plain(Double(right))) => broken(*left, sign, *right),
-        (Time(time, zone), Duration(by)) if sign == '+' => Ok(Time(moved(*time, *by)?, zone.clone())),
-        (Time(time, zone), Duration(by)) if sign == '-' => {
-            Ok(Time(moved(*time, by.wrapping_neg())?, zone.clone()))
+        (Plain(Int(left)), Plain(Int(right))) => int_arithmetic(*left, operator, *right),
+        (Plain(Int(left)), Plain(Double(right))) => double_arithmetic(*left as f64, operator, *right),
+        (Plain(Double(left)), Plain(Int(right))) => double_arithmetic(*left, operator, *right as f64),
+        (Plain(Double(left)), Plain(Double(right))) => double_arithmetic(*left, operator, *right),
+        (Time(time, zone), Duration(offset)) if operator == '+' => {
+            Ok(Time(add_nanos(*time, *offset)?, zone.clone()))
         }
-        (Duration(by), Time(time, zone)) if sign == '+' => Ok(Time(moved(*time, *by)?, zone.clone())),
-        (Time(left, _), Time(right, _)) if sign == '-' => {
+        (Time(time, zone), Duration(offset)) if operator == '-' => {
+            Ok(Time(add_nanos(*time, offset.wrapping_neg())?, zone.clone()))
+        }
+        (Duration(offset), Time(time, zone)) if operator == '+' => {
+            Ok(Time(add_nanos(*time, *offset)?, zone.clone()))
+        }
+        (Time(left, _), Time(right, _)) if operator == '-' => {
             let nanos = left.duration_since(*right).as_nanos();
             Ok(Duration(i64::try_from(nanos).unwrap_or(if nanos < 0 { i64::MIN } else { i64::MAX })))
         }
-        (Duration(left), Duration(right)) if sign == '+' => Ok(Duration(left.wrapping_add(*right))),
-        (Duration(left), Duration(right)) if sign == '-' => Ok(Duration(left.wrapping_sub(*right))),
-        _ => Err(format!("cannot apply `{sign}` to {} and {}", left.kind(), right.kind()).into()),
+        (Duration(left), Duration(right)) if operator == '+' => Ok(Duration(left.wrapping_add(*right))),
+        (Duration(left), Duration(right)) if operator == '-' => Ok(Duration(left.wrapping_sub(*right))),
+        _ => {
+            Err(format!("cannot apply `{operator}` to {} and {}", left.type_name(), right.type_name()).into())
+        }
     }
 }
 
-fn whole(left: i64, sign: char, right: i64) -> Result<Datum<'static>, RunError> {
-    Ok(match sign {
+fn int_arithmetic(left: i64, operator: char, right: i64) -> Result<Datum<'static>, RunError> {
+    Ok(match operator {
         '+' => left.wrapping_add(right),
         '-' => left.wrapping_sub(right),
         '*' => left.wrapping_mul(right),
@@ -57,8 +67,8 @@ fn whole(left: i64, sign: char, right: i64) -> Result<Datum<'static>, RunError> 
     .into())
 }
 
-fn broken(left: f64, sign: char, right: f64) -> Result<Datum<'static>, RunError> {
-    Ok(Datum::double(match sign {
+fn double_arithmetic(left: f64, operator: char, right: f64) -> Result<Datum<'static>, RunError> {
+    Ok(Datum::double(match operator {
         '+' => left + right,
         '-' => left - right,
         '*' => left * right,
@@ -67,6 +77,6 @@ fn broken(left: f64, sign: char, right: f64) -> Result<Datum<'static>, RunError>
     }))
 }
 
-fn moved(time: Timestamp, by: i64) -> Result<Timestamp, RunError> {
-    time.checked_add(SignedDuration::from_nanos(by)).map_err(|_| "the time is out of range".into())
+fn add_nanos(time: Timestamp, offset: i64) -> Result<Timestamp, RunError> {
+    time.checked_add(SignedDuration::from_nanos(offset)).map_err(|_| "the time is out of range".into())
 }

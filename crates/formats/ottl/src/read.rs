@@ -2,24 +2,24 @@
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use otlp::{Message, Raw, Value};
+use otlp::{FieldValue, Message, Value};
 
-use crate::datum::{Datum, Messages, NIL, lend, shown};
+use crate::datum::{Datum, Messages, NIL, borrow_value, stringify};
 use crate::error::RunError;
-use crate::fields::{Access, OfMetric, OfPoint, SPAN_KINDS};
-use crate::place::{Place, View, descend};
+use crate::fields::{Access, MetricField, PointField, SPAN_KINDS};
+use crate::path::{EvalContext, ResolvedPath, descend};
 use crate::points::{self, data_of};
 
-impl Place {
+impl ResolvedPath {
     /// Returns the value, or `nil` if it is missing.
-    pub(crate) fn read<'v>(&'v self, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
-        let Some(access) = self.access else { return self.cached(view) };
+    pub(crate) fn read<'v>(&'v self, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+        let Some(access) = self.access else { return self.read_cache(view) };
         let message = view.message(self.part);
         Ok(match access {
             Access::Attributes(number) => return self.attributes(message, number, view),
             Access::Text(number) => text(message, number),
             Access::Count(number) | Access::Flags(number, _) => (message.number(number) as u32 as i64).into(),
-            Access::Choice(number) => (message.number(number) as i32 as i64).into(),
+            Access::Enum(number) => (message.number(number) as i32 as i64).into(),
             Access::Nanos(number) => (message.number(number) as i64).into(),
             Access::Time(number) => time(message.number(number)),
             Access::Id(number, 16) => Datum::TraceId(id(message, number)),
@@ -31,9 +31,9 @@ impl Place {
                 return descend(value, &self.keys, view);
             }
             Access::ValueText(number) => {
-                Datum::Plain(Value::Text(shown(&message.value(number).unwrap_or_default())))
+                Datum::Plain(Value::Text(stringify(&message.value(number).unwrap_or_default())))
             }
-            Access::KindText(is_long) => kind_name(message.number(6), is_long).into(),
+            Access::KindText(is_prefixed) => kind_name(message.number(6), is_prefixed).into(),
             Access::StatusCode => (Message::new(&message.bytes(15)).number(3) as i32 as i64).into(),
             Access::StatusMessage => Message::new(&message.bytes(15)).text(2).into_owned().into(),
             Access::Messages(number) => messages(self.name, message, number),
@@ -47,7 +47,7 @@ impl Place {
         })
     }
 
-    fn cached<'v>(&'v self, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    fn read_cache<'v>(&'v self, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
         let cache = &view.scratch.cache;
         let Some((first, rest)) = self.keys.split_first() else {
             return Ok(Datum::Plain(Value::Map(cache.clone())));
@@ -63,7 +63,7 @@ impl Place {
         &'v self,
         message: &Message<'v>,
         number: u32,
-        view: View<'_, 'v>,
+        view: EvalContext<'_, 'v>,
     ) -> Result<Datum<'v>, RunError> {
         let Some((first, rest)) = self.keys.split_first() else {
             return Ok(Datum::Plain(Value::Map(message.attributes(number))));
@@ -77,43 +77,51 @@ impl Place {
 
     fn trace_state<'v>(&'v self, message: &Message<'v>) -> Datum<'v> {
         let state = message.text(3);
-        let Some(crate::place::Key::Name(key)) = self.keys.first() else {
+        let Some(crate::path::Key::Name(key)) = self.keys.first() else {
             return Datum::Plain(Value::Text(state));
         };
         let mut members = state.split(',').filter_map(|member| member.trim().split_once('='));
         members.find(|(name, _)| *name == key.as_ref()).map_or("", |(_, value)| value).to_owned().into()
     }
 
-    fn metric<'v>(&self, field: OfMetric, view: View<'_, 'v>) -> Datum<'v> {
+    fn metric<'v>(&self, field: MetricField, view: EvalContext<'_, 'v>) -> Datum<'v> {
         let (shape, data) = data_of(self.part, view.entry);
-        let Some(shape) = shape else { return if field == OfMetric::Type { 0.into() } else { NIL } };
+        let Some(shape) = shape else { return if field == MetricField::Type { 0.into() } else { NIL } };
         match field {
-            OfMetric::Type => points::type_of(shape).into(),
-            OfMetric::Temporality if points::has_temporality(shape) => (data.number(2) as i32 as i64).into(),
-            OfMetric::IsMonotonic if shape == otlp::Shape::Sum => Datum::flag(data.number(3) != 0),
-            OfMetric::DataPoints => messages(points::names(shape), &data, 1),
+            MetricField::Type => points::type_of(shape).into(),
+            MetricField::Temporality if points::has_temporality(shape) => {
+                (data.number(2) as i32 as i64).into()
+            }
+            MetricField::IsMonotonic if shape == otlp::MetricKind::Sum => {
+                Datum::from_bool(data.number(3) != 0)
+            }
+            MetricField::DataPoints => messages(points::point_type_name(shape), &data, 1),
             _ => NIL,
         }
     }
 
-    fn point<'v>(&'v self, field: OfPoint, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    fn point<'v>(&'v self, field: PointField, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
         let message = &view.entry.item;
         let Some(number) = points::number(field, view.entry.shape) else { return Ok(NIL) };
         Ok(match field {
-            OfPoint::Attributes => return self.attributes(message, number, view),
-            OfPoint::Double | OfPoint::Sum => Datum::double(message.double(number).unwrap_or_default()),
-            OfPoint::Int | OfPoint::Count | OfPoint::ZeroCount => (message.number(number) as i64).into(),
-            OfPoint::Flags => (message.number(number) as u32 as i64).into(),
-            OfPoint::Scale => (proto::wire::signed(message.number(number))).into(),
-            OfPoint::Buckets(_) => messages("buckets", message, number),
-            OfPoint::Exemplars | OfPoint::Quantiles => messages(self.name, message, number),
-            OfPoint::BucketCounts => ints(points::fixed(message, number)),
-            OfPoint::ExplicitBounds => {
-                let bounds = points::fixed(message, number).into_iter().map(f64::from_bits);
+            PointField::Attributes => return self.attributes(message, number, view),
+            PointField::Double | PointField::Sum => Datum::double(message.double(number).unwrap_or_default()),
+            PointField::Int | PointField::Count | PointField::ZeroCount => {
+                (message.number(number) as i64).into()
+            }
+            PointField::Flags => (message.number(number) as u32 as i64).into(),
+            PointField::Scale => (proto::wire::signed(message.number(number))).into(),
+            PointField::Buckets(_) => messages("buckets", message, number),
+            PointField::Exemplars | PointField::Quantiles => messages(self.name, message, number),
+            PointField::BucketCounts => ints(points::fixed64s(message, number)),
+            PointField::ExplicitBounds => {
+                let bounds = points::fixed64s(message, number).into_iter().map(f64::from_bits);
                 Datum::Plain(Value::List(bounds.map(Value::Double).collect()))
             }
-            OfPoint::Offset(_) => proto::wire::signed(Message::new(&message.bytes(number)).number(1)).into(),
-            OfPoint::ScaledCounts(_) => ints(points::varints(&Message::new(&message.bytes(number)), 2)),
+            PointField::Offset(_) => {
+                proto::wire::signed(Message::new(&message.bytes(number)).number(1)).into()
+            }
+            PointField::ScaledCounts(_) => ints(points::varints(&Message::new(&message.bytes(number)), 2)),
         })
     }
 }
@@ -122,16 +130,16 @@ fn ints(numbers: Vec<u64>) -> Datum<'static> {
     Datum::Plain(Value::List(numbers.into_iter().map(|number| Value::Int(number as i64)).collect()))
 }
 
-/// Returns the messages in a repeated field. `of` is their type name.
-fn messages<'v>(of: &'static str, message: &Message<'v>, number: u32) -> Datum<'v> {
-    let mut each = Vec::new();
-    message.each(&mut |other, field| {
-        if let (true, Raw::Bytes(content)) = (other == number, field) {
-            each.push(content.clone());
+/// Returns the messages in a repeated field. `type_name` is their type name.
+fn messages<'v>(type_name: &'static str, message: &Message<'v>, number: u32) -> Datum<'v> {
+    let mut encoded = Vec::new();
+    message.for_each_field(&mut |other, field| {
+        if let (true, FieldValue::Bytes(content)) = (other == number, field) {
+            encoded.push(content.clone());
         }
         true
     });
-    Datum::Messages(Box::new(Messages { of, each }))
+    Datum::Messages(Box::new(Messages { type_name, encoded }))
 }
 
 fn text<'v>(message: &Message<'v>, number: u32) -> Datum<'v> {
@@ -150,9 +158,9 @@ fn id<const N: usize>(message: &Message<'_>, number: u32) -> [u8; N] {
 }
 
 /// Formats a span kind as `Server` or `SPAN_KIND_SERVER`.
-pub(crate) fn kind_name(number: u64, is_long: bool) -> String {
+pub(crate) fn kind_name(number: u64, is_prefixed: bool) -> String {
     let Some(name) = SPAN_KINDS.get(number as usize) else { return String::new() };
-    if is_long {
+    if is_prefixed {
         return format!("SPAN_KIND_{name}");
     }
     let mut short = name.to_ascii_lowercase();
@@ -163,7 +171,7 @@ pub(crate) fn kind_name(number: u64, is_long: bool) -> String {
 /// Borrows a constant.
 pub(crate) fn constant<'v>(datum: &'v Datum<'static>) -> Datum<'v> {
     match datum {
-        Datum::Plain(value) => Datum::Plain(lend(value)),
+        Datum::Plain(value) => Datum::Plain(borrow_value(value)),
         other => other.clone(),
     }
 }

@@ -39,7 +39,7 @@ impl Scratch {
         }
         let bytes = Bytes::from(std::mem::take(&mut self.added));
         let part = Part { bytes, items: std::mem::take(&mut self.points), ..Part::default() };
-        Some(Telemetry::of(Kind::Metrics, part))
+        Some(Telemetry::from_part(Kind::Metrics, part))
     }
 
     /// Stores a metric for [`Scratch::take_added`].

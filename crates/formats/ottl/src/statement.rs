@@ -2,21 +2,21 @@
 
 use otlp::Entry;
 
-use crate::condition::Test;
+use crate::condition::Predicate;
 use crate::context::Context;
-use crate::error::{Error, Fault, RunError};
+use crate::error::{CompileError, Error, RunError};
 use crate::expression::Compiler;
-use crate::functions::{Arguments, Does, Row};
+use crate::functions::{Arguments, FunctionDef, Implementation};
 use crate::parser;
-use crate::place::View;
+use crate::path::EvalContext;
 use crate::scratch::Scratch;
 
 /// A compiled statement, which edits each record that meets its condition.
 #[derive(Debug)]
 pub struct Statement {
-    row: &'static Row,
+    definition: &'static FunctionDef,
     arguments: Arguments,
-    condition: Test,
+    condition: Predicate,
 }
 
 impl Statement {
@@ -25,19 +25,19 @@ impl Statement {
     /// # Errors
     /// Returns an error if the statement is invalid or uses a name that the context does not define.
     pub fn parse(text: &str, context: Context) -> Result<Self, Error> {
-        Self::compile(text, context).map_err(|fault| fault.in_text(text))
+        Self::compile(text, context).map_err(|error| error.in_text(text))
     }
 
-    fn compile(text: &str, context: Context) -> Result<Self, Fault> {
+    fn compile(text: &str, context: Context) -> Result<Self, CompileError> {
         let tree = parser::statement(text)?;
         let compiler = Compiler { context };
-        let row = compiler.function(&tree.edit)?;
-        let arguments = Arguments::compile(row, &tree.edit, compiler)?;
+        let definition = compiler.function(&tree.edit)?;
+        let arguments = Arguments::compile(definition, &tree.edit, compiler)?;
         let condition = match &tree.condition {
-            Some(condition) => Test::compile(condition, compiler)?,
-            None => Test::Fixed(true),
+            Some(condition) => Predicate::compile(condition, compiler)?,
+            None => Predicate::Constant(true),
         };
-        Ok(Self { row, arguments, condition })
+        Ok(Self { definition, arguments, condition })
     }
 
     /// Runs the statement on a record and returns whether its condition was met.
@@ -46,8 +46,10 @@ impl Statement {
     /// Returns an error if a function, an arithmetic operation or a conversion fails. The record is then
     /// unchanged.
     pub fn run(&self, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<bool, RunError> {
-        let Does::Edit(function) = self.row.does else { return Err("this function is not an editor".into()) };
-        if !self.condition.holds(View { entry, scratch })? {
+        let Implementation::Editor(function) = self.definition.implementation else {
+            return Err("this function is not an editor".into());
+        };
+        if !self.condition.evaluate(EvalContext { entry, scratch })? {
             return Ok(false);
         }
         function(&self.arguments, entry, scratch)?;

@@ -4,12 +4,12 @@
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Node {
     pub at: usize,
-    pub is: Is,
+    pub kind: NodeKind,
 }
 
 /// The kind of an expression.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Is {
+pub(crate) enum NodeKind {
     Nil,
     Text(String),
     Bool(bool),
@@ -23,7 +23,7 @@ pub(crate) enum Is {
     List(Vec<Node>),
     Map(Vec<(String, Node)>),
     Negated(Box<Node>),
-    Sum(Box<Node>, char, Box<Node>),
+    Arithmetic(Box<Node>, char, Box<Node>),
 }
 
 /// `span.attributes["a"]`
@@ -59,11 +59,11 @@ pub(crate) struct Argument {
 
 /// A boolean expression.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Logic {
-    Or(Vec<Logic>),
-    And(Vec<Logic>),
-    Not(Box<Logic>),
-    Compared(Node, &'static str, Node),
+pub(crate) enum BoolExpr {
+    Or(Vec<BoolExpr>),
+    And(Vec<BoolExpr>),
+    Not(Box<BoolExpr>),
+    Comparison(Node, &'static str, Node),
     /// `true`, `false` or a call.
     Plain(Node),
 }
@@ -72,7 +72,7 @@ pub(crate) enum Logic {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Statement {
     pub edit: Call,
-    pub condition: Option<Logic>,
+    pub condition: Option<BoolExpr>,
 }
 
 impl Path {

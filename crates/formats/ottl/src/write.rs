@@ -2,19 +2,19 @@
 
 use std::borrow::Cow;
 
-use otlp::{Entry, Message, Raw, Shape, Value};
+use otlp::{Entry, FieldValue, Message, MetricKind, Value};
 use proto::write::{self, zigzag};
 
-use crate::context::Part;
+use crate::context::EntryPart;
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::fields::{Access, OfMetric, OfPoint, SPAN_KINDS};
-use crate::place::{Key, Place, View, message_mut, put};
-use crate::points::{self, data_of, pack};
+use crate::fields::{Access, MetricField, PointField, SPAN_KINDS};
+use crate::path::{EvalContext, Key, ResolvedPath, message_mut, store_at};
+use crate::points::{self, data_of, encode_packed};
 use crate::read::kind_name;
 use crate::scratch::Scratch;
 
-impl Place {
+impl ResolvedPath {
     /// Writes a value. Scalar fields reject `nil`.
     pub(crate) fn write<'v, 'a: 'v>(
         &'v self,
@@ -22,7 +22,7 @@ impl Place {
         scratch: &mut Scratch,
         datum: Datum<'v>,
     ) -> Result<(), RunError> {
-        let Some(access) = self.access else { return self.put_cached(entry, scratch, datum) };
+        let Some(access) = self.access else { return self.put_cache(entry, scratch, datum) };
         match access {
             Access::Attributes(number) => return self.put_attributes(number, entry, scratch, datum),
             Access::Value(number) => return self.put_value(number, entry, scratch, datum),
@@ -34,20 +34,22 @@ impl Place {
         match access {
             Access::Text(number) => set_text(message, number, datum.into_text()?),
             Access::Count(number) => {
-                message.set(number, Some(Raw::Number((datum.into_int()? as u32).into())))
+                message.set(number, Some(FieldValue::Number((datum.into_int()? as u32).into())))
             }
-            Access::Choice(number) => message.set(number, Some(Raw::Number(choice(datum.into_int()?)))),
+            Access::Enum(number) => {
+                message.set(number, Some(FieldValue::Number(encode_enum(datum.into_int()?))))
+            }
             Access::Flags(number, is_checked) => {
                 let flags = datum.into_int()?;
                 if is_checked && u32::try_from(flags).is_err() {
                     return Err(format!("{flags} is out of range").into());
                 }
-                message.set(number, Some(Raw::Fixed32(flags as u32)));
+                message.set(number, Some(FieldValue::Fixed32(flags as u32)));
             }
-            Access::Nanos(number) => message.set(number, Some(Raw::Fixed64(datum.into_int()? as u64))),
+            Access::Nanos(number) => message.set(number, Some(FieldValue::Fixed64(datum.into_int()? as u64))),
             Access::Time(number) => {
                 let nanos = datum.into_time()?.0.as_nanosecond();
-                message.set(number, Some(Raw::Fixed64(nanos as u64)));
+                message.set(number, Some(FieldValue::Fixed64(nanos as u64)));
             }
             Access::Id(number, len) => set_id(message, number, &id(&datum, len)?),
             Access::IdText(number, len) => {
@@ -57,7 +59,7 @@ impl Place {
                     format!(
                         "{text:.40?} must have {} hexadecimal digits",
                         2 * len,
-                        text = model::Short(&text)
+                        text = model::Truncated(&text)
                     )
                 })?;
                 set_id(message, number, &id);
@@ -66,17 +68,17 @@ impl Place {
                 let value = Value::Text(datum.into_text()?);
                 replace_value(message, number, &value);
             }
-            Access::KindText(is_long) => {
-                let number = kind(&datum.into_text()?, is_long)?;
-                message.set(6, Some(Raw::Number(number)));
+            Access::KindText(is_prefixed) => {
+                let number = kind(&datum.into_text()?, is_prefixed)?;
+                message.set(6, Some(FieldValue::Number(number)));
             }
             Access::StatusCode => {
-                let code = choice(datum.into_int()?);
-                edit_inner(message, 15, |status| status.set(3, Some(Raw::Number(code))));
+                let code = encode_enum(datum.into_int()?);
+                edit_nested(message, 15, |status| status.set(3, Some(FieldValue::Number(code))));
             }
             Access::StatusMessage => {
                 let text = datum.into_text()?;
-                edit_inner(message, 15, |status| set_text(status, 2, text));
+                edit_nested(message, 15, |status| set_text(status, 2, text));
             }
             Access::Messages(number) => put_messages(message, number, self.name, datum)?,
             Access::TraceState => self.put_trace_state(message, datum)?,
@@ -85,23 +87,27 @@ impl Place {
         Ok(())
     }
 
-    fn put_cached<'v, 'a: 'v>(
+    fn put_cache<'v, 'a: 'v>(
         &'v self,
         entry: &Entry<'a>,
         scratch: &mut Scratch,
         datum: Datum<'v>,
     ) -> Result<(), RunError> {
-        let own = |(key, value): (Cow<'_, str>, Value<'_>)| (key.into_owned().into(), value.into_owned());
+        let to_owned_pair =
+            |(key, value): (Cow<'_, str>, Value<'_>)| (key.into_owned().into(), value.into_owned());
         if self.keys.is_empty() {
-            scratch.cache =
-                if datum.is_nil() { Vec::new() } else { datum.into_map()?.into_iter().map(own).collect() };
+            scratch.cache = if datum.is_nil() {
+                Vec::new()
+            } else {
+                datum.into_map()?.into_iter().map(to_owned_pair).collect()
+            };
             return Ok(());
         }
         let value = datum.into_value()?;
         let mut root = Value::Map(scratch.cache.clone());
-        put(&mut root, &self.keys, value, View { entry, scratch })?;
+        store_at(&mut root, &self.keys, value, EvalContext { entry, scratch })?;
         if let Value::Map(pairs) = root {
-            scratch.cache = pairs.into_iter().map(own).collect();
+            scratch.cache = pairs.into_iter().map(to_owned_pair).collect();
         }
         Ok(())
     }
@@ -115,19 +121,19 @@ impl Place {
     ) -> Result<(), RunError> {
         let Some((first, rest)) = self.keys.split_first() else {
             let pairs = if datum.is_nil() { Vec::new() } else { datum.into_map()? };
-            pairs.iter().try_for_each(|(_, value)| check_levels(value, MAX_LEVELS))?;
+            pairs.iter().try_for_each(|(_, value)| check_depth(value, MAX_DEPTH))?;
             message_mut(entry, self.part).set_attributes(number, &pairs);
             return Ok(());
         };
-        let view = View { entry, scratch };
+        let view = EvalContext { entry, scratch };
         let name = first.name(view)?;
         let mut value = datum.into_value()?;
         if !rest.is_empty() {
             let mut root = view.message(self.part).attribute(number, &name).unwrap_or_default();
-            put(&mut root, rest, value, view)?;
+            store_at(&mut root, rest, value, view)?;
             value = root;
         }
-        check_levels(&value, MAX_LEVELS)?;
+        check_depth(&value, MAX_DEPTH)?;
         message_mut(entry, self.part).set_attribute(number, &name, &value);
         Ok(())
     }
@@ -142,15 +148,15 @@ impl Place {
     ) -> Result<(), RunError> {
         let mut value = datum.into_value()?;
         if !self.keys.is_empty() {
-            let view = View { entry, scratch };
+            let view = EvalContext { entry, scratch };
             let mut root = view.message(self.part).value(number).unwrap_or_default();
             if !matches!(root, Value::Map(_) | Value::List(_)) {
-                return Err(format!("{} cannot be indexed", crate::datum::kind(&root)).into());
+                return Err(format!("{} cannot be indexed", crate::datum::type_name(&root)).into());
             }
-            put(&mut root, &self.keys, value, view)?;
+            store_at(&mut root, &self.keys, value, view)?;
             value = root;
         }
-        check_levels(&value, MAX_LEVELS)?;
+        check_depth(&value, MAX_DEPTH)?;
         replace_value(message_mut(entry, self.part), number, &value);
         Ok(())
     }
@@ -172,29 +178,34 @@ impl Place {
         Ok(())
     }
 
-    fn put_metric(&self, field: OfMetric, entry: &mut Entry<'_>, datum: Datum<'_>) -> Result<(), RunError> {
+    fn put_metric(
+        &self,
+        field: MetricField,
+        entry: &mut Entry<'_>,
+        datum: Datum<'_>,
+    ) -> Result<(), RunError> {
         let (Some(shape), mut data) = data_of(self.part, entry) else { return Ok(()) };
         match field {
             // As upstream, the type is read-only. The `convert_…` functions change it.
-            OfMetric::Type => return Ok(()),
-            OfMetric::Temporality => {
-                let temporality = choice(datum.into_int()?);
+            MetricField::Type => return Ok(()),
+            MetricField::Temporality => {
+                let temporality = encode_enum(datum.into_int()?);
                 if !points::has_temporality(shape) {
                     return Ok(());
                 }
-                data.set(2, Some(Raw::Number(temporality)));
+                data.set(2, Some(FieldValue::Number(temporality)));
             }
-            OfMetric::IsMonotonic => {
-                let is_monotonic = datum.into_flag()?;
-                if shape != Shape::Sum {
+            MetricField::IsMonotonic => {
+                let is_monotonic = datum.into_bool()?;
+                if shape != MetricKind::Sum {
                     return Ok(());
                 }
-                data.set(3, Some(Raw::Number(is_monotonic.into())));
+                data.set(3, Some(FieldValue::Number(is_monotonic.into())));
             }
-            OfMetric::DataPoints if self.part == Part::Metric => {
+            MetricField::DataPoints if self.part == EntryPart::Metric => {
                 return Err("cannot replace the data points of a metric while editing one of them".into());
             }
-            OfMetric::DataPoints => put_messages(&mut data, 1, points::names(shape), datum)?,
+            MetricField::DataPoints => put_messages(&mut data, 1, points::point_type_name(shape), datum)?,
         }
         put_data(self.part, entry, shape, data);
         Ok(())
@@ -202,52 +213,56 @@ impl Place {
 
     fn put_point<'v, 'a: 'v>(
         &'v self,
-        field: OfPoint,
+        field: PointField,
         entry: &mut Entry<'a>,
         scratch: &Scratch,
         datum: Datum<'v>,
     ) -> Result<(), RunError> {
         let Some(number) = points::number(field, entry.shape) else {
-            return Err(format!("{} have no field `{}`", points::names(entry.shape), self.name).into());
+            return Err(
+                format!("{} have no field `{}`", points::point_type_name(entry.shape), self.name).into()
+            );
         };
-        if field == OfPoint::Attributes {
+        if field == PointField::Attributes {
             return self.put_attributes(number, entry, scratch, datum);
         }
         let shape = entry.shape;
         let point = &mut entry.item;
         match field {
-            OfPoint::Double | OfPoint::Int => {
-                let is_double = field == OfPoint::Double;
+            PointField::Double | PointField::Int => {
+                let is_double = field == PointField::Double;
                 let bits = if is_double { datum.into_double()?.to_bits() } else { datum.into_int()? as u64 };
                 point.replace(if is_double { 6 } else { 4 }, []);
-                point.replace(number, [Raw::Fixed64(bits)]);
+                point.replace(number, [FieldValue::Fixed64(bits)]);
             }
-            OfPoint::Sum if shape == Shape::Summary => {
-                point.set(number, Some(Raw::Fixed64(datum.into_double()?.to_bits())));
+            PointField::Sum if shape == MetricKind::Summary => {
+                point.set(number, Some(FieldValue::Fixed64(datum.into_double()?.to_bits())));
             }
-            OfPoint::Sum => point.replace(number, [Raw::Fixed64(datum.into_double()?.to_bits())]),
-            OfPoint::Flags => point.set(number, Some(Raw::Number((datum.into_int()? as u32).into()))),
-            OfPoint::Count | OfPoint::ZeroCount => {
-                point.set(number, Some(Raw::Fixed64(datum.into_int()? as u64)))
+            PointField::Sum => point.replace(number, [FieldValue::Fixed64(datum.into_double()?.to_bits())]),
+            PointField::Flags => {
+                point.set(number, Some(FieldValue::Number((datum.into_int()? as u32).into())))
             }
-            OfPoint::Scale => point.set(number, Some(Raw::Number(signed(datum.into_int()?)))),
-            OfPoint::BucketCounts => point.set(number, Some(pack(&ints(datum)?))),
-            OfPoint::ExplicitBounds => {
+            PointField::Count | PointField::ZeroCount => {
+                point.set(number, Some(FieldValue::Fixed64(datum.into_int()? as u64)))
+            }
+            PointField::Scale => point.set(number, Some(FieldValue::Number(signed(datum.into_int()?)))),
+            PointField::BucketCounts => point.set(number, Some(encode_packed(&ints(datum)?))),
+            PointField::ExplicitBounds => {
                 let bounds = if datum.is_nil() { Vec::new() } else { datum.into_list()? };
                 let bounds =
                     bounds.into_iter().map(|bound| Datum::Plain(bound).into_double().map(f64::to_bits));
-                point.set(number, Some(pack(&bounds.collect::<Result<Vec<_>, _>>()?)));
+                point.set(number, Some(encode_packed(&bounds.collect::<Result<Vec<_>, _>>()?)));
             }
-            OfPoint::Offset(_) => {
+            PointField::Offset(_) => {
                 let offset = signed(datum.into_int()?);
-                edit_inner(point, number, |buckets| buckets.set(1, Some(Raw::Number(offset))));
+                edit_nested(point, number, |buckets| buckets.set(1, Some(FieldValue::Number(offset))));
             }
-            OfPoint::ScaledCounts(_) => {
+            PointField::ScaledCounts(_) => {
                 let mut packed = Vec::new();
                 ints(datum)?.into_iter().for_each(|count| write::varint(count, &mut packed));
-                edit_inner(point, number, |buckets| buckets.set(2, Some(Raw::Bytes(packed.into()))));
+                edit_nested(point, number, |buckets| buckets.set(2, Some(FieldValue::Bytes(packed.into()))));
             }
-            OfPoint::Buckets(_) => put_messages(point, number, "buckets", datum)?,
+            PointField::Buckets(_) => put_messages(point, number, "buckets", datum)?,
             _ => put_messages(point, number, self.name, datum)?,
         }
         Ok(())
@@ -256,30 +271,36 @@ impl Place {
 
 /// The maximum nesting depth of lists and maps. Each level is up to three protobuf messages, and receivers
 /// accept 100 nested messages.
-const MAX_LEVELS: usize = 28;
+const MAX_DEPTH: usize = 28;
 
-fn check_levels(value: &Value<'_>, left: usize) -> Result<(), RunError> {
+fn check_depth(value: &Value<'_>, remaining: usize) -> Result<(), RunError> {
     match value {
-        Value::List(_) | Value::Map(_) if left == 0 => {
-            Err(format!("a value has more than {MAX_LEVELS} levels of nested lists and maps").into())
+        Value::List(_) | Value::Map(_) if remaining == 0 => {
+            Err(format!("a value has more than {MAX_DEPTH} levels of nested lists and maps").into())
         }
-        Value::List(values) => values.iter().try_for_each(|value| check_levels(value, left - 1)),
-        Value::Map(pairs) => pairs.iter().try_for_each(|(_, value)| check_levels(value, left - 1)),
+        Value::List(values) => values.iter().try_for_each(|value| check_depth(value, remaining - 1)),
+        Value::Map(pairs) => pairs.iter().try_for_each(|(_, value)| check_depth(value, remaining - 1)),
         _ => Ok(()),
     }
 }
 
 /// Writes back a metric's data message.
-pub(crate) fn put_data<'a>(part: Part, entry: &mut Entry<'a>, shape: Shape, data: Message<'a>) {
-    if part == Part::Metric {
+pub(crate) fn put_data<'a>(part: EntryPart, entry: &mut Entry<'a>, shape: MetricKind, data: Message<'a>) {
+    if part == EntryPart::Metric {
         entry.data = data;
     } else {
         let mut content = Vec::new();
         data.write(&mut content);
-        for other in [Shape::Gauge, Shape::Sum, Shape::Histogram, Shape::Exponential, Shape::Summary] {
+        for other in [
+            MetricKind::Gauge,
+            MetricKind::Sum,
+            MetricKind::Histogram,
+            MetricKind::Exponential,
+            MetricKind::Summary,
+        ] {
             entry.item.replace(other as u32, []);
         }
-        entry.item.replace(shape as u32, [Raw::Bytes(content.into())]);
+        entry.item.replace(shape as u32, [FieldValue::Bytes(content.into())]);
     }
 }
 
@@ -288,7 +309,7 @@ fn ints(datum: Datum<'_>) -> Result<Vec<u64>, RunError> {
     numbers.into_iter().map(|number| Datum::Plain(number).into_int().map(|number| number as u64)).collect()
 }
 
-fn choice(number: i64) -> u64 {
+fn encode_enum(number: i64) -> u64 {
     i64::from(number as i32) as u64
 }
 
@@ -297,23 +318,23 @@ fn signed(number: i64) -> u64 {
 }
 
 /// Parses a span kind in the form `SPAN_KIND_SERVER` or `Server`.
-fn kind(text: &str, is_long: bool) -> Result<u64, RunError> {
-    let found = (0..SPAN_KINDS.len() as u64).find(|number| kind_name(*number, is_long) == text);
-    found.ok_or_else(|| format!("{text:.40?} is not a span kind", text = model::Short(&text)).into())
+fn kind(text: &str, is_prefixed: bool) -> Result<u64, RunError> {
+    let found = (0..SPAN_KINDS.len() as u64).find(|number| kind_name(*number, is_prefixed) == text);
+    found.ok_or_else(|| format!("{text:.40?} is not a span kind", text = model::Truncated(&text)).into())
 }
 
 fn id(datum: &Datum<'_>, len: usize) -> Result<Vec<u8>, RunError> {
     match datum {
         Datum::TraceId(id) if len == 16 => Ok(id.to_vec()),
         Datum::SpanId(id) if len == 8 => Ok(id.to_vec()),
-        _ => datum.is_no(if len == 16 { "a trace ID" } else { "a span ID" }),
+        _ => datum.type_mismatch(if len == 16 { "a trace ID" } else { "a span ID" }),
     }
 }
 
 /// Sets an ID. An all-zero ID clears the field.
 fn set_id(message: &mut Message<'_>, number: u32, id: &[u8]) {
-    let is_there = id.iter().any(|byte| *byte != 0);
-    message.set(number, is_there.then(|| Raw::Bytes(id.to_vec().into())));
+    let is_valid = id.iter().any(|byte| *byte != 0);
+    message.set(number, is_valid.then(|| FieldValue::Bytes(id.to_vec().into())));
 }
 
 pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
@@ -323,42 +344,43 @@ pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
 }
 
 pub(crate) fn set_text(message: &mut Message<'_>, number: u32, text: Cow<'_, str>) {
-    message.set(number, Some(Raw::Bytes(text.into_owned().into_bytes().into())));
+    message.set(number, Some(FieldValue::Bytes(text.into_owned().into_bytes().into())));
 }
 
 pub(crate) fn replace_value(message: &mut Message<'_>, number: u32, value: &Value<'_>) {
     let mut content = Vec::new();
     value.write(&mut content);
-    message.replace(number, [Raw::Bytes(content.into())]);
+    message.replace(number, [FieldValue::Bytes(content.into())]);
 }
 
 /// Edits a nested message.
-fn edit_inner(message: &mut Message<'_>, number: u32, edit: impl FnOnce(&mut Message<'_>)) {
+fn edit_nested(message: &mut Message<'_>, number: u32, edit: impl FnOnce(&mut Message<'_>)) {
     let before = message.bytes(number).into_owned();
     let mut inner = Message::new(&before);
     edit(&mut inner);
     let mut content = Vec::new();
     inner.write(&mut content);
-    message.set(number, Some(Raw::Bytes(content.into())));
+    message.set(number, Some(FieldValue::Bytes(content.into())));
 }
 
 /// Replaces a repeated field with messages of the same type.
 fn put_messages(
     message: &mut Message<'_>,
     number: u32,
-    of: &'static str,
+    type_name: &'static str,
     datum: Datum<'_>,
 ) -> Result<(), RunError> {
-    let each = match datum {
-        Datum::Messages(messages) if messages.of == of => messages.each,
+    let encoded = match datum {
+        Datum::Messages(messages) if messages.type_name == type_name => messages.encoded,
         other if other.is_nil() => Vec::new(),
-        other => return other.is_no(of),
+        other => return other.type_mismatch(type_name),
     };
-    message.replace(number, each.into_iter().map(|content| Raw::Bytes(content.into_owned().into())));
+    message
+        .replace(number, encoded.into_iter().map(|content| FieldValue::Bytes(content.into_owned().into())));
     Ok(())
 }
 
-impl Place {
+impl ResolvedPath {
     /// Edits the map at the path. `edit` returns whether it changed the map.
     pub(crate) fn edit_map<'v, 'a: 'v>(
         &'v self,
@@ -366,7 +388,7 @@ impl Place {
         scratch: &mut Scratch,
         edit: impl FnOnce(&mut Pairs<'v>) -> Result<bool, RunError>,
     ) -> Result<(), RunError> {
-        let mut pairs = self.read(View { entry, scratch })?.into_map()?;
+        let mut pairs = self.read(EvalContext { entry, scratch })?.into_map()?;
         if edit(&mut pairs)? {
             self.write(entry, scratch, Datum::Plain(Value::Map(pairs)))?;
         }

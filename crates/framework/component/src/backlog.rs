@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use model::flow::{Consume, Downstream as _, Owned, Room, Signal};
+use model::flow::{Capacity, Consume, Downstream as _, Owned, Signal};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -50,9 +50,9 @@ type Forward<S> = Box<dyn FnOnce(&dyn Consume<S>) + Send>;
 
 impl<S: Owned> Backlog<S> {
     /// Forwards a chunk, or stores it if earlier chunks are waiting or a queue has no capacity.
-    pub fn push(&self, data: S::Kept, bytes: usize, next: &dyn Consume<S>) {
+    pub fn push(&self, data: S::OwnedData, bytes: usize, next: &dyn Consume<S>) {
         let (kind, items) = (S::kind(&data), S::count(&data));
-        let mut lane = self.lanes[S::way(kind)].lock();
+        let mut lane = self.lanes[S::kind_index(kind)].lock();
         if lane.chunks.is_empty() && lane.all_have_capacity(kind, next) {
             drop(lane); // concurrent senders run the components downstream in parallel
             return next.consume(data);
@@ -67,7 +67,7 @@ impl<S: Owned> Backlog<S> {
 impl<S: Signal> Backlog<S> {
     pub fn new(component_id: &str) -> Self {
         let lane = |_| Mutex::new(Lane { chunks: VecDeque::new(), bytes: 0, full_since: None });
-        Self { component_id: component_id.into(), lanes: S::ITEMS_BY_WAY.iter().map(lane).collect() }
+        Self { component_id: component_id.into(), lanes: S::ITEMS_BY_KIND.iter().map(lane).collect() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -92,8 +92,9 @@ impl<S: Signal> Lane<S> {
     fn all_have_capacity(&mut self, kind: S::Kind, next: &dyn Consume<S>) -> bool {
         let mut all = true;
         next.queues(kind, &mut |queue| {
-            let room = queue.room();
-            all &= room == Room::Free || room == Room::Full && queue.is_passage();
+            let capacity = queue.capacity();
+            all &=
+                capacity == Capacity::Available || capacity == Capacity::Full && queue.is_transient_buffer();
         });
         self.full_since = if all { None } else { self.full_since.or_else(|| Some(Instant::now())) };
         all
@@ -110,7 +111,7 @@ impl<S: Signal> Lane<S> {
                     self.chunks.back().is_some_and(|last| last.queued_at - queued_at >= STALL_TIMEOUT);
                 // The rule for sources: one queue with capacity is enough, unless another one blocks.
                 let skips_full_queues =
-                    (is_stalled || is_overdue || is_lagging) && next.room(kind) == Room::Free;
+                    (is_stalled || is_overdue || is_lagging) && next.capacity(kind) == Capacity::Available;
                 if !skips_full_queues {
                     let cannot_wait = is_stopping && is_stalled || is_overdue && self.bytes > MAX_BYTES;
                     if !cannot_wait || forced >= FORCED_BYTES {
@@ -142,14 +143,14 @@ impl<S: Signal> Drop for Backlog<S> {
 #[cfg(test)]
 mod tests {
     use model::flow::Samples;
-    use testkit::{Collected, samples};
+    use testkit::{MockQueue, samples};
 
     use super::*;
 
     #[tokio::test(start_paused = true)]
     async fn chunks_wait_in_order_and_only_the_excess_is_forced_out() {
-        let (backlog, queue) = (Backlog::<Samples>::new("x"), Collected::default());
-        queue.set_room(Room::Full);
+        let (backlog, queue) = (Backlog::<Samples>::new("x"), MockQueue::default());
+        queue.set_capacity(Capacity::Full);
         for time in 1..=3 {
             backlog.push(samples(1, time, &[0.0]), MAX_BYTES / 2, &queue);
         }
@@ -161,8 +162,8 @@ mod tests {
         backlog.retry(&queue);
         backlog.retry(&queue);
         assert_eq!(waiting(), 2);
-        queue.set_room(Room::Free);
+        queue.set_capacity(Capacity::Available);
         backlog.push(samples(1, 4, &[0.0]), 1, &queue);
-        assert_eq!(queue.asked(), ["batch 2", "batch 3", "batch 4"]);
+        assert_eq!(queue.calls(), ["batch 2", "batch 3", "batch 4"]);
     }
 }

@@ -45,7 +45,7 @@ pub trait Bridge: Sized + Send + Sync + 'static {
     fn exports(receiver: Receiver<Self::From>) -> Self::Exports;
 
     /// Returns the output kind for an input kind, or `None` if the input kind is unsupported.
-    fn becomes(kind: <Self::From as Signal>::Kind) -> Option<<Self::To as Signal>::Kind>;
+    fn output_kind(kind: <Self::From as Signal>::Kind) -> Option<<Self::To as Signal>::Kind>;
 
     /// Converts the data and forwards the result. Runs in the sender's task and may be called concurrently.
     fn convert(&self, data: <Self::From as Signal>::Data<'_>, next: &Fanout<Self::To>);
@@ -55,7 +55,7 @@ pub trait Bridge: Sized + Send + Sync + 'static {
 }
 
 /// Adapts a `Bridge` to the `Component` trait.
-pub struct Bridging<B: Bridge> {
+pub struct BridgeComponent<B: Bridge> {
     receiver: Receiver<B::From>,
     stage: Arc<ArcSwap<Stage<B>>>,
 }
@@ -65,18 +65,18 @@ struct Stage<B: Bridge> {
     next: Fanout<B::To>,
     id: Box<str>,
     /// Whether the warning about unsupported input has been logged.
-    told: AtomicBool,
+    warned: AtomicBool,
 }
 
 impl<B: Bridge> Stage<B> {
     fn new(arguments: &B::Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let next = Fanout::new(B::outputs(arguments), setup).map_err(BuildError::new)?;
         let (bridge, id) = (B::new(arguments, setup)?, setup.id().into());
-        Ok(Self { bridge, next, id, told: AtomicBool::new(false) })
+        Ok(Self { bridge, next, id, warned: AtomicBool::new(false) })
     }
 }
 
-impl<B: Bridge> Component for Bridging<B> {
+impl<B: Bridge> Component for BridgeComponent<B> {
     const NAME: &'static str = B::NAME;
     const STABILITY: Stability = B::STABILITY;
     type Arguments = B::Arguments;
@@ -85,7 +85,7 @@ impl<B: Bridge> Component for Bridging<B> {
     fn build(arguments: B::Arguments, setup: &Setup) -> Result<(Self, B::Exports), BuildError> {
         let stage = Arc::new(ArcSwap::from_pointee(Stage::new(&arguments, setup)?));
         let receiver = setup.receiver();
-        receiver.fill(Entrance(stage.clone()));
+        receiver.fill(BridgeInput(stage.clone()));
         let exports = B::exports(receiver.clone());
         Ok((Self { receiver, stage }, exports))
     }
@@ -107,7 +107,7 @@ impl<B: Bridge> Component for Bridging<B> {
                         self.stage.store(Arc::new(stage));
                         context.health().healthy("converting");
                     }
-                    Err(error) => context.health().refused(error),
+                    Err(error) => context.health().reject_update(error),
                 },
                 Event::Debug(_) => {}
                 Event::Stop(_) => break,
@@ -118,23 +118,23 @@ impl<B: Bridge> Component for Bridging<B> {
     }
 }
 
-struct Entrance<B: Bridge>(Arc<ArcSwap<Stage<B>>>);
+struct BridgeInput<B: Bridge>(Arc<ArcSwap<Stage<B>>>);
 
-impl<B: Bridge> Consume<B::From> for Entrance<B> {
+impl<B: Bridge> Consume<B::From> for BridgeInput<B> {
     fn consume(&self, data: <B::From as Signal>::Data<'_>) {
         let stage = self.0.load();
-        if B::becomes(B::From::kind(&data)).is_some() {
+        if B::output_kind(B::From::kind(&data)).is_some() {
             return stage.bridge.convert(data, &stage.next);
         }
-        if !stage.told.swap(true, Ordering::Relaxed) {
+        if !stage.warned.swap(true, Ordering::Relaxed) {
             let (component_id, items) = (&*stage.id, B::From::ITEMS);
             tracing::warn!(component_id, items, component = B::NAME, "dropping data of an unsupported kind");
         }
-        B::From::settle(data);
+        B::From::acknowledge(data);
     }
 
     fn queues(&self, kind: <B::From as Signal>::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        if let Some(kind) = B::becomes(kind) {
+        if let Some(kind) = B::output_kind(kind) {
             self.0.load().next.queues(kind, visit);
         }
     }

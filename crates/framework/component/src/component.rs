@@ -15,7 +15,7 @@ pub trait Component: Sized + Send + 'static {
     /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
     /// The alternative to use, if this component loads but does nothing.
-    const INSTEAD: Option<&'static str> = None;
+    const ALTERNATIVE: Option<&'static str> = None;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
     /// The values that other blocks can reference, or [`NoExports`].
@@ -23,7 +23,7 @@ pub trait Component: Sized + Send + 'static {
 
     /// Returns the features in these arguments that are less stable than the component. If the configured
     /// stability level does not permit one, loading and `collector validate` fail before anything is built.
-    fn unsettled(_arguments: &Self::Arguments) -> Vec<Unsettled> {
+    fn unstable_features(_arguments: &Self::Arguments) -> Vec<UnstableFeature> {
         Vec::new()
     }
 
@@ -50,17 +50,17 @@ pub trait Component: Sized + Send + 'static {
 
 /// A feature that is less stable than its component.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unsettled {
+pub struct UnstableFeature {
     /// Describes the feature in messages, such as `argument "x"`.
-    pub what: String,
+    pub description: String,
     /// The feature's stability level.
     pub stability: Stability,
 }
 
-impl Unsettled {
+impl UnstableFeature {
     /// Creates an experimental feature, which may change or be removed at any time.
-    pub fn experimental(what: impl Into<String>) -> Self {
-        Self { what: what.into(), stability: Stability::Experimental }
+    pub fn experimental(description: impl Into<String>) -> Self {
+        Self { description: description.into(), stability: Stability::Experimental }
     }
 }
 

@@ -27,32 +27,32 @@ use crate::updates::Updates;
 pub struct Setup {
     pub(crate) id: Arc<str>,
     pub(crate) data_path: PathBuf,
-    pub(crate) configured: Arc<HashSet<PathBuf>>,
+    pub(crate) configured_paths: Arc<HashSet<PathBuf>>,
     pub(crate) metrics: Metrics,
     pub(crate) services: Services,
     pub(crate) health: HealthCell,
     pub(crate) tap: Tap,
     pub(crate) http: HttpCell,
-    pub(crate) hold: HoldCell,
-    pub(crate) exports_follow: Arc<AtomicBool>,
+    pub(crate) hold: ResourceHold,
+    pub(crate) defer_exports: Arc<AtomicBool>,
     pub(crate) supervisor: Supervisor,
 }
 
 /// Tracks whether a running component still holds resources that a successor may need.
 #[derive(Clone)]
-pub(crate) struct HoldCell(Arc<watch::Sender<bool>>);
+pub(crate) struct ResourceHold(Arc<watch::Sender<bool>>);
 
-impl Default for HoldCell {
+impl Default for ResourceHold {
     fn default() -> Self {
         Self(Arc::new(watch::Sender::new(true)))
     }
 }
 
-impl HoldCell {
+impl ResourceHold {
     /// Waits until the component has released its resources.
-    pub(crate) async fn let_go(&self) {
+    pub(crate) async fn released(&self) {
         // The sender lives as long as this cell.
-        let _ = self.0.subscribe().wait_for(|holds| !holds).await;
+        let _ = self.0.subscribe().wait_for(|is_held| !is_held).await;
     }
 }
 
@@ -74,7 +74,7 @@ impl Setup {
     /// been left by renamed components.
     #[must_use]
     pub fn is_configured(&self, data_path: &Path) -> bool {
-        self.configured.contains(data_path)
+        self.configured_paths.contains(data_path)
     }
 
     /// Returns the component's metrics. They get the `component_id` and `component_path` labels and are
@@ -101,8 +101,8 @@ impl Setup {
     ///
     /// The exports that `build` returns are then ignored. Until the first [`Context::export`], blocks that
     /// reference them are not built and the process is not ready. This is not an error.
-    pub fn exports_follow(&self) {
-        self.exports_follow.store(true, Ordering::Relaxed);
+    pub fn defer_exports(&self) {
+        self.defer_exports.store(true, Ordering::Relaxed);
     }
 
     /// Returns the cell in which the component and its tasks report health.
@@ -132,7 +132,7 @@ impl Setup {
 
     /// Signals that a removed component that is still shutting down has released its exclusive resources,
     /// such as ports and files. New components can then start without waiting for it to exit.
-    pub fn let_go(&self) {
+    pub fn release_resources(&self) {
         self.hold.0.send_replace(false);
     }
 
@@ -143,7 +143,7 @@ impl Setup {
 
     /// Returns the registered HTTP handler, for tests.
     #[must_use]
-    pub fn served(&self) -> Option<Arc<dyn ComponentHttp>> {
+    pub fn http_handler(&self) -> Option<Arc<dyn ComponentHttp>> {
         self.http.lock().clone()
     }
 
@@ -153,14 +153,14 @@ impl Setup {
         Self {
             id: id.into(),
             data_path: data_path.to_owned(),
-            configured: Arc::default(),
+            configured_paths: Arc::default(),
             metrics: Metrics::detached(),
             services,
             health: HealthCell::default(),
             tap: Tap::default(),
             http: HttpCell::default(),
-            hold: HoldCell::default(),
-            exports_follow: Arc::default(),
+            hold: ResourceHold::default(),
+            defer_exports: Arc::default(),
             supervisor: Supervisor::default(),
         }
     }
@@ -183,7 +183,7 @@ pub enum Stop {
 #[derive(Debug)]
 pub enum Event<A> {
     /// New arguments. If several updates arrived since the last event, only the newest is delivered. A
-    /// component that cannot use them calls [`HealthCell::refused`] before it requests the next event. Each
+    /// component that cannot use them calls [`HealthCell::reject_update`] before it requests the next event. Each
     /// reload then retries them.
     Update(A),
     /// A request for the component's debug info.
@@ -193,8 +193,8 @@ pub enum Event<A> {
     Stop(Stop),
 }
 
-/// The outcome of [`Context::attend`].
-pub enum Attended<T, A> {
+/// The outcome of [`Context::run_until_event`].
+pub enum WorkOutcome<T, A> {
     /// The work completed.
     Done(T),
     /// New arguments arrived, and the work was cancelled.
@@ -294,21 +294,21 @@ impl<C: Component> Context<C> {
     }
 
     /// Awaits `work` while replying to debug requests with `info`. Any other event cancels the work.
-    pub async fn attend<T>(
+    pub async fn run_until_event<T>(
         &mut self,
         info: &impl Block,
         work: impl Future<Output = T>,
-    ) -> Attended<T, C::Arguments> {
+    ) -> WorkOutcome<T, C::Arguments> {
         let mut work = pin!(work);
         loop {
             tokio::select! {
                 biased;
                 event = self.next() => match event {
-                    Event::Update(arguments) => return Attended::Update(arguments),
+                    Event::Update(arguments) => return WorkOutcome::Update(arguments),
                     Event::Debug(reply) => reply.send(info),
-                    Event::Stop(_) => return Attended::Stop,
+                    Event::Stop(_) => return WorkOutcome::Stop,
                 },
-                done = &mut work => return Attended::Done(done),
+                done = &mut work => return WorkOutcome::Done(done),
             }
         }
     }

@@ -23,9 +23,9 @@ impl Enrichment {
         let mut by_value = HashMap::new();
         for Target(labels) in targets {
             let Some(value) = labels.get(target_label) else { continue };
-            let mut kept = labels.to_builder();
-            kept.retain(|name, _| is_copied(name));
-            by_value.insert(value.to_owned(), kept.build()); // the last target wins, as in Alloy
+            let mut selected = labels.to_builder();
+            selected.retain(|name, _| is_copied(name));
+            by_value.insert(value.to_owned(), selected.build()); // the last target wins, as in Alloy
         }
         let label = if label.is_empty() { target_label } else { label }.to_owned();
         Self { label, targets: by_value }
@@ -33,15 +33,15 @@ impl Enrichment {
 
     /// Returns `labels` merged with the labels of the matching target, if there is one.
     #[must_use]
-    pub fn enriched(&self, labels: &Labels) -> Labels {
+    pub fn enrich(&self, labels: &Labels) -> Labels {
         let Some(target) = labels.get(&self.label).and_then(|value| self.targets.get(value)) else {
             return labels.clone();
         };
-        let mut enriched = labels.to_builder();
+        let mut builder = labels.to_builder();
         for (name, value) in target.iter() {
-            enriched.set(name, value);
+            builder.set(name, value);
         }
-        enriched.build()
+        builder.build()
     }
 }
 
@@ -55,12 +55,12 @@ mod tests {
         let enrich = |copied: &[&str], labels: &[(&str, &str)]| {
             let copied: Vec<String> = copied.iter().map(|name| (*name).to_owned()).collect();
             let enrichment = Enrichment::new(std::slice::from_ref(&target), "host", "node", &copied);
-            enrichment.enriched(&labels.iter().copied().collect()).to_string()
+            enrichment.enrich(&labels.iter().copied().collect()).to_string()
         };
         assert_eq!(enrich(&[], &[("node", "a")]), r#"{host="a", node="a", rack="1", zone="2"}"#);
         assert_eq!(enrich(&["rack"], &[("node", "a"), ("rack", "0")]), r#"{node="a", rack="1"}"#);
         assert_eq!(enrich(&[], &[("node", "b")]), r#"{node="b"}"#);
         let same = Enrichment::new(&[target], "host", "", &["zone".to_owned()]);
-        assert_eq!(same.enriched(&[("host", "a")].into_iter().collect()).get("zone"), Some("2"));
+        assert_eq!(same.enrich(&[("host", "a")].into_iter().collect()).get("zone"), Some("2"));
     }
 }

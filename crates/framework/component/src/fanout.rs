@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use model::Item;
-use model::flow::{Consume, Downstream as _, Owned, QueueControl, Room, Samples, Signal};
+use model::flow::{Capacity, Consume, Downstream as _, Owned, QueueControl, Samples, Signal};
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, IntCounterVec};
 use self_metrics::Error;
@@ -21,22 +21,22 @@ pub struct Fanout<S: Signal = Samples> {
     latency: Histogram,
     forwarded: IntCounter,
     /// The forwarded count for each kind of data, for the web UI. Empty if there are no receivers.
-    by_way: Arc<[Arc<AtomicU64>]>,
-    refused: IntCounterVec,
-    watch: Watch,
+    forwarded_by_kind: Arc<[Arc<AtomicU64>]>,
+    rejected: IntCounterVec,
+    debug_sink: DebugSink,
     /// See [`Fanout::consume_paced`]. A transform keeps it across reloads.
     pub(crate) backlog: Arc<Backlog<S>>,
 }
 
 /// How forwarded data is exposed to live debugging.
 #[derive(Clone)]
-enum Watch {
+enum DebugSink {
     /// The data is published to the tap while it has viewers.
     Tap(Tap),
     /// The data is not published, because it was already published on input.
-    Nothing,
+    Disabled,
     /// The data is recorded in a list.
-    Notes(Arc<Mutex<Vec<Item>>>),
+    Recorder(Arc<Mutex<Vec<Item>>>),
 }
 
 impl<S: Signal> Fanout<S> {
@@ -45,32 +45,32 @@ impl<S: Signal> Fanout<S> {
     /// # Errors
     /// Fails if the metric names are already in use.
     pub fn new(receivers: Vec<Receiver<S>>, setup: &Setup) -> Result<Self, Error> {
-        let [latency, forwarded, refused] = S::FANOUT;
+        let [latency, forwarded, rejected] = S::FANOUT_METRICS;
         let metrics = setup.metrics();
-        let ways = if receivers.is_empty() { &[] } else { S::ITEMS_BY_WAY };
+        let kinds = if receivers.is_empty() { &[] } else { S::ITEMS_BY_KIND };
         let fanout = Self {
             receivers,
-            by_way: ways.iter().map(|items| setup.tap().counter(items)).collect(),
+            forwarded_by_kind: kinds.iter().map(|items| setup.tap().counter(items)).collect(),
             latency: metrics
                 .histogram(latency, "Write latency for sending to direct and indirect components")?,
             forwarded: metrics.counter(
                 forwarded,
                 &format!("Total number of {} sent to downstream components.", S::ITEMS),
             )?,
-            refused: metrics.counters(
-                refused,
-                &format!("{} dropped because the downstream component had stopped.", capital(S::ITEMS)),
+            rejected: metrics.counters(
+                rejected,
+                &format!("{} dropped because the downstream component had stopped.", capitalize(S::ITEMS)),
                 &["receiver"],
             )?,
-            watch: Watch::Tap(setup.tap().clone()),
+            debug_sink: DebugSink::Tap(setup.tap().clone()),
             backlog: Arc::new(Backlog::new(setup.id())),
         };
-        setup.tap().takes();
+        setup.tap().mark_supported();
         Ok(fanout)
     }
 
     /// Whether there are no receivers.
-    pub(crate) fn is_nobody(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.receivers.is_empty()
     }
 
@@ -80,32 +80,32 @@ impl<S: Signal> Fanout<S> {
     }
 
     /// Returns a copy that does not publish to live debugging.
-    pub(crate) fn unwatched(&self) -> Self {
-        self.with(Watch::Nothing)
+    pub(crate) fn without_tap(&self) -> Self {
+        self.with_debug_sink(DebugSink::Disabled)
     }
 
-    /// Returns a copy that records forwarded items in `notes`.
-    pub(crate) fn noting(&self, notes: &Arc<Mutex<Vec<Item>>>) -> Self {
-        self.with(Watch::Notes(notes.clone()))
+    /// Returns a copy that records forwarded items in `recorded`.
+    pub(crate) fn recording_to(&self, recorded: &Arc<Mutex<Vec<Item>>>) -> Self {
+        self.with_debug_sink(DebugSink::Recorder(recorded.clone()))
     }
 
     /// Passes data to a receiver, and counts it if the receiver has ended or fails.
     fn deliver(&self, receiver: &Receiver<S>, data: S::Data<'_>, count: u64) {
         if !receiver.deliver(data) {
-            self.refused.with_label_values(&[receiver.owner()]).inc_by(count);
+            self.rejected.with_label_values(&[receiver.owner()]).inc_by(count);
         }
     }
 
-    fn with(&self, watch: Watch) -> Self {
-        let Self { receivers, latency, forwarded, by_way, refused, .. } = self;
+    fn with_debug_sink(&self, debug_sink: DebugSink) -> Self {
+        let Self { receivers, latency, forwarded, forwarded_by_kind, rejected, .. } = self;
         let (receivers, latency) = (receivers.clone(), latency.clone());
         Self {
             receivers,
             latency,
             forwarded: forwarded.clone(),
-            by_way: by_way.clone(),
-            refused: refused.clone(),
-            watch,
+            forwarded_by_kind: forwarded_by_kind.clone(),
+            rejected: rejected.clone(),
+            debug_sink,
             backlog: self.backlog.clone(),
         }
     }
@@ -115,24 +115,23 @@ impl<S: Signal> Fanout<S> {
     /// # Errors
     /// Fails if there is no capacity, in which case no receiver got the data. Also fails if a receiver failed
     /// while it consumed the data, in which case other receivers may have the data.
-    pub fn send(&self, data: S::Data<'_>) -> Result<(), Room> {
-        match self.room(S::kind(&data)) {
-            Room::Free => match detect_rejection(|| self.consume(data)) {
+    pub fn send(&self, data: S::Data<'_>) -> Result<(), Capacity> {
+        match self.capacity(S::kind(&data)) {
+            Capacity::Available => match detect_rejection(|| self.consume(data)) {
                 ((), false) => Ok(()),
-                ((), true) => Err(Room::Blocked),
+                ((), true) => Err(Capacity::Blocked),
             },
-            room => Err(room),
+            capacity => Err(capacity),
         }
     }
 
-    /// Whether every receiver has capacity for this kind of data. [`Downstream::room`] requires only one to
+    /// Whether every receiver has capacity for this kind of data. [`Downstream::capacity`] requires only one to
     /// have capacity.
-    pub fn room_in_all(&self, kind: S::Kind) -> Room {
-        let rooms = self.receivers.iter().map(|receiver| receiver.room(kind));
-        rooms.fold(
-            Room::Free,
-            |worst, room| if worst == Room::Blocked || room == Room::Free { worst } else { room },
-        )
+    pub fn capacity_in_all(&self, kind: S::Kind) -> Capacity {
+        let capacities = self.receivers.iter().map(|receiver| receiver.capacity(kind));
+        capacities.fold(Capacity::Available, |worst, capacity| {
+            if worst == Capacity::Blocked || capacity == Capacity::Available { worst } else { capacity }
+        })
     }
 }
 
@@ -141,21 +140,23 @@ impl<S: Owned> Fanout<S> {
     /// size, which should be a few MiB at most.
     ///
     /// Only for a [`Transform`](crate::Transform) with a tick: its run loop retries the chunks that wait.
-    pub fn consume_paced(&self, chunk: S::Kept, bytes: usize) {
+    pub fn consume_paced(&self, chunk: S::OwnedData, bytes: usize) {
         self.backlog.push(chunk, bytes, self);
     }
 }
 
 impl<S: Signal> Consume<S> for Fanout<S> {
     fn consume(&self, data: S::Data<'_>) {
-        match &self.watch {
-            Watch::Tap(tap) => tap.sends::<S>(&data),
-            Watch::Nothing => {}
-            Watch::Notes(notes) => notes.lock().extend(S::items(&data).map(|item| item.to_item())),
+        match &self.debug_sink {
+            DebugSink::Tap(tap) => tap.publish_output::<S>(&data),
+            DebugSink::Disabled => {}
+            DebugSink::Recorder(recorded) => {
+                recorded.lock().extend(S::items(&data).map(|item| item.to_item()))
+            }
         }
         let kind = S::kind(&data);
-        let mut receivers = self.receivers.iter().filter(|receiver| receiver.takes(kind));
-        let Some(last) = receivers.next_back() else { return S::settle(data) };
+        let mut receivers = self.receivers.iter().filter(|receiver| receiver.accepts(kind));
+        let Some(last) = receivers.next_back() else { return S::acknowledge(data) };
         let start = Instant::now();
         let count = S::count(&data) as u64;
         for receiver in receivers {
@@ -164,7 +165,7 @@ impl<S: Signal> Consume<S> for Fanout<S> {
         self.deliver(last, data, count);
         self.latency.observe(start.elapsed().as_secs_f64());
         self.forwarded.inc_by(count);
-        self.by_way[S::way(kind)].fetch_add(count, Ordering::Relaxed);
+        self.forwarded_by_kind[S::kind_index(kind)].fetch_add(count, Ordering::Relaxed);
     }
 
     fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
@@ -173,7 +174,7 @@ impl<S: Signal> Consume<S> for Fanout<S> {
 }
 
 /// Capitalizes the first letter.
-fn capital(text: &str) -> String {
+fn capitalize(text: &str) -> String {
     let (first, rest) = text.split_at(text.len().min(1)); // item names start with an ASCII letter
     first.to_uppercase() + rest
 }
@@ -182,11 +183,11 @@ fn capital(text: &str) -> String {
 mod tests {
     use super::*;
     use crate::MetricsReceiver;
-    use testkit::{Collected, batch};
+    use testkit::{MockQueue, batch};
 
-    fn receiver(name: &str) -> (MetricsReceiver, Collected) {
+    fn receiver(name: &str) -> (MetricsReceiver, MockQueue) {
         let receiver = MetricsReceiver::new(name);
-        let collected = Collected::default();
+        let collected = MockQueue::default();
         receiver.fill(collected.clone());
         (receiver, collected)
     }
@@ -197,14 +198,14 @@ mod tests {
 
     #[test]
     fn full_receiver_does_not_block_others_and_closed_is_counted() {
-        let ((good, taken), (bad, full)) = (receiver("good"), receiver("bad"));
-        full.set_room(Room::Full);
+        let ((good, received), (bad, full)) = (receiver("good"), receiver("bad"));
+        full.set_capacity(Capacity::Full);
         let setup = setup();
         let fanout = Fanout::new(vec![good, bad.clone()], &setup).unwrap();
         assert_eq!(fanout.send(batch()), Ok(()));
         bad.clear();
         fanout.consume(batch());
-        assert_eq!((taken.len(), full.len()), (2, 0));
+        assert_eq!((received.len(), full.len()), (2, 0));
         assert_eq!(
             setup.metrics().text().matches("collector_refused_samples_total{receiver=\"bad\"} 1").count(),
             1
@@ -213,14 +214,14 @@ mod tests {
 
     #[test]
     fn send_delivers_to_all_receivers_or_none() {
-        let ((good, taken), (bad, full)) = (receiver("good"), receiver("bad"));
-        full.set_room(Room::Blocked);
+        let ((good, received), (bad, full)) = (receiver("good"), receiver("bad"));
+        full.set_capacity(Capacity::Blocked);
         let fanout = Fanout::new(vec![good, bad], &setup()).unwrap();
-        assert_eq!(fanout.send(batch()), Err(Room::Blocked));
-        assert!(taken.is_empty());
-        full.set_room(Room::Full);
-        assert_eq!((fanout.room(()), fanout.room_in_all(())), (Room::Free, Room::Full));
-        let nobody = Fanout::<Samples>::new(vec![], &setup()).unwrap();
-        assert_eq!(nobody.send(batch()), Ok(()));
+        assert_eq!(fanout.send(batch()), Err(Capacity::Blocked));
+        assert!(received.is_empty());
+        full.set_capacity(Capacity::Full);
+        assert_eq!((fanout.capacity(()), fanout.capacity_in_all(())), (Capacity::Available, Capacity::Full));
+        let empty = Fanout::<Samples>::new(vec![], &setup()).unwrap();
+        assert_eq!(empty.send(batch()), Ok(()));
     }
 }

@@ -40,7 +40,7 @@ pub struct Health {
     /// A human-readable reason.
     pub message: String,
     /// Whether the component is healthy but degraded, as described by the message.
-    pub is_flawed: bool,
+    pub is_degraded: bool,
     /// The time of the last change to the state or the message.
     pub updated: SystemTime,
     /// The time of the last change to the state, ignoring changes to the message.
@@ -52,26 +52,26 @@ impl Health {
     pub fn now(state: HealthState, message: impl Into<String>) -> Self {
         let now = SystemTime::now();
         let message = syntax::redact_urls(&message.into()).into_owned();
-        Self { state, message, is_flawed: false, updated: now, since: now }
+        Self { state, message, is_degraded: false, updated: now, since: now }
     }
 
     /// Updates the state and message. Repeating the same report changes nothing.
     pub fn set(&mut self, state: HealthState, message: String) {
-        self.tell(state, message, false);
+        self.apply(state, message, false);
     }
 
-    fn tell(&mut self, state: HealthState, message: String, is_flawed: bool) {
-        let is_same = (self.state, self.is_flawed) == (state, is_flawed);
+    fn apply(&mut self, state: HealthState, message: String, is_degraded: bool) {
+        let is_same = (self.state, self.is_degraded) == (state, is_degraded);
         if !is_same || self.message != syntax::redact_urls(&message) {
             let since = if is_same { self.since } else { SystemTime::now() };
-            *self = Self { since, is_flawed, ..Self::now(state, message) };
+            *self = Self { since, is_degraded, ..Self::now(state, message) };
         }
     }
 
     /// Returns the worse of two values, or the newer one if they are equally bad.
     #[must_use]
     pub fn worst(self, other: Self) -> Self {
-        let rank = |health: &Self| (health.state, health.is_flawed, health.updated);
+        let rank = |health: &Self| (health.state, health.is_degraded, health.updated);
         let keep_self = rank(&self) >= rank(&other);
         if keep_self { self } else { other }
     }
@@ -100,8 +100,8 @@ impl HealthCell {
 
     /// Reports that the component is degraded as `message` describes. This is displayed as a problem but does
     /// not affect probes.
-    pub fn flawed(&self, message: impl Into<String>) {
-        self.reported.lock().tell(HealthState::Healthy, message.into(), true);
+    pub fn degraded(&self, message: impl Into<String>) {
+        self.reported.lock().apply(HealthState::Healthy, message.into(), true);
     }
 
     /// Reports that the component is unhealthy, with `message` as the cause.
@@ -110,7 +110,7 @@ impl HealthCell {
     }
 
     /// Rejects new arguments in favour of the previous ones: [`HealthCell::update_failed`] with a log line.
-    pub fn refused(&self, error: impl std::fmt::Display) {
+    pub fn reject_update(&self, error: impl std::fmt::Display) {
         let message = format!("keeping the last valid arguments: {error}");
         if self.get().message != syntax::redact_urls(&message) {
             tracing::warn!(%error, "invalid arguments; keeping the last valid ones");
@@ -156,16 +156,16 @@ mod tests {
             updated: SystemTime::UNIX_EPOCH + Duration::from_secs(1),
             ..Health::now(HealthState::Unhealthy, "new")
         };
-        let fine = Health::now(HealthState::Healthy, "fine");
+        let healthy = Health::now(HealthState::Healthy, "fine");
         assert_eq!(old.clone().worst(new.clone()).message, "new");
         assert_eq!(new.clone().worst(old).message, "new");
-        assert_eq!(fine.worst(new).message, "new");
+        assert_eq!(healthy.worst(new).message, "new");
     }
 
     #[test]
     fn rejected_update_is_unhealthy_with_its_cause() {
         let cell = HealthCell::default();
-        cell.refused("no certificate");
+        cell.reject_update("no certificate");
         assert_eq!(cell.get().state, HealthState::Unhealthy);
         assert_eq!(cell.get().message, "keeping the last valid arguments: no certificate");
     }
@@ -177,8 +177,8 @@ mod tests {
         let first = cell.get();
         cell.healthy("ok");
         assert_eq!(cell.get(), first);
-        cell.flawed("ok");
-        assert!(cell.get().is_flawed && cell.get().state == HealthState::Healthy);
+        cell.degraded("ok");
+        assert!(cell.get().is_degraded && cell.get().state == HealthState::Healthy);
         cell.unhealthy("1 is down");
         let broken = cell.get();
         assert!(broken.state == HealthState::Unhealthy && broken.since >= first.since);

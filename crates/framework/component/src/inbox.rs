@@ -1,6 +1,6 @@
 //! A bounded input queue for a component's own task.
 
-use model::flow::{QueueControl, Room};
+use model::flow::{Capacity, QueueControl};
 use prometheus::IntCounter;
 use self_metrics::{Error, Metrics};
 use tokio::sync::mpsc;
@@ -33,7 +33,7 @@ impl<T> Inbox<T> {
     }
 
     /// Enqueues `data`, or drops and counts it if the inbox is full.
-    pub fn put(&self, data: T) {
+    pub fn push(&self, data: T) {
         if self.sender.try_send(data).is_err() {
             self.dropped.inc();
         }
@@ -41,8 +41,12 @@ impl<T> Inbox<T> {
 }
 
 impl<T> QueueControl for Inbox<T> {
-    fn room(&self) -> Room {
-        if self.sender.capacity() > 0 && !self.sender.is_closed() { Room::Free } else { Room::Full }
+    fn capacity(&self) -> Capacity {
+        if self.sender.capacity() > 0 && !self.sender.is_closed() {
+            Capacity::Available
+        } else {
+            Capacity::Full
+        }
     }
 
     fn is_durable(&self) -> bool {
@@ -68,13 +72,13 @@ mod tests {
     fn a_full_inbox_drops_and_counts() {
         let metrics = Metrics::detached();
         let (inbox, mut receiver) = Inbox::new(1, &metrics).unwrap();
-        assert_eq!(inbox.room(), Room::Free);
-        inbox.put(1);
-        assert_eq!(inbox.room(), Room::Full);
-        inbox.put(2);
+        assert_eq!(inbox.capacity(), Capacity::Available);
+        inbox.push(1);
+        assert_eq!(inbox.capacity(), Capacity::Full);
+        inbox.push(2);
         assert_eq!(receiver.try_recv(), Ok(1));
         drop(receiver);
-        assert_eq!(inbox.room(), Room::Full);
+        assert_eq!(inbox.capacity(), Capacity::Full);
         assert!(metrics.text().contains("collector_component_dropped_total 1\n"));
     }
 }

@@ -18,7 +18,7 @@ use crate::updates::Updates;
 
 /// The maximum number of debug requests that can wait for a busy component. Further requests get an empty
 /// reply.
-pub(crate) const DEBUG_REQUESTS: usize = 4;
+pub(crate) const MAX_DEBUG_REQUESTS: usize = 4;
 /// How long a debug request waits for a busy component.
 const DEBUG_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -63,12 +63,12 @@ pub struct Instance {
 }
 
 /// Passes new arguments to a running component. Returns false if they have the wrong type.
-pub(crate) type GiveUpdate = fn(&Updates, Arc<dyn ErasedArguments>) -> bool;
+pub(crate) type SendUpdate = fn(&Updates, Arc<dyn ErasedArguments>) -> bool;
 
 /// The runtime's handle to a component.
 pub struct InstanceControl {
     pub(crate) setup: Setup,
-    pub(crate) update: GiveUpdate,
+    pub(crate) update: SendUpdate,
     pub(crate) updates: Updates,
     pub(crate) debug: mpsc::Sender<DebugReply>,
     pub(crate) stop: watch::Sender<Option<Stop>>,
@@ -111,10 +111,10 @@ impl InstanceControl {
         self.stop.send_replace(Some(reason));
     }
 
-    /// Waits until the component has released its exclusive resources with [`Setup::let_go`]. Most components
+    /// Waits until the component has released its exclusive resources with [`Setup::release_resources`]. Most components
     /// never call it and just return from their run loop.
-    pub async fn let_go(&self) {
-        self.setup.hold.let_go().await;
+    pub async fn resources_released(&self) {
+        self.setup.hold.released().await;
     }
 
     /// The health that the component reports, overridden by a failure or a rejected update.
@@ -146,11 +146,11 @@ impl InstanceControl {
     /// Returns the component's debug info. It is empty if the component has none or does not reply within a
     /// second.
     pub async fn debug_info(&self) -> Vec<Statement> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         if self.debug.try_send(DebugReply(reply)).is_err() {
             return Vec::new();
         }
-        match tokio::time::timeout(DEBUG_TIMEOUT, answer).await {
+        match tokio::time::timeout(DEBUG_TIMEOUT, response).await {
             Ok(Ok(body)) => body,
             _ => Vec::new(),
         }

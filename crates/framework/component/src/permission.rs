@@ -11,7 +11,7 @@ pub struct Permission {
     /// The allowed operations.
     pub verbs: &'static [&'static str],
     /// The scope of the permission.
-    pub place: Place,
+    pub scope: PermissionScope,
     /// The names of the objects, if they are known.
     pub names: Vec<String>,
     /// A note for the administrator who grants the permission.
@@ -20,11 +20,11 @@ pub struct Permission {
 
 /// The namespace scope of a permission.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Place {
+pub enum PermissionScope {
     /// All namespaces, or cluster-scoped objects.
-    Everywhere,
+    Cluster,
     /// The namespace that the collector runs in.
-    Own,
+    OwnNamespace,
     /// The named namespace.
     Namespace(String),
 }
@@ -32,7 +32,7 @@ pub enum Place {
 impl Permission {
     /// Creates the permission to list and watch all objects of a kind.
     #[must_use]
-    pub fn watch(group: &'static str, resource: &'static str, place: Place) -> Self {
-        Self { group, resource, verbs: &["list", "watch"], place, names: Vec::new(), note: "" }
+    pub fn watch(group: &'static str, resource: &'static str, scope: PermissionScope) -> Self {
+        Self { group, resource, verbs: &["list", "watch"], scope, names: Vec::new(), note: "" }
     }
 }

@@ -7,17 +7,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
-use model::flow::{Consume, QueueControl, Room, Samples, Signal};
+use model::flow::{Capacity, Consume, QueueControl, Samples, Signal};
 use parking_lot::Mutex;
 use syntax::{Capsule, FromValue, ToValue, Value, ValueError};
 
 use crate::context::Setup;
-use crate::supervisor::{Input, Supervisor, WeakSupervisor};
-use crate::watched::Watched;
+use crate::supervisor::{SupervisedInput, Supervisor, WeakSupervisor};
+use crate::tapped::TappedConsumer;
 
 /// How long a closed receiver blocks its sources. This is long enough for a reload to replace it, and limits
 /// how long a broken component can stall them.
-const REPLACED_WITHIN: Duration = Duration::from_secs(10);
+const REPLACEMENT_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 thread_local! {
     /// Whether a receiver has rejected data on this thread; see [`detect_rejection`].
@@ -52,11 +52,11 @@ pub struct Receiver<S: Signal> {
 struct Slot<S: Signal> {
     owner: Box<str>,
     consumer: ArcSwapOption<Box<dyn Consume<S>>>,
-    state: Mutex<State>,
+    state: Mutex<SlotState>,
 }
 
 #[derive(Default)]
-struct State {
+struct SlotState {
     /// When the slot was closed. A closed slot may still hold a consumer.
     closed: Option<Instant>,
     /// Since when the component has no working instance. Filling the slot does not end this.
@@ -67,7 +67,7 @@ struct State {
 
 impl<S: Signal> Slot<S> {
     fn new(owner: Box<str>) -> Self {
-        let state = Mutex::new(State { closed: Some(Instant::now()), ..State::default() });
+        let state = Mutex::new(SlotState { closed: Some(Instant::now()), ..SlotState::default() });
         Self { owner, consumer: ArcSwapOption::empty(), state }
     }
 
@@ -88,7 +88,7 @@ impl<S: Signal> Slot<S> {
     }
 }
 
-impl<S: Signal> Input for Slot<S> {
+impl<S: Signal> SupervisedInput for Slot<S> {
     fn suspend(&self, owner: &Supervisor) {
         let mut state = self.state.lock();
         if state.supervisor.is(owner) {
@@ -122,7 +122,7 @@ impl<S: Signal> Receiver<S> {
     }
 
     /// Whether this receiver accepts this kind of data.
-    pub(crate) fn takes(&self, kind: S::Kind) -> bool {
+    pub(crate) fn accepts(&self, kind: S::Kind) -> bool {
         self.only.is_none_or(|only| only == kind)
     }
 
@@ -134,9 +134,9 @@ impl<S: Signal> Receiver<S> {
 
     /// Installs the consumer of a component at the end of a pipeline, and publishes its input to live
     /// debugging.
-    pub fn fill_last(&self, consumer: impl Consume<S> + 'static, setup: &Setup) {
-        setup.tap().takes();
-        self.fill(Watched { consumer, tap: setup.tap().clone() });
+    pub fn fill_terminal(&self, consumer: impl Consume<S> + 'static, setup: &Setup) {
+        setup.tap().mark_supported();
+        self.fill(TappedConsumer { consumer, tap: setup.tap().clone() });
     }
 
     /// Stops accepting data. The consumer stays in place, so its queues still report whether their data has
@@ -162,10 +162,10 @@ impl<S: Signal> Receiver<S> {
     pub(crate) fn deliver(&self, data: S::Data<'_>) -> bool {
         let (consumer, closed) = (self.slot.consumer.load(), self.slot.closed_since());
         let (Some(consumer), None) = (&*consumer, closed) else {
-            if closed.is_none_or(|since| since.elapsed() < REPLACED_WITHIN) {
+            if closed.is_none_or(|since| since.elapsed() < REPLACEMENT_GRACE_PERIOD) {
                 REJECTED.set(true);
             }
-            S::lose(data);
+            S::discard_as_lost(data);
             return false;
         };
         // Unwinding marks the receipts that the data owns as lost. Borrowed receipts need a copy of the data,
@@ -174,7 +174,7 @@ impl<S: Signal> Receiver<S> {
         let is_consumed = self.slot.call(|| consumer.consume(data));
         if !is_consumed {
             REJECTED.set(true);
-            borrowed.into_iter().for_each(S::lose);
+            borrowed.into_iter().for_each(S::discard_as_lost);
         }
         is_consumed
     }
@@ -182,39 +182,40 @@ impl<S: Signal> Receiver<S> {
 
 impl<S: Signal> Consume<S> for Receiver<S> {
     fn consume(&self, data: S::Data<'_>) {
-        if !self.takes(S::kind(&data)) {
-            return S::settle(data);
+        if !self.accepts(S::kind(&data)) {
+            return S::acknowledge(data);
         }
         self.deliver(data);
     }
 
     fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        if !self.takes(kind) {
+        if !self.accepts(kind) {
             return;
         }
         let consumer = self.slot.consumer.load();
         match (&*consumer, self.slot.closed_since()) {
             (Some(consumer), None) if self.slot.call(|| consumer.queues(kind, visit)) => return,
             (Some(consumer), Some(since)) => {
-                let closed = &mut |queue: &dyn QueueControl| visit(&Closed { since, queue: Some(queue) });
+                let closed =
+                    &mut |queue: &dyn QueueControl| visit(&ClosedQueue { since, queue: Some(queue) });
                 self.slot.call(|| consumer.queues(kind, closed));
             }
             _ => {}
         }
         // Also if the consumer has no queue: without one, the closed slot would appear to have capacity.
-        visit(&Closed { since: self.slot.closed_since().unwrap_or_else(Instant::now), queue: None });
+        visit(&ClosedQueue { since: self.slot.closed_since().unwrap_or_else(Instant::now), queue: None });
     }
 }
 
 /// A queue behind a closed slot. It has no capacity but still reports the state of its data.
-struct Closed<'a> {
+struct ClosedQueue<'a> {
     since: Instant,
     queue: Option<&'a dyn QueueControl>,
 }
 
-impl QueueControl for Closed<'_> {
-    fn room(&self) -> Room {
-        if self.since.elapsed() < REPLACED_WITHIN { Room::Blocked } else { Room::Full }
+impl QueueControl for ClosedQueue<'_> {
+    fn capacity(&self) -> Capacity {
+        if self.since.elapsed() < REPLACEMENT_GRACE_PERIOD { Capacity::Blocked } else { Capacity::Full }
     }
 
     fn is_durable(&self) -> bool {
@@ -284,7 +285,7 @@ impl<S: Signal> FromValue for Receiver<S> {
         S::RECEIVER.to_owned()
     }
 
-    fn stand_in() -> Option<Self> {
+    fn placeholder() -> Option<Self> {
         Some(Self::new(""))
     }
 }
@@ -299,20 +300,20 @@ impl<S: Signal> ToValue for Receiver<S> {
 mod tests {
     use super::*;
     use model::flow::Downstream as _;
-    use testkit::{Collected, batch};
+    use testkit::{MockQueue, batch};
 
     #[test]
     fn accepts_data_only_between_fill_and_close() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
-        let collected = Collected::default();
+        let collected = MockQueue::default();
         receiver.consume(batch());
-        assert_eq!(receiver.room(()), Room::Blocked, "it may be filled soon");
+        assert_eq!(receiver.capacity(()), Capacity::Blocked, "it may be filled soon");
         receiver.fill(collected.clone());
         receiver.consume(batch());
-        assert_eq!(receiver.room(()), Room::Free);
+        assert_eq!(receiver.capacity(()), Capacity::Available);
         receiver.close();
         receiver.consume(batch());
-        assert_eq!((receiver.room(()), collected.len()), (Room::Blocked, 1));
+        assert_eq!((receiver.capacity(()), collected.len()), (Capacity::Blocked, 1));
         receiver.fill(collected.clone());
         receiver.consume(batch());
         assert_eq!(collected.len(), 2);
@@ -321,14 +322,14 @@ mod tests {
     #[test]
     fn long_closed_receiver_stops_blocking_sources() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
-        receiver.slot.state.lock().closed = Instant::now().checked_sub(REPLACED_WITHIN);
-        assert_eq!(receiver.room(()), Room::Full);
+        receiver.slot.state.lock().closed = Instant::now().checked_sub(REPLACEMENT_GRACE_PERIOD);
+        assert_eq!(receiver.capacity(()), Capacity::Full);
     }
 
     #[test]
     fn closed_receiver_reports_unacknowledged_data() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
-        let collected = Collected::default();
+        let collected = MockQueue::default();
         collected.pause(1);
         receiver.fill(collected);
         receiver.close();
@@ -338,9 +339,9 @@ mod tests {
     }
 
     /// Panics when it gets data.
-    struct Panics;
+    struct PanickingConsumer;
 
-    impl<S: Signal> Consume<S> for Panics {
+    impl<S: Signal> Consume<S> for PanickingConsumer {
         fn consume(&self, _: S::Data<'_>) {
             panic!("on purpose");
         }
@@ -352,15 +353,15 @@ mod tests {
     fn consumer_panic_fails_the_receipt() {
         let supervisor = Supervisor::default();
         let receiver = Receiver::<model::logs::Logs>::supervised("loki.process.a", &supervisor);
-        receiver.fill(Panics);
+        receiver.fill(PanickingConsumer);
         let (sender, outcome) = std::sync::mpsc::channel();
         let receipt = model::Receipt::new(move |is_safe| sender.send(is_safe).unwrap());
         let lines = model::logs::Lines { entries: &[], streams: &[], metadata: &[], receipt: &receipt };
         assert_eq!(detect_rejection(|| receiver.consume(lines)), ((), true));
-        receipt.settle();
+        receipt.acknowledge();
         assert_eq!(outcome.try_recv(), Ok(false));
         assert!(supervisor.has_failed());
-        assert_eq!(receiver.room(()), Room::Blocked, "blocked even though the consumer has no queue");
+        assert_eq!(receiver.capacity(()), Capacity::Blocked, "blocked even though the consumer has no queue");
     }
 
     #[test]
@@ -369,14 +370,14 @@ mod tests {
         let receiver = MetricsReceiver::supervised("a", &first);
         let second = first.successor();
         let build = || {
-            MetricsReceiver::supervised("a", &second).fill(Collected::default());
+            MetricsReceiver::supervised("a", &second).fill(MockQueue::default());
             Ok::<_, ()>(())
         };
         second.build(build).unwrap();
         first.fail("an orphaned task");
-        assert_eq!(receiver.room(()), Room::Free);
+        assert_eq!(receiver.capacity(()), Capacity::Available);
         second.child().fail("a subcomponent");
-        assert_eq!(receiver.room(()), Room::Blocked);
+        assert_eq!(receiver.capacity(()), Capacity::Blocked);
     }
 
     #[test]

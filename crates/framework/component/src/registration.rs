@@ -12,11 +12,11 @@ use syntax::{Block, Diagnostic, Diagnostics, FromValue as _, Schema, Scope, Stab
 use tokio::sync::{mpsc, watch};
 use tracing::Instrument as _;
 
-use crate::component::{BuildError, Component, Unsettled};
-use crate::context::{Context, HoldCell, Setup};
+use crate::component::{BuildError, Component, UnstableFeature};
+use crate::context::{Context, ResourceHold, Setup};
 use crate::health::HealthCell;
-use crate::instance::{DEBUG_REQUESTS, ErasedArguments, GiveUpdate, Instance, InstanceControl};
-use crate::offer::Offer;
+use crate::instance::{ErasedArguments, Instance, InstanceControl, MAX_DEBUG_REQUESTS, SendUpdate};
+use crate::module_source::ModuleSource;
 use crate::permission::Permission;
 use crate::serve::HttpCell;
 use crate::services::Services;
@@ -35,7 +35,7 @@ pub struct Host {
     /// The component's data directory.
     pub data_path: PathBuf,
     /// The data directories of all components in the configuration.
-    pub configured: Arc<HashSet<PathBuf>>,
+    pub configured_paths: Arc<HashSet<PathBuf>>,
     /// The application's shared services.
     pub services: Services,
     /// Called with new exports whenever they change. Must return quickly; may be called from any thread.
@@ -55,14 +55,14 @@ pub struct Registration {
     pub name: &'static str,
     /// The component's stability level.
     pub stability: Stability,
-    /// See [`Component::INSTEAD`].
-    pub instead: Option<&'static str>,
+    /// See [`Component::ALTERNATIVE`].
+    pub alternative: Option<&'static str>,
     /// Returns the schema of the arguments.
     pub arguments: fn() -> &'static Schema,
     /// Returns the schema of the exports.
     pub exports: fn() -> &'static Schema,
     decode: Decode,
-    unsettled: fn(&dyn ErasedArguments) -> Vec<Unsettled>,
+    unstable_features: fn(&dyn ErasedArguments) -> Vec<UnstableFeature>,
     permissions: fn(Option<&dyn ErasedArguments>) -> Vec<Permission>,
     build: Build,
 }
@@ -74,11 +74,11 @@ impl Registration {
         Self {
             name: C::NAME,
             stability: C::STABILITY,
-            instead: C::INSTEAD,
+            alternative: C::ALTERNATIVE,
             arguments: C::Arguments::schema,
             exports: C::Exports::schema,
             decode: decode::<C>,
-            unsettled: unsettled::<C>,
+            unstable_features: unstable_features::<C>,
             permissions: permissions::<C>,
             build: build::<C>,
         }
@@ -95,25 +95,25 @@ impl Registration {
         minimum: Stability,
     ) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
         let arguments = (self.decode)(block, scope)?;
-        let refused = (self.unsettled)(&*arguments)
+        let rejected = (self.unstable_features)(&*arguments)
             .into_iter()
-            .filter_map(|feature| feature.stability.gate(&feature.what, minimum));
-        let refused = refused.map(|reason| Diagnostic::error(block.file(), block.header_span(), reason));
-        refused.collect::<Diagnostics>().into_result(arguments)
+            .filter_map(|feature| feature.stability.gate(&feature.description, minimum));
+        let rejected = rejected.map(|reason| Diagnostic::error(block.file(), block.header_span(), reason));
+        rejected.collect::<Diagnostics>().into_result(arguments)
     }
 
     /// Returns a test double with the same name and arguments. It does no work, and its exports come from the
-    /// [`Doubles`] service.
+    /// [`TestDoubles`] service.
     #[must_use]
-    pub fn doubled(&self) -> Self {
-        Self { build: double, ..*self }
+    pub fn test_double(&self) -> Self {
+        Self { build: build_double, ..*self }
     }
 
-    /// Whether the component exports an [`Offer`], which is meant for the runtime and cannot be referenced by
+    /// Whether the component exports an [`ModuleSource`], which is meant for the runtime and cannot be referenced by
     /// other blocks.
     #[must_use]
-    pub fn is_offering(&self) -> bool {
-        (self.exports)().fields.iter().any(|field| field.type_name == Offer::type_name())
+    pub fn provides_module_source(&self) -> bool {
+        (self.exports)().fields.iter().any(|field| field.type_name == ModuleSource::type_name())
     }
 
     /// Returns the Kubernetes API permissions that the component needs. If the arguments are unknown, the
@@ -147,12 +147,16 @@ impl Registration {
 
 /// A service for configuration tests that returns the exports of a test double by component ID.
 #[derive(Clone)]
-pub struct Doubles(pub Arc<dyn Fn(&str) -> Value + Send + Sync>);
+pub struct TestDoubles(pub Arc<dyn Fn(&str) -> Value + Send + Sync>);
 
-fn double(_: &Arc<dyn ErasedArguments>, host: Host, supervisor: Supervisor) -> Result<Instance, BuildError> {
+fn build_double(
+    _: &Arc<dyn ErasedArguments>,
+    host: Host,
+    supervisor: Supervisor,
+) -> Result<Instance, BuildError> {
     let doubles = host
         .services
-        .get::<Doubles>()
+        .get::<TestDoubles>()
         .ok_or_else(|| BuildError::new("no test double is registered for this component"))?;
     let setup = setup(&host, supervisor)?;
     let (stop, mut stopped) = watch::channel(None);
@@ -170,8 +174,8 @@ fn decode<C: Component>(block: &ast::Block, scope: &Scope) -> Result<Arc<dyn Era
         .map(|arguments| Arc::new(arguments) as Arc<dyn ErasedArguments>)
 }
 
-fn unsettled<C: Component>(arguments: &dyn ErasedArguments) -> Vec<Unsettled> {
-    arguments.as_any_ref().downcast_ref().map(C::unsettled).unwrap_or_default()
+fn unstable_features<C: Component>(arguments: &dyn ErasedArguments) -> Vec<UnstableFeature> {
+    arguments.as_any_ref().downcast_ref().map(C::unstable_features).unwrap_or_default()
 }
 
 fn permissions<C: Component>(arguments: Option<&dyn ErasedArguments>) -> Vec<Permission> {
@@ -199,31 +203,31 @@ fn start<C: Component>(
     // log level. It has no parent, because it would keep the parent open until the component ends.
     let span = tracing::error_span!(parent: None, "component", component_id = setup.id());
     let (component, exports) = span.in_scope(|| setup.supervisor.build(|| C::build(arguments, &setup)))?;
-    let exports = (!setup.exports_follow.load(Ordering::Relaxed)).then_some(exports);
+    let exports = (!setup.defer_exports.load(Ordering::Relaxed)).then_some(exports);
     let value = exports.as_ref().map(Block::to_value);
-    let (debug, debug_in) = mpsc::channel(DEBUG_REQUESTS);
+    let (debug, debug_in) = mpsc::channel(MAX_DEBUG_REQUESTS);
     let (stop, stop_in) = watch::channel(None);
     let context = Context::<C>::new(setup.clone(), updates.clone(), debug_in, stop_in, exports, on_export);
-    let update: GiveUpdate = |updates, arguments| {
-        let is_own = (*arguments).as_any_ref().is::<C::Arguments>();
-        if is_own {
+    let update: SendUpdate = |updates, arguments| {
+        let has_expected_type = (*arguments).as_any_ref().is::<C::Arguments>();
+        if has_expected_type {
             updates.send(arguments);
         }
-        is_own
+        has_expected_type
     };
     let run = setup.supervisor.clone().run(Box::pin(component.run(context)));
     let control = InstanceControl { setup, update, updates, debug, stop };
     Ok(Instance { run: Box::pin(run.instrument(span)), exports: value, control })
 }
 
-/// Whether `id` is the component `whole` or one of its subcomponents.
+/// Whether `id` is the component `parent` or one of its subcomponents.
 #[must_use]
-pub fn is_part(id: &str, whole: &str) -> bool {
-    id.strip_prefix(whole).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+pub fn is_same_or_subcomponent(id: &str, parent: &str) -> bool {
+    id.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 impl Setup {
-    /// Builds a subcomponent whose ID is nested under this one ([`is_part`]). It shares this component's
+    /// Builds a subcomponent whose ID is nested under this one ([`is_same_or_subcomponent`]). It shares this component's
     /// metrics and live debugging tap.
     ///
     /// The caller runs, updates and stops the subcomponent. Only its initial exports are available. If it
@@ -231,7 +235,7 @@ impl Setup {
     ///
     /// # Errors
     /// Fails if the subcomponent's `build` fails.
-    pub fn part<C: Component>(
+    pub fn subcomponent<C: Component>(
         &self,
         name: &str,
         arguments: C::Arguments,
@@ -240,14 +244,14 @@ impl Setup {
         let setup = Self {
             id: format!("{}/{name}", self.id).into(),
             data_path: self.data_path.join(name),
-            configured: self.configured.clone(),
+            configured_paths: self.configured_paths.clone(),
             metrics: self.metrics.clone(),
             services,
             health: HealthCell::default(),
             tap: self.tap.clone(),
             http: HttpCell::default(),
-            hold: HoldCell::default(),
-            exports_follow: Arc::default(),
+            hold: ResourceHold::default(),
+            defer_exports: Arc::default(),
             supervisor: self.supervisor.child(),
         };
         start::<C>(arguments, Updates::default(), setup, Arc::new(|_| {}))
@@ -262,14 +266,14 @@ fn setup(host: &Host, supervisor: Supervisor) -> Result<Setup, BuildError> {
     Ok(Setup {
         id: host.id.clone(),
         data_path: host.data_path.clone(),
-        configured: host.configured.clone(),
+        configured_paths: host.configured_paths.clone(),
         metrics: Metrics::new(Registry::new_custom(None, Some(labels)).map_err(BuildError::new)?),
         services: host.services.clone(),
         health: HealthCell::default(),
         tap: Tap::default(),
         http: HttpCell::default(),
-        hold: HoldCell::default(),
-        exports_follow: Arc::default(),
+        hold: ResourceHold::default(),
+        defer_exports: Arc::default(),
         supervisor,
     })
 }

@@ -57,9 +57,9 @@ impl RuleBlock {
     }
 
     fn unknown_action(&self, error: &model::relabel::Error) -> String {
-        let known = || Action::names().map(|known| (self.action.as_str(), known));
-        let all = || format!("valid actions are {}", Action::names().collect::<Vec<_>>().join(", "));
-        format!("{error}; {}", syntax::nearest(known()).unwrap_or_else(all))
+        let candidates = || Action::names().map(|candidates| (self.action.as_str(), candidates));
+        let list_actions = || format!("valid actions are {}", Action::names().collect::<Vec<_>>().join(", "));
+        format!("{error}; {}", syntax::nearest(candidates()).unwrap_or_else(list_actions))
     }
 
     /// Validates a single rule during decoding, so that the error points to its block.
@@ -114,7 +114,7 @@ impl FromValue for RelabelRules {
         RULES.to_owned()
     }
 
-    fn stand_in() -> Option<Self> {
+    fn placeholder() -> Option<Self> {
         Some(Self(Arc::default()))
     }
 }

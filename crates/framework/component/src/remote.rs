@@ -11,11 +11,11 @@ use syntax::{Block, Stability};
 use tokio::time::{Instant, sleep_until};
 
 use crate::component::{BuildError, Component, NoExports, RunError};
-use crate::context::{Attended, Context, Setup};
+use crate::context::{Context, Setup, WorkOutcome};
 use crate::permission::Permission;
 
 /// The retry interval until the first value has been read, because dependent blocks are waiting for it.
-const IMPATIENCE: Duration = Duration::from_secs(5);
+const INITIAL_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A remote value that is read periodically.
 pub trait Remote: Sized + Send + 'static {
@@ -24,7 +24,7 @@ pub trait Remote: Sized + Send + 'static {
     /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
     /// Describes the value in messages, such as `secret`.
-    const WHAT: &'static str;
+    const VALUE_DESCRIPTION: &'static str;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
     /// The component's exports.
@@ -53,16 +53,16 @@ pub trait Remote: Sized + Send + 'static {
 }
 
 /// Adapts a `Remote` to the `Component` trait.
-pub struct Reader<R: Remote> {
+pub struct RemoteComponent<R: Remote> {
     remote: R,
     has_value: bool,
     /// The error of the last read, kept so that it is logged only once.
     failure: Option<String>,
     /// The reason why the newest arguments were rejected.
-    unusable: Option<String>,
+    update_error: Option<String>,
 }
 
-impl<R: Remote> Component for Reader<R> {
+impl<R: Remote> Component for RemoteComponent<R> {
     const NAME: &'static str = R::NAME;
     const STABILITY: Stability = R::STABILITY;
     type Arguments = R::Arguments;
@@ -73,43 +73,45 @@ impl<R: Remote> Component for Reader<R> {
     }
 
     fn build(arguments: R::Arguments, setup: &Setup) -> Result<(Self, R::Exports), BuildError> {
-        setup.exports_follow();
+        setup.defer_exports();
         let remote = R::new(arguments, setup).map_err(BuildError::new)?;
-        Ok((Self { remote, has_value: false, failure: None, unusable: None }, R::Exports::default()))
+        Ok((Self { remote, has_value: false, failure: None, update_error: None }, R::Exports::default()))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         loop {
             let read_at = Instant::now();
-            match context.attend(&NoExports {}, self.remote.read()).await {
-                Attended::Done(read) => self.take(read, &mut context),
-                Attended::Update(arguments) => {
+            match context.run_until_event(&NoExports {}, self.remote.read()).await {
+                WorkOutcome::Done(read) => self.handle_read(read, &mut context),
+                WorkOutcome::Update(arguments) => {
                     self.update(arguments, &context);
                     continue;
                 }
-                Attended::Stop => return Ok(()),
+                WorkOutcome::Stop => return Ok(()),
             }
-            match context.attend(&NoExports {}, self.due(read_at)).await {
-                Attended::Done(()) => {}
-                Attended::Update(arguments) => self.update(arguments, &context),
-                Attended::Stop => return Ok(()),
+            match context.run_until_event(&NoExports {}, self.wait_for_next_read(read_at)).await {
+                WorkOutcome::Done(()) => {}
+                WorkOutcome::Update(arguments) => self.update(arguments, &context),
+                WorkOutcome::Stop => return Ok(()),
             }
         }
     }
 }
 
-impl<R: Remote> Reader<R> {
+impl<R: Remote> RemoteComponent<R> {
     /// Waits until the next read is due.
-    fn due(&self, read_at: Instant) -> impl Future<Output = ()> + Send + use<R> {
-        let every = match (self.remote.interval(), self.has_value && self.failure.is_none()) {
-            (every, true) => every,
+    fn wait_for_next_read(&self, read_at: Instant) -> impl Future<Output = ()> + Send + use<R> {
+        let interval = match (self.remote.interval(), self.has_value && self.failure.is_none()) {
+            (interval, true) => interval,
             // Retry quickly while dependents wait for the first value. After that, use the normal interval.
-            (every, false) if !self.has_value => Some(every.unwrap_or(IMPATIENCE).min(IMPATIENCE)),
-            (every, false) => Some(every.unwrap_or(IMPATIENCE)),
+            (interval, false) if !self.has_value => {
+                Some(interval.unwrap_or(INITIAL_RETRY_INTERVAL).min(INITIAL_RETRY_INTERVAL))
+            }
+            (interval, false) => Some(interval.unwrap_or(INITIAL_RETRY_INTERVAL)),
         };
         async move {
-            match every {
-                Some(every) => sleep_until(read_at + every).await,
+            match interval {
+                Some(interval) => sleep_until(read_at + interval).await,
                 None => pending().await,
             }
         }
@@ -117,36 +119,40 @@ impl<R: Remote> Reader<R> {
 
     fn update(&mut self, arguments: R::Arguments, context: &Context<Self>) {
         match R::new(arguments, context.setup()) {
-            Ok(remote) => (self.remote, self.unusable) = (remote, None),
+            Ok(remote) => (self.remote, self.update_error) = (remote, None),
             Err(error) => {
                 let id = context.setup().id();
                 tracing::error!(component_id = id, error, "invalid arguments; keeping the last valid ones");
                 context.health().update_failed(format!("keeping the last valid arguments: {error}"));
-                self.unusable = Some(error);
+                self.update_error = Some(error);
             }
         }
     }
 
-    fn take(&mut self, read: Result<Option<R::Exports>, String>, context: &mut Context<Self>) {
+    fn handle_read(&mut self, read: Result<Option<R::Exports>, String>, context: &mut Context<Self>) {
         match read {
             Ok(exports) => {
                 if let Some(exports) = exports {
                     context.export(exports);
                 }
-                match &self.unusable {
-                    None => context.health().healthy(format!("retrieved {}", R::WHAT)),
+                match &self.update_error {
+                    None => context.health().healthy(format!("retrieved {}", R::VALUE_DESCRIPTION)),
                     Some(error) => {
                         context.health().unhealthy(format!("keeping the last valid arguments: {error}"))
                     }
                 }
                 if self.failure.take().is_some() {
-                    tracing::info!(component_id = context.setup().id(), value = R::WHAT, "polling recovered");
+                    tracing::info!(
+                        component_id = context.setup().id(),
+                        value = R::VALUE_DESCRIPTION,
+                        "polling recovered"
+                    );
                 }
                 self.has_value = true;
             }
             Err(error) => {
                 if self.failure.as_ref() != Some(&error) {
-                    let stays = if self.has_value {
+                    let effect = if self.has_value {
                         "keeping the previous value"
                     } else {
                         "dependent blocks are waiting"
@@ -154,7 +160,7 @@ impl<R: Remote> Reader<R> {
                     tracing::error!(
                         component_id = context.setup().id(),
                         error,
-                        effect = stays,
+                        effect = effect,
                         "polling failed"
                     );
                 }

@@ -36,7 +36,7 @@ struct Inner {
     failure: watch::Sender<Option<Failure>>,
     /// The slots of the component's receivers by signal, shared by all of its instances. The references are
     /// weak because a slot's consumer may hold the supervisor.
-    inputs: Arc<Mutex<HashMap<TypeId, Weak<dyn Input>>>>,
+    inputs: Arc<Mutex<HashMap<TypeId, Weak<dyn SupervisedInput>>>>,
     /// The component that this one is a part of, and that fails with it.
     parent: Option<Supervisor>,
 }
@@ -48,8 +48,8 @@ struct Failure {
 }
 
 /// The slot of a receiver, with its signal erased.
-pub(crate) trait Input: Any + Send + Sync {
-    /// Rejects data until the next [`Input::resume`], if `owner` still owns the slot.
+pub(crate) trait SupervisedInput: Any + Send + Sync {
+    /// Rejects data until the next [`SupervisedInput::resume`], if `owner` still owns the slot.
     fn suspend(&self, owner: &Supervisor);
 
     /// Transfers the slot to `owner` and accepts data again, unless `owner` has failed already.
@@ -135,11 +135,13 @@ impl Supervisor {
     }
 
     /// The component's slot of type `T`: that of an earlier instance, or a new one.
-    pub(crate) fn input<T: Input>(&self, new: impl FnOnce() -> T) -> Arc<T> {
+    pub(crate) fn input<T: SupervisedInput>(&self, new: impl FnOnce() -> T) -> Arc<T> {
         let mut inputs = self.0.inputs.lock();
-        let known = inputs.get(&TypeId::of::<T>()).and_then(Weak::upgrade);
-        if let Some(Ok(known)) = known.map(|known| (known as Arc<dyn Any + Send + Sync>).downcast()) {
-            return known;
+        let existing = inputs.get(&TypeId::of::<T>()).and_then(Weak::upgrade);
+        if let Some(Ok(existing)) =
+            existing.map(|existing| (existing as Arc<dyn Any + Send + Sync>).downcast())
+        {
+            return existing;
         }
         let input = Arc::new(new());
         input.resume(self);
@@ -147,7 +149,7 @@ impl Supervisor {
         input
     }
 
-    fn inputs(&self) -> Vec<Arc<dyn Input>> {
+    fn inputs(&self) -> Vec<Arc<dyn SupervisedInput>> {
         self.0.inputs.lock().values().filter_map(Weak::upgrade).collect()
     }
 

@@ -11,42 +11,42 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 /// The maximum number of items sent to a viewer per second, which is as many as a person can read.
-const SHOWN: u32 = 20;
+const MAX_PUBLISHED_PER_SECOND: u32 = 20;
 /// The maximum number of items traced through the component per viewer and second. A viewer that filters for
 /// dropped items may need many.
-const FOLLOWED: u32 = 200;
+const MAX_TRACED_PER_SECOND: u32 = 200;
 /// The maximum number of items searched per viewer and second.
-const LOOKED: u32 = 100_000;
+const MAX_SCANNED_PER_SECOND: u32 = 100_000;
 /// The number of items between checks of the viewers' remaining budget.
-const LOOK: usize = 64;
+const BUDGET_CHECK_INTERVAL: usize = 64;
 const SECOND: Duration = Duration::from_secs(1);
 /// The number of items buffered for a slow viewer. Further items are dropped.
-const WAITING: usize = 100;
+const VIEWER_BUFFER: usize = 100;
 
 /// An item that passed through a component.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Passed {
+pub struct TapEvent {
     /// The input item, or `None` if the component produced the item itself.
-    pub came: Option<Item>,
+    pub input: Option<Item>,
     /// The resulting output, which is empty if the component dropped or buffered the item. `None` if the
     /// output is unknown.
-    pub went: Option<Vec<Item>>,
+    pub output: Option<Vec<Item>>,
     /// The part of the component that dropped the item, if known.
-    pub by: Option<String>,
+    pub dropped_by: Option<String>,
 }
 
-impl Passed {
+impl TapEvent {
     /// Whether the input produced no output.
     #[must_use]
     pub fn is_dropped(&self) -> bool {
-        self.came.is_some() && self.went.as_ref().is_some_and(Vec::is_empty)
+        self.input.is_some() && self.output.as_ref().is_some_and(Vec::is_empty)
     }
 
     /// Whether the output differs from the input.
     #[must_use]
     pub fn is_changed(&self) -> bool {
-        match (&self.came, self.went.as_deref()) {
-            (Some(came), Some(went)) => !went.is_empty() && went != std::slice::from_ref(came),
+        match (&self.input, self.output.as_deref()) {
+            (Some(input), Some(output)) => !output.is_empty() && output != std::slice::from_ref(input),
             _ => false,
         }
     }
@@ -54,17 +54,17 @@ impl Passed {
 
 /// A viewer's filter.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
-    /// Text that an item's line or labels must contain (see [`Item::has`]). An empty string matches all
+pub struct TapFilter {
+    /// Text that an item's line or labels must contain (see [`Item::contains_text`]). An empty string matches all
     /// items.
     pub text: String,
     /// The outcome to filter for.
-    pub only: Only,
+    pub outcome: OutcomeFilter,
 }
 
 /// A filter on the outcome of an item.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Only {
+pub enum OutcomeFilter {
     /// All items.
     #[default]
     All,
@@ -74,15 +74,15 @@ pub enum Only {
     Dropped,
 }
 
-impl Wanted {
-    fn has(&self, passed: &Passed) -> bool {
-        let mut items = passed.came.iter().chain(passed.went.iter().flatten());
-        let is_like_it = match self.only {
-            Only::All => true,
-            Only::Changed => passed.is_changed(),
-            Only::Dropped => passed.is_dropped(),
+impl TapFilter {
+    fn matches(&self, event: &TapEvent) -> bool {
+        let mut items = event.input.iter().chain(event.output.iter().flatten());
+        let outcome_matches = match self.outcome {
+            OutcomeFilter::All => true,
+            OutcomeFilter::Changed => event.is_changed(),
+            OutcomeFilter::Dropped => event.is_dropped(),
         };
-        is_like_it && (self.text.is_empty() || items.any(|item| item.has(&self.text)))
+        outcome_matches && (self.text.is_empty() || items.any(|item| item.contains_text(&self.text)))
     }
 }
 
@@ -93,69 +93,81 @@ pub struct Tap(Arc<Inner>);
 #[derive(Default)]
 struct Inner {
     /// Whether the component receives or forwards data.
-    is_there: AtomicBool,
+    is_supported: AtomicBool,
     /// The number of viewers.
-    open: AtomicUsize,
+    viewer_count: AtomicUsize,
     viewers: Mutex<Vec<Viewer>>,
     /// The offset at which sampling of the next batch starts.
-    turn: AtomicUsize,
+    sample_offset: AtomicUsize,
     /// The number of forwarded items, by kind.
     sent: Mutex<Vec<(&'static str, Arc<AtomicU64>)>>,
 }
 
 struct Viewer {
-    wanted: Wanted,
-    to: mpsc::Sender<Passed>,
+    filter: TapFilter,
+    sender: mpsc::Sender<TapEvent>,
     /// The start of the one-second window for the counters below.
-    since: Instant,
-    looked: u32,
-    followed: u32,
-    shown: u32,
+    window_start: Instant,
+    scanned: u32,
+    traced: u32,
+    published: u32,
 }
 
 impl Viewer {
-    fn has_time(&mut self) -> bool {
-        if self.since.elapsed() >= SECOND {
-            (self.since, self.looked, self.followed, self.shown) = (Instant::now(), 0, 0, 0);
+    fn has_budget(&mut self) -> bool {
+        if self.window_start.elapsed() >= SECOND {
+            (self.window_start, self.scanned, self.traced, self.published) = (Instant::now(), 0, 0, 0);
         }
         // Report budget for a disconnected viewer, because it is only removed when an item is published.
-        let is_within = self.shown < SHOWN && self.followed < FOLLOWED && self.looked < LOOKED;
-        self.to.is_closed() || is_within
+        let is_within_budget = self.published < MAX_PUBLISHED_PER_SECOND
+            && self.traced < MAX_TRACED_PER_SECOND
+            && self.scanned < MAX_SCANNED_PER_SECOND;
+        self.sender.is_closed() || is_within_budget
     }
 
-    fn wants(&mut self, item: &ItemRef<'_>) -> bool {
-        self.looked += 1;
-        self.has_time() && (self.wanted.text.is_empty() || self.to.is_closed() || item.has(&self.wanted.text))
+    fn matches_item(&mut self, item: &ItemRef<'_>) -> bool {
+        self.scanned += 1;
+        self.has_budget()
+            && (self.filter.text.is_empty()
+                || self.sender.is_closed()
+                || item.contains_text(&self.filter.text))
     }
 }
 
 impl Tap {
     /// Subscribes to matching items until the returned receiver is dropped.
     #[must_use]
-    pub fn open(&self, wanted: Wanted) -> mpsc::Receiver<Passed> {
-        let (to, passed) = mpsc::channel(WAITING);
+    pub fn subscribe(&self, filter: TapFilter) -> mpsc::Receiver<TapEvent> {
+        let (sender, event) = mpsc::channel(VIEWER_BUFFER);
         let mut viewers = self.0.viewers.lock();
-        viewers.retain(|viewer| !viewer.to.is_closed());
-        viewers.push(Viewer { wanted, to, since: Instant::now(), looked: 0, followed: 0, shown: 0 });
-        self.0.open.store(viewers.len(), Ordering::Relaxed);
-        passed
+        viewers.retain(|viewer| !viewer.sender.is_closed());
+        viewers.push(Viewer {
+            filter,
+            sender,
+            window_start: Instant::now(),
+            scanned: 0,
+            traced: 0,
+            published: 0,
+        });
+        self.0.viewer_count.store(viewers.len(), Ordering::Relaxed);
+        event
     }
 
     /// Whether the component supports live debugging. Some components neither receive nor forward data.
     #[must_use]
-    pub fn is_there(&self) -> bool {
-        self.0.is_there.load(Ordering::Relaxed)
+    pub fn is_supported(&self) -> bool {
+        self.0.is_supported.load(Ordering::Relaxed)
     }
 
     /// Marks the component as supporting live debugging.
-    pub(crate) fn takes(&self) {
-        self.0.is_there.store(true, Ordering::Relaxed);
+    pub(crate) fn mark_supported(&self) {
+        self.0.is_supported.store(true, Ordering::Relaxed);
     }
 
     /// Whether there are any viewers.
     #[must_use]
-    pub fn is_open(&self) -> bool {
-        self.0.open.load(Ordering::Relaxed) > 0
+    pub fn has_viewers(&self) -> bool {
+        self.0.viewer_count.load(Ordering::Relaxed) > 0
     }
 
     /// Returns the number of items forwarded since the component was built, by kind. If there are several
@@ -170,7 +182,7 @@ impl Tap {
     /// Returns the counter of forwarded items of a kind. The counter survives argument updates.
     pub(crate) fn counter(&self, kind: &'static str) -> Arc<AtomicU64> {
         let mut sent = self.0.sent.lock();
-        if let Some((_, counter)) = sent.iter().find(|(known, _)| *known == kind) {
+        if let Some((_, counter)) = sent.iter().find(|(existing, _)| *existing == kind) {
             return counter.clone();
         }
         let counter = Arc::<AtomicU64>::default();
@@ -179,60 +191,64 @@ impl Tap {
     }
 
     /// Publishes data that the component produced itself.
-    pub fn sends<S: Signal>(&self, data: &S::Data<'_>) {
-        self.look::<S>(data, |item| Passed { went: Some(vec![item]), ..Passed::default() });
+    pub fn publish_output<S: Signal>(&self, data: &S::Data<'_>) {
+        self.sample::<S>(data, |item| TapEvent { output: Some(vec![item]), ..TapEvent::default() });
     }
 
     /// Publishes the input of a component that forwards nothing or whose output cannot be traced.
-    pub fn receives<S: Signal>(&self, data: &S::Data<'_>) {
-        self.look::<S>(data, |item| Passed { came: Some(item), ..Passed::default() });
+    pub fn publish_input<S: Signal>(&self, data: &S::Data<'_>) {
+        self.sample::<S>(data, |item| TapEvent { input: Some(item), ..TapEvent::default() });
     }
 
-    /// Publishes a sample of the items, using `follow` to determine the outcome of each.
-    pub(crate) fn look<S: Signal>(&self, data: &S::Data<'_>, follow: impl Fn(Item) -> Passed) {
-        if !self.is_open() || !self.has_time() {
+    /// Publishes a sample of the items, using `trace` to determine the outcome of each.
+    pub(crate) fn sample<S: Signal>(&self, data: &S::Data<'_>, trace: impl Fn(Item) -> TapEvent) {
+        if !self.has_viewers() || !self.has_budget() {
             return;
         }
         // A target's series always arrive in the same order, so rotate the offset to sample different ones.
         // Log lines keep their order.
-        let has_order = S::around(data, 0).is_some();
-        let turn = if has_order { 0 } else { self.0.turn.fetch_add(SHOWN as usize, Ordering::Relaxed) };
-        let first = turn % S::count(data).max(1);
+        let has_order = S::split_around(data, 0).is_some();
+        let sample_offset = if has_order {
+            0
+        } else {
+            self.0.sample_offset.fetch_add(MAX_PUBLISHED_PER_SECOND as usize, Ordering::Relaxed)
+        };
+        let first = sample_offset % S::count(data).max(1);
         let items = S::items(data).skip(first).chain(S::items(data).take(first));
-        for (at, item) in items.enumerate() {
-            if at % LOOK == LOOK - 1 && !self.has_time() {
+        for (index, item) in items.enumerate() {
+            if index % BUDGET_CHECK_INTERVAL == BUDGET_CHECK_INTERVAL - 1 && !self.has_budget() {
                 break;
             }
-            if self.wants(&item) {
-                self.show(&follow(item.to_item()));
+            if self.matches_item(&item) {
+                self.publish(&trace(item.to_item()));
             }
         }
     }
 
     /// Whether any viewer's filter matches the item.
-    pub(crate) fn wants(&self, item: &ItemRef<'_>) -> bool {
+    pub(crate) fn matches_item(&self, item: &ItemRef<'_>) -> bool {
         // Do not short-circuit: each call also counts against that viewer's budget.
-        self.0.viewers.lock().iter_mut().map(|viewer| viewer.wants(item)).fold(false, BitOr::bitor)
+        self.0.viewers.lock().iter_mut().map(|viewer| viewer.matches_item(item)).fold(false, BitOr::bitor)
     }
 
     /// Whether any viewer has budget left in this second. If none has, the data need not be inspected.
-    pub(crate) fn has_time(&self) -> bool {
-        self.0.viewers.lock().iter_mut().any(Viewer::has_time)
+    pub(crate) fn has_budget(&self) -> bool {
+        self.0.viewers.lock().iter_mut().any(Viewer::has_budget)
     }
 
     /// Sends an item to the viewers whose filters match it.
-    pub(crate) fn show(&self, passed: &Passed) {
+    pub(crate) fn publish(&self, event: &TapEvent) {
         let mut viewers = self.0.viewers.lock();
         viewers.retain_mut(|viewer| {
-            viewer.followed += 1;
-            if viewer.shown < SHOWN && viewer.wanted.has(passed) {
-                viewer.shown += 1;
+            viewer.traced += 1;
+            if viewer.published < MAX_PUBLISHED_PER_SECOND && viewer.filter.matches(event) {
+                viewer.published += 1;
                 // A slow viewer misses items.
-                let _ = viewer.to.try_send(passed.clone());
+                let _ = viewer.sender.try_send(event.clone());
             }
-            !viewer.to.is_closed()
+            !viewer.sender.is_closed()
         });
-        self.0.open.store(viewers.len(), Ordering::Relaxed);
+        self.0.viewer_count.store(viewers.len(), Ordering::Relaxed);
     }
 }
 
@@ -242,35 +258,42 @@ mod tests {
     use model::flow::Samples;
     use testkit::batch;
 
-    fn seen(passed: &mut mpsc::Receiver<Passed>) -> usize {
-        std::iter::from_fn(|| passed.try_recv().ok()).count()
+    fn count_events(event: &mut mpsc::Receiver<TapEvent>) -> usize {
+        std::iter::from_fn(|| event.try_recv().ok()).count()
     }
 
     #[test]
     fn viewers_get_matching_items_and_are_removed_on_drop() {
         let tap = Tap::default();
-        tap.sends::<Samples>(&batch());
-        assert!(!tap.is_open());
-        let wanted = |text: &str, only| Wanted { text: text.to_owned(), only };
-        let mut all = tap.open(wanted("", Only::All));
-        let mut none = tap.open(wanted("no such text", Only::All));
-        let mut dropped = tap.open(wanted("", Only::Dropped));
-        tap.sends::<Samples>(&batch());
-        assert_eq!((seen(&mut all), seen(&mut none), seen(&mut dropped)), (batch().len(), 0, 0));
-        tap.look::<Samples>(&batch(), |item| Passed { came: Some(item), went: Some(vec![]), by: None });
-        assert_eq!(seen(&mut dropped), batch().len());
+        tap.publish_output::<Samples>(&batch());
+        assert!(!tap.has_viewers());
+        let filter = |text: &str, outcome| TapFilter { text: text.to_owned(), outcome };
+        let mut all = tap.subscribe(filter("", OutcomeFilter::All));
+        let mut none = tap.subscribe(filter("no such text", OutcomeFilter::All));
+        let mut dropped = tap.subscribe(filter("", OutcomeFilter::Dropped));
+        tap.publish_output::<Samples>(&batch());
+        assert_eq!(
+            (count_events(&mut all), count_events(&mut none), count_events(&mut dropped)),
+            (batch().len(), 0, 0)
+        );
+        tap.sample::<Samples>(&batch(), |item| TapEvent {
+            input: Some(item),
+            output: Some(vec![]),
+            dropped_by: None,
+        });
+        assert_eq!(count_events(&mut dropped), batch().len());
         drop((all, none, dropped));
-        tap.sends::<Samples>(&batch());
-        assert!(!tap.is_open());
+        tap.publish_output::<Samples>(&batch());
+        assert!(!tap.has_viewers());
     }
 
     #[test]
     fn viewer_receives_at_most_twenty_items_per_second() {
         let tap = Tap::default();
-        let mut all = tap.open(Wanted::default());
-        (0..1000).for_each(|_| tap.sends::<Samples>(&batch()));
+        let mut all = tap.subscribe(TapFilter::default());
+        (0..1000).for_each(|_| tap.publish_output::<Samples>(&batch()));
         // The count can exceed 20 if a second elapsed during the loop.
-        assert!((20..=40).contains(&seen(&mut all)));
+        assert!((20..=40).contains(&count_events(&mut all)));
     }
 
     #[test]
@@ -281,14 +304,14 @@ mod tests {
             metadata: vec![],
             text: text.to_owned(),
         };
-        let passed = |went: &[&str]| Passed {
-            came: Some(item("a")),
-            went: Some(went.iter().copied().map(item).collect()),
-            by: None,
+        let event = |output: &[&str]| TapEvent {
+            input: Some(item("a")),
+            output: Some(output.iter().copied().map(item).collect()),
+            dropped_by: None,
         };
-        let is = |went: &[&str]| (passed(went).is_changed(), passed(went).is_dropped());
+        let classify = |output: &[&str]| (event(output).is_changed(), event(output).is_dropped());
         assert_eq!(
-            [is(&["a"]), is(&["b"]), is(&["a", "a"]), is(&[])],
+            [classify(&["a"]), classify(&["b"]), classify(&["a", "a"]), classify(&[])],
             [(false, false), (true, false), (true, false), (false, true)]
         );
     }

@@ -55,7 +55,7 @@ impl FromValue for Target {
         "map(string)".to_owned()
     }
 
-    fn stand_in() -> Option<Self> {
+    fn placeholder() -> Option<Self> {
         Some(Self(Labels::empty()))
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use model::LabelsBuilder;
-use model::flow::{Consume, Downstream as _, NoQueue, Passage, QueueControl, Room, Signal};
+use model::flow::{Capacity, Consume, Downstream as _, NoQueue, QueueControl, Signal, TransientBuffer};
 use syntax::{Block, Stability};
 
 use crate::backlog::RETRY_INTERVAL;
@@ -21,7 +21,7 @@ use crate::health::HealthCell;
 use crate::permission::Permission;
 use crate::receiver::Receiver;
 use crate::tap::Tap;
-use crate::watched;
+use crate::tapped;
 
 /// A processor that modifies, drops or counts data. Each set of arguments gets a new instance.
 pub trait Transform: Sized + Send + Sync + 'static {
@@ -34,7 +34,7 @@ pub trait Transform: Sized + Send + Sync + 'static {
     /// How often [`Transform::release`] is called, or `None` if the transform buffers nothing.
     const TICK: Option<Duration> = None;
     /// The kind of data that the transform emits, if it generates new data instead of forwarding its input.
-    const MAKES: Option<<Self::Signal as Signal>::Kind> = None;
+    const EMITS: Option<<Self::Signal as Signal>::Kind> = None;
     /// The signal that the transform processes.
     type Signal: Signal;
     /// The component's arguments.
@@ -65,11 +65,7 @@ pub trait Transform: Sized + Send + Sync + 'static {
 
     /// Processes one item like [`Transform::apply`], and returns the name of the stage that dropped it.
     /// Transforms that have stages implement this for live debugging.
-    fn follow(
-        &self,
-        data: <Self::Signal as Signal>::Data<'_>,
-        next: &Fanout<Self::Signal>,
-    ) -> Option<String> {
+    fn trace(&self, data: <Self::Signal as Signal>::Data<'_>, next: &Fanout<Self::Signal>) -> Option<String> {
         self.apply(data, next);
         None
     }
@@ -89,32 +85,32 @@ pub trait Transform: Sized + Send + Sync + 'static {
     fn release(&self, _all: bool, _next: &Fanout<Self::Signal>) {}
 
     /// Whether there is buffered data for [`Transform::release`] to forward.
-    fn keeps(&self) -> bool {
+    fn has_buffered_data(&self) -> bool {
         false
     }
 
     /// Returns whether the transform itself applies backpressure to senders.
-    fn room(&self) -> Room {
-        Room::Free
+    fn capacity(&self) -> Capacity {
+        Capacity::Available
     }
 
-    /// Counts the items of a request that a source rejected while [`Transform::room`] blocked it.
+    /// Counts the items of a request that a source rejected while [`Transform::capacity`] blocked it.
     fn count_rejected(&self, _kind: <Self::Signal as Signal>::Kind, _items: usize) {}
 }
 
 /// A delay longer than any call into a transform takes.
-const ON_THE_WAY: Duration = Duration::from_millis(50);
+const IN_FLIGHT_GRACE_PERIOD: Duration = Duration::from_millis(50);
 
 /// Adapts a `Transform` to the `Component` trait.
-pub struct Transformer<T: Transform> {
+pub struct TransformComponent<T: Transform> {
     receiver: Receiver<T::Signal>,
     stage: Arc<ArcSwap<Stage<T>>>,
 }
 
 /// The suffix of the health message of a component that drops all of its input.
-const NOTHING_PASSES: &str = " in the last minute but forwarded none";
+const NONE_FORWARDED_SUFFIX: &str = " in the last minute but forwarded none";
 /// The interval between checks for whether any data passes.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const THROUGHPUT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A transform and its outputs. They are replaced together, so that data edited by old rules never goes to
 /// new receivers.
@@ -123,7 +119,7 @@ struct Stage<T: Transform> {
     next: Fanout<T::Signal>,
     tap: Tap,
     /// The number of items received since the last check.
-    taken: AtomicU64,
+    received: AtomicU64,
 }
 
 impl<T: Transform> Stage<T> {
@@ -133,23 +129,28 @@ impl<T: Transform> Stage<T> {
             transform: T::new(arguments, setup)?,
             next,
             tap: setup.tap().clone(),
-            taken: AtomicU64::new(0),
+            received: AtomicU64::new(0),
         })
     }
 
-    /// Reports degraded health if items arrived since the last check but none was forwarded. `passed` holds
+    /// Reports degraded health if items arrived since the last check but none was forwarded. `forwarded` holds
     /// the forwarded count at the last check.
-    fn look(&self, passed: &mut u64, health: &HealthCell) {
-        let (taken, before) = (self.taken.swap(0, Ordering::Relaxed), *passed);
-        *passed = self.next.forwarded();
+    fn check_throughput(&self, forwarded: &mut u64, health: &HealthCell) {
+        let (received, before) = (self.received.swap(0, Ordering::Relaxed), *forwarded);
+        *forwarded = self.next.forwarded();
         // Do not overwrite a health message that the transform set itself.
-        let is_own = |message: &str| message == T::ACTIVITY || message.ends_with(NOTHING_PASSES);
-        if self.next.is_nobody() || !is_own(&health.get().message) {
+        let is_generic_message =
+            |message: &str| message == T::ACTIVITY || message.ends_with(NONE_FORWARDED_SUFFIX);
+        if self.next.is_empty() || !is_generic_message(&health.get().message) {
             return;
         }
-        if taken > 0 && *passed == before && !self.transform.keeps() {
-            health.flawed(format!("{}: received {taken} {}{NOTHING_PASSES}", T::ACTIVITY, T::Signal::ITEMS));
-        } else if taken > 0 {
+        if received > 0 && *forwarded == before && !self.transform.has_buffered_data() {
+            health.degraded(format!(
+                "{}: received {received} {}{NONE_FORWARDED_SUFFIX}",
+                T::ACTIVITY,
+                T::Signal::ITEMS
+            ));
+        } else if received > 0 {
             health.healthy(T::ACTIVITY);
         }
     }
@@ -160,7 +161,7 @@ impl<T: Transform> Stage<T> {
     }
 }
 
-impl<T: Transform> Component for Transformer<T> {
+impl<T: Transform> Component for TransformComponent<T> {
     const NAME: &'static str = T::NAME;
     const STABILITY: Stability = T::STABILITY;
     type Arguments = T::Arguments;
@@ -175,13 +176,13 @@ impl<T: Transform> Component for Transformer<T> {
         let receiver = setup.receiver();
         let exports = stage.transform.exports(receiver.clone());
         let stage = Arc::new(ArcSwap::from_pointee(stage));
-        receiver.fill(Entrance(stage.clone()));
+        receiver.fill(TransformInput(stage.clone()));
         Ok((Self { receiver, stage }, exports))
     }
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
         context.health().healthy(T::ACTIVITY);
-        let (mut looks, mut passed) = (tokio::time::interval(LOOK_EVERY), 0);
+        let (mut checks, mut forwarded) = (tokio::time::interval(THROUGHPUT_CHECK_INTERVAL), 0);
         loop {
             let tick = self.stage.load().transform.tick();
             let tick = if self.stage.load().next.backlog.is_empty() { tick } else { Some(RETRY_INTERVAL) };
@@ -194,8 +195,8 @@ impl<T: Transform> Component for Transformer<T> {
             let event = tokio::select! {
                 biased;
                 event = context.next() => event,
-                _ = looks.tick() => {
-                    self.stage.load().look(&mut passed, context.health());
+                _ = checks.tick() => {
+                    self.stage.load().check_throughput(&mut forwarded, context.health());
                     continue;
                 }
                 () = tick => {
@@ -208,7 +209,7 @@ impl<T: Transform> Component for Transformer<T> {
                 Event::Update(arguments) => {
                     match context.setup().supervisor().catch(|| self.update(&arguments, context.setup())) {
                         Some(Ok(exports)) => context.export(exports),
-                        Some(Err(error)) => context.health().refused(error),
+                        Some(Err(error)) => context.health().reject_update(error),
                         None => {}
                     }
                 }
@@ -220,7 +221,7 @@ impl<T: Transform> Component for Transformer<T> {
         self.stage.load().release(true);
         if T::TICK.is_some() {
             // Calls that were already in progress may have buffered more data.
-            tokio::time::sleep(ON_THE_WAY).await;
+            tokio::time::sleep(IN_FLIGHT_GRACE_PERIOD).await;
             self.stage.load().release(true);
         }
         let stage = self.stage.load_full();
@@ -229,7 +230,7 @@ impl<T: Transform> Component for Transformer<T> {
     }
 }
 
-impl<T: Transform> Transformer<T> {
+impl<T: Transform> TransformComponent<T> {
     /// Applies new arguments.
     ///
     /// # Errors
@@ -239,26 +240,26 @@ impl<T: Transform> Transformer<T> {
         stage.next.backlog = self.stage.load().next.backlog.clone();
         let exports = stage.transform.exports(self.receiver.clone());
         setup.health().healthy(T::ACTIVITY); // before the new transform reports warnings
-        let mut before = self.stage.swap(Arc::new(stage));
+        let mut previous_stage = self.stage.swap(Arc::new(stage));
         if T::TICK.is_some() {
             // Wait for calls in progress, which may still buffer data in the old transform.
-            while Arc::get_mut(&mut before).is_none() {
+            while Arc::get_mut(&mut previous_stage).is_none() {
                 std::thread::yield_now();
             }
-            before.transform.release(true, &self.stage.load().next);
+            previous_stage.transform.release(true, &self.stage.load().next);
         }
         Ok(exports)
     }
 }
 
-struct Entrance<T: Transform>(Arc<ArcSwap<Stage<T>>>);
+struct TransformInput<T: Transform>(Arc<ArcSwap<Stage<T>>>);
 
-impl<T: Transform> Consume<T::Signal> for Entrance<T> {
+impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
     fn consume(&self, data: <T::Signal as Signal>::Data<'_>) {
         let stage = self.0.load();
-        stage.taken.fetch_add(T::Signal::count(&data) as u64, Ordering::Relaxed);
-        if stage.tap.is_open() {
-            watched::apply(&stage.transform, data, &stage.next, &stage.tap);
+        stage.received.fetch_add(T::Signal::count(&data) as u64, Ordering::Relaxed);
+        if stage.tap.has_viewers() {
+            tapped::apply(&stage.transform, data, &stage.next, &stage.tap);
         } else {
             stage.transform.apply(data, &stage.next);
         }
@@ -266,27 +267,27 @@ impl<T: Transform> Consume<T::Signal> for Entrance<T> {
 
     fn queues(&self, kind: <T::Signal as Signal>::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
         let stage = self.0.load();
-        if let Some(made) = T::MAKES {
+        if let Some(emitted_kind) = T::EMITS {
             // The input ends at this component, so only downstream capacity matters.
-            return visit(&NoQueue(stage.next.room(made)));
+            return visit(&NoQueue(stage.next.capacity(emitted_kind)));
         }
         if T::TICK.is_none() {
             return stage.next.queues(kind, visit);
         }
-        let is_blocked = stage.transform.room() == Room::Blocked;
-        Passage { is_blocked, flush: &|| stage.release(true) }.queues(&stage.next, kind, visit);
+        let is_blocked = stage.transform.capacity() == Capacity::Blocked;
+        TransientBuffer { is_blocked, flush: &|| stage.release(true) }.queues(&stage.next, kind, visit);
         if is_blocked {
-            visit(&Blocking(&|items| stage.transform.count_rejected(kind, items)));
+            visit(&BlockingQueue(&|items| stage.transform.count_rejected(kind, items)));
         }
     }
 }
 
 /// Represents a transform that blocks its sources, and reports their rejected requests to it.
-struct Blocking<'a>(&'a dyn Fn(usize));
+struct BlockingQueue<'a>(&'a dyn Fn(usize));
 
-impl QueueControl for Blocking<'_> {
-    fn room(&self) -> Room {
-        Room::Blocked
+impl QueueControl for BlockingQueue<'_> {
+    fn capacity(&self) -> Capacity {
+        Capacity::Blocked
     }
 
     fn is_durable(&self) -> bool {

@@ -2,7 +2,7 @@
 //! `mimir.rules.kubernetes`. In a cluster, only one node syncs. A [`Mirror`] defines how the objects are
 //! applied.
 
-mod mirroring;
+mod mirror_component;
 mod objects;
 pub mod ruler;
 mod service;
@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use component::Permission;
 use kubernetes::object::Object;
-use kubernetes::{Access, ClientArguments, Selector, Surroundings};
+use kubernetes::{Access, ClientArguments, HostEnvironment, Selector};
 use self_metrics::Metrics;
 use syntax::{Block, Stability};
 
-pub use mirroring::Mirroring;
+pub use mirror_component::MirrorComponent;
 pub use service::{Failure, Service, address};
 
 /// Syncs Kubernetes objects to an external service.
@@ -61,7 +61,7 @@ pub trait Mirror: Sized + Send + Sync + 'static {
         &self,
         arguments: &Self::Arguments,
         objects: &[Arc<Self::Object>],
-    ) -> impl Future<Output = Applied<Self::Debug>> + Send;
+    ) -> impl Future<Output = SyncResult<Self::Debug>> + Send;
 }
 
 /// The selection of objects to sync.
@@ -81,13 +81,13 @@ impl Source<'_> {
     /// Returns the access method for the API server.
     #[must_use]
     pub fn access(&self) -> Access {
-        self.client.map_or_else(|| Access::usual(&Surroundings::of_process()), ClientArguments::access)
+        self.client.map_or_else(|| Access::detect(&HostEnvironment::from_process()), ClientArguments::access)
     }
 }
 
 /// The result of a reconciliation.
 #[derive(Debug, Default)]
-pub struct Applied<D> {
+pub struct SyncResult<D> {
     /// The failures, each with its location and cause.
     pub failures: Vec<Failure>,
     /// The health message if nothing failed.

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use kubernetes::object::{Namespace, Object};
-use kubernetes::{News, Query, View, Watched, Watches};
+use kubernetes::{AnyView, Query, View, WatchStatus, Watches};
 
 use crate::Source;
 
-pub(crate) struct Objects<O> {
+pub(crate) struct WatchedObjects<O> {
     objects: View<O>,
     /// `None` if all namespaces are selected, in which case they need no watch.
     namespaces: Option<View<Namespace>>,
 }
 
-impl<O: Object> Objects<O> {
+impl<O: Object> WatchedObjects<O> {
     /// Starts or joins the watches.
     pub fn new(source: &Source<'_>) -> Self {
         let access = source.access();
@@ -41,16 +41,19 @@ impl<O: Object> Objects<O> {
         let is_complete =
             self.objects.is_complete() && self.namespaces.as_ref().is_none_or(View::is_complete);
         let namespaces = self.namespaces.as_ref().map(View::objects);
-        let counts = |object: &Arc<O>| {
-            namespaces.as_ref().is_none_or(|known| known.contains_key(&object.meta().namespace))
+        let is_selected = |object: &Arc<O>| {
+            namespaces.as_ref().is_none_or(|selected| selected.contains_key(&object.meta().namespace))
         };
-        is_complete.then(|| self.objects.objects().values().filter(counts).collect())
+        is_complete.then(|| self.objects.objects().values().filter(is_selected).collect())
     }
 
     /// Returns the watch failures, and the resources that are not installed.
-    pub fn troubles(&mut self) -> (Vec<String>, Vec<String>) {
-        let mut news = vec![self.objects.news()];
-        news.extend(self.namespaces.as_mut().map(Watched::news));
-        (news.iter().filter_map(News::failure).collect(), news.iter().filter_map(News::missing).collect())
+    pub fn watch_problems(&mut self) -> (Vec<String>, Vec<String>) {
+        let mut statuses = vec![self.objects.take_status()];
+        statuses.extend(self.namespaces.as_mut().map(AnyView::take_status));
+        (
+            statuses.iter().filter_map(WatchStatus::failure).collect(),
+            statuses.iter().filter_map(WatchStatus::missing).collect(),
+        )
     }
 }

@@ -12,11 +12,11 @@ use self_metrics::Metrics;
 use tokio::time::{Instant, timeout};
 
 /// The timeout of a request, including its response.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The size limit of a response, enough for tens of thousands of rule groups.
-const MAX_ANSWER: usize = 256 << 20;
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The maximum number of characters of an error response to report.
-const MAX_SHOWN: usize = 300;
+const MAX_ERROR_CHARS: usize = 300;
 /// The histogram buckets that Alloy uses (`instrument.DefBuckets` in Grafana's dskit).
 const BUCKETS: [f64; 14] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0];
 
@@ -26,26 +26,26 @@ pub struct Failure {
     /// The cause and its location.
     pub message: String,
     /// Whether a retry cannot succeed.
-    pub is_final: bool,
+    pub is_permanent: bool,
 }
 
 impl Failure {
     /// Creates a transient failure.
     #[must_use]
-    pub fn passing(message: String) -> Self {
-        Self { message, is_final: false }
+    pub fn transient(message: String) -> Self {
+        Self { message, is_permanent: false }
     }
 
     /// Creates a permanent failure, which the user must fix.
     #[must_use]
-    pub fn lasting(message: String) -> Self {
-        Self { message, is_final: true }
+    pub fn permanent(message: String) -> Self {
+        Self { message, is_permanent: true }
     }
 
     /// Prefixes the message with the affected item.
     #[must_use]
-    pub fn of(self, what: &str) -> Self {
-        Self { message: format!("{what}: {}", self.message), ..self }
+    pub fn context(self, subject: &str) -> Self {
+        Self { message: format!("{subject}: {}", self.message), ..self }
     }
 }
 
@@ -54,7 +54,7 @@ pub struct Service {
     client: Client,
     address: HttpUrl,
     tenant: Option<HeaderValue>,
-    timing: HistogramVec,
+    duration: HistogramVec,
 }
 
 /// Parses the `address` argument. `host:port` means `http://host:port`.
@@ -72,83 +72,86 @@ impl Service {
     /// # Errors
     /// Fails if the arguments are invalid.
     pub fn new(
-        at: &str,
+        address_text: &str,
         client: &HttpClientConfig,
         tenant: &str,
         metrics: &Metrics,
         metric: &str,
     ) -> Result<Self, String> {
         // Redirects must keep the body. Otherwise a change that became a GET would appear to succeed.
-        let options = ClientOptions { timeout: Some(PATIENCE), keeps_body: true, ..ClientOptions::default() };
+        let options =
+            ClientOptions { timeout: Some(REQUEST_TIMEOUT), keeps_body: true, ..ClientOptions::default() };
         let help = "Duration of requests to the service.";
-        let timing = metrics.histograms(metric, help, &["operation", "status_code"], &BUCKETS);
+        let duration = metrics.histograms(metric, help, &["operation", "status_code"], &BUCKETS);
         let tenant = (!tenant.is_empty()).then(|| HeaderValue::from_str(tenant)).transpose();
         Ok(Self {
             client: Client::new(client, options).map_err(|error| error.to_string())?,
-            address: address(at)?,
+            address: address(address_text)?,
             tenant: tenant.map_err(|_| "tenant_id is not a valid header value".to_owned())?,
-            timing: timing.map_err(|error| error.to_string())?,
+            duration: duration.map_err(|error| error.to_string())?,
         })
     }
 
-    /// Sends a request to `path` followed by the segments `below`. Returns the response body, or `None` for
+    /// Sends a request to `path` followed by the segments `path_segments`. Returns the response body, or `None` for
     /// status 404.
     ///
     /// # Errors
     /// Fails if there is no response, or for any other unsuccessful status.
     // Boxed, so that the future is compiled here and not in each calling crate.
-    pub fn ask<'a>(
+    pub fn request<'a>(
         &'a self,
         method: Method,
         path: &'a str,
-        below: &'a [&str],
+        path_segments: &'a [&str],
         body: Bytes,
     ) -> BoxFuture<'a, Result<Option<Bytes>, Failure>> {
-        Box::pin(self.answer(method, path, below, body))
+        Box::pin(self.send_request(method, path, path_segments, body))
     }
 
-    async fn answer(
+    async fn send_request(
         &self,
         method: Method,
         path: &str,
-        below: &[&str],
+        path_segments: &[&str],
         body: Bytes,
     ) -> Result<Option<Bytes>, Failure> {
-        let began = Instant::now();
-        let answer = timeout(PATIENCE, self.exchange(method, path, below, body)).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("the request timed out after {PATIENCE:?}")));
-        let code =
-            answer.as_ref().map_or_else(|_| "error".to_owned(), |(status, _)| status.as_str().to_owned());
+        let started_at = Instant::now();
+        let send_request = timeout(REQUEST_TIMEOUT, self.exchange(method, path, path_segments, body)).await;
+        let send_request =
+            send_request.unwrap_or_else(|_| Err(format!("the request timed out after {REQUEST_TIMEOUT:?}")));
+        let code = send_request
+            .as_ref()
+            .map_or_else(|_| "error".to_owned(), |(status, _)| status.as_str().to_owned());
         let names = ["/<namespace>", "/<group_name>"];
-        let operation = format!("{path}{}", names[..below.len().min(names.len())].concat());
-        self.timing.with_label_values(&[&operation, &code]).observe(began.elapsed().as_secs_f64());
+        let operation = format!("{path}{}", names[..path_segments.len().min(names.len())].concat());
+        self.duration.with_label_values(&[&operation, &code]).observe(started_at.elapsed().as_secs_f64());
         let (status, body) =
-            answer.map_err(|error| Failure::passing(format!("{}: {error}", self.address)))?;
+            send_request.map_err(|error| Failure::transient(format!("{}: {error}", self.address)))?;
         match status {
             status if status.is_success() => Ok(Some(body)),
             StatusCode::NOT_FOUND => Ok(None),
-            status => Err(self.refusal(status, &body)),
+            status => Err(self.status_failure(status, &body)),
         }
     }
 
     /// Returns the failure for a required path that the service does not serve.
     #[must_use]
-    pub fn unknown(&self, path: &str) -> Failure {
-        Failure::lasting(format!("{} does not serve {path}; check address", self.address))
+    pub fn not_found(&self, path: &str) -> Failure {
+        Failure::permanent(format!("{} does not serve {path}; check address", self.address))
     }
 
-    fn refusal(&self, status: StatusCode, body: &[u8]) -> Failure {
-        let said = String::from_utf8_lossy(body);
-        let said: String = said.trim().chars().filter(|c| !c.is_control()).take(MAX_SHOWN).collect();
-        let wants_tenant = status == StatusCode::UNAUTHORIZED && said.contains("org id");
+    fn status_failure(&self, status: StatusCode, body: &[u8]) -> Failure {
+        let text = String::from_utf8_lossy(body);
+        let text: String = text.trim().chars().filter(|c| !c.is_control()).take(MAX_ERROR_CHARS).collect();
+        let needs_tenant = status == StatusCode::UNAUTHORIZED && text.contains("org id");
         let remedy = match status {
-            _ if wants_tenant => "; set tenant_id",
+            _ if needs_tenant => "; set tenant_id",
             status if status.is_redirection() => "; set address to the redirect target",
             _ => "",
         };
         Failure {
-            message: format!("{} returned {status}: {said}{remedy}", self.address),
-            is_final: status.is_client_error() && status != StatusCode::TOO_MANY_REQUESTS,
+            message: format!("{} returned {status}: {text}{remedy}", self.address),
+            is_permanent: status.is_client_error() && status != StatusCode::TOO_MANY_REQUESTS,
         }
     }
 
@@ -156,12 +159,15 @@ impl Service {
         &self,
         method: Method,
         path: &str,
-        below: &[&str],
+        path_segments: &[&str],
         body: Bytes,
     ) -> Result<(StatusCode, Bytes), String> {
         let mut url = self.address.parsed().clone();
         if let Ok(mut segments) = url.path_segments_mut() {
-            segments.pop_if_empty().extend(path.split('/').filter(|part| !part.is_empty())).extend(below);
+            segments
+                .pop_if_empty()
+                .extend(path.split('/').filter(|part| !part.is_empty()))
+                .extend(path_segments);
         }
         let mut request = Request::builder().method(method).uri(url.as_str());
         if !body.is_empty() {
@@ -174,7 +180,7 @@ impl Service {
         let request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
         let response = self.client.send(request).await.map_err(|error| error.to_string())?;
         let status = response.status();
-        let body = read_body(response, MAX_ANSWER).await.map_err(|error| error.to_string())?;
+        let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| error.to_string())?;
         Ok((status, body))
     }
 }

@@ -10,26 +10,26 @@ use tokio::net::UdpSocket;
 use tokio::task::JoinHandle;
 
 /// The size of the kernel's receive buffer, as in Alloy (`loki/source/syslog/internal/syslogtarget`).
-const BUFFER: usize = 1 << 20;
+const RECEIVE_BUFFER_BYTES: usize = 1 << 20;
 /// The maximum size of a datagram.
-const LARGEST: usize = 64 << 10;
+const MAX_DATAGRAM_BYTES: usize = 64 << 10;
 /// The maximum number of datagrams per batch.
-const BATCH: usize = 500;
+const MAX_BATCH: usize = 500;
 
 /// A socket that is read in batches.
-pub struct Datagrams {
+pub struct DatagramSocket {
     socket: UdpSocket,
     buffer: Vec<u8>,
 }
 
-impl Datagrams {
+impl DatagramSocket {
     /// Listens on `HOST:PORT`, or on all addresses if the host is empty.
     ///
     /// # Errors
     /// Fails if the address cannot be bound.
     pub fn listen(address: &str) -> io::Result<Self> {
-        let socket = net::server::datagrams(address, BUFFER)?;
-        Ok(Self { socket: UdpSocket::from_std(socket)?, buffer: vec![0; LARGEST] })
+        let socket = net::server::bind_udp(address, RECEIVE_BUFFER_BYTES)?;
+        Ok(Self { socket: UdpSocket::from_std(socket)?, buffer: vec![0; MAX_DATAGRAM_BYTES] })
     }
 
     /// Returns the bound address.
@@ -42,44 +42,44 @@ impl Datagrams {
 
     /// Waits for the next batch of datagrams.
     pub async fn next(&mut self) -> Vec<(IpAddr, Vec<u8>)> {
-        let mut come = Vec::new();
-        while come.is_empty() {
+        let mut received = Vec::new();
+        while received.is_empty() {
             if self.socket.readable().await.is_err() {
-                return come;
+                return received;
             }
-            while come.len() < BATCH
+            while received.len() < MAX_BATCH
                 && let Ok((length, from)) = self.socket.try_recv_from(&mut self.buffer)
             {
-                come.push((canonical(from).ip(), self.buffer[..length].to_vec()));
+                received.push((canonical(from).ip(), self.buffer[..length].to_vec()));
             }
         }
-        come
+        received
     }
 }
 
 /// A datagram handler. It receives the configured listen address, the sender and the payload.
-pub(crate) type Take = dyn Fn(&str, IpAddr, &[u8]) + Send + Sync;
+pub(crate) type DatagramHandler = dyn Fn(&str, IpAddr, &[u8]) + Send + Sync;
 
 /// The sockets of a component, by their configured addresses.
 pub(crate) struct Sockets {
-    take: Arc<Take>,
+    handler: Arc<DatagramHandler>,
     open: Vec<(String, SocketAddr, JoinHandle<()>)>,
 }
 
 impl Sockets {
-    pub fn new(take: Arc<Take>) -> Self {
-        Self { take, open: Vec::new() }
+    pub fn new(handler: Arc<DatagramHandler>) -> Self {
+        Self { handler, open: Vec::new() }
     }
 
     /// Listens on exactly these addresses. If one cannot be bound, the sockets that are already open stay
     /// open.
-    pub async fn change(&mut self, addresses: &[String]) -> Result<(), BuildError> {
-        for (_, _, gone) in self.open.extract_if(.., |(address, _, _)| !addresses.contains(address)) {
-            gone.abort();
-            drop(gone.await); // wait until the port is released
+    pub async fn set_addresses(&mut self, addresses: &[String]) -> Result<(), BuildError> {
+        for (_, _, removed) in self.open.extract_if(.., |(address, _, _)| !addresses.contains(address)) {
+            removed.abort();
+            drop(removed.await); // wait until the port is released
         }
         for address in addresses {
-            if !self.open.iter().any(|(known, _, _)| known == address) {
+            if !self.open.iter().any(|(open_address, _, _)| open_address == address) {
                 self.listen(address)?;
             }
         }
@@ -88,15 +88,19 @@ impl Sockets {
 
     pub fn listen(&mut self, address: &str) -> Result<(), BuildError> {
         let failed = |error: io::Error| BuildError::new(format!("cannot listen on {address}: {error}"));
-        let mut datagrams = Datagrams::listen(address).map_err(failed)?;
+        let mut datagrams = DatagramSocket::listen(address).map_err(failed)?;
         let local = datagrams.address().map_err(failed)?;
-        let (take, to) = (self.take.clone(), address.to_owned());
-        let reading = component::spawn(async move {
+        let (handler, listen_address) = (self.handler.clone(), address.to_owned());
+        let reader = component::spawn(async move {
             loop {
-                datagrams.next().await.iter().for_each(|(from, datagram)| take(&to, *from, datagram));
+                datagrams
+                    .next()
+                    .await
+                    .iter()
+                    .for_each(|(from, datagram)| handler(&listen_address, *from, datagram));
             }
         });
-        self.open.push((address.to_owned(), local, reading));
+        self.open.push((address.to_owned(), local, reader));
         Ok(())
     }
 
@@ -107,6 +111,6 @@ impl Sockets {
 
 impl Drop for Sockets {
     fn drop(&mut self) {
-        self.open.iter().for_each(|(_, _, reading)| reading.abort());
+        self.open.iter().for_each(|(_, _, reader)| reader.abort());
     }
 }

@@ -1,6 +1,6 @@
 //! Limits on what a small request can expand to after it is decoded.
 
-use super::refusal::Refusal;
+use super::rejection::Rejection;
 
 /// Repeated labels may take this many times the size of the decompressed body, within [`REPEATED_BYTES`].
 const FACTOR: usize = 64;
@@ -14,11 +14,11 @@ const REPEATED_BYTES: (usize, usize) = (64 << 20, 1 << 30);
 pub fn check_repeated_labels(
     body_bytes: usize,
     groups: impl Iterator<Item = (usize, usize)>,
-) -> Result<(), Refusal> {
+) -> Result<(), Rejection> {
     let limit = body_bytes.saturating_mul(FACTOR).clamp(REPEATED_BYTES.0, REPEATED_BYTES.1);
     let bytes = groups.map(|(labels, items)| labels.saturating_mul(items)).fold(0, usize::saturating_add);
     if bytes > limit {
-        return Err(Refusal::ExpandsTooMuch(format!(
+        return Err(Rejection::ExpandsTooMuch(format!(
             "the labels take {bytes} bytes when repeated for each item, but the limit is {limit}; \
              send smaller requests"
         )));
@@ -29,7 +29,7 @@ pub fn check_repeated_labels(
 /// Counts the arrays, objects, members and nulls of a JSON text without allocating. Each of them costs memory
 /// when it is decoded, however short it is.
 #[must_use]
-pub fn json_items(text: &[u8]) -> usize {
+pub fn count_json_items(text: &[u8]) -> usize {
     let (mut items, mut in_string) = (0, false);
     let mut bytes = text.iter();
     while let Some(byte) = bytes.next() {
@@ -49,6 +49,6 @@ mod tests {
 
     #[test]
     fn json_items_are_counted_outside_of_strings() {
-        assert_eq!(json_items(br#"{"a":[null,"[{:n\"[","\\",[]]}"#), 5);
+        assert_eq!(count_json_items(br#"{"a":[null,"[{:n\"[","\\",[]]}"#), 5);
     }
 }

@@ -4,10 +4,10 @@ mod datagrams;
 mod expansion;
 mod listeners;
 mod push;
-mod refusal;
+mod rejection;
 
-pub use datagrams::Datagrams;
-pub use expansion::{check_repeated_labels, json_items};
+pub use datagrams::DatagramSocket;
+pub use expansion::{check_repeated_labels, count_json_items};
 pub use listeners::Listener;
-pub use push::{Intake, Push, Pushing};
-pub use refusal::{Refusal, text};
+pub use push::{Push, PushComponent, PushState};
+pub use rejection::{Rejection, text_response};

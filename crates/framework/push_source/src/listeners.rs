@@ -7,7 +7,7 @@ use std::time::Duration;
 use component::BuildError;
 use futures_util::future::{BoxFuture, join_all};
 use http::Request;
-use net::server::{Answer, HttpServerConfig, Reply, RequestBody, ServeError, Server, ServerMetrics};
+use net::server::{Handler, HttpServerConfig, Reply, RequestBody, ServeError, Server, ServerMetrics};
 
 /// A request extension that identifies the server that received the request.
 #[derive(Clone, Debug)]
@@ -19,23 +19,23 @@ pub struct Listener {
 }
 
 /// Adds the [`Listener`] to each request.
-struct WithListener(Listener, Arc<dyn Answer>);
+struct WithListener(Listener, Arc<dyn Handler>);
 
-impl Answer for WithListener {
+impl Handler for WithListener {
     fn route(&self, path: &str) -> &'static str {
         self.1.route(path)
     }
 
-    fn answer(self: Arc<Self>, mut request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(self: Arc<Self>, mut request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         request.extensions_mut().insert(self.0.clone());
-        self.1.clone().answer(request)
+        self.1.clone().handle(request)
     }
 }
 
 /// The HTTP servers of a component.
 pub(crate) struct Listeners {
     metrics: ServerMetrics,
-    answer: Arc<dyn Answer>,
+    handler: Arc<dyn Handler>,
     running: Vec<(HttpServerConfig, Server)>,
 }
 
@@ -47,9 +47,9 @@ impl Listeners {
     pub fn start(
         configs: &[HttpServerConfig],
         metrics: ServerMetrics,
-        answer: Arc<dyn Answer>,
+        handler: Arc<dyn Handler>,
     ) -> Result<Self, BuildError> {
-        let mut listeners = Self { metrics, answer, running: Vec::new() };
+        let mut listeners = Self { metrics, handler, running: Vec::new() };
         for (index, config) in configs.iter().enumerate() {
             let server = listeners.listen(config, index).map_err(BuildError::new)?;
             listeners.running.push((config.clone(), server));
@@ -59,7 +59,7 @@ impl Listeners {
 
     fn listen(&self, config: &HttpServerConfig, index: usize) -> Result<Server, ServeError> {
         let listener = Listener { address: config.address().into(), index };
-        Server::start(config, self.metrics.clone(), Arc::new(WithListener(listener, self.answer.clone())))
+        Server::start(config, self.metrics.clone(), Arc::new(WithListener(listener, self.handler.clone())))
     }
 
     /// Returns the bound addresses.
@@ -71,32 +71,36 @@ impl Listeners {
     ///
     /// # Errors
     /// Fails if a server cannot be started or changed. The previous servers keep running.
-    pub async fn change(&mut self, configs: &[HttpServerConfig], within: Duration) -> Result<(), BuildError> {
-        let wanted = |server: &Server| configs.iter().any(|config| server.listens_as(config));
-        let (mut stays, mut goes): (Vec<_>, Vec<_>) =
+    pub async fn reconfigure(
+        &mut self,
+        configs: &[HttpServerConfig],
+        timeout: Duration,
+    ) -> Result<(), BuildError> {
+        let wanted = |server: &Server| configs.iter().any(|config| server.listens_on(config));
+        let (mut retained, mut removed): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.running).into_iter().partition(|(_, server)| wanted(server));
-        let outcome = self.renew(configs, &mut stays, &mut goes, within).await;
-        self.running = stays;
+        let outcome = self.apply_configs(configs, &mut retained, &mut removed, timeout).await;
+        self.running = retained;
         if outcome.is_ok() {
             // Another component may take over an address in the same reload.
-            join_all(goes.iter_mut().map(|(_, server)| server.close(within))).await;
-            goes.into_iter().for_each(|(_, server)| drop(tokio::spawn(server.shutdown(within))));
+            join_all(removed.iter_mut().map(|(_, server)| server.close(timeout))).await;
+            removed.into_iter().for_each(|(_, server)| drop(tokio::spawn(server.shutdown(timeout))));
         } else {
-            self.running.extend(goes);
+            self.running.extend(removed);
         }
         outcome
     }
 
-    async fn renew(
+    async fn apply_configs(
         &self,
         configs: &[HttpServerConfig],
-        stays: &mut Vec<(HttpServerConfig, Server)>,
-        goes: &mut [(HttpServerConfig, Server)],
-        within: Duration,
+        retained: &mut Vec<(HttpServerConfig, Server)>,
+        removed: &mut [(HttpServerConfig, Server)],
+        timeout: Duration,
     ) -> Result<(), BuildError> {
         for (index, config) in configs.iter().enumerate() {
-            if let Some((old, server)) = stays.iter_mut().find(|(_, server)| server.listens_as(config)) {
-                server.change(config).map_err(BuildError::new)?;
+            if let Some((old, server)) = retained.iter_mut().find(|(_, server)| server.listens_on(config)) {
+                server.reconfigure(config).map_err(BuildError::new)?;
                 *old = config.clone();
                 continue;
             }
@@ -104,27 +108,27 @@ impl Listeners {
             let same_port =
                 |(old, _): &&mut (HttpServerConfig, Server)| old.listen_port == config.listen_port;
             if started.is_err()
-                && let Some((old, server)) = goes.iter_mut().find(same_port)
+                && let Some((old, server)) = removed.iter_mut().find(same_port)
             {
                 // Different addresses with the same port can conflict, so close the old server first.
-                server.close(within).await;
+                server.close(timeout).await;
                 started = self.listen(config, index);
                 if started.is_err() {
                     *server = self.listen(old, index).map_err(BuildError::new)?;
                 }
             }
-            stays.push((config.clone(), started.map_err(BuildError::new)?));
+            retained.push((config.clone(), started.map_err(BuildError::new)?));
         }
         Ok(())
     }
 
     /// Stops accepting connections and returns once the addresses are released.
-    pub async fn close(&mut self, within: Duration) {
-        join_all(self.running.iter_mut().map(|(_, server)| server.close(within))).await;
+    pub async fn close(&mut self, timeout: Duration) {
+        join_all(self.running.iter_mut().map(|(_, server)| server.close(timeout))).await;
     }
 
-    /// Waits for requests in progress, and aborts those that exceed `within`.
-    pub async fn shutdown(self, within: Duration) {
-        join_all(self.running.into_iter().map(|(_, server)| server.shutdown(within))).await;
+    /// Waits for requests in progress, and aborts those that exceed `timeout`.
+    pub async fn shutdown(self, timeout: Duration) {
+        join_all(self.running.into_iter().map(|(_, server)| server.shutdown(timeout))).await;
     }
 }

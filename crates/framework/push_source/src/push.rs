@@ -11,20 +11,20 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, Guard};
 use component::{
     BuildError, Component, Context, Event, Fanout, NoExports, Receiver, RunError, Setup, Supervisor,
-    Unsettled, detect_rejection,
+    UnstableFeature, detect_rejection,
 };
 use futures_util::future::BoxFuture;
 use http::Request;
 use http::request::Parts;
-use model::flow::{Downstream as _, Room, Signal};
-use net::server::{Answer, HttpServerConfig, Memory, ReadBody, Reply, RequestBody, ServerMetrics};
+use model::flow::{Capacity, Downstream as _, Signal};
+use net::server::{BufferedBody, Handler, HttpServerConfig, MemoryBudget, Reply, RequestBody, ServerMetrics};
 use parking_lot::Mutex;
 use syntax::{Block, Stability};
 use tokio::sync::Semaphore;
 
 use super::datagrams::Sockets;
 use super::listeners::Listeners;
-use super::refusal::Refusal;
+use super::rejection::Rejection;
 
 /// How often the component reports its health.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,12 +32,12 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 /// components.
 const MAX_SHUTDOWN: Duration = Duration::from_secs(12);
 /// The maximum total size of the request bodies in progress, in bytes.
-const MAX_UNDER_WAY: usize = 128 << 20;
+const MAX_IN_FLIGHT_BYTES: usize = 128 << 20;
 /// Bodies of at least this size, about 200 times the usual, are processed on a blocking thread so that they
 /// do not delay other tasks.
-const LARGE: usize = 256 << 10;
+const LARGE_BODY_BYTES: usize = 256 << 10;
 /// The maximum number of large bodies processed at once. Each can take 32 MiB when decompressed.
-const MAX_LARGE: usize = 2;
+const MAX_CONCURRENT_LARGE: usize = 2;
 
 /// A component that receives pushed data.
 pub trait Push: Sized + Send + Sync + 'static {
@@ -58,8 +58,8 @@ pub trait Push: Sized + Send + Sync + 'static {
     /// The signal that the component receives.
     type Signal: Signal;
 
-    /// See [`Component::unsettled`].
-    fn unsettled(_arguments: &Self::Arguments) -> Vec<Unsettled> {
+    /// See [`Component::unstable_features`].
+    fn unstable_features(_arguments: &Self::Arguments) -> Vec<UnstableFeature> {
         Vec::new()
     }
 
@@ -73,7 +73,7 @@ pub trait Push: Sized + Send + Sync + 'static {
     fn servers(arguments: &Self::Arguments) -> Vec<HttpServerConfig>;
 
     /// Returns how long requests in progress may take at shutdown.
-    fn shutdown_within(_arguments: &Self::Arguments) -> Duration {
+    fn shutdown_timeout(_arguments: &Self::Arguments) -> Duration {
         MAX_SHUTDOWN
     }
 
@@ -92,10 +92,10 @@ pub trait Push: Sized + Send + Sync + 'static {
     }
 
     /// Handles a datagram that arrived at one of the UDP addresses. The sender gets no response.
-    fn take(_intake: &Arc<Intake<Self>>, _address: &str, _from: IpAddr, _datagram: &[u8]) {}
+    fn handle_datagram(_state: &Arc<PushState<Self>>, _address: &str, _from: IpAddr, _datagram: &[u8]) {}
 
     /// Handles a request.
-    fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply>;
+    fn handle(state: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply>;
 
     /// Called periodically.
     fn tick(&self) {}
@@ -105,23 +105,23 @@ pub trait Push: Sized + Send + Sync + 'static {
 }
 
 /// The state that all of a component's requests share.
-pub struct Intake<P: Push> {
+pub struct PushState<P: Push> {
     /// The component-specific state.
     pub push: P,
     /// The component's ID.
     pub id: Box<str>,
-    next: ArcSwap<Fanout<P::Signal>>,
-    memory: Memory,
-    large: Semaphore,
+    downstream: ArcSwap<Fanout<P::Signal>>,
+    memory: MemoryBudget,
+    large_permits: Semaphore,
     /// The reason why the last request was rejected, if none has been accepted since.
-    trouble: Mutex<Option<Room>>,
+    backpressure: Mutex<Option<Capacity>>,
     supervisor: Supervisor,
 }
 
-impl<P: Push> Intake<P> {
+impl<P: Push> PushState<P> {
     /// Returns the downstream receivers.
-    pub fn next(&self) -> Guard<Arc<Fanout<P::Signal>>> {
-        self.next.load()
+    pub fn downstream(&self) -> Guard<Arc<Fanout<P::Signal>>> {
+        self.downstream.load()
     }
 
     /// Rejects a request while there is no downstream capacity, so that no receiver gets part of a request
@@ -129,28 +129,28 @@ impl<P: Push> Intake<P> {
     ///
     /// # Errors
     /// Fails if there is no capacity.
-    pub fn ask_for_room(&self, kind: <P::Signal as Signal>::Kind) -> Result<(), Refusal> {
-        let next = self.next();
-        self.admit(if P::WAITS_FOR_ALL { next.room_in_all(kind) } else { next.room(kind) })
+    pub fn check_capacity(&self, kind: <P::Signal as Signal>::Kind) -> Result<(), Rejection> {
+        let next = self.downstream();
+        self.admit(if P::WAITS_FOR_ALL { next.capacity_in_all(kind) } else { next.capacity(kind) })
     }
 
     /// Admits or rejects a request based on a capacity that the component determined itself.
     ///
     /// # Errors
     /// Fails if there is no capacity.
-    pub fn admit(&self, room: Room) -> Result<(), Refusal> {
-        *self.trouble.lock() = Some(room).filter(|room| *room != Room::Free);
-        if room == Room::Free { Ok(()) } else { Err(Refusal::Downstream(room)) }
+    pub fn admit(&self, capacity: Capacity) -> Result<(), Rejection> {
+        *self.backpressure.lock() = Some(capacity).filter(|capacity| *capacity != Capacity::Available);
+        if capacity == Capacity::Available { Ok(()) } else { Err(Rejection::Downstream(capacity)) }
     }
 
-    /// Runs `forward`, which passes data on. [`Intake::process`] and the server apply the same check, so this
+    /// Runs `forward`, which passes data on. [`PushState::process`] and the server apply the same check, so this
     /// is only needed before a step that requires the data to be accepted.
     ///
     /// # Errors
     /// A receiver failed or closed after the check for capacity, so that the sender has to retry.
-    pub fn forward<T>(&self, forward: impl FnOnce() -> T) -> Result<T, Refusal> {
+    pub fn forward<T>(&self, forward: impl FnOnce() -> T) -> Result<T, Rejection> {
         let (result, is_rejected) = detect_rejection(forward);
-        if is_rejected { Err(Refusal::Downstream(Room::Blocked)) } else { Ok(result) }
+        if is_rejected { Err(Rejection::Downstream(Capacity::Blocked)) } else { Ok(result) }
     }
 
     /// Reads a body of at most `limit` bytes, within the memory budget that all requests share.
@@ -161,7 +161,7 @@ impl<P: Push> Intake<P> {
         &self,
         request: Request<RequestBody>,
         limit: usize,
-    ) -> Result<(Parts, ReadBody), Refusal> {
+    ) -> Result<(Parts, BufferedBody), Rejection> {
         Ok(RequestBody::read(request, limit, &self.memory).await?)
     }
 
@@ -172,131 +172,132 @@ impl<P: Push> Intake<P> {
     /// Returns the error of `process`, or a downstream error if it panics or a receiver rejects the data.
     pub async fn process<T: Send + 'static>(
         self: &Arc<Self>,
-        body: ReadBody,
+        body: BufferedBody,
         size: usize,
-        process: impl FnOnce(&Self, &ReadBody) -> Result<T, Refusal> + Send + 'static,
-    ) -> Result<T, Refusal> {
-        let process = move |intake: &Self| {
-            let processed = intake.supervisor.catch(|| intake.forward(|| process(intake, &body))?);
-            processed.unwrap_or(Err(Refusal::Downstream(Room::Blocked)))
+        process: impl FnOnce(&Self, &BufferedBody) -> Result<T, Rejection> + Send + 'static,
+    ) -> Result<T, Rejection> {
+        let process = move |state: &Self| {
+            let processed = state.supervisor.catch(|| state.forward(|| process(state, &body))?);
+            processed.unwrap_or(Err(Rejection::Downstream(Capacity::Blocked)))
         };
-        if size < LARGE {
+        if size < LARGE_BODY_BYTES {
             return process(self);
         }
-        let _place = self.large.acquire().await; // never closed
+        let _permit = self.large_permits.acquire().await; // never closed
         let shared = self.clone();
         let processed = tokio::task::spawn_blocking(move || process(&shared)).await;
-        processed.unwrap_or(Err(Refusal::Downstream(Room::Blocked))) // The runtime is shutting down.
+        processed.unwrap_or(Err(Rejection::Downstream(Capacity::Blocked))) // The runtime is shutting down.
     }
 }
 
-impl<P: Push> Answer for Intake<P> {
+impl<P: Push> Handler for PushState<P> {
     fn route(&self, path: &str) -> &'static str {
         P::route(path)
     }
 
-    fn answer(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
-            let unavailable = || Refusal::Downstream(Room::Blocked).reply();
+            let unavailable = || Rejection::Downstream(Capacity::Blocked).to_response();
             if self.supervisor.has_failed() {
                 return unavailable();
             }
             let mut is_rejected = false;
-            let answer = async {
-                let mut answer = P::answer(self.clone(), request);
+            let handling = async {
+                let mut handling = P::handle(self.clone(), request);
                 poll_fn(|context| {
-                    let (poll, is_rejected_now) = detect_rejection(|| answer.as_mut().poll(context));
+                    let (poll, is_rejected_now) = detect_rejection(|| handling.as_mut().poll(context));
                     is_rejected |= is_rejected_now;
                     poll
                 })
                 .await
             };
-            let reply = self.supervisor.catch_async(answer).await;
+            let reply = self.supervisor.catch_async(handling).await;
             reply.filter(|_| !is_rejected).unwrap_or_else(unavailable)
         })
     }
 }
 
 /// Adapts a `Push` to the `Component` trait.
-pub struct Pushing<P: Push> {
+pub struct PushComponent<P: Push> {
     arguments: P::Arguments,
-    intake: Arc<Intake<P>>,
+    state: Arc<PushState<P>>,
     listeners: Listeners,
     sockets: Sockets,
 }
 
-impl<P: Push> Component for Pushing<P> {
+impl<P: Push> Component for PushComponent<P> {
     const NAME: &'static str = P::NAME;
     const STABILITY: Stability = P::STABILITY;
     type Arguments = P::Arguments;
     type Exports = NoExports;
 
-    fn unsettled(arguments: &P::Arguments) -> Vec<Unsettled> {
-        P::unsettled(arguments)
+    fn unstable_features(arguments: &P::Arguments) -> Vec<UnstableFeature> {
+        P::unstable_features(arguments)
     }
 
     fn build(arguments: P::Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
         let next = Fanout::new(P::outputs(&arguments), setup).map_err(BuildError::new)?;
-        let intake = Arc::new(Intake {
+        let state = Arc::new(PushState {
             push: P::new(&arguments, setup)?,
             id: setup.id().into(),
-            next: ArcSwap::from_pointee(next),
-            memory: Memory::new(MAX_UNDER_WAY),
-            large: Semaphore::new(MAX_LARGE),
-            trouble: Mutex::default(),
+            downstream: ArcSwap::from_pointee(next),
+            memory: MemoryBudget::new(MAX_IN_FLIGHT_BYTES),
+            large_permits: Semaphore::new(MAX_CONCURRENT_LARGE),
+            backpressure: Mutex::default(),
             supervisor: setup.supervisor().clone(),
         });
         let metrics = ServerMetrics::register(P::METRICS, setup.registry()).map_err(BuildError::new)?;
-        let listeners = Listeners::start(&P::servers(&arguments), metrics, intake.clone())?;
-        let shared = intake.clone();
-        let take = move |address: &str, from, datagram: &[u8]| P::take(&shared, address, from, datagram);
-        let mut sockets = Sockets::new(Arc::new(take));
+        let listeners = Listeners::start(&P::servers(&arguments), metrics, state.clone())?;
+        let shared = state.clone();
+        let handler =
+            move |address: &str, from, datagram: &[u8]| P::handle_datagram(&shared, address, from, datagram);
+        let mut sockets = Sockets::new(Arc::new(handler));
         P::datagrams(&arguments).iter().try_for_each(|address| sockets.listen(address))?;
-        Ok((Self { arguments, intake, listeners, sockets }, NoExports {}))
+        Ok((Self { arguments, state, listeners, sockets }, NoExports {}))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         let mut ticks = tokio::time::interval(P::TICK);
         ticks.reset(); // skip the immediate first tick
-        let mut looks = tokio::time::interval(HEALTH_INTERVAL);
-        let mut refused = None;
+        let mut health_ticks = tokio::time::interval(HEALTH_INTERVAL);
+        let mut rejected = None;
         loop {
             tokio::select! {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
                         let updated = self.update(arguments, context.setup()).await;
-                        refused = updated.err().map(|error| format!("keeping the last valid arguments: {error}"));
-                        if let Some(refused) = &refused {
-                            tracing::warn!(component_id = context.setup().id(), error = %refused, "failed to apply new arguments");
-                            context.health().update_failed(refused);
+                        rejected = updated.err().map(|error| format!("keeping the last valid arguments: {error}"));
+                        if let Some(rejected) = &rejected {
+                            tracing::warn!(component_id = context.setup().id(), error = %rejected, "failed to apply new arguments");
+                            context.health().update_failed(rejected);
                         }
-                        self.report(context.setup(), refused.as_ref());
+                        self.report_health(context.setup(), rejected.as_ref());
                     }
-                    Event::Debug(reply) => reply.send(&self.intake.push.debug(self.places(", "))),
+                    Event::Debug(reply) => reply.send(&self.state.push.debug(self.format_addresses(", "))),
                     Event::Stop(_) => break,
                 },
-                _ = ticks.tick() => self.intake.push.tick(),
-                _ = looks.tick() => self.report(context.setup(), refused.as_ref()),
+                _ = ticks.tick() => self.state.push.tick(),
+                _ = health_ticks.tick() => self.report_health(context.setup(), rejected.as_ref()),
             }
         }
-        let within = self.shutdown_within();
-        self.listeners.close(within).await;
-        drop(self.sockets.change(&[]).await);
-        context.setup().let_go();
-        self.listeners.shutdown(within).await;
+        let timeout = self.shutdown_timeout();
+        self.listeners.close(timeout).await;
+        drop(self.sockets.set_addresses(&[]).await);
+        context.setup().release_resources();
+        self.listeners.shutdown(timeout).await;
         Ok(())
     }
 }
 
-impl<P: Push> Pushing<P> {
+impl<P: Push> PushComponent<P> {
     /// Returns the bound TCP and UDP addresses.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.listeners.addresses().into_iter().chain(self.sockets.addresses()).collect()
     }
 
-    fn places(&self, between: &str) -> String {
-        self.addresses().iter().map(ToString::to_string).collect::<Vec<_>>().join(between)
+    fn format_addresses(&self, separator: &str) -> String {
+        self.addresses().iter().map(ToString::to_string).collect::<Vec<_>>().join(separator)
     }
 
     /// Returns the first bound address.
@@ -308,19 +309,19 @@ impl<P: Push> Pushing<P> {
     /// Returns the component-specific state.
     #[must_use]
     pub fn push(&self) -> &P {
-        &self.intake.push
+        &self.state.push
     }
 
     /// Reports health. Rejected arguments and downstream backpressure both make the component unhealthy.
-    pub fn report(&self, setup: &Setup, refused: Option<&String>) {
-        let downstream = *self.intake.trouble.lock();
-        match (refused, downstream) {
-            (Some(refused), _) => setup.health().unhealthy(refused.clone()),
-            (None, Some(refused)) => {
-                setup.health().unhealthy(format!("a downstream receiver is rejecting data: {refused}"));
+    pub fn report_health(&self, setup: &Setup, rejected: Option<&String>) {
+        let downstream = *self.state.backpressure.lock();
+        match (rejected, downstream) {
+            (Some(rejected), _) => setup.health().unhealthy(rejected.clone()),
+            (None, Some(rejected)) => {
+                setup.health().unhealthy(format!("a downstream receiver is rejecting data: {rejected}"));
             }
             (None, None) => {
-                setup.health().healthy(format!("listening on {}", self.places(" and ")));
+                setup.health().healthy(format!("listening on {}", self.format_addresses(" and ")));
             }
         }
     }
@@ -338,18 +339,18 @@ impl<P: Push> Pushing<P> {
             }
             return Err(error);
         }
-        self.intake.push.update(&arguments);
-        self.intake.next.store(Arc::new(next));
+        self.state.push.update(&arguments);
+        self.state.downstream.store(Arc::new(next));
         self.arguments = arguments;
         Ok(())
     }
 
     async fn listen(&mut self, arguments: &P::Arguments) -> Result<(), BuildError> {
-        self.listeners.change(&P::servers(arguments), self.shutdown_within()).await?;
-        self.sockets.change(&P::datagrams(arguments)).await
+        self.listeners.reconfigure(&P::servers(arguments), self.shutdown_timeout()).await?;
+        self.sockets.set_addresses(&P::datagrams(arguments)).await
     }
 
-    fn shutdown_within(&self) -> Duration {
-        P::shutdown_within(&self.arguments).min(MAX_SHUTDOWN)
+    fn shutdown_timeout(&self) -> Duration {
+        P::shutdown_timeout(&self.arguments).min(MAX_SHUTDOWN)
     }
 }

@@ -48,13 +48,13 @@ impl Component for Node {
 
 static FAMILIES: &[&[Registration]] = &[&[Registration::of::<Node>()]];
 
-struct World {
+struct Harness {
     runtime: Runtime,
     controller: Controller,
     _storage: tempfile::TempDir,
 }
 
-impl World {
+impl Harness {
     fn new() -> Self {
         let runtime = Runtime::new().unwrap();
         let storage = tempfile::tempdir().unwrap();
@@ -103,26 +103,26 @@ fn items(value: usize) -> String {
 #[divan::bench(sample_count = 20, sample_size = 1)]
 fn first_load_of_2000_components(bencher: divan::Bencher<'_, '_>) {
     let text = custom();
-    bencher.with_inputs(World::new).bench_local_values(|world| {
-        world.load(&text);
-        world
+    bencher.with_inputs(Harness::new).bench_local_values(|harness| {
+        harness.load(&text);
+        harness
     });
 }
 
 #[divan::bench(sample_count = 20, sample_size = 1)]
 fn reload_of_2000_unchanged_components(bencher: divan::Bencher<'_, '_>) {
-    let (world, text) = (World::new(), custom());
-    world.load(&text);
-    bencher.bench_local(|| world.load(&text));
+    let (harness, text) = (Harness::new(), custom());
+    harness.load(&text);
+    bencher.bench_local(|| harness.load(&text));
 }
 
 #[divan::bench(sample_count = 20, sample_size = 1)]
 fn one_changed_item_of_1000(bencher: divan::Bencher<'_, '_>) {
-    let world = World::new();
-    world.load(&items(0));
+    let harness = Harness::new();
+    harness.load(&items(0));
     let mut value = 0;
     bencher.bench_local(|| {
         value += 1;
-        world.load(&items(value));
+        harness.load(&items(value));
     });
 }

@@ -109,8 +109,8 @@ pub const MISSING: &[(&str, &str)] = &[
 ];
 
 /// Returns the alternative to an Alloy component that is not implemented.
-pub(crate) fn instead(name: &str) -> Option<&'static str> {
-    MISSING.binary_search_by_key(&name, |(missing, _)| missing).ok().map(|at| MISSING[at].1)
+pub(crate) fn alternative(name: &str) -> Option<&'static str> {
+    MISSING.binary_search_by_key(&name, |(missing, _)| missing).ok().map(|index| MISSING[index].1)
 }
 
 #[cfg(test)]
@@ -120,6 +120,6 @@ mod tests {
     #[test]
     fn list_is_sorted_and_searchable() {
         assert!(MISSING.is_sorted());
-        assert!(instead("loki.source.kafka").is_some() && instead("loki.writ").is_none());
+        assert!(alternative("loki.source.kafka").is_some() && alternative("loki.writ").is_none());
     }
 }

@@ -16,18 +16,18 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::catalog::{Catalog, Families};
 use crate::discoveries::{self, PendingDiscovery};
-use crate::engine::{Asker, Command, Engine};
+use crate::engine::{Command, Engine, LoadTrigger};
 use crate::error::{Findings, LoadError};
-use crate::evaluate::{Changes, Evaluator, Logging};
+use crate::evaluate::{Evaluator, ExportChanges, Logging};
 use crate::graph::{Graph, Node};
 use crate::info::{ComponentDetail, ComponentInfo};
 use crate::metrics::Metrics;
-use crate::plan::Rules;
+use crate::plan::PlanRules;
 use crate::setting::{self, LoggingConfig, TracingConfig};
 use crate::source::Source;
 
 /// The capacity of the command queue. Further callers wait.
-const COMMANDS: usize = 16;
+const COMMAND_QUEUE_CAPACITY: usize = 16;
 
 /// The options of a controller.
 pub struct Options {
@@ -66,7 +66,7 @@ pub struct LoadStatus {
     /// The number of loads so far, including failed ones.
     pub attempts: u64,
     /// When the last load ended.
-    pub at: Option<SystemTime>,
+    pub finished_at: Option<SystemTime>,
     /// The SHA-256 of the last attempted configuration, or `None` if it could not be read.
     pub attempted_hash: Option<String>,
     /// The SHA-256 of the running configuration.
@@ -125,15 +125,16 @@ impl Controller {
             stability: options.stability,
             services: options.services,
             metrics,
-            changes: Arc::new(Changes::default()),
+            changes: Arc::new(ExportChanges::default()),
             restarts: Arc::default(),
             logging: Logging::new(options.on_logging),
             serial: AtomicU64::new(0),
         };
-        let rules = Rules { catalog: Catalog::new(options.families), stability: options.stability, stdlib };
+        let rules =
+            PlanRules { catalog: Catalog::new(options.families), stability: options.stability, stdlib };
         let engine = Engine::new(shared.clone(), evaluator, rules, options.removal_deadline);
-        let (commands, received) = mpsc::channel(COMMANDS);
-        options.data.spawn(engine.run(received));
+        let (commands, command_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
+        options.data.spawn(engine.run(command_receiver));
         Ok(Self { shared, commands })
     }
 
@@ -144,7 +145,7 @@ impl Controller {
     /// Returns the errors in the configuration. Nothing has changed if this was the first load or the
     /// structure is invalid. For other cases, see [`LoadError::Degraded`].
     pub async fn load(&self, source: Source) -> Result<LoadReport, LoadError> {
-        self.command(|reply| Command::Load(source, Asker::User, reply)).await?
+        self.command(|reply| Command::Load(source, LoadTrigger::User, reply)).await?
     }
 
     /// Loads a configuration whose file changed, possibly by accident.
@@ -152,7 +153,7 @@ impl Controller {
     /// # Errors
     /// The errors of [`Controller::load`], and [`LoadError::Emptied`].
     pub(crate) async fn load_changed(&self, source: Source) -> Result<LoadReport, LoadError> {
-        self.command(|reply| Command::Load(source, Asker::Watch, reply)).await?
+        self.command(|reply| Command::Load(source, LoadTrigger::Watch, reply)).await?
     }
 
     /// Rereads the configuration from its last source and loads it.
@@ -171,15 +172,15 @@ impl Controller {
     }
 
     async fn command<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, LoadError> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.commands.send(command(reply)).await.map_err(|_| LoadError::Stopped)?;
-        answer.await.map_err(|_| LoadError::Stopped)
+        response.await.map_err(|_| LoadError::Stopped)
     }
 
     /// Whether all exports so far have reached the components that refer to them, and those have applied
     /// them.
-    pub async fn is_settled(&self) -> bool {
-        self.command(Command::IsSettled).await.unwrap_or(true)
+    pub async fn is_converged(&self) -> bool {
+        self.command(Command::IsConverged).await.unwrap_or(true)
     }
 
     /// Waits until the controller was shut down.
@@ -220,22 +221,22 @@ impl Controller {
     #[must_use]
     pub fn components(&self) -> Vec<ComponentInfo> {
         let graph = self.graph();
-        graph.shown().map(|node| ComponentInfo::of(&graph, node)).collect()
+        graph.listed().map(|node| ComponentInfo::from_node(&graph, node)).collect()
     }
 
     /// A component by its global ID, with arguments, exports and debug info. Waits up to a second for a busy
     /// component.
     pub async fn component(&self, id: &str) -> Option<ComponentDetail> {
         let graph = self.graph();
-        let node = graph.get(id).filter(|node| node.kind.is_shown())?;
-        Some(ComponentDetail::of(&graph, node).await)
+        let node = graph.get(id).filter(|node| node.kind.is_listed())?;
+        Some(ComponentDetail::from_node(&graph, node).await)
     }
 
     /// Returns a component's last good arguments by global ID, for callers that can downcast them.
     #[must_use]
     pub fn arguments(&self, id: &str) -> Option<Arc<dyn component::ErasedArguments>> {
         let graph = self.graph();
-        let node = graph.get(id).filter(|node| node.kind.is_shown())?;
+        let node = graph.get(id).filter(|node| node.kind.is_listed())?;
         node.live.arguments()
     }
 
@@ -243,7 +244,7 @@ impl Controller {
     #[must_use]
     pub fn exports(&self, id: &str) -> Option<syntax::Value> {
         let graph = self.graph();
-        let node = graph.get(id).filter(|node| node.kind.is_shown())?;
+        let node = graph.get(id).filter(|node| node.kind.is_listed())?;
         node.live.exports()
     }
 
@@ -251,7 +252,7 @@ impl Controller {
     #[must_use]
     pub fn tap(&self, id: &str) -> Option<Tap> {
         let graph = self.graph();
-        let node = graph.get(id).filter(|node| node.kind.is_shown())?;
+        let node = graph.get(id).filter(|node| node.kind.is_listed())?;
         Some(node.live.control()?.tap().clone())
     }
 
@@ -287,23 +288,23 @@ impl Controller {
     #[must_use]
     pub fn unhealthy(&self) -> Vec<String> {
         let graph = self.graph();
-        let unhealthy = graph.shown().filter(|node| node.live.health().state == HealthState::Unhealthy);
+        let unhealthy = graph.listed().filter(|node| node.live.health().state == HealthState::Unhealthy);
         unhealthy.map(|node| node.id.to_string()).collect()
     }
 
     /// Returns the ID and health of a component that delays readiness: either others are waiting for its
     /// first exports, or it failed to build after waiting itself.
     #[must_use]
-    pub fn awaited(&self) -> Option<(String, Health)> {
+    pub fn readiness_blocker(&self) -> Option<(String, Health)> {
         let graph = self.graph();
-        let is_late = |node: &&Arc<Node>| {
-            let is_awaited = || node.live.awaited(&node.id).as_ref() == Some(&node.id);
-            node.live.is_overdue() || (!node.dependants.is_empty() && is_awaited())
+        let blocks_readiness = |node: &&Arc<Node>| {
+            let is_awaited = || node.live.pending_dependency(&node.id).as_ref() == Some(&node.id);
+            node.live.is_overdue() || (!node.dependents.is_empty() && is_awaited())
         };
         // A custom component without a definition is waiting for its import.
-        let import = graph.nodes().iter().find_map(|node| graph.get(node.awaits.as_ref()?));
-        let late = import.or_else(|| graph.components().find(is_late))?;
-        Some((late.id.to_string(), late.live.health()))
+        let import = graph.nodes().iter().find_map(|node| graph.get(node.pending_import.as_ref()?));
+        let blocker = import.or_else(|| graph.components().find(blocks_readiness))?;
+        Some((blocker.id.to_string(), blocker.live.health()))
     }
 
     /// The discovery components without a current result that clustered components depend on.
@@ -318,11 +319,11 @@ impl Controller {
     pub fn http_handler(&self, path: &str) -> Option<(Arc<dyn ComponentHttp>, String)> {
         let graph = self.graph();
         let path = path.trim_start_matches('/');
-        let below = |id: &str| match path.strip_prefix(id)? {
+        let subpath = |id: &str| match path.strip_prefix(id)? {
             "" => Some("/".to_owned()),
             rest => rest.starts_with('/').then(|| rest.to_owned()),
         };
-        let matching = graph.components().filter_map(|node| Some((node.id.len(), node, below(&node.id)?)));
+        let matching = graph.components().filter_map(|node| Some((node.id.len(), node, subpath(&node.id)?)));
         let (_, node, rest) = matching.max_by_key(|(length, _, _)| *length)?;
         Some((node.live.control()?.http()?, rest))
     }
@@ -337,7 +338,7 @@ impl Controller {
     /// skipped because they can have series for tens of thousands of files.
     #[must_use]
     pub fn gather_receivers(&self) -> Vec<MetricFamily> {
-        crate::metrics::of_receivers(&self.graph())
+        crate::metrics::gather_receivers(&self.graph())
     }
 
     /// Returns the source of the running configuration and its imports, with each byte of a secret replaced

@@ -11,7 +11,7 @@ use crate::source::sha256;
 #[derive(Clone, Debug)]
 pub struct Definition {
     /// File and line.
-    pub place: String,
+    pub location: String,
     /// The ID of the import component that fetched the definition from a server.
     pub import: Option<String>,
     /// `commit …` for a Git repository, or else `sha256 …` of the file's content.
@@ -19,13 +19,13 @@ pub struct Definition {
 }
 
 impl Definition {
-    pub(crate) fn of(graph: &Graph, node: &Node) -> Option<Self> {
+    pub(crate) fn for_node(graph: &Graph, node: &Node) -> Option<Self> {
         if !matches!(node.kind, Kind::Custom) {
             return None;
         }
         let module =
-            graph.inside(&node.id).map(|inner| &inner.module).find(|module| module.id() == &*node.id)?;
-        let (_, declare) = module.uses().next()?;
+            graph.descendants(&node.id).map(|inner| &inner.module).find(|module| module.id() == &*node.id)?;
+        let (_, declare) = module.instantiations().next()?;
         let import = module.origin.as_ref().and_then(|id| graph.get(id));
         // `import.git` stores each commit in a directory named after its hash.
         let commit = match module.scope().lookup(MODULE_PATH) {
@@ -41,7 +41,7 @@ impl Definition {
             Some(commit) => format!("commit {commit}"),
             None => format!("sha256 {}", sha256(graph.sources.get(declare.file())?)),
         };
-        let place = format!("{}:{}", declare.file(), declare.header_span().start.line);
-        Some(Self { place, import: import.map(|import| import.id.to_string()), version })
+        let location = format!("{}:{}", declare.file(), declare.header_span().start.line);
+        Some(Self { location, import: import.map(|import| import.id.to_string()), version })
     }
 }

@@ -21,34 +21,34 @@ const ABORT_GRACE: Duration = Duration::from_secs(1);
 /// in `nodes` or not, also wait for `gate`.
 ///
 /// After four fifths of the time, all remaining nodes are stopped so that they have time to flush. Nodes that
-/// are still running at `until` are aborted, and their IDs are returned.
+/// are still running at `deadline` are aborted, and their IDs are returned.
 pub(crate) async fn drain(
     nodes: Vec<Arc<Node>>,
     reason: Stop,
-    until: Instant,
+    deadline: Instant,
     gate: impl Future<Output = ()>,
 ) -> Vec<String> {
-    let last_call = until - until.saturating_duration_since(Instant::now()) / 5;
-    let mut stops = Stops::new(nodes, reason);
+    let force_stop_at = deadline - deadline.saturating_duration_since(Instant::now()) / 5;
+    let mut state = DrainState::new(nodes, reason);
     let mut waits = FuturesUnordered::new();
     let mut gate = pin!(gate);
-    let (mut gated, mut called) = (true, false);
+    let (mut gated, mut forced) = (true, false);
     loop {
-        waits.extend(stops.tell());
-        if stops.open.is_empty() {
+        waits.extend(state.signal_unblocked());
+        if state.remaining.is_empty() {
             return Vec::new();
         }
         tokio::select! {
             () = &mut gate, if gated => {
                 gated = false;
-                stops.pass_gate();
+                state.pass_gate();
             }
-            Some(id) = waits.next() => stops.finished(&id),
-            () = sleep_until(last_call), if !called => {
-                called = true;
-                stops.unblock();
+            Some(id) = waits.next() => state.finished(&id),
+            () = sleep_until(force_stop_at), if !forced => {
+                forced = true;
+                state.unblock();
             }
-            () = sleep_until(until) => return stops.abort().await,
+            () = sleep_until(deadline) => return state.abort().await,
         }
     }
 }
@@ -59,37 +59,39 @@ pub(crate) async fn abort(task: Task) -> bool {
     timeout(ABORT_GRACE, task.finished()).await.is_ok()
 }
 
-struct Stops {
+struct DrainState {
     reason: Stop,
     /// The nodes that have not finished.
-    open: BTreeMap<Arc<str>, Stopping>,
+    remaining: BTreeMap<Arc<str>, StoppingNode>,
 }
 
-struct Stopping {
+struct StoppingNode {
     node: Arc<Node>,
     /// The number of dependants that must finish before this node is stopped, plus one for the gate.
     blockers: usize,
-    told: bool,
+    signaled: bool,
 }
 
-impl Stops {
+impl DrainState {
     fn new(nodes: Vec<Arc<Node>>, reason: Stop) -> Self {
         let ids: HashSet<&Arc<str>> = nodes.iter().map(|node| &node.id).collect();
         let blockers = |node: &Node| {
-            let among = node.dependants.iter().filter(|dependant| ids.contains(dependant)).count();
-            among + usize::from(!node.dependants.is_empty())
+            let pending_dependents =
+                node.dependents.iter().filter(|dependent| ids.contains(dependent)).count();
+            pending_dependents + usize::from(!node.dependents.is_empty())
         };
-        let open = nodes.iter().map(|node| {
-            (node.id.clone(), Stopping { node: node.clone(), blockers: blockers(node), told: false })
+        let remaining = nodes.iter().map(|node| {
+            (node.id.clone(), StoppingNode { node: node.clone(), blockers: blockers(node), signaled: false })
         });
-        Self { reason, open: open.collect() }
+        Self { reason, remaining: remaining.collect() }
     }
 
     /// Signals all unblocked nodes to stop. Each returned future completes when its node has finished.
-    fn tell(&mut self) -> Vec<impl Future<Output = Arc<str>> + use<>> {
-        let free = self.open.iter_mut().filter(|(_, stopping)| stopping.blockers == 0 && !stopping.told);
-        let told = free.map(|(id, stopping)| {
-            stopping.told = true;
+    fn signal_unblocked(&mut self) -> Vec<impl Future<Output = Arc<str>> + use<>> {
+        let unblocked =
+            self.remaining.iter_mut().filter(|(_, stopping)| stopping.blockers == 0 && !stopping.signaled);
+        let signaled = unblocked.map(|(id, stopping)| {
+            stopping.signaled = true;
             let id = id.clone();
             let task = stopping.node.live.stop(self.reason);
             async move {
@@ -99,31 +101,31 @@ impl Stops {
                 id
             }
         });
-        told.collect()
+        signaled.collect()
     }
 
     fn finished(&mut self, id: &str) {
-        let Some(stopped) = self.open.remove(id) else { return };
+        let Some(stopped) = self.remaining.remove(id) else { return };
         for dependency in &stopped.node.dependencies {
-            if let Some(next) = self.open.get_mut(&dependency.id) {
+            if let Some(next) = self.remaining.get_mut(&dependency.id) {
                 next.blockers = next.blockers.saturating_sub(1);
             }
         }
     }
 
     fn pass_gate(&mut self) {
-        for stopping in self.open.values_mut().filter(|stopping| !stopping.node.dependants.is_empty()) {
+        for stopping in self.remaining.values_mut().filter(|stopping| !stopping.node.dependents.is_empty()) {
             stopping.blockers = stopping.blockers.saturating_sub(1);
         }
     }
 
     fn unblock(&mut self) {
-        self.open.values_mut().for_each(|stopping| stopping.blockers = 0);
+        self.remaining.values_mut().for_each(|stopping| stopping.blockers = 0);
     }
 
     async fn abort(self) -> Vec<String> {
         let mut ids = Vec::new();
-        for (id, stopping) in self.open {
+        for (id, stopping) in self.remaining {
             ids.push(id.to_string());
             if let Some(task) = stopping.node.live.task() {
                 abort(task).await;

@@ -21,27 +21,27 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use self::imports::Imports;
+use self::imports::ImportMonitor;
 use self::propagation::Propagation;
 use crate::controller::{LoadReport, Shared};
 use crate::drain::{abort, drain};
 use crate::error::LoadError;
 use crate::evaluate::Evaluator;
 use crate::graph::{Graph, Node};
-use crate::plan::Rules;
+use crate::plan::PlanRules;
 use crate::source::Source;
 
 /// A command from a handle, with its reply channel.
 pub(crate) enum Command {
-    Load(Source, Asker, oneshot::Sender<Result<LoadReport, LoadError>>),
+    Load(Source, LoadTrigger, oneshot::Sender<Result<LoadReport, LoadError>>),
     Reload(oneshot::Sender<Result<LoadReport, LoadError>>),
-    IsSettled(oneshot::Sender<bool>),
+    IsConverged(oneshot::Sender<bool>),
     Shutdown(Duration, oneshot::Sender<Vec<String>>),
 }
 
 /// The trigger of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asker {
+pub(crate) enum LoadTrigger {
     /// An explicit request, which applies whatever the configuration contains.
     User,
     /// The file watcher. The change may be accidental.
@@ -52,38 +52,43 @@ pub(crate) enum Asker {
 
 /// How long a shutdown waits for running evaluations, as in Alloy. The components need the remaining time to
 /// finish.
-const SETTLE: Duration = Duration::from_secs(5);
+const EVALUATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state of the engine task.
 pub(crate) struct Engine {
     shared: Arc<Shared>,
     data: Handle,
     evaluator: Arc<Evaluator>,
-    rules: Arc<Rules>,
+    rules: Arc<PlanRules>,
     graph: Arc<Graph>,
     /// The source of the last load, successful or not.
     source: Option<Source>,
     /// The source of the running configuration.
     running: Option<Source>,
     /// The nodes whose definitions or items have changed since the graph was built.
-    reshaped: BTreeSet<Arc<str>>,
-    imports: Imports,
+    needs_replan: BTreeSet<Arc<str>>,
+    imports: ImportMonitor,
     propagation: Propagation,
     /// Components that reloads removed and that may still be finishing.
-    removed: Vec<Removed>,
+    removed: Vec<RemovedComponents>,
     removal_deadline: Duration,
 }
 
 /// Components that a reload removed.
-struct Removed {
+struct RemovedComponents {
     nodes: Vec<Arc<Node>>,
     drain: tokio::task::JoinHandle<()>,
 }
 
 impl Engine {
-    pub fn new(shared: Arc<Shared>, evaluator: Evaluator, rules: Rules, removal_deadline: Duration) -> Self {
+    pub fn new(
+        shared: Arc<Shared>,
+        evaluator: Evaluator,
+        rules: PlanRules,
+        removal_deadline: Duration,
+    ) -> Self {
         let graph = shared.graph.read().clone();
-        let imports = Imports::new(&shared.data);
+        let imports = ImportMonitor::new(&shared.data);
         Self {
             data: shared.data.clone(),
             graph,
@@ -92,7 +97,7 @@ impl Engine {
             rules: Arc::new(rules),
             source: None,
             running: None,
-            reshaped: BTreeSet::new(),
+            needs_replan: BTreeSet::new(),
             imports,
             propagation: Propagation::default(),
             removed: Vec::new(),
@@ -104,17 +109,17 @@ impl Engine {
     pub async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
         let (changes, restarts) = (self.evaluator.changes.clone(), self.evaluator.restarts.clone());
         loop {
-            if !self.reshaped.is_empty() {
-                self.reshape().await;
+            if !self.needs_replan.is_empty() {
+                self.replan().await;
             }
             self.dispatch();
             tokio::select! {
                 biased;
                 // A reply is dropped if the caller has stopped waiting.
                 command = commands.recv() => match command {
-                    Some(Command::Load(source, asker, reply)) => drop(reply.send(self.load(source, asker).await)),
+                    Some(Command::Load(source, trigger, reply)) => drop(reply.send(self.load(source, trigger).await)),
                     Some(Command::Reload(reply)) => drop(reply.send(self.reload().await)),
-                    Some(Command::IsSettled(reply)) => drop(reply.send(self.is_settled())),
+                    Some(Command::IsConverged(reply)) => drop(reply.send(self.is_converged())),
                     Some(Command::Shutdown(deadline, reply)) => {
                         drop(reply.send(self.shutdown(deadline).await));
                         return;
@@ -127,23 +132,23 @@ impl Engine {
                 () = changes.arrived() => self.take_changes(),
                 Some(done) = self.propagation.next() => drop(self.finish(done)),
                 id = restarts.next() => self.restart(&id),
-                () = self.imports.changed() => self.reshape().await,
+                () = self.imports.changed() => self.replan().await,
             }
         }
     }
 
-    fn is_settled(&mut self) -> bool {
+    fn is_converged(&mut self) -> bool {
         // A component exports before it finishes an update, so the updates are checked before the exports.
         let mut controls = self.graph.nodes().iter().filter_map(|node| node.live.control());
         let are_applied = controls.all(|control| control.applied().now_or_never().is_some());
         self.take_changes();
-        are_applied && self.propagation.is_idle() && self.reshaped.is_empty()
+        are_applied && self.propagation.is_idle() && self.needs_replan.is_empty()
     }
 
     async fn shutdown(&mut self, deadline: Duration) -> Vec<String> {
         let until = Instant::now() + deadline;
         // Evaluations that do not finish in time are abandoned.
-        let _ = timeout(SETTLE.min(deadline / 5), self.settle()).await;
+        let _ = timeout(EVALUATION_TIMEOUT.min(deadline / 5), self.wait_for_evaluations()).await;
         let nodes = self.graph.nodes().to_vec();
         let all = drain(nodes, Stop::Exit, until, std::future::ready(()));
         let (unfinished, ()) = join(all, finish_removed(std::mem::take(&mut self.removed), until)).await;
@@ -152,8 +157,8 @@ impl Engine {
 }
 
 /// Waits for components that were removed earlier, and aborts those that are not done in time.
-async fn finish_removed(removed: Vec<Removed>, until: Instant) {
-    for Removed { nodes, mut drain } in removed {
+async fn finish_removed(removed: Vec<RemovedComponents>, until: Instant) {
+    for RemovedComponents { nodes, mut drain } in removed {
         if timeout_at(until, &mut drain).await.is_ok() {
             continue;
         }

@@ -44,8 +44,8 @@ pub struct Findings {
 impl Findings {
     /// Renders every finding with a source excerpt. Returns an empty string if there are none.
     #[must_use]
-    pub fn render(&self, colour: bool) -> String {
-        self.diagnostics.render(&self.sources, colour)
+    pub fn render(&self, color: bool) -> String {
+        self.diagnostics.render(&self.sources, color)
     }
 }
 
@@ -61,16 +61,16 @@ impl std::fmt::Display for Findings {
 impl LoadError {
     /// Renders the error for a terminal, with a source excerpt for each finding.
     #[must_use]
-    pub fn render(&self, colour: bool) -> String {
+    pub fn render(&self, color: bool) -> String {
         match self {
-            Self::Rejected(findings) | Self::Degraded(findings) => findings.render(colour),
+            Self::Rejected(findings) | Self::Degraded(findings) => findings.render(color),
             other => format!("Error: {other}\n"),
         }
     }
 
     /// Whether the new configuration is running despite the error.
     #[must_use]
-    pub const fn is_adopted(&self) -> bool {
+    pub const fn is_applied(&self) -> bool {
         matches!(self, Self::Degraded(_))
     }
 }

@@ -14,22 +14,22 @@ use syntax::{Diagnostic, Diagnostics, Severity, Stability, Value, Warnings};
 use tokio::sync::Notify;
 use tracing::field::Empty;
 
-use crate::graph::{Graph, Missing, Node};
-use crate::live::Existence;
+use crate::graph::{Graph, MissingExports, Node};
+use crate::live::InstanceState;
 use crate::metrics::Metrics;
-use crate::plan::{Kind, Passed, Told, are_same_values, is_same_value, passed};
+use crate::plan::{FindingCollector, Kind, ModuleValue, are_same_values, is_same_value, wrap_argument};
 use crate::restart::Restarts;
 use crate::setting::LoggingConfig;
 
 /// The components whose exports changed and whose dependants have not been queued yet. Changes of one
 /// component coalesce, so the size is bounded by the number of nodes.
 #[derive(Default)]
-pub(crate) struct Changes {
+pub(crate) struct ExportChanges {
     ids: Mutex<BTreeSet<Arc<str>>>,
     arrived: Notify,
 }
 
-impl Changes {
+impl ExportChanges {
     fn add(&self, id: Arc<str>) {
         self.ids.lock().insert(id);
         self.arrived.notify_one();
@@ -56,7 +56,7 @@ pub(crate) struct Evaluator {
     pub stability: Stability,
     pub services: Services,
     pub metrics: Arc<Metrics>,
-    pub changes: Arc<Changes>,
+    pub changes: Arc<ExportChanges>,
     pub restarts: Arc<Restarts>,
     pub logging: Logging,
     /// The serial number of the next component instance.
@@ -87,7 +87,7 @@ impl Logging {
 
 /// The trigger of an evaluation.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Occasion {
+pub(crate) enum EvaluationTrigger {
     /// The configuration was loaded: components that exited or failed are rebuilt, and rejected arguments are
     /// retried.
     Load,
@@ -96,7 +96,7 @@ pub(crate) enum Occasion {
 }
 
 /// The result of an evaluation.
-pub(crate) enum Evaluated {
+pub(crate) enum EvaluationOutcome {
     /// No further action is needed.
     Done,
     /// The component must be updated with these arguments.
@@ -104,24 +104,24 @@ pub(crate) enum Evaluated {
     /// A component was built and must be started.
     Built,
     /// A module argument or export has a new value.
-    Passed,
+    ValueChanged,
     /// The set of blocks in the configuration has changed.
-    Reshaped,
+    NeedsReplan,
     /// The evaluation failed. The arguments, exports and component are unchanged.
-    Failed(Failure),
+    Failed(EvaluationFailure),
     /// A dependency has no exports yet.
     Awaiting,
 }
 
 /// Why an evaluation failed.
-pub(crate) struct Failure {
+pub(crate) struct EvaluationFailure {
     /// The message for health and logs.
     pub reason: String,
     /// The diagnostics for the caller of the load. Empty if the cause was reported for another node.
     pub findings: Diagnostics,
 }
 
-impl From<Diagnostics> for Failure {
+impl From<Diagnostics> for EvaluationFailure {
     fn from(findings: Diagnostics) -> Self {
         Self { reason: findings.to_string(), findings }
     }
@@ -138,12 +138,12 @@ enum BuildFailure {
 
 /// The outcome of evaluating a whole graph.
 #[derive(Default)]
-pub(crate) struct Evaluation {
+pub(crate) struct GraphEvaluation {
     pub findings: Diagnostics,
     /// The pending updates: each node with its new arguments.
     pub updates: Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>,
     /// The nodes whose definitions or items differ from those that the graph was built with.
-    pub reshaped: Vec<Arc<str>>,
+    pub needs_replan: Vec<Arc<str>>,
     /// The first build error in the content of each import component, by import ID.
     pub failed: HashMap<Arc<str>, String>,
 }
@@ -151,35 +151,38 @@ pub(crate) struct Evaluation {
 impl Evaluator {
     /// Evaluates all nodes in order, continuing after errors. During the first load, errors in content from a
     /// server are downgraded to warnings.
-    pub fn evaluate_all(&self, graph: &Graph, is_first: bool) -> Evaluation {
+    pub fn evaluate_all(&self, graph: &Graph, is_first: bool) -> GraphEvaluation {
         let _span = tracing::info_span!(target: "trace", "GraphEvaluate").entered();
         let warnings = Warnings::new();
-        let mut all = Evaluation::default();
-        let mut told = Told::default();
+        let mut all = GraphEvaluation::default();
+        let mut collector = FindingCollector::default();
         for node in graph.nodes() {
-            match self.evaluate(graph, node, Occasion::Load, &warnings) {
-                Evaluated::Done | Evaluated::Passed | Evaluated::Awaiting => {}
-                Evaluated::Built if node.is_offering() && node.live.exports().is_some() => {
-                    all.reshaped.push(node.id.clone());
+            match self.evaluate(graph, node, EvaluationTrigger::Load, &warnings) {
+                EvaluationOutcome::Done | EvaluationOutcome::ValueChanged | EvaluationOutcome::Awaiting => {}
+                EvaluationOutcome::Built
+                    if node.provides_module_source() && node.live.exports().is_some() =>
+                {
+                    all.needs_replan.push(node.id.clone());
                 }
-                Evaluated::Built => {}
-                Evaluated::Reshaped => all.reshaped.push(node.id.clone()),
-                Evaluated::Changed(arguments) => all.updates.push((node.clone(), arguments)),
-                Evaluated::Failed(Failure { reason, findings }) => {
+                EvaluationOutcome::Built => {}
+                EvaluationOutcome::NeedsReplan => all.needs_replan.push(node.id.clone()),
+                EvaluationOutcome::Changed(arguments) => all.updates.push((node.clone(), arguments)),
+                EvaluationOutcome::Failed(EvaluationFailure { reason, findings }) => {
                     let origin = node.module.origin.as_ref();
-                    let is_mild = origin.is_some() && is_first;
+                    let is_warning_only = origin.is_some() && is_first;
                     // Always fail the reload here, or a user who changed a password would assume that the old
                     // one is revoked.
-                    let keeps_login = !is_first && *node.id == *crate::setting::HTTP;
-                    let severity = |found: &Diagnostic| match (is_mild, keeps_login) {
+                    let keeps_old_credentials = !is_first && *node.id == *crate::setting::HTTP;
+                    let severity = |diagnostic: &Diagnostic| match (is_warning_only, keeps_old_credentials) {
                         (true, _) => Severity::Warning,
                         (_, true) => Severity::Error,
-                        _ => found.severity,
+                        _ => diagnostic.severity,
                     };
                     let findings = findings.into_iter();
-                    told.add(
+                    collector.add(
                         &node.scope,
-                        findings.map(|found| Diagnostic { severity: severity(&found), ..found }),
+                        findings
+                            .map(|diagnostic| Diagnostic { severity: severity(&diagnostic), ..diagnostic }),
                     );
                     if let Some(origin) = origin {
                         all.failed.entry(origin.clone()).or_insert(reason);
@@ -187,32 +190,38 @@ impl Evaluator {
                 }
             }
         }
-        all.findings = told.finish();
+        all.findings = collector.finish();
         all.findings.extend(warnings.take());
-        all.findings.sort_by_place();
+        all.findings.sort_by_position();
         all
     }
 
     /// Evaluates one node and records its health, then restarts its component if that is due. Panics in
     /// component code count as errors.
-    pub fn evaluate(&self, graph: &Graph, node: &Node, occasion: Occasion, warnings: &Warnings) -> Evaluated {
+    pub fn evaluate(
+        &self,
+        graph: &Graph,
+        node: &Node,
+        trigger: EvaluationTrigger,
+        warnings: &Warnings,
+    ) -> EvaluationOutcome {
         let span = tracing::info_span!(target: "trace", "EvaluateNode", node_id = &*node.id, error = Empty);
         let _entered = span.enter();
         let begin = Instant::now();
-        let outcome = catch_unwind(AssertUnwindSafe(|| self.attempt(graph, node, occasion, warnings)));
+        let outcome = catch_unwind(AssertUnwindSafe(|| self.attempt(graph, node, trigger, warnings)));
         self.metrics.evaluated(&node.id, begin.elapsed());
         let outcome = outcome.unwrap_or_else(|payload| {
-            Err(at_block(node, &format!("panicked: {}", panic_message(&*payload))))
+            Err(failure_at_block(node, &format!("panicked: {}", panic_message(&*payload))))
         });
         let evaluated = outcome.unwrap_or_else(|failure| {
             span.record("error", &*failure.reason);
             node.live.evaluation_failed(&failure.reason);
-            Evaluated::Failed(failure)
+            EvaluationOutcome::Failed(failure)
         });
         let is_restarted = node.live.is_restart_due() && self.restart(graph, node);
         match evaluated {
-            Evaluated::Failed(_) => evaluated,
-            _ if is_restarted => Evaluated::Built,
+            EvaluationOutcome::Failed(_) => evaluated,
+            _ if is_restarted => EvaluationOutcome::Built,
             _ => evaluated,
         }
     }
@@ -249,56 +258,58 @@ impl Evaluator {
         &self,
         graph: &Graph,
         node: &Node,
-        occasion: Occasion,
+        trigger: EvaluationTrigger,
         warnings: &Warnings,
-    ) -> Result<Evaluated, Failure> {
-        let inputs_before = node.live.made_of(None);
+    ) -> Result<EvaluationOutcome, EvaluationFailure> {
+        let inputs_before = node.live.replace_inputs(None);
         let exports = match graph.exports_for(node) {
             Ok(exports) => exports,
-            Err(Missing::NotBuilt(missing)) => return Err(without(node, &missing)),
-            Err(Missing::Awaited(other)) => {
-                node.live.awaits(other);
-                return Ok(Evaluated::Awaiting);
+            Err(MissingExports::NotBuilt(missing)) => return Err(missing_dependency_failure(node, &missing)),
+            Err(MissingExports::Pending(other)) => {
+                node.live.waiting_for(other);
+                return Ok(EvaluationOutcome::Awaiting);
             }
         };
         let inputs: Vec<Value> = exports.iter().map(|(_, value)| value.clone()).collect();
-        let is_unchanged = occasion == Occasion::Load
+        let is_unchanged = trigger == EvaluationTrigger::Load
             && node.is_unchanged
             && inputs_before.is_some_and(|before| are_same_values(&inputs, &before));
         let last = node.live.last();
-        let known = if is_unchanged { &last.arguments } else { &node.decoded };
-        let arguments = known.clone().map_or_else(|| self.decode(node, exports, warnings), Ok)?;
-        if let Some(import) = &node.awaits {
+        let cached = if is_unchanged { &last.arguments } else { &node.decoded };
+        let arguments = cached.clone().map_or_else(|| self.decode(node, exports, warnings), Ok)?;
+        if let Some(import) = &node.pending_import {
             node.live.evaluated(Some(arguments));
-            node.live.awaits(import.clone());
-            return Ok(Evaluated::Awaiting);
+            node.live.waiting_for(import.clone());
+            return Ok(EvaluationOutcome::Awaiting);
         }
         let same = last.arguments.is_some_and(|last| are_same(&*last, &*arguments));
-        let build = match (node.kind, last.existence) {
-            (Kind::Component(registration), Existence::None) => Some(registration),
-            (Kind::Component(registration), Existence::Exited) if !same || occasion == Occasion::Load => {
+        let build = match (node.kind, last.instance_state) {
+            (Kind::Component(registration), InstanceState::None) => Some(registration),
+            (Kind::Component(registration), InstanceState::Exited)
+                if !same || trigger == EvaluationTrigger::Load =>
+            {
                 Some(registration)
             }
             // Changing exports must not bypass the backoff.
-            (Kind::Component(registration), Existence::Failed) if occasion == Occasion::Load => {
+            (Kind::Component(registration), InstanceState::Failed) if trigger == EvaluationTrigger::Load => {
                 Some(registration)
             }
             _ => None,
         };
-        let is_retried = last.is_rejected && occasion == Occasion::Load;
+        let is_retried = last.is_rejected && trigger == EvaluationTrigger::Load;
         let evaluated = match build {
             Some(registration) => self.build(graph, node, registration, arguments)?,
             None if same && !is_retried => {
                 node.live.evaluated(None);
-                Evaluated::Done
+                EvaluationOutcome::Done
             }
             None => {
                 node.live.evaluated(Some(arguments.clone()));
                 self.apply(node, arguments)
             }
         };
-        node.live.made_of(Some(inputs));
-        if let Some(reason) = &node.refused {
+        node.live.replace_inputs(Some(inputs));
+        if let Some(reason) = &node.rejection {
             node.live.evaluation_failed(reason);
         }
         Ok(evaluated)
@@ -310,34 +321,36 @@ impl Evaluator {
         exports: Vec<(&str, Value)>,
         warnings: &Warnings,
     ) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
-        let scope = node.scope.scope_with(exports).collecting(warnings);
+        let scope = node.scope.scope_with(exports).with_warnings(warnings);
         node.kind.decode(&node.block, &scope, self.stability).inspect_err(|findings| {
             // Only an environment variable is missing. Placeholder exports let the dependants run.
             if !findings.has_errors() {
-                node.live.stand_in(node.kind);
+                node.live.set_placeholder_exports(node.kind);
             }
         })
     }
 
-    fn apply(&self, node: &Node, arguments: Arc<dyn ErasedArguments>) -> Evaluated {
+    fn apply(&self, node: &Node, arguments: Arc<dyn ErasedArguments>) -> EvaluationOutcome {
         match node.kind {
-            Kind::Component(_) => Evaluated::Changed(arguments),
+            Kind::Component(_) => EvaluationOutcome::Changed(arguments),
             Kind::Setting(_) => {
                 if let Some(config) = arguments.as_any_ref().downcast_ref() {
                     self.logging.set(config);
                 }
-                Evaluated::Done
+                EvaluationOutcome::Done
             }
             Kind::Argument | Kind::Export => {
-                let value =
-                    arguments.as_any_ref().downcast_ref::<Passed>().map(|passed| passed.value.clone());
+                let value = arguments
+                    .as_any_ref()
+                    .downcast_ref::<ModuleValue>()
+                    .map(|module_value| module_value.value.clone());
                 let value = value.unwrap_or_default();
                 let is_argument = matches!(node.kind, Kind::Argument);
-                node.live.passes(if is_argument { passed(value) } else { value });
-                Evaluated::Passed
+                node.live.publish_value(if is_argument { wrap_argument(value) } else { value });
+                EvaluationOutcome::ValueChanged
             }
-            Kind::Import(_) | Kind::Foreach if !node.is_fixed => Evaluated::Reshaped,
-            Kind::Custom | Kind::Import(_) | Kind::Foreach => Evaluated::Done,
+            Kind::Import(_) | Kind::Foreach if !node.is_static => EvaluationOutcome::NeedsReplan,
+            Kind::Custom | Kind::Import(_) | Kind::Foreach => EvaluationOutcome::Done,
         }
     }
 
@@ -347,7 +360,7 @@ impl Evaluator {
         node: &Node,
         registration: &Registration,
         arguments: Arc<dyn ErasedArguments>,
-    ) -> Result<Evaluated, Failure> {
+    ) -> Result<EvaluationOutcome, EvaluationFailure> {
         let (serial, built) = self.instantiate(graph, node, registration, &arguments).map_err(|failure| {
             let reason = failure.to_string();
             // A component that was built before and has failed has its restart scheduled already.
@@ -355,10 +368,10 @@ impl Evaluator {
             if is_retried && node.live.control().is_none() {
                 node.live.build_failed(&node.id, &reason, &self.restarts);
             }
-            at_block(node, &reason)
+            failure_at_block(node, &reason)
         })?;
         node.live.built(serial, arguments, built);
-        Ok(Evaluated::Built)
+        Ok(EvaluationOutcome::Built)
     }
 
     /// Builds an instance, which inherits the receivers of the node's previous one. Returns its serial number
@@ -395,7 +408,7 @@ impl Evaluator {
             module_path: node.module.label(),
             local_id: node.local_id().to_owned(),
             data_path: self.storage.join(&*node.id),
-            configured: graph.folders(&self.storage),
+            configured_paths: graph.data_dirs(&self.storage),
             services: self.services.clone(),
             on_export: Arc::new(on_export),
         }
@@ -405,21 +418,21 @@ impl Evaluator {
 /// Whether arguments are unchanged. Values passed through modules are compared strictly, because they may be
 /// used in arithmetic, and `7 / 2` differs from `7.0 / 2`.
 fn are_same(old: &dyn ErasedArguments, new: &dyn ErasedArguments) -> bool {
-    match [old, new].map(|arguments| arguments.as_any_ref().downcast_ref::<Passed>()) {
+    match [old, new].map(|arguments| arguments.as_any_ref().downcast_ref::<ModuleValue>()) {
         [Some(old), Some(new)] => is_same_value(&new.value, &old.value),
         _ => old.equals(new),
     }
 }
 
 /// Reports an error without its own position at the block's header.
-fn at_block(node: &Node, reason: &str) -> Failure {
+fn failure_at_block(node: &Node, reason: &str) -> EvaluationFailure {
     let message = format!("Failed to build component: {reason}");
     Diagnostics::from(Diagnostic::error(node.block.file(), node.block.header_span(), message)).into()
 }
 
 /// Builds the failure for a node whose dependency was never built. That error is reported for the dependency,
 /// but this node's own structural errors can be reported now.
-fn without(node: &Node, missing: &str) -> Failure {
+fn missing_dependency_failure(node: &Node, missing: &str) -> EvaluationFailure {
     let findings = syntax::check(node.kind.schema(), &node.block.body);
-    Failure { reason: format!("references {missing}, which could not be built"), findings }
+    EvaluationFailure { reason: format!("references {missing}, which could not be built"), findings }
 }

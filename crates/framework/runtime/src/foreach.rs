@@ -51,9 +51,10 @@ impl Foreach {
         let field = item.to_object().and_then(|item| item.get(&self.id).cloned());
         match field.as_ref().filter(|_| !self.id.is_empty()).unwrap_or(item) {
             Value::String(text) if self.hash_string_id => sha256(text.as_bytes()),
-            Value::String(text) => {
-                text.chars().map(|one| if one.is_ascii_alphanumeric() { one } else { '_' }).collect()
-            }
+            Value::String(text) => text
+                .chars()
+                .map(|character| if character.is_ascii_alphanumeric() { character } else { '_' })
+                .collect(),
             Value::Number(Number::Float(number)) => format!("{number:.6}").replace(['.', '-'], "_"),
             Value::Number(number) => number.to_i64().to_string(),
             Value::Bool(flag) => flag.to_string(),
@@ -80,7 +81,7 @@ pub(crate) fn decode(block: &ast::Block, scope: &Scope) -> Result<Arc<dyn Erased
 }
 
 /// Whether the metrics of the components in the items are exposed.
-pub(crate) fn is_measured(arguments: &dyn ErasedArguments) -> bool {
+pub(crate) fn exposes_metrics(arguments: &dyn ErasedArguments) -> bool {
     arguments.as_any_ref().downcast_ref::<Foreach>().is_some_and(|foreach| foreach.enable_metrics)
 }
 
@@ -104,8 +105,8 @@ mod tests {
     use super::*;
 
     fn names(body: &str) -> Vec<String> {
-        let (file, found) = syntax::parse("t", &format!("foreach \"f\" {{\n{body}\nvar = \"x\"\n}}"));
-        assert!(!found.has_errors(), "{found}");
+        let (file, diagnostics) = syntax::parse("t", &format!("foreach \"f\" {{\n{body}\nvar = \"x\"\n}}"));
+        assert!(!diagnostics.has_errors(), "{diagnostics}");
         let arguments = decode(file.body.blocks().next().unwrap(), &Scope::new()).unwrap();
         items(&*arguments).into_iter().map(|(name, ..)| name).collect()
     }

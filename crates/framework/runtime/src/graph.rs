@@ -10,8 +10,8 @@ use std::sync::{Arc, OnceLock};
 use component::ErasedArguments;
 use syntax::{Sources, Value, ast};
 
-use crate::import::Text;
-use crate::live::Live;
+use crate::import::ImportContent;
+use crate::live::LiveState;
 use crate::module::Module;
 use crate::plan::{Dependency, Kind, PlannedNode, Secrets};
 
@@ -25,7 +25,7 @@ pub(crate) struct Graph {
     /// The nodes in evaluation order.
     nodes: Vec<Arc<Node>>,
     index: Arc<BTreeMap<Arc<str>, usize>>,
-    folders: OnceLock<Arc<HashSet<PathBuf>>>,
+    data_dirs: OnceLock<Arc<HashSet<PathBuf>>>,
 }
 
 /// A block of the configuration and its live state. See [`PlannedNode`] for the other fields.
@@ -41,18 +41,18 @@ pub(crate) struct Node {
     /// The nodes that this one references.
     pub dependencies: Vec<Dependency>,
     /// The IDs of the nodes that reference this one.
-    pub dependants: Vec<Arc<str>>,
-    pub is_fixed: bool,
-    pub text: Option<Arc<Text>>,
+    pub dependents: Vec<Arc<str>>,
+    pub is_static: bool,
+    pub content: Option<Arc<ImportContent>>,
     /// The reason why an import's newest content is not in use.
-    pub refused: Option<Arc<str>>,
-    pub awaits: Option<Arc<str>>,
+    pub rejection: Option<Arc<str>>,
+    pub pending_import: Option<Arc<str>>,
     /// The names of the arguments and exports that are hidden as secrets.
     pub secrets: Option<Arc<HashSet<Arc<str>>>>,
     pub decoded: Option<Arc<dyn ErasedArguments>>,
     pub is_unchanged: bool,
     /// The state that survives reloads.
-    pub live: Arc<Live>,
+    pub live: Arc<LiveState>,
 }
 
 impl Node {
@@ -62,42 +62,42 @@ impl Node {
     }
 
     /// Whether the node exports definitions of custom components.
-    pub fn is_offering(&self) -> bool {
-        matches!(self.kind, Kind::Component(registration) if registration.is_offering())
+    pub fn provides_module_source(&self) -> bool {
+        matches!(self.kind, Kind::Component(registration) if registration.provides_module_source())
     }
 }
 
 /// The reason why a dependency has no exports.
-pub(crate) enum Missing {
+pub(crate) enum MissingExports {
     /// This component was never built.
     NotBuilt(Arc<str>),
     /// This component is running and will publish exports later.
-    Awaited(Arc<str>),
+    Pending(Arc<str>),
 }
 
 impl Graph {
     /// Creates the graph for a plan that replaces `old`.
-    pub fn of(plan: Vec<PlannedNode>, sources: Sources, secrets: Secrets, old: &Self) -> Self {
-        let mut dependants: HashMap<Arc<str>, Vec<Arc<str>>> = HashMap::new();
+    pub fn from_plan(plan: Vec<PlannedNode>, sources: Sources, secrets: Secrets, old: &Self) -> Self {
+        let mut dependents: HashMap<Arc<str>, Vec<Arc<str>>> = HashMap::new();
         for node in &plan {
             for dependency in &node.dependencies {
-                dependants.entry(dependency.id.clone()).or_default().push(node.id.clone());
+                dependents.entry(dependency.id.clone()).or_default().push(node.id.clone());
             }
         }
         let join = |node: PlannedNode| {
             Arc::new(Node {
                 live: node.live.unwrap_or_default(),
-                dependants: dependants.remove(&node.id).unwrap_or_default(),
+                dependents: dependents.remove(&node.id).unwrap_or_default(),
                 id: node.id,
                 kind: node.kind,
                 block: node.block,
                 module: node.module,
                 scope: node.scope,
                 dependencies: node.dependencies,
-                is_fixed: node.is_fixed,
-                text: node.text,
-                refused: node.refused,
-                awaits: node.awaits,
+                is_static: node.is_static,
+                content: node.content,
+                rejection: node.rejection,
+                pending_import: node.pending_import,
                 secrets: node.secrets,
                 decoded: node.decoded,
                 is_unchanged: node.is_unchanged,
@@ -109,7 +109,7 @@ impl Graph {
         } else {
             Arc::new(nodes.iter().enumerate().map(|(index, node)| (node.id.clone(), index)).collect())
         };
-        Self { sources, secrets, nodes, index, folders: OnceLock::new() }
+        Self { sources, secrets, nodes, index, data_dirs: OnceLock::new() }
     }
 
     /// All nodes in evaluation order.
@@ -123,17 +123,17 @@ impl Graph {
     }
 
     /// Iterates over the nodes that appear in component lists, in evaluation order.
-    pub fn shown(&self) -> impl DoubleEndedIterator<Item = &Arc<Node>> {
-        self.nodes.iter().filter(|node| node.kind.is_shown())
+    pub fn listed(&self) -> impl DoubleEndedIterator<Item = &Arc<Node>> {
+        self.nodes.iter().filter(|node| node.kind.is_listed())
     }
 
     /// Iterates over all nodes inside a custom component or `foreach`, at any depth.
-    pub fn inside(&self, id: &str) -> impl Iterator<Item = &Arc<Node>> {
+    pub fn descendants(&self, id: &str) -> impl Iterator<Item = &Arc<Node>> {
         // `0` is the character after `/`, so this range covers all IDs with the prefix.
         let (begin, end): (Arc<str>, Arc<str>) = (format!("{id}/").into(), format!("{id}0").into());
-        let mut places: Vec<usize> = self.index.range(begin..end).map(|(_, place)| *place).collect();
-        places.sort_unstable();
-        places.into_iter().filter_map(|place| self.nodes.get(place))
+        let mut positions: Vec<usize> = self.index.range(begin..end).map(|(_, position)| *position).collect();
+        positions.sort_unstable();
+        positions.into_iter().filter_map(|position| self.nodes.get(position))
     }
 
     /// The node with this ID.
@@ -143,7 +143,7 @@ impl Graph {
 
     /// Returns a function that looks up nodes by ID, in constant time if they are requested in evaluation
     /// order.
-    pub fn walk<'a>(&'a self) -> impl FnMut(&str) -> Option<&'a Arc<Node>> {
+    pub fn cursor<'a>(&'a self) -> impl FnMut(&str) -> Option<&'a Arc<Node>> {
         let mut next = 0;
         move |id| {
             let is_next = self.nodes.get(next).is_some_and(|node| *node.id == *id);
@@ -155,15 +155,16 @@ impl Graph {
 
     /// Returns the nodes whose live state is not carried over to the `new` graph.
     pub fn removed_by(&self, new: &Self) -> Vec<Arc<Node>> {
-        let mut find = new.walk();
-        let mut goes_on = |old: &Node| find(&old.id).is_some_and(|new| Arc::ptr_eq(&new.live, &old.live));
-        self.nodes.iter().filter(|node| !goes_on(node)).cloned().collect()
+        let mut find = new.cursor();
+        let mut is_carried_over =
+            |old: &Node| find(&old.id).is_some_and(|new| Arc::ptr_eq(&new.live, &old.live));
+        self.nodes.iter().filter(|node| !is_carried_over(node)).cloned().collect()
     }
 
     /// Returns the data directories of all components. The result is cached, so `storage` must not change.
-    pub fn folders(&self, storage: &Path) -> Arc<HashSet<PathBuf>> {
-        let folders = || self.components().map(|node| storage.join(&*node.id)).collect();
-        self.folders.get_or_init(|| Arc::new(folders())).clone()
+    pub fn data_dirs(&self, storage: &Path) -> Arc<HashSet<PathBuf>> {
+        let data_dirs = || self.components().map(|node| storage.join(&*node.id)).collect();
+        self.data_dirs.get_or_init(|| Arc::new(data_dirs())).clone()
     }
 
     /// Returns a node's position in the evaluation order.
@@ -175,16 +176,16 @@ impl Graph {
     ///
     /// # Errors
     /// Returns the first dependency that has no exports.
-    pub fn exports_for<'a>(&self, node: &'a Node) -> Result<Vec<(&'a str, Value)>, Missing> {
+    pub fn exports_for<'a>(&self, node: &'a Node) -> Result<Vec<(&'a str, Value)>, MissingExports> {
         let exports = |dependency: &'a Dependency| {
             let id = &dependency.id;
-            let Some(found) = self.get(id) else { return Err(Missing::NotBuilt(id.clone())) };
-            match found.live.exports() {
+            let Some(target) = self.get(id) else { return Err(MissingExports::NotBuilt(id.clone())) };
+            match target.live.exports() {
                 Some(value) => Ok((&*dependency.name, value)),
-                None => Err(found
+                None => Err(target
                     .live
-                    .awaited(id)
-                    .map_or_else(|| Missing::NotBuilt(id.clone()), Missing::Awaited)),
+                    .pending_dependency(id)
+                    .map_or_else(|| MissingExports::NotBuilt(id.clone()), MissingExports::Pending)),
             }
         };
         node.dependencies.iter().map(exports).collect()

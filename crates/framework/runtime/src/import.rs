@@ -1,16 +1,16 @@
 //! Reads and parses imported content, from the `import.string` and `import.file` blocks and from components
 //! such as `import.http`. [`crate::plan`] processes its definitions.
 
-mod stored;
+mod cache;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{ErasedArguments, Offer, Offered};
+use component::{ErasedArguments, ModuleSource, ModuleSourceData};
 use syntax::{Block, Diagnostic, Diagnostics, OptionalSecret, Schema, Scope, Sources, Value, ast};
 
-pub(crate) use self::stored::{key, read as read_stored, write as write_stored};
+pub(crate) use self::cache::{key, read as read_stored, write as write_stored};
 use crate::setting::erased;
 use crate::source::{Source, SourceError};
 
@@ -61,7 +61,7 @@ impl ImportFile {
 
 /// Parsed content that contains definitions.
 #[derive(Debug)]
-pub(crate) struct Text {
+pub(crate) struct ImportContent {
     pub files: Vec<ast::File>,
     /// The content's directory, or `None` to use that of the importing block.
     pub directory: Option<String>,
@@ -73,7 +73,7 @@ pub(crate) struct Text {
 }
 
 /// An error from reading or parsing imported content.
-pub(crate) struct Unreadable {
+pub(crate) struct ImportError {
     pub findings: Diagnostics,
     /// The source texts that the findings refer to.
     pub texts: Sources,
@@ -120,67 +120,72 @@ pub(crate) fn read(
     arguments: &dyn ErasedArguments,
     id: &str,
     block: &ast::Block,
-) -> Result<Arc<Text>, Unreadable> {
+) -> Result<Arc<ImportContent>, ImportError> {
     let any = arguments.as_any_ref();
     if let Some(ImportString { content }) = any.downcast_ref() {
-        let text = Text::parse(&Source::text(id, content.expose()), !content.is_secret())?;
-        return Ok(Arc::new(Text { directory: None, ..text }));
+        let text = ImportContent::parse(&Source::text(id, content.expose()), !content.is_secret())?;
+        return Ok(Arc::new(ImportContent { directory: None, ..text }));
     }
     let Some(ImportFile { filename, poll_frequency, .. }) = any.downcast_ref() else {
-        return Err(Unreadable { findings: Diagnostics::new(), texts: Sources::new() });
+        return Err(ImportError { findings: Diagnostics::new(), texts: Sources::new() });
     };
     let source = Source::read_imported(Path::new(filename)).map_err(|error| match error {
-        SourceError::Encoding(findings) => Unreadable { findings, texts: Sources::new() },
+        SourceError::Encoding(findings) => ImportError { findings, texts: Sources::new() },
         error => {
             let error = Diagnostic::error(block.file(), block.header_span(), error.to_string());
-            Unreadable { findings: error.into(), texts: Sources::new() }
+            ImportError { findings: error.into(), texts: Sources::new() }
         }
     })?;
-    let text = Text::parse(&source, true)?;
-    Ok(Arc::new(Text { watched: Some((filename.into(), *poll_frequency)), ..text }))
+    let text = ImportContent::parse(&source, true)?;
+    Ok(Arc::new(ImportContent { watched: Some((filename.into(), *poll_frequency)), ..text }))
 }
 
 /// Returns a warning if the file name comes from an unset variable or its directory does not exist on this
 /// machine. A missing file in an existing directory remains an error.
-pub(crate) fn elsewhere(arguments: &dyn ErasedArguments, block: &ast::Block) -> Option<Unreadable> {
+pub(crate) fn missing_on_this_host(
+    arguments: &dyn ErasedArguments,
+    block: &ast::Block,
+) -> Option<ImportError> {
     let ImportFile { filename, .. } = arguments.as_any_ref().downcast_ref()?;
     let path = Path::new(filename);
-    let is_elsewhere = path.is_absolute() && path.parent().is_some_and(|folder| !folder.exists());
-    (is_elsewhere || filename.is_empty()).then(|| {
+    let is_dir_missing = path.is_absolute() && path.parent().is_some_and(|dir| !dir.exists());
+    (is_dir_missing || filename.is_empty()).then(|| {
         let message =
             format!("{filename:?} does not exist on this machine, so its definitions are not checked");
         let warning = Diagnostic::warning(block.file(), block.header_span(), message);
-        Unreadable { findings: warning.into(), texts: Sources::new() }
+        ImportError { findings: warning.into(), texts: Sources::new() }
     })
 }
 
 /// Returns the offer in a component's exports, if there is one.
-pub(crate) fn offered(exports: &Value) -> Option<Arc<Offered>> {
-    let offer = exports.to_object()?.iter().find_map(|(_, value)| value.downcast::<Offer>())?;
-    Some(offer.0.clone())
+pub(crate) fn module_source(exports: &Value) -> Option<Arc<ModuleSourceData>> {
+    let source = exports.to_object()?.iter().find_map(|(_, value)| value.downcast::<ModuleSource>())?;
+    Some(source.0.clone())
 }
 
 /// Parses the content that a component offers.
 ///
 /// # Errors
 /// Fails if the content cannot be parsed.
-pub(crate) fn brought(offered: &Offered) -> Result<Arc<Text>, Unreadable> {
-    let text = Text::parse(&Source::offered(offered), true)?;
-    let directory = text.directory.filter(|_| !offered.directory.is_empty());
-    Ok(Arc::new(Text { directory, ..text }))
+pub(crate) fn parse_module_source(
+    module_source: &ModuleSourceData,
+) -> Result<Arc<ImportContent>, ImportError> {
+    let text = ImportContent::parse(&Source::from_module_source(module_source), true)?;
+    let directory = text.directory.filter(|_| !module_source.directory.is_empty());
+    Ok(Arc::new(ImportContent { directory, ..text }))
 }
 
-impl Text {
-    fn parse(source: &Source, is_shown: bool) -> Result<Self, Unreadable> {
-        let texts = if is_shown { source.texts().clone() } else { Sources::new() };
+impl ImportContent {
+    fn parse(source: &Source, may_quote: bool) -> Result<Self, ImportError> {
+        let texts = if may_quote { source.texts().clone() } else { Sources::new() };
         let (mut files, mut findings) = (Vec::new(), Diagnostics::new());
         for (name, text) in source.files() {
-            let (file, found) = syntax::parse(name, text);
+            let (file, diagnostics) = syntax::parse(name, text);
             files.push(file);
-            findings.extend(found);
+            findings.extend(diagnostics);
         }
         if findings.has_errors() {
-            return Err(Unreadable { findings, texts });
+            return Err(ImportError { findings, texts });
         }
         let directory = Some(source.directory().display().to_string());
         Ok(Self { files, directory, texts, watched: None, hash: source.hash().to_owned() })

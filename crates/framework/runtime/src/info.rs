@@ -41,11 +41,11 @@ pub struct ComponentInfo {
     /// The worst of the evaluation, run loop and self-reported health.
     pub health: Health,
     /// The file and line of the block.
-    pub place: String,
+    pub location: String,
     /// Whether the component supports live debugging.
     pub live_debugging: bool,
     /// Whether it exports a receiver.
-    pub takes_data: bool,
+    pub has_receiver: bool,
 }
 
 /// The full details of a component.
@@ -66,7 +66,7 @@ pub struct ComponentDetail {
 }
 
 impl ComponentInfo {
-    pub(crate) fn of(graph: &Graph, node: &Node) -> Self {
+    pub(crate) fn from_node(graph: &Graph, node: &Node) -> Self {
         let owners = references(graph, node)
             .into_iter()
             .filter_map(|dependency| Some(owner(graph, &dependency.id)?.id.to_string()));
@@ -77,16 +77,17 @@ impl ComponentInfo {
             module_id: node.module.id().to_owned(),
             label: node.block.label().map(str::to_owned),
             modules: modules(graph, node),
-            references_to: once_each(owners),
-            referenced_by: once_each(
-                readers(graph, node).map(|(reader, _)| outermost(graph, reader, &node.module).id.to_string()),
+            references_to: deduplicate(owners),
+            referenced_by: deduplicate(
+                dependents_of(graph, node)
+                    .map(|(reader, _)| outermost(graph, reader, &node.module).id.to_string()),
             ),
             data_flow_edges_to: data_flow(graph, node),
             receivers: receivers(graph, node),
             health: health_of(graph, node),
-            place: format!("{}:{}", node.block.file(), node.block.header_span().start.line),
-            live_debugging: node.live.control().is_some_and(|control| control.tap().is_there()),
-            takes_data: takes_data(node),
+            location: format!("{}:{}", node.block.file(), node.block.header_span().start.line),
+            live_debugging: node.live.control().is_some_and(|control| control.tap().is_supported()),
+            has_receiver: has_receiver(node),
         }
     }
 
@@ -130,39 +131,39 @@ impl ComponentInfo {
 }
 
 impl ComponentDetail {
-    pub(crate) async fn of(graph: &Graph, node: &Node) -> Self {
+    pub(crate) async fn from_node(graph: &Graph, node: &Node) -> Self {
         let debug_info = match node.live.control() {
             Some(control) => control.debug_info().await,
             None => Vec::new(),
         };
         Self {
-            info: ComponentInfo::of(graph, node),
+            info: ComponentInfo::from_node(graph, node),
             arguments: node
                 .live
                 .arguments()
-                .map(|arguments| hiding(node, arguments.to_body()))
+                .map(|arguments| redact_body(node, arguments.to_body()))
                 .unwrap_or_default(),
             exports: exports(graph, node)
-                .map(|exports| hiding(node, statements(exports)))
+                .map(|exports| redact_body(node, statements(exports)))
                 .unwrap_or_default(),
-            debug_info: hiding(node, debug_info),
+            debug_info: redact_body(node, debug_info),
             original: original(graph, node),
-            definition: Definition::of(graph, node),
+            definition: Definition::for_node(graph, node),
         }
     }
 
     /// Returns the JSON for Alloy's component detail API.
     #[must_use]
     pub fn to_json(&self) -> Json {
-        let shown = syntax::json::statements;
+        let to_json_body = syntax::json::statements;
         let mut object = self.info.with_bodies(
             &self.original,
-            shown(&self.arguments),
-            shown(&self.exports),
-            shown(&self.debug_info),
+            to_json_body(&self.arguments),
+            to_json_body(&self.exports),
+            to_json_body(&self.debug_info),
         );
-        if let Some(Definition { place, import, version }) = &self.definition {
-            object["definition"] = json!({ "place": place, "import": import, "version": version });
+        if let Some(Definition { location, import, version }) = &self.definition {
+            object["definition"] = json!({ "place": location, "import": import, "version": version });
         }
         object
     }
@@ -184,8 +185,8 @@ fn health(health: &Health) -> Json {
 
 /// Redacts passwords, and the plain-text arguments and exports of a custom component that are used as
 /// secrets.
-fn hiding(node: &Node, mut body: Vec<Statement>) -> Vec<Statement> {
-    body.iter_mut().for_each(without_passwords);
+fn redact_body(node: &Node, mut body: Vec<Statement>) -> Vec<Statement> {
+    body.iter_mut().for_each(redact_statement);
     let Some(secrets) = &node.secrets else { return body };
     for statement in &mut body {
         if let Statement::Attribute { name, value } = statement
@@ -198,10 +199,10 @@ fn hiding(node: &Node, mut body: Vec<Statement>) -> Vec<Statement> {
 }
 
 /// Redacts secrets in plain-text values, such as passwords in URLs.
-fn without_passwords(statement: &mut Statement) {
+fn redact_statement(statement: &mut Statement) {
     match statement {
         Statement::Block { name, body, .. } => {
-            body.iter_mut().for_each(without_passwords);
+            body.iter_mut().for_each(redact_statement);
             // Any header value may be a secret, so redact all of them.
             let value = body.iter_mut().filter(|_| name == "header").find_map(|statement| match statement {
                 Statement::Attribute { name, value } if name == "value" => Some(value),
@@ -212,8 +213,8 @@ fn without_passwords(statement: &mut Statement) {
             }
         }
         Statement::Attribute { name, value } => {
-            if let Some(shown) = shown_as(name, value) {
-                *value = shown;
+            if let Some(masked) = redact_named(name, value) {
+                *value = masked;
             }
         }
     }
@@ -221,7 +222,7 @@ fn without_passwords(statement: &mut Statement) {
 
 /// Redacts a named value. Labels, headers and parameters are plain strings even if they hold secrets, so the
 /// name decides.
-fn shown_as(name: &str, value: &Value) -> Option<Value> {
+fn redact_named(name: &str, value: &Value) -> Option<Value> {
     let is_text = match value {
         Value::String(text) => !text.is_empty(),
         Value::OptionalSecret(text) => !text.is_empty(),
@@ -229,47 +230,47 @@ fn shown_as(name: &str, value: &Value) -> Option<Value> {
         _ => false,
     };
     // Discovery labels have arbitrary names, which do not indicate secrets.
-    if is_text && !name.starts_with("__meta_") && syntax::names_secret(name) {
+    if is_text && !name.starts_with("__meta_") && syntax::is_secret_name(name) {
         return Some(Value::Secret(Secret::default()));
     }
     match value {
-        Value::Object(fields) if name.ends_with("params") => shown_fields(fields, |name, field| {
-            let is_secret = syntax::names_secret_parameter(name);
-            is_secret.then(|| Value::Secret(Secret::default())).or_else(|| shown_as(name, field))
+        Value::Object(fields) if name.ends_with("params") => redact_fields(fields, |name, field| {
+            let is_secret = syntax::is_secret_parameter(name);
+            is_secret.then(|| Value::Secret(Secret::default())).or_else(|| redact_named(name, field))
         }),
-        _ => shown(value),
+        _ => redact(value),
     }
 }
 
 /// Returns the redacted value, or `None` if it needs no redaction.
-fn shown(value: &Value) -> Option<Value> {
+fn redact(value: &Value) -> Option<Value> {
     match value {
         Value::String(text) => {
-            let shown = syntax::without_passwords(text);
-            (*shown != **text).then(|| Value::String(shown.into()))
+            let masked = syntax::mask_passwords(text);
+            (*masked != **text).then(|| Value::String(masked.into()))
         }
         // The content of a file or page that is not marked as secret.
-        Value::OptionalSecret(text) => match syntax::redact_urls(text.shown()?) {
+        Value::OptionalSecret(text) => match syntax::redact_urls(text.as_plain()?) {
             Cow::Owned(redacted) => Some(Value::OptionalSecret(OptionalSecret::plain(redacted))),
             Cow::Borrowed(_) => None,
         },
         Value::Array(items) => {
-            let changed = items.iter().enumerate().filter_map(|(at, item)| Some((at, shown(item)?)));
+            let changed = items.iter().enumerate().filter_map(|(index, item)| Some((index, redact(item)?)));
             let changed: Vec<(usize, Value)> = changed.collect();
             let mut items = (!changed.is_empty()).then(|| items.to_vec())?;
-            changed.into_iter().for_each(|(at, item)| items[at] = item);
+            changed.into_iter().for_each(|(index, item)| items[index] = item);
             Some(Value::Array(Arc::new(items)))
         }
-        Value::Object(fields) => shown_fields(fields, shown_as),
+        Value::Object(fields) => redact_fields(fields, redact_named),
         // Capsules such as targets are redacted like objects.
-        Value::Capsule(_) => shown(&Value::Object(value.to_object()?)),
+        Value::Capsule(_) => redact(&Value::Object(value.to_object()?)),
         _ => None,
     }
 }
 
-/// Applies `shown` to each field. Returns `None` if no field needs redaction.
-fn shown_fields(fields: &Object, shown: fn(&str, &Value) -> Option<Value>) -> Option<Value> {
-    let changed = fields.iter().filter_map(|(name, field)| Some((name.clone(), shown(name, field)?)));
+/// Applies `redact` to each field. Returns `None` if no field needs redaction.
+fn redact_fields(fields: &Object, redact: fn(&str, &Value) -> Option<Value>) -> Option<Value> {
+    let changed = fields.iter().filter_map(|(name, field)| Some((name.clone(), redact(name, field)?)));
     let changed: Vec<(Arc<str>, Value)> = changed.collect();
     let mut fields = (!changed.is_empty()).then(|| fields.clone())?;
     changed.into_iter().for_each(|(name, field)| drop(fields.insert(name, field)));
@@ -287,15 +288,15 @@ fn owner<'a>(graph: &'a Graph, id: &str) -> Option<&'a Arc<Node>> {
     let node = graph.get(id)?;
     match node.kind {
         Kind::Export => graph.get(&node.module.owner()?),
-        _ => Some(node).filter(|node| node.kind.is_shown()),
+        _ => Some(node).filter(|node| node.kind.is_listed()),
     }
 }
 
 /// Returns the nodes that provide this node's exports.
-fn exporting<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Node> {
+fn exporting_nodes<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Node> {
     match node.kind {
         Kind::Custom => {
-            let own = graph.inside(&node.id).filter(|inner| inner.module.id() == &*node.id);
+            let own = graph.descendants(&node.id).filter(|inner| inner.module.id() == &*node.id);
             own.filter(|inner| matches!(inner.kind, Kind::Export)).map(|inner| &**inner).collect()
         }
         _ => vec![node],
@@ -303,10 +304,10 @@ fn exporting<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Node> {
 }
 
 /// Iterates over the dependants of a node, each with the exporting node that it references.
-fn readers<'a>(graph: &'a Graph, node: &'a Node) -> impl Iterator<Item = (&'a Arc<Node>, &'a Node)> {
-    exporting(graph, node).into_iter().flat_map(|exporting| {
-        let readers = exporting.dependants.iter().filter_map(|id| graph.get(id));
-        readers.filter(|reader| reader.kind.is_shown()).map(move |reader| (reader, exporting))
+fn dependents_of<'a>(graph: &'a Graph, node: &'a Node) -> impl Iterator<Item = (&'a Arc<Node>, &'a Node)> {
+    exporting_nodes(graph, node).into_iter().flat_map(|exporting_nodes| {
+        let dependents_of = exporting_nodes.dependents.iter().filter_map(|id| graph.get(id));
+        dependents_of.filter(|reader| reader.kind.is_listed()).map(move |reader| (reader, exporting_nodes))
     })
 }
 
@@ -323,7 +324,7 @@ fn outermost<'a>(graph: &'a Graph, mut inner: &'a Arc<Node>, module: &Module) ->
 fn references<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Dependency> {
     let mut all: Vec<&Dependency> = node.dependencies.iter().collect();
     if matches!(node.kind, Kind::Foreach) {
-        let inner = graph.inside(&node.id).flat_map(|inner| &inner.dependencies);
+        let inner = graph.descendants(&node.id).flat_map(|inner| &inner.dependencies);
         all.extend(
             inner.filter(|to| !to.id.strip_prefix(&*node.id).is_some_and(|rest| rest.starts_with('/'))),
         );
@@ -331,7 +332,7 @@ fn references<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Dependency> {
     all
 }
 
-fn once_each(ids: impl Iterator<Item = String>) -> Vec<String> {
+fn deduplicate(ids: impl Iterator<Item = String>) -> Vec<String> {
     let mut seen = HashSet::new();
     ids.filter(|id| seen.insert(id.clone())).collect()
 }
@@ -341,7 +342,7 @@ fn exports(graph: &Graph, node: &Node) -> Option<Value> {
     if !matches!(node.kind, Kind::Custom) {
         return node.live.exports();
     }
-    let exports = exporting(graph, node).into_iter();
+    let exports = exporting_nodes(graph, node).into_iter();
     let exports = exports.filter_map(|inner| Some((inner.block.label()?, inner.live.exports()?)));
     Some(Value::object(exports.collect()))
 }
@@ -352,7 +353,7 @@ pub(crate) fn health_of(graph: &Graph, node: &Node) -> Health {
     if !matches!(node.kind, Kind::Custom | Kind::Foreach) {
         return own;
     }
-    let inside = graph.inside(&node.id).map(|inner| {
+    let inside = graph.descendants(&node.id).map(|inner| {
         let health = inner.live.health();
         Health { message: format!("{}: {}", inner.id, health.message), ..health }
     });
@@ -365,11 +366,11 @@ fn modules(graph: &Graph, node: &Node) -> Vec<String> {
         Kind::Custom => vec![node.id.to_string()],
         Kind::Component(registration) if registration.name == REMOTE => vec![REMOTE.to_owned()],
         Kind::Foreach => {
-            let of_item = |inner: &Arc<Node>| {
+            let item_module_id = |inner: &Arc<Node>| {
                 let (item, _) = inner.id.get(node.id.len() + 1..)?.split_once('/')?;
                 Some(format!("{}/{item}", node.id))
             };
-            once_each(graph.inside(&node.id).filter_map(of_item))
+            deduplicate(graph.descendants(&node.id).filter_map(item_module_id))
         }
         _ => Vec::new(),
     }
@@ -379,34 +380,35 @@ fn modules(graph: &Graph, node: &Node) -> Vec<String> {
 /// opposite direction for any other reference.
 fn data_flow(graph: &Graph, node: &Node) -> Vec<String> {
     let references = references(graph, node);
-    let to_receivers =
-        references.iter().filter(|to| graph.get(&to.id).is_some_and(|to_node| flows(to_node, to).0));
+    let to_receivers = references
+        .iter()
+        .filter(|to| graph.get(&to.id).is_some_and(|to_node| classify_reference(to_node, to).0));
     let to_receivers = to_receivers.filter_map(|to| Some(owner(graph, &to.id)?.id.to_string()));
-    let to_readers = readers(graph, node).filter(|(reader, exporting)| {
-        let reference = reader.dependencies.iter().find(|dependency| dependency.id == exporting.id);
-        reference.is_some_and(|reference| flows(exporting, reference).1)
+    let to_readers = dependents_of(graph, node).filter(|(reader, exporting_nodes)| {
+        let reference = reader.dependencies.iter().find(|dependency| dependency.id == exporting_nodes.id);
+        reference.is_some_and(|reference| classify_reference(exporting_nodes, reference).1)
     });
     let to_readers = to_readers.map(|(reader, _)| outermost(graph, reader, &node.module).id.to_string());
-    once_each(to_receivers.chain(to_readers))
+    deduplicate(to_receivers.chain(to_readers))
 }
 
 /// Returns the components whose receivers a node holds, following module arguments and exports.
 fn receivers(graph: &Graph, node: &Node) -> Vec<String> {
-    let (mut found, mut passed) = (Vec::new(), HashSet::new());
+    let (mut receiver_ids, mut visited) = (Vec::new(), HashSet::new());
     let mut next: Vec<&Dependency> = node.dependencies.iter().collect();
     while let Some(reference) = next.pop() {
         let Some(to) = graph.get(&reference.id) else { continue };
         match to.kind {
-            Kind::Argument | Kind::Export if passed.insert(&to.id) => next.extend(&to.dependencies),
-            Kind::Component(_) if flows(to, reference).0 => found.push(to.id.to_string()),
+            Kind::Argument | Kind::Export if visited.insert(&to.id) => next.extend(&to.dependencies),
+            Kind::Component(_) if classify_reference(to, reference).0 => receiver_ids.push(to.id.to_string()),
             _ => {}
         }
     }
-    once_each(found.into_iter())
+    deduplicate(receiver_ids.into_iter())
 }
 
 /// Returns whether any reference to `node` names a receiver, and whether any names another export.
-fn flows(node: &Node, reference: &Dependency) -> (bool, bool) {
+fn classify_reference(node: &Node, reference: &Dependency) -> (bool, bool) {
     let exports = node.live.exports().unwrap_or_default();
     let receives = |fields: &Vec<String>| field(&exports, fields).is_some_and(|value| value.is_sink());
     let receivers = reference.fields.iter().filter(|fields| receives(fields)).count();
@@ -419,7 +421,7 @@ fn receives(exports: &Value) -> bool {
         || exports.to_object().is_some_and(|fields| fields.iter().any(|(_, value)| receives(value)))
 }
 
-pub(crate) fn takes_data(node: &Node) -> bool {
+pub(crate) fn has_receiver(node: &Node) -> bool {
     node.live.exports().as_ref().is_some_and(receives)
 }
 

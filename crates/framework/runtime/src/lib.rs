@@ -7,7 +7,7 @@
 //!
 //! ```
 //! # use std::{sync::Arc, time::Duration};
-//! # async fn product(data: tokio::runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+//! # async fn product(data: tokio::runtime::ThrottleHandle) -> Result<(), Box<dyn std::error::Error>> {
 //! static FAMILIES: &[&[component::Registration]] = &[];
 //! let controller = runtime::Controller::start(runtime::Options {
 //!     families: FAMILIES,
@@ -63,7 +63,7 @@ pub use definition::Definition;
 pub use discoveries::PendingDiscovery;
 pub use error::{Findings, LoadError};
 pub use info::{ComponentDetail, ComponentInfo};
-pub use plan::{Needs, permissions, validate};
+pub use plan::{ComponentPermissions, permissions, validate};
 pub use setting::{LogFormat, LogLevel, LoggingConfig, TracingConfig};
-pub use source::{Listed, Source, SourceError, files_of};
+pub use source::{DirectoryListing, Source, SourceError, list_files};
 pub use watching::watch;

@@ -16,14 +16,14 @@ use crate::plan::Kind;
 use crate::restart::{Backoff, Restarts};
 
 /// How long after an update a component is expected to publish new exports.
-const SETTLING: Duration = Duration::from_secs(60);
+const EXPORT_WAIT: Duration = Duration::from_secs(60);
 
 /// A component's run loop.
 type RunLoop = BoxFuture<'static, Result<(), RunError>>;
 
 /// The live state of a node.
 #[derive(Default)]
-pub(crate) struct Live(Mutex<State>);
+pub(crate) struct LiveState(Mutex<State>);
 
 struct State {
     /// The arguments of the last successful evaluation.
@@ -33,14 +33,14 @@ struct State {
     /// The last published exports, or `None` before the component is built.
     exports: Option<Value>,
     /// The component whose first exports this one is waiting for.
-    awaits: Option<Arc<str>>,
+    waiting_for: Option<Arc<str>>,
     /// Whether the node had to wait for a dependency and has not been built since.
     is_overdue: bool,
     evaluation: Health,
     run: Health,
     instance: Option<Instance>,
     /// The time of the last update, if the component has not published exports since.
-    given: Option<Instant>,
+    updated_at: Option<Instant>,
     backoff: Backoff,
     /// Why the instance was restarted with older arguments than `arguments`, until it gets an update.
     fallback: Option<Health>,
@@ -53,12 +53,12 @@ impl Default for State {
             arguments: None,
             inputs: None,
             exports: None,
-            awaits: None,
+            waiting_for: None,
             is_overdue: false,
             evaluation: created.clone(),
             run: created,
             instance: None,
-            given: None,
+            updated_at: None,
             backoff: Backoff::default(),
             fallback: None,
         }
@@ -121,17 +121,17 @@ impl Task {
 }
 
 /// The state that the next evaluation is compared with.
-pub(crate) struct Last {
+pub(crate) struct LastEvaluation {
     /// The last good arguments.
     pub arguments: Option<Arc<dyn ErasedArguments>>,
-    pub existence: Existence,
+    pub instance_state: InstanceState,
     /// Whether the component runs with older arguments, because it could not use `arguments`.
     pub is_rejected: bool,
 }
 
 /// The state of a node's component instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Existence {
+pub(crate) enum InstanceState {
     /// Never built.
     None,
     /// Built, and perhaps running.
@@ -143,33 +143,33 @@ pub(crate) enum Existence {
 }
 
 /// Methods for evaluation.
-impl Live {
-    pub fn last(&self) -> Last {
+impl LiveState {
+    pub fn last(&self) -> LastEvaluation {
         let state = self.0.lock();
-        let existence = match &state.instance {
-            None => Existence::None,
-            Some(_) if state.backoff.due().is_some() => Existence::Failed,
-            Some(Instance { task: Some(task), .. }) if task.is_finished() => Existence::Exited,
-            Some(_) => Existence::Alive,
+        let instance_state = match &state.instance {
+            None => InstanceState::None,
+            Some(_) if state.backoff.due().is_some() => InstanceState::Failed,
+            Some(Instance { task: Some(task), .. }) if task.is_finished() => InstanceState::Exited,
+            Some(_) => InstanceState::Alive,
         };
         let is_rejected = state.fallback.is_some()
             || state.instance.as_ref().is_some_and(|instance| instance.control.has_rejected_update());
-        Last { arguments: state.arguments.clone(), existence, is_rejected }
+        LastEvaluation { arguments: state.arguments.clone(), instance_state, is_rejected }
     }
 
     /// Sets placeholder exports for a component that cannot be built yet, so that its dependants can still
     /// run. Placeholder receivers reject data, and lists are empty. Does nothing if the node already has
     /// exports or if an export has no placeholder.
-    pub fn stand_in(&self, kind: Kind) {
+    pub fn set_placeholder_exports(&self, kind: Kind) {
         let Kind::Component(registration) = kind else { return };
-        let example = (registration.exports)().stand_in().to_object().unwrap_or_default();
-        let vacant = |value: &Value| match value {
+        let example = (registration.exports)().placeholder().to_object().unwrap_or_default();
+        let empty_value = |value: &Value| match value {
             Value::Null => None,
             Value::Array(_) => Some(Value::array(Vec::new())),
             other => Some(other.clone()),
         };
         let exports: Option<Object> =
-            example.iter().map(|(name, value)| Some((name.clone(), vacant(value)?))).collect();
+            example.iter().map(|(name, value)| Some((name.clone(), empty_value(value)?))).collect();
         if let Some(exports) = exports {
             self.0.lock().exports.get_or_insert_with(|| Value::object(exports));
         }
@@ -178,7 +178,7 @@ impl Live {
     /// Records a successful evaluation, and the arguments if they changed.
     pub fn evaluated(&self, arguments: Option<Arc<dyn ErasedArguments>>) {
         let mut state = self.0.lock();
-        state.awaits = None;
+        state.waiting_for = None;
         if arguments.is_some() {
             state.arguments = arguments;
         }
@@ -187,47 +187,47 @@ impl Live {
 
     /// Records the dependency exports that the last good arguments were evaluated with, or `None` during an
     /// evaluation. Returns the previous value.
-    pub fn made_of(&self, inputs: Option<Vec<Value>>) -> Option<Vec<Value>> {
+    pub fn replace_inputs(&self, inputs: Option<Vec<Value>>) -> Option<Vec<Value>> {
         std::mem::replace(&mut self.0.lock().inputs, inputs)
     }
 
     /// Publishes the value of a module argument or export.
-    pub fn passes(&self, value: Value) {
+    pub fn publish_value(&self, value: Value) {
         self.0.lock().exports = Some(value);
     }
 
     /// Records a failed evaluation. The arguments and exports stay unchanged.
     pub fn evaluation_failed(&self, reason: &str) {
         let mut state = self.0.lock();
-        state.awaits = None;
+        state.waiting_for = None;
         state.evaluation.set(HealthState::Unhealthy, format!("component evaluation failed: {reason}"));
     }
 
     /// Records that the evaluation is waiting for the first exports of another component.
-    pub fn awaits(&self, other: Arc<str>) {
+    pub fn waiting_for(&self, other: Arc<str>) {
         let mut state = self.0.lock();
         state.evaluation.set(HealthState::Unknown, format!("waiting for {other}"));
-        state.awaits = Some(other);
+        state.waiting_for = Some(other);
         state.is_overdue = state.instance.is_none();
     }
 
     /// Returns the component whose first exports this node depends on, which may be the node `id` itself.
-    pub fn awaited(&self, id: &Arc<str>) -> Option<Arc<str>> {
+    pub fn pending_dependency(&self, id: &Arc<str>) -> Option<Arc<str>> {
         let state = self.0.lock();
-        let is_late = state.instance.is_some() && state.exports.is_none();
-        state.awaits.clone().or_else(|| is_late.then(|| id.clone()))
+        let has_no_exports = state.instance.is_some() && state.exports.is_none();
+        state.waiting_for.clone().or_else(|| has_no_exports.then(|| id.clone()))
     }
 
     /// Whether the awaited exports have arrived but the component could not be built with them.
     pub fn is_overdue(&self) -> bool {
         let state = self.0.lock();
-        state.is_overdue && state.awaits.is_none()
+        state.is_overdue && state.waiting_for.is_none()
     }
 
     /// Installs a newly built instance, replacing any instance that has exited.
     pub fn built(&self, serial: u64, arguments: Arc<dyn ErasedArguments>, built: component::Instance) {
         let mut state = self.0.lock();
-        state.awaits = None;
+        state.waiting_for = None;
         state.is_overdue = false;
         state.arguments = Some(arguments);
         state.install(serial, built);
@@ -267,17 +267,17 @@ impl Live {
     pub fn export(&self, serial: u64, exports: Value) -> bool {
         let mut state = self.0.lock();
         let current = state.instance.as_ref().is_some_and(|instance| instance.serial == serial);
-        state.given = state.given.filter(|_| !current);
-        let gone = if current { state.exports.replace(exports) } else { Some(exports) };
+        state.updated_at = state.updated_at.filter(|_| !current);
+        let previous = if current { state.exports.replace(exports) } else { Some(exports) };
         // Release the lock first, because dropping thousands of targets is slow.
         drop(state);
-        drop(gone);
+        drop(previous);
         current
     }
 }
 
 /// Methods for running the component.
-impl Live {
+impl LiveState {
     /// Starts the run loop on `data` if it is built and was not started. If it fails, its restart is
     /// scheduled in `restarts`.
     pub fn start(self: &Arc<Self>, data: &Handle, id: Arc<str>, restarts: &Arc<Restarts>) {
@@ -312,7 +312,7 @@ impl Live {
         let error = match outcome {
             Ok(Ok(())) => None,
             Ok(Err(error)) => Some(error.to_string()),
-            Err(join) => Some(why_aborted(join)),
+            Err(join) => Some(describe_join_error(join)),
         };
         if let Some(error) = error.as_ref().filter(|_| !stopping) {
             let backoff = restarts.schedule(id, &mut state.backoff);
@@ -336,9 +336,9 @@ impl Live {
     }
 
     /// Sends new arguments to the component, if there is one.
-    pub fn give(&self, arguments: Arc<dyn ErasedArguments>) {
+    pub fn send_arguments(&self, arguments: Arc<dyn ErasedArguments>) {
         let mut state = self.0.lock();
-        (state.given, state.fallback) = (Some(Instant::now()), None);
+        (state.updated_at, state.fallback) = (Some(Instant::now()), None);
         drop(state);
         if let Some(control) = self.control() {
             control.update(arguments);
@@ -346,8 +346,8 @@ impl Live {
     }
 
     /// Whether a recent update may still produce new exports.
-    pub fn is_settling(&self) -> bool {
-        self.0.lock().given.is_some_and(|given| given.elapsed() < SETTLING)
+    pub fn is_awaiting_exports(&self) -> bool {
+        self.0.lock().updated_at.is_some_and(|updated_at| updated_at.elapsed() < EXPORT_WAIT)
     }
 
     /// Signals the component to stop. Returns its task if the run loop was started.
@@ -365,7 +365,7 @@ impl Live {
     }
 
     /// Waits until a stopping component has released its exclusive resources or its run loop has returned.
-    pub async fn way_is_free(&self) {
+    pub async fn resources_released(&self) {
         let (task, control) = {
             let state = self.0.lock();
             let Some(instance) = &state.instance else { return };
@@ -374,13 +374,13 @@ impl Live {
         };
         tokio::select! {
             () = task.finished() => {}
-            () = control.let_go() => {}
+            () = control.resources_released() => {}
         }
     }
 }
 
 /// Methods for inspection.
-impl Live {
+impl LiveState {
     pub fn arguments(&self) -> Option<Arc<dyn ErasedArguments>> {
         self.0.lock().arguments.clone()
     }
@@ -409,7 +409,7 @@ impl Live {
 }
 
 /// Describes a task failure: the panic message, or that the task was aborted.
-fn why_aborted(error: JoinError) -> String {
+fn describe_join_error(error: JoinError) -> String {
     match error.try_into_panic() {
         Ok(payload) => format!("panicked: {}", panic_message(&*payload)),
         Err(_) => "did not finish before its deadline and was aborted".to_owned(),

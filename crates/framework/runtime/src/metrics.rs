@@ -10,12 +10,12 @@ use prometheus::proto::MetricFamily;
 use prometheus::{CounterVec, Gauge, GaugeVec, Histogram, HistogramOpts, IntCounter, Opts, Registry};
 
 use crate::graph::{Graph, Node};
-use crate::info::{health_of, takes_data};
+use crate::info::{has_receiver, health_of};
 
 /// The buckets of Alloy's evaluation histograms, in seconds.
-const SECONDS: &[f64] = &[0.005, 0.025, 0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0];
+const EVALUATION_BUCKETS: &[f64] = &[0.005, 0.025, 0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0];
 /// The threshold for a slow evaluation, as in Alloy.
-const SLOW: Duration = Duration::from_secs(60);
+const SLOW_EVALUATION: Duration = Duration::from_secs(60);
 
 /// The runtime's metrics.
 pub(crate) struct Metrics {
@@ -41,7 +41,7 @@ impl Metrics {
     /// Does not fail in practice, because the names are fixed and unique.
     pub fn new(cluster_name: String) -> Result<Self, prometheus::Error> {
         let histogram = |name: &str, help: &str| {
-            Histogram::with_opts(HistogramOpts::new(name, help).buckets(SECONDS.to_vec()))
+            Histogram::with_opts(HistogramOpts::new(name, help).buckets(EVALUATION_BUCKETS.to_vec()))
         };
         let metrics = Self {
             controller: Registry::new_custom(None, Some(controller_labels()))?,
@@ -99,10 +99,10 @@ impl Metrics {
     }
 
     /// Records the duration of a node's evaluation.
-    pub fn evaluated(&self, id: &str, took: Duration) {
-        self.evaluation.observe(took.as_secs_f64());
-        if took >= SLOW {
-            self.slow.with_label_values(&[id]).inc_by(took.as_secs_f64());
+    pub fn evaluated(&self, id: &str, duration: Duration) {
+        self.evaluation.observe(duration.as_secs_f64());
+        if duration >= SLOW_EVALUATION {
+            self.slow.with_label_values(&[id]).inc_by(duration.as_secs_f64());
         }
     }
 
@@ -126,12 +126,21 @@ impl Metrics {
     /// all components.
     pub fn gather(&self, graph: &Graph, hash: Option<&str>) -> Vec<MetricFamily> {
         let registries = [self.controller.gather(), self.config.gather()].into_iter();
-        let components = of_components(graph, |_| true);
-        merge(registries.chain([self.of_graph(graph, hash).unwrap_or_default()]).chain(components).flatten())
+        let components = gather_components(graph, |_| true);
+        merge(
+            registries
+                .chain([self.gather_graph(graph, hash).unwrap_or_default()])
+                .chain(components)
+                .flatten(),
+        )
     }
 
     /// Computes the metrics that are cheaper to derive on demand than to keep up to date.
-    fn of_graph(&self, graph: &Graph, hash: Option<&str>) -> Result<Vec<MetricFamily>, prometheus::Error> {
+    fn gather_graph(
+        &self,
+        graph: &Graph,
+        hash: Option<&str>,
+    ) -> Result<Vec<MetricFamily>, prometheus::Error> {
         let health = Opts::new(
             "alloy_component_controller_running_components",
             "Number of components by health state.",
@@ -148,14 +157,14 @@ impl Metrics {
             ),
             &["component_path", "component_id"],
         )?;
-        for node in graph.components().filter(|node| node.module.is_measured) {
+        for node in graph.components().filter(|node| node.module.exposes_metrics) {
             let path = node.module.label();
             restarts.with_label_values(&[&*path, node.local_id()]).inc_by(node.live.restarts() as f64);
         }
         let count =
             |path: &str, id: &str, state: HealthState| health.with_label_values(&[path, id, state.as_str()]);
         STATES.iter().for_each(|state| count("/", "", *state).set(0.0));
-        for node in graph.shown().filter(|node| node.module.is_measured) {
+        for node in graph.listed().filter(|node| node.module.exposes_metrics) {
             let (path, id) = node.module.labels();
             STATES.iter().for_each(|state| count(&path, &id, *state).add(0.0));
             count(&path, &id, health_of(graph, node).state).inc();
@@ -164,10 +173,10 @@ impl Metrics {
                 edges.with_label_values(&[&*path, &id, names[0], names[1]]).set(1.0);
             }
         }
-        let labelled = Registry::new();
-        labelled.register(Box::new(health))?;
-        labelled.register(Box::new(edges))?;
-        labelled.register(Box::new(restarts))?;
+        let labeled = Registry::new();
+        labeled.register(Box::new(health))?;
+        labeled.register(Box::new(edges))?;
+        labeled.register(Box::new(restarts))?;
         let config = GaugeVec::new(
             Opts::new("alloy_config_hash", "SHA-256 of the running configuration."),
             &["sha256", "cluster_name"],
@@ -177,7 +186,7 @@ impl Metrics {
         }
         let plain = Registry::new();
         plain.register(Box::new(config))?;
-        Ok([labelled.gather(), plain.gather()].concat())
+        Ok([labeled.gather(), plain.gather()].concat())
     }
 }
 
@@ -194,12 +203,12 @@ fn controller_labels() -> HashMap<String, String> {
 }
 
 /// Gathers the metrics of the components that receive data.
-pub(crate) fn of_receivers(graph: &Graph) -> Vec<MetricFamily> {
-    merge(of_components(graph, takes_data).flatten())
+pub(crate) fn gather_receivers(graph: &Graph) -> Vec<MetricFamily> {
+    merge(gather_components(graph, has_receiver).flatten())
 }
 
-fn of_components(graph: &Graph, wanted: fn(&Node) -> bool) -> impl Iterator<Item = Vec<MetricFamily>> {
-    let measured = graph.components().filter(move |node| node.module.is_measured && wanted(node));
+fn gather_components(graph: &Graph, include: fn(&Node) -> bool) -> impl Iterator<Item = Vec<MetricFamily>> {
+    let measured = graph.components().filter(move |node| node.module.exposes_metrics && include(node));
     measured.filter_map(|node| node.live.control()).map(|control| control.registry().gather())
 }
 

@@ -17,20 +17,20 @@ pub(crate) struct Module {
     /// The path, with segments joined by `/`. Empty for the root.
     path: Arc<str>,
     scope: Scope,
-    used: Option<Use>,
+    instantiation: Option<Instantiation>,
     /// Whether the metrics of the module's components are exposed.
-    pub is_measured: bool,
+    pub exposes_metrics: bool,
     /// The component that fetched the module's content. Errors in content from a server do not prevent
     /// startup.
     pub origin: Option<Arc<str>>,
     /// Whether the module's values come from component exports, so that invalid values are not configuration
     /// errors.
-    pub is_data: bool,
+    pub has_dynamic_values: bool,
 }
 
 /// The instantiation of a module.
 #[derive(Clone, Debug)]
-struct Use {
+struct Instantiation {
     /// The block that instantiates the module.
     block: Arc<Block>,
     /// The block that defines the module's body.
@@ -45,35 +45,41 @@ impl Module {
         Self {
             path: "".into(),
             scope: in_directory(stdlib, &directory),
-            used: None,
-            is_measured: true,
+            instantiation: None,
+            exposes_metrics: true,
             origin: None,
-            is_data: false,
+            has_dynamic_values: false,
         }
     }
 
     /// Creates the child module that `block` instantiates from `template`.
-    pub fn inner(
+    pub fn child(
         self: &Arc<Self>,
         local_path: &str,
         block: &Arc<Block>,
         template: &Arc<Block>,
         scope: Scope,
     ) -> Self {
-        let used = Use { block: block.clone(), template: template.clone(), outer: self.clone() };
-        Self { path: self.global_id(local_path).into(), scope, used: Some(used), ..(**self).clone() }
+        let instantiation =
+            Instantiation { block: block.clone(), template: template.clone(), outer: self.clone() };
+        Self {
+            path: self.global_id(local_path).into(),
+            scope,
+            instantiation: Some(instantiation),
+            ..(**self).clone()
+        }
     }
 
     /// Returns the parent module.
     pub fn outer(&self) -> Option<&Arc<Self>> {
-        self.used.as_ref().map(|used| &used.outer)
+        self.instantiation.as_ref().map(|instantiation| &instantiation.outer)
     }
 
     /// Returns a copy of this module with a different parent.
-    pub fn under(&self, outer: Arc<Self>) -> Self {
-        let Some(used) = &self.used else { return self.clone() };
-        let path = outer.global_id(used.outer.local_id(&self.path)).into();
-        Self { path, used: Some(Use { outer, ..used.clone() }), ..self.clone() }
+    pub fn with_parent(&self, outer: Arc<Self>) -> Self {
+        let Some(instantiation) = &self.instantiation else { return self.clone() };
+        let path = outer.global_id(instantiation.outer.local_id(&self.path)).into();
+        Self { path, instantiation: Some(Instantiation { outer, ..instantiation.clone() }), ..self.clone() }
     }
 
     /// Creates the module for checking the body of an unused custom component.
@@ -81,10 +87,10 @@ impl Module {
         Self {
             path: self.global_id(&block.id()).into(),
             scope,
-            used: None,
-            is_measured: false,
+            instantiation: None,
+            exposes_metrics: false,
             origin: None,
-            is_data: false,
+            has_dynamic_values: false,
         }
     }
 
@@ -111,8 +117,8 @@ impl Module {
 
     /// Converts a block's global ID to its ID within this module.
     pub fn local_id<'a>(&self, global_id: &'a str) -> &'a str {
-        let below = global_id.strip_prefix(&*self.path).unwrap_or(global_id);
-        below.strip_prefix('/').unwrap_or(below)
+        let relative = global_id.strip_prefix(&*self.path).unwrap_or(global_id);
+        relative.strip_prefix('/').unwrap_or(relative)
     }
 
     /// Returns the outer scope of the module's expressions.
@@ -121,19 +127,23 @@ impl Module {
     }
 
     /// Iterates over the instantiating block and template of this module and its ancestors, innermost first.
-    pub fn uses(&self) -> impl Iterator<Item = (&Arc<Block>, &Arc<Block>)> {
-        std::iter::successors(self.used.as_ref(), |used| used.outer.used.as_ref())
-            .map(|used| (&used.block, &used.template))
+    pub fn instantiations(&self) -> impl Iterator<Item = (&Arc<Block>, &Arc<Block>)> {
+        std::iter::successors(self.instantiation.as_ref(), |instantiation| {
+            instantiation.outer.instantiation.as_ref()
+        })
+        .map(|instantiation| (&instantiation.block, &instantiation.template))
     }
 
     /// Returns the ID of the instantiating block, or `None` for the root.
     pub fn owner(&self) -> Option<String> {
-        self.used.as_ref().map(|used| used.outer.global_id(&used.block.id()))
+        self.instantiation
+            .as_ref()
+            .map(|instantiation| instantiation.outer.global_id(&instantiation.block.id()))
     }
 
     /// Describes where the module is instantiated, or returns `None` for the root.
-    pub fn place(&self) -> Option<String> {
-        let (block, _) = self.uses().next()?;
+    pub fn location(&self) -> Option<String> {
+        let (block, _) = self.instantiations().next()?;
         Some(format!("in {}, {}:{}", self.path, block.file(), block.header_span().start))
     }
 
@@ -195,9 +205,9 @@ mod tests {
         assert_eq!((root.global_id("a.b.c"), root.label()), ("a.b.c".to_owned(), "/".to_owned()));
         let (file, _) = syntax::parse("t.alloy", "declare \"m\" { }\n\nm \"x\" { }");
         let blocks: Vec<Arc<Block>> = file.body.blocks().cloned().map(Arc::new).collect();
-        let inner = root.inner("m.x", &blocks[1], &blocks[0], Scope::new());
-        assert_eq!(inner.global_id("a.b.c"), "m.x/a.b.c");
-        assert_eq!(inner.local_id("m.x/a.b.c"), "a.b.c");
-        assert_eq!(inner.place().as_deref(), Some("in m.x, t.alloy:3:1"));
+        let child = root.child("m.x", &blocks[1], &blocks[0], Scope::new());
+        assert_eq!(child.global_id("a.b.c"), "m.x/a.b.c");
+        assert_eq!(child.local_id("m.x/a.b.c"), "a.b.c");
+        assert_eq!(child.location().as_deref(), Some("in m.x, t.alloy:3:1"));
     }
 }

@@ -8,10 +8,10 @@ mod cycles;
 mod definitions;
 mod empty;
 mod expand;
+mod findings;
+mod imports;
 mod links;
 mod secrets;
-mod texts;
-mod told;
 mod unchanged;
 mod values;
 
@@ -26,24 +26,24 @@ use syntax::{
 
 use self::definitions::Declare;
 pub(crate) use self::expand::Secrets;
-use self::expand::{Defined, Expansion};
-pub(crate) use self::links::passed;
-pub(crate) use self::texts::{Choice, Known, Looked};
-pub(crate) use self::told::Told;
+use self::expand::{DefinedComponent, Expansion};
+pub(crate) use self::findings::FindingCollector;
+pub(crate) use self::imports::{ContentChoice, PlanContext, ResolvedImport};
+pub(crate) use self::links::wrap_argument;
 pub(crate) use self::unchanged::{are_same_values, is_same_value};
-use self::values::Values;
+use self::values::StaticValues;
 use crate::catalog::Catalog;
 use crate::error::Findings;
 use crate::foreach::{self, Foreach};
 use crate::graph::Graph;
-use crate::import::{Import, Text};
-use crate::live::Live;
+use crate::import::{Import, ImportContent};
+use crate::live::LiveState;
 use crate::module::Module;
 use crate::setting::{Setting, erased};
 use crate::source::Source;
 
 /// The features available to a source.
-pub(crate) struct Rules {
+pub(crate) struct PlanRules {
     /// The available components.
     pub catalog: Catalog,
     /// The minimum stability level that may be used.
@@ -73,7 +73,7 @@ pub(crate) enum Kind {
 
 /// The value of an `argument` or `export` block.
 #[derive(Clone, Debug, PartialEq, Block)]
-pub(crate) struct Passed {
+pub(crate) struct ModuleValue {
     #[syntax(required)]
     pub value: Value,
 }
@@ -87,7 +87,7 @@ impl Kind {
         match self {
             Self::Component(registration) => (registration.arguments)(),
             Self::Setting(setting) => setting.schema(),
-            Self::Argument | Self::Export => Passed::schema(),
+            Self::Argument | Self::Export => ModuleValue::schema(),
             Self::Custom => Attributes::schema(),
             Self::Import(import) => import.schema(),
             Self::Foreach => Foreach::schema(),
@@ -108,7 +108,7 @@ impl Kind {
         match self {
             Self::Component(registration) => registration.decode(block, scope, minimum),
             Self::Setting(setting) => setting.decode(block, scope),
-            Self::Argument | Self::Export => erased::<Passed>(block, scope),
+            Self::Argument | Self::Export => erased::<ModuleValue>(block, scope),
             Self::Custom => erased::<Attributes>(block, scope),
             Self::Import(import) => import.decode(block, scope),
             Self::Foreach => foreach::decode(block, scope),
@@ -116,12 +116,12 @@ impl Kind {
     }
 
     /// Whether the block appears in component lists. Blocks that only pass a value along do not.
-    pub const fn is_shown(self) -> bool {
+    pub const fn is_listed(self) -> bool {
         matches!(self, Self::Component(_) | Self::Custom | Self::Import(_) | Self::Foreach)
     }
 
     /// Whether a node of this kind can inherit the live state of a node of the `other` kind.
-    pub fn continues(self, other: Self) -> bool {
+    pub fn can_inherit_from(self, other: Self) -> bool {
         match (self, other) {
             (Self::Component(new), Self::Component(old)) => new.name == old.name,
             (new, old) => std::mem::discriminant(&new) == std::mem::discriminant(&old),
@@ -144,21 +144,21 @@ pub(crate) struct PlannedNode {
     /// The nodes that its expressions reference, in order of first appearance.
     pub dependencies: Vec<Dependency>,
     /// The dotted names in the block that cannot be evaluated.
-    broken: Vec<Arc<str>>,
+    unresolved: Vec<Arc<str>>,
     /// For an import or `foreach`: whether its arguments are independent of running components.
-    pub is_fixed: bool,
+    pub is_static: bool,
     /// For an import: the content whose definitions are in use.
-    pub text: Option<Arc<Text>>,
+    pub content: Option<Arc<ImportContent>>,
     /// For an import: the reason why its newest content is not in use.
-    pub refused: Option<Arc<str>>,
+    pub rejection: Option<Arc<str>>,
     /// For a custom component: the names of its secret arguments and exports.
     pub secrets: Option<Arc<HashSet<Arc<str>>>>,
     /// The import that will provide the definition of this custom component.
-    pub awaits: Option<Arc<str>>,
+    pub pending_import: Option<Arc<str>>,
     /// The arguments, if planning decoded them and they depend on no other node.
     pub decoded: Option<Arc<dyn ErasedArguments>>,
     /// The live state inherited from the running node with the same ID.
-    pub live: Option<Arc<Live>>,
+    pub live: Option<Arc<LiveState>>,
     /// Whether the block yields the same arguments as in the running graph, given the same dependency
     /// exports.
     pub is_unchanged: bool,
@@ -190,11 +190,11 @@ pub(crate) struct Plan {
 }
 
 /// The errors in a source, with the texts that they refer to.
-pub(crate) struct Wrong {
+pub(crate) struct PlanError {
     pub findings: Diagnostics,
     pub sources: Sources,
     /// The imports that were resolved.
-    pub looked: Vec<Looked>,
+    pub resolved_imports: Vec<ResolvedImport>,
 }
 
 impl Plan {
@@ -203,19 +203,19 @@ impl Plan {
     /// # Errors
     /// Returns all errors in the source. If a file does not parse, only syntax errors are returned, because
     /// further findings would be unreliable.
-    pub fn of(source: &Source, rules: &Rules, known: &Known) -> Result<Self, Wrong> {
-        let mut draft = Draft::of(source, rules, known).map_err(|findings| Wrong {
+    pub fn from_source(source: &Source, rules: &PlanRules, context: &PlanContext) -> Result<Self, PlanError> {
+        let mut draft = Draft::from_source(source, rules, context).map_err(|findings| PlanError {
             findings,
             sources: source.texts().clone(),
-            looked: vec![],
+            resolved_imports: vec![],
         })?;
         // Discard the warnings here. Evaluation reports them once the values are known.
-        draft.check_values(rules.stability, &Warnings::new(), known.graph.as_deref());
-        let Draft { nodes, order, told, sources, secrets, looked, .. } = draft;
-        let has_errors = told.has_errors();
-        let findings = told.finish();
+        draft.check_values(rules.stability, &Warnings::new(), context.graph.as_deref());
+        let Draft { nodes, order, collector, sources, secrets, resolved_imports, .. } = draft;
+        let has_errors = collector.has_errors();
+        let findings = collector.finish();
         if has_errors {
-            return Err(Wrong { findings, sources, looked });
+            return Err(PlanError { findings, sources, resolved_imports });
         }
         let mut nodes: Vec<Option<PlannedNode>> = nodes.into_iter().map(Some).collect();
         let nodes = order.into_iter().filter_map(|index| nodes.get_mut(index)?.take()).collect();
@@ -227,21 +227,21 @@ impl Plan {
 /// version, for `constants.version`.
 #[must_use]
 pub fn validate(source: &Source, families: crate::Families, stability: Stability, version: &str) -> Findings {
-    let rules = Rules::new(families, stability, version);
-    let known = Known { may_run_elsewhere: true, ..Known::default() };
+    let rules = PlanRules::new(families, stability, version);
+    let context = PlanContext { may_run_elsewhere: true, ..PlanContext::default() };
     let warnings = Warnings::new();
-    let mut draft = match Draft::of(source, &rules, &known) {
+    let mut draft = match Draft::from_source(source, &rules, &context) {
         Ok(draft) => draft,
         Err(diagnostics) => return Findings { diagnostics, sources: source.texts().clone() },
     };
     draft.check_values(stability, &warnings, None);
-    draft.told.add(&draft.root, warnings.take());
-    draft.check_unused(&rules, &known);
-    let Draft { told, sources, .. } = draft;
-    Findings { diagnostics: told.finish(), sources }
+    draft.collector.add(&draft.root, warnings.take());
+    draft.check_unused(&rules, &context);
+    let Draft { collector, sources, .. } = draft;
+    Findings { diagnostics: collector.finish(), sources }
 }
 
-impl Rules {
+impl PlanRules {
     fn new(families: crate::Families, stability: Stability, version: &str) -> Self {
         let stdlib = syntax::stdlib::root(&StdlibOptions { stability, version: version.to_owned() });
         Self { catalog: Catalog::new(families), stability, stdlib }
@@ -249,7 +249,7 @@ impl Rules {
 }
 
 /// The Kubernetes API permissions that a component needs.
-pub struct Needs {
+pub struct ComponentPermissions {
     /// The component's global ID.
     pub id: Arc<str>,
     /// The required permissions.
@@ -267,23 +267,23 @@ pub fn permissions(
     families: crate::Families,
     stability: Stability,
     version: &str,
-) -> Result<Vec<Needs>, Findings> {
-    let rules = Rules::new(families, stability, version);
-    let wrong = |diagnostics| Findings { diagnostics, sources: source.texts().clone() };
-    let mut draft = Draft::of(source, &rules, &Known::default()).map_err(wrong)?;
+) -> Result<Vec<ComponentPermissions>, Findings> {
+    let rules = PlanRules::new(families, stability, version);
+    let errors = |diagnostics| Findings { diagnostics, sources: source.texts().clone() };
+    let mut draft = Draft::from_source(source, &rules, &PlanContext::default()).map_err(errors)?;
     let scopes = draft.check_values(stability, &Warnings::new(), None);
-    if draft.told.has_errors() {
-        return Err(Findings { diagnostics: draft.told.finish(), sources: draft.sources });
+    if draft.collector.has_errors() {
+        return Err(Findings { diagnostics: draft.collector.finish(), sources: draft.sources });
     }
-    let of_node = |(node, scope): (&PlannedNode, Scope)| {
+    let node_permissions = |(node, scope): (&PlannedNode, Scope)| {
         let Kind::Component(registration) = node.kind else { return None };
         // This process may lack environment variables that the deployed collector will have.
         let is_known = syntax::unset_variables(&node.block, &scope).is_empty();
         let arguments = registration.decode(&node.block, &scope, stability).ok().filter(|_| is_known);
         let permissions = registration.permissions(arguments.as_deref());
-        Some(Needs { id: node.id.clone(), permissions, is_exact: arguments.is_some() })
+        Some(ComponentPermissions { id: node.id.clone(), permissions, is_exact: arguments.is_some() })
     };
-    Ok(draft.nodes.iter().zip(scopes).filter_map(of_node).collect())
+    Ok(draft.nodes.iter().zip(scopes).filter_map(node_permissions).collect())
 }
 
 /// The parsed nodes of a source and its structural errors.
@@ -293,42 +293,45 @@ struct Draft {
     nodes: Vec<PlannedNode>,
     /// The evaluation order. The order within a cycle is arbitrary.
     order: Vec<usize>,
-    told: Told,
+    collector: FindingCollector,
     sources: Sources,
     secrets: Secrets,
-    looked: Vec<Looked>,
-    declares: Vec<Defined>,
+    resolved_imports: Vec<ResolvedImport>,
+    declares: Vec<DefinedComponent>,
 }
 
 impl Draft {
-    fn of(source: &Source, rules: &Rules, known: &Known) -> Result<Self, Diagnostics> {
+    fn from_source(source: &Source, rules: &PlanRules, context: &PlanContext) -> Result<Self, Diagnostics> {
         let (files, mut findings) = parse(source)?;
         findings.extend(empty::warning(&files));
         let root = Arc::new(Module::root(&rules.stdlib, source));
-        let mut expansion = Expansion::new(rules, known);
-        expansion.told.add(&root, findings);
+        let mut expansion = Expansion::new(rules, context);
+        expansion.collector.add(&root, findings);
         expansion.root(root.clone(), files.into_iter().map(|file| file.body).collect());
         expansion.sources.extend(source.texts().clone());
         Ok(Self::ordered(root, expansion))
     }
 
     fn ordered(root: Arc<Module>, expansion: Expansion<'_>) -> Self {
-        let Expansion { mut told, nodes, sources, secrets, looked, declares, .. } = expansion;
-        let mut found = Diagnostics::new();
-        let order = cycles::order(&nodes, &mut found);
-        told.add(&root, found);
-        Self { root, nodes, order, told, sources, secrets, looked, declares }
+        let Expansion { mut collector, nodes, sources, secrets, resolved_imports, declares, .. } = expansion;
+        let mut diagnostics = Diagnostics::new();
+        let order = cycles::order(&nodes, &mut diagnostics);
+        collector.add(&root, diagnostics);
+        Self { root, nodes, order, collector, sources, secrets, resolved_imports, declares }
     }
 
     /// Reports errors in unused custom components as warnings, since they do not prevent loading.
-    fn check_unused(&mut self, rules: &Rules, known: &Known) {
-        let mut expansion = Expansion::new(rules, known);
+    fn check_unused(&mut self, rules: &PlanRules, context: &PlanContext) {
+        let mut expansion = Expansion::new(rules, context);
         expansion.declares = std::mem::take(&mut self.declares);
         expansion.unused(&self.root);
         let mut unused = Self::ordered(self.root.clone(), expansion);
         unused.check_values(rules.stability, &Warnings::new(), None);
-        let found = unused.told.finish().into_iter();
-        self.told.add(&self.root, found.map(|found| Diagnostic { severity: Severity::Warning, ..found }));
+        let diagnostics = unused.collector.finish().into_iter();
+        self.collector.add(
+            &self.root,
+            diagnostics.map(|diagnostics| Diagnostic { severity: Severity::Warning, ..diagnostics }),
+        );
     }
 
     /// Decodes every block that differs from the running graph, with placeholders for component exports.
@@ -339,15 +342,15 @@ impl Draft {
         warnings: &Warnings,
         running: Option<&Graph>,
     ) -> Vec<Scope> {
-        let mut values = Values::for_nodes(&self.nodes);
+        let mut values = StaticValues::for_nodes(&self.nodes);
         let mut scopes = vec![Scope::new(); self.nodes.len()];
-        let mut running = running.map(Graph::walk);
+        let mut running = running.map(Graph::cursor);
         for index in &self.order {
-            let (Some(node), Some(place)) = (self.nodes.get_mut(*index), scopes.get_mut(*index)) else {
+            let (Some(node), Some(slot)) = (self.nodes.get_mut(*index), scopes.get_mut(*index)) else {
                 continue;
             };
             let old = running.as_mut().and_then(|find| find(&node.id));
-            if let Some(old) = old.filter(|old| node.kind.continues(old.kind)) {
+            if let Some(old) = old.filter(|old| node.kind.can_inherit_from(old.kind)) {
                 node.live = Some(old.live.clone());
                 node.is_unchanged = values.are_unchanged_for(node) && unchanged::is_same_node(node, old);
             }
@@ -355,29 +358,29 @@ impl Draft {
                 values.add(node, true);
                 continue;
             }
-            let scope = values.scope(node).collecting(warnings);
-            let wrong = match node.decoded {
+            let scope = values.scope(node).with_warnings(warnings);
+            let errors = match node.decoded {
                 Some(_) => Diagnostics::new(),
                 None => node.kind.decode(&node.block, &scope, minimum).err().unwrap_or_default(),
             };
             let unset = syntax::unset_variables(&node.block, &scope);
             values.add(node, unset.is_empty());
             // Invalid data from a component fails only its own item, when that is evaluated.
-            let wrong = wrong.into_iter().filter(|_| !node.module.is_data);
-            self.told.add(&node.scope, wrong.chain(unset));
-            *place = scope;
+            let errors = errors.into_iter().filter(|_| !node.module.has_dynamic_values);
+            self.collector.add(&node.scope, errors.chain(unset));
+            *slot = scope;
         }
         scopes
     }
 }
 
 fn parse(source: &Source) -> Result<(Vec<ast::File>, Diagnostics), Diagnostics> {
-    let mut findings = source.remarks().clone();
+    let mut findings = source.warnings().clone();
     let mut files = Vec::new();
     for (name, text) in source.files() {
-        let (file, found) = syntax::parse(name, text);
+        let (file, diagnostics) = syntax::parse(name, text);
         files.push(file);
-        findings.extend(found);
+        findings.extend(diagnostics);
     }
     if findings.has_errors() { Err(findings) } else { Ok((files, findings)) }
 }
@@ -394,9 +397,9 @@ enum IdKind {
     /// A custom component.
     Custom(Arc<Declare>),
     /// A custom component that is not defined yet.
-    Awaited,
+    PendingImport,
     /// A block that has an error of its own.
     Unusable,
     /// A block that exports nothing.
-    Silent,
+    NoExports,
 }

@@ -19,7 +19,7 @@ pub(crate) const REMOTE: &str = "remotecfg";
 /// The block that controls access to the collector's own HTTP server.
 pub(crate) const HTTP: &str = "http";
 /// The blocks that create definitions or modules.
-const DEFINING: &[&str] = &[
+const DEFINITION_BLOCKS: &[&str] = &[
     "argument",
     "declare",
     "export",
@@ -32,7 +32,7 @@ const DEFINING: &[&str] = &[
 /// The name prefix of the blocks that import definitions.
 pub(crate) const IMPORTS: &str = "import.";
 /// Alloy's services that have no block.
-const UNCONFIGURED: &[&str] = &["cluster", "otel", "ui"];
+const SERVICES_WITHOUT_BLOCK: &[&str] = &["cluster", "otel", "ui"];
 
 /// The supported config blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,21 +107,23 @@ pub(crate) fn erased<T: Block + PartialEq + Send + Sync + 'static>(
 
 /// Whether a block with this name only supports other blocks and collects no data itself.
 pub(crate) fn collects_nothing(name: &str) -> bool {
-    Setting::by_name(name).is_some() || name == HTTP || DEFINING.contains(&name) && name != "foreach"
+    Setting::by_name(name).is_some() || name == HTTP || DEFINITION_BLOCKS.contains(&name) && name != "foreach"
 }
 
 /// Returns the reason why a reserved block name cannot be used, or `None` if the name is not reserved.
-pub(crate) fn refused(name: &str) -> Option<String> {
-    if DEFINING.contains(&name) {
+pub(crate) fn reserved_name_error(name: &str) -> Option<String> {
+    if DEFINITION_BLOCKS.contains(&name) {
         return Some(format!("block {name:?} is not supported yet"));
     }
-    UNCONFIGURED.contains(&name).then(|| format!("service {name:?} does not support being configured"))
+    SERVICES_WITHOUT_BLOCK
+        .contains(&name)
+        .then(|| format!("service {name:?} does not support being configured"))
 }
 
 /// The names of all config blocks, for suggestions.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     let settings = ["logging", "livedebugging", "labelstore", "tracing"];
-    settings.into_iter().chain(DEFINING.iter().copied())
+    settings.into_iter().chain(DEFINITION_BLOCKS.iter().copied())
 }
 
 /// The `logging` block, which configures the collector's own logs.
@@ -198,35 +200,35 @@ struct LabelStore {}
 
 /// A string with a fixed set of allowed values. The empty string, which an unset environment variable
 /// produces, selects the default.
-trait Word: Copy + Default + PartialEq + 'static {
+trait Keyword: Copy + Default + PartialEq + 'static {
     /// The known strings and their values. `None` marks a string that is recognized but unsupported.
-    const WORDS: &'static [(&'static str, Option<Self>)];
+    const KEYWORDS: &'static [(&'static str, Option<Self>)];
 
     fn read(value: &Value) -> Result<Self, ValueError> {
         let text = text_from_value(value)?;
         if text.is_empty() {
             return Ok(Self::default());
         }
-        match Self::WORDS.iter().find(|(word, _)| *word == text) {
-            Some((_, Some(meaning))) => Ok(*meaning),
+        match Self::KEYWORDS.iter().find(|(word, _)| *word == text) {
+            Some((_, Some(variant))) => Ok(*variant),
             Some((_, None)) => {
-                Err(ValueError::custom(format!("is not supported here; use {}", Self::known())))
+                Err(ValueError::custom(format!("is not supported here; use {}", Self::supported_list())))
             }
-            None => Err(ValueError::custom(format!("should be {}", Self::known()))),
+            None => Err(ValueError::custom(format!("should be {}", Self::supported_list()))),
         }
     }
 
-    fn known() -> String {
-        let words: Vec<String> = Self::WORDS
+    fn supported_list() -> String {
+        let words: Vec<String> = Self::KEYWORDS
             .iter()
-            .filter(|(_, meaning)| meaning.is_some())
+            .filter(|(_, variant)| variant.is_some())
             .map(|(word, _)| format!("{word:?}"))
             .collect();
         words.join(" or ")
     }
 
     fn write(self) -> Value {
-        let word = Self::WORDS.iter().find(|(_, meaning)| *meaning == Some(self));
+        let word = Self::KEYWORDS.iter().find(|(_, variant)| *variant == Some(self));
         word.map_or(Value::Null, |(word, _)| word.to_value())
     }
 }
@@ -259,8 +261,8 @@ enum LogDestination {
     Stderr,
 }
 
-impl Word for LogLevel {
-    const WORDS: &'static [(&'static str, Option<Self>)] = &[
+impl Keyword for LogLevel {
+    const KEYWORDS: &'static [(&'static str, Option<Self>)] = &[
         ("error", Some(Self::Error)),
         ("warn", Some(Self::Warn)),
         ("info", Some(Self::Info)),
@@ -268,17 +270,17 @@ impl Word for LogLevel {
     ];
 }
 
-impl Word for LogFormat {
-    const WORDS: &'static [(&'static str, Option<Self>)] =
+impl Keyword for LogFormat {
+    const KEYWORDS: &'static [(&'static str, Option<Self>)] =
         &[("logfmt", Some(Self::Logfmt)), ("json", Some(Self::Json))];
 }
 
-impl Word for LogDestination {
-    const WORDS: &'static [(&'static str, Option<Self>)] =
+impl Keyword for LogDestination {
+    const KEYWORDS: &'static [(&'static str, Option<Self>)] =
         &[("stderr", Some(Self::Stderr)), ("windows_event_log", None)];
 }
 
-/// Implements the configuration value conversions for `Word` types.
+/// Implements the configuration value conversions for `Keyword` types.
 macro_rules! words {
     ($($word:ty),*) => {$(
         impl FromValue for $word {
@@ -339,12 +341,15 @@ mod tests {
 
     #[test]
     fn only_reserved_block_names_are_rejected() {
-        assert_eq!(refused("import.git").as_deref(), Some("block \"import.git\" is not supported yet"));
         assert_eq!(
-            refused("cluster").as_deref(),
+            reserved_name_error("import.git").as_deref(),
+            Some("block \"import.git\" is not supported yet")
+        );
+        assert_eq!(
+            reserved_name_error("cluster").as_deref(),
             Some("service \"cluster\" does not support being configured")
         );
-        assert_eq!(refused("local.file"), None);
-        assert_eq!(refused("logging"), None);
+        assert_eq!(reserved_name_error("local.file"), None);
+        assert_eq!(reserved_name_error("logging"), None);
     }
 }

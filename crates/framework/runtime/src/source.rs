@@ -14,13 +14,13 @@ use syntax::{Diagnostic, Diagnostics, MAX_SOURCE_BYTES, Sources, Span, source_fr
 /// directory fail quickly.
 const MAX_FILES: usize = 4096;
 /// The extension of configuration files in a directory.
-const ENDING: &str = "alloy";
+const EXTENSION: &str = "alloy";
 
 /// The warning for skipped files that look like part of the configuration.
 const NOT_LOADED: &str = "this file is not loaded because its name does not end in .alloy (lowercase)";
 
 /// The name of standard input in diagnostics.
-const INPUT: &str = "<stdin>";
+const STDIN_NAME: &str = "<stdin>";
 
 /// The content of a configuration and its origin, from which it can be reread.
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ pub struct Source {
     texts: Sources,
     hash: String,
     /// Warnings from locating the files.
-    remarks: Diagnostics,
+    warnings: Diagnostics,
 }
 
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ enum Origin {
     File(PathBuf),
     Directory(PathBuf),
     /// Content from a component, which stores related files in this directory.
-    Elsewhere(PathBuf),
+    Component(PathBuf),
 }
 
 /// An error from reading a configuration.
@@ -88,20 +88,20 @@ impl Source {
     /// Fails if the source is unreadable, too large or not UTF-8, or if a directory has no files to load.
     pub fn read(path: &Path) -> Result<Self, SourceError> {
         if path.as_os_str() == "-" {
-            return Self::read_input(io::stdin().lock());
+            return Self::read_stdin(io::stdin().lock());
         }
         let kind = fs::metadata(path).map_err(|error| io_error(path, error))?.file_type();
-        let Listed { files, skipped } = if kind.is_dir() {
-            files_of(path)?
+        let DirectoryListing { files, skipped } = if kind.is_dir() {
+            list_files(path)?
         } else {
-            Listed { files: vec![path.to_owned()], skipped: vec![] }
+            DirectoryListing { files: vec![path.to_owned()], skipped: vec![] }
         };
-        let mut left = MAX_SOURCE_BYTES;
+        let mut remaining = MAX_SOURCE_BYTES;
         let mut texts = Vec::with_capacity(files.len());
         for file in files {
-            let text =
-                read_file(&file, left)?.ok_or_else(|| SourceError::TooLarge { path: path.to_owned() })?;
-            left -= text.len();
+            let text = read_file(&file, remaining)?
+                .ok_or_else(|| SourceError::TooLarge { path: path.to_owned() })?;
+            remaining -= text.len();
             texts.push((file.display().to_string(), text));
         }
         let origin = match kind {
@@ -109,12 +109,12 @@ impl Source {
             file if file.is_file() => Origin::File(path.to_owned()),
             _ => Origin::Once,
         };
-        let remarks = skipped.iter().map(|path| {
+        let warnings = skipped.iter().map(|path| {
             let warning =
                 Diagnostic::warning(&path.display().to_string().into(), Span::default(), NOT_LOADED);
             warning.with_help(Some("rename it to end in .alloy"))
         });
-        Ok(Self { remarks: remarks.collect(), ..Self::new(origin, texts) })
+        Ok(Self { warnings: warnings.collect(), ..Self::new(origin, texts) })
     }
 
     /// Reads the path of an import. Pipes are rejected, because imports are reread and a pipe may never end.
@@ -126,11 +126,11 @@ impl Source {
         Self::read(path)
     }
 
-    fn read_input(input: impl io::Read) -> Result<Self, SourceError> {
-        let path = Path::new(INPUT);
-        let text = text_of(path, input, MAX_SOURCE_BYTES)?
+    fn read_stdin(input: impl io::Read) -> Result<Self, SourceError> {
+        let path = Path::new(STDIN_NAME);
+        let text = read_text(path, input, MAX_SOURCE_BYTES)?
             .ok_or_else(|| SourceError::TooLarge { path: path.to_owned() })?;
-        Ok(Self::text(INPUT, text))
+        Ok(Self::text(STDIN_NAME, text))
     }
 
     /// Creates a source from a string, with the name to use in diagnostics. Rereading yields the same
@@ -143,20 +143,20 @@ impl Source {
     fn new(origin: Origin, texts: Vec<(String, String)>) -> Self {
         let hash = hash(&texts);
         let names = texts.iter().map(|(name, _)| name.clone()).collect();
-        Self { origin, names, texts: texts.into_iter().collect(), hash, remarks: Diagnostics::new() }
+        Self { origin, names, texts: texts.into_iter().collect(), hash, warnings: Diagnostics::new() }
     }
 
     /// Creates a source from the content that a component offers.
-    pub(crate) fn offered(offer: &component::Offered) -> Self {
-        let origin = Origin::Elsewhere(offer.directory.clone().into());
-        Self::new(origin, offer.files.clone())
+    pub(crate) fn from_module_source(module_source: &component::ModuleSourceData) -> Self {
+        let origin = Origin::Component(module_source.directory.clone().into());
+        Self::new(origin, module_source.files.clone())
     }
 
     /// Rereads the source from its origin. Blocks the thread.
     ///
     /// # Errors
     /// See [`Source::read`].
-    pub fn read_again(&self) -> Result<Self, SourceError> {
+    pub fn reread(&self) -> Result<Self, SourceError> {
         self.path().map_or_else(|| Ok(self.clone()), Self::read)
     }
 
@@ -164,7 +164,7 @@ impl Source {
     #[must_use]
     pub fn path(&self) -> Option<&Path> {
         match &self.origin {
-            Origin::Once | Origin::Elsewhere(_) => None,
+            Origin::Once | Origin::Component(_) => None,
             Origin::File(path) | Origin::Directory(path) => Some(path),
         }
     }
@@ -173,7 +173,7 @@ impl Source {
     #[must_use]
     pub fn directory(&self) -> &Path {
         let directory = match &self.origin {
-            Origin::Directory(path) | Origin::Elsewhere(path) => Some(path.as_path()),
+            Origin::Directory(path) | Origin::Component(path) => Some(path.as_path()),
             Origin::File(path) => path.parent(),
             Origin::Once => None,
         };
@@ -194,8 +194,8 @@ impl Source {
     }
 
     /// Returns the warnings from locating the files.
-    pub(crate) const fn remarks(&self) -> &Diagnostics {
-        &self.remarks
+    pub(crate) const fn warnings(&self) -> &Diagnostics {
+        &self.warnings
     }
 
     /// Iterates over the names and texts in load order.
@@ -209,7 +209,7 @@ fn io_error(path: &Path, error: io::Error) -> SourceError {
 }
 
 /// The files of a directory.
-pub struct Listed {
+pub struct DirectoryListing {
     /// The configuration files, sorted.
     pub files: Vec<PathBuf>,
     /// The files that look like configuration files but have a misspelled extension.
@@ -221,7 +221,7 @@ pub struct Listed {
 ///
 /// # Errors
 /// Fails if the directory cannot be read or contains no configuration files or too many.
-pub fn files_of(directory: &Path) -> Result<Listed, SourceError> {
+pub fn list_files(directory: &Path) -> Result<DirectoryListing, SourceError> {
     let (mut files, mut skipped) = (Vec::new(), Vec::new());
     for entry in fs::read_dir(directory).map_err(|error| io_error(directory, error))? {
         let path = entry.map_err(|error| io_error(directory, error))?.path();
@@ -230,7 +230,7 @@ pub fn files_of(directory: &Path) -> Result<Listed, SourceError> {
         if hidden || !path.is_file() {
             continue;
         }
-        if path.extension().is_some_and(|ending| ending == ENDING) {
+        if path.extension().is_some_and(|extension| extension == EXTENSION) {
             files.push(path);
         } else if is_misnamed(&path) {
             skipped.push(path);
@@ -248,7 +248,7 @@ pub fn files_of(directory: &Path) -> Result<Listed, SourceError> {
             .unwrap_or_default();
         return Err(SourceError::Empty { path: directory.to_owned(), hint });
     }
-    Ok(Listed { files, skipped })
+    Ok(DirectoryListing { files, skipped })
 }
 
 /// Matches `a.ALLOY`, and `a.alloy.txt`, which Windows editors create while hiding the second extension.
@@ -259,10 +259,10 @@ fn is_misnamed(path: &Path) -> bool {
 
 /// Reads a file's text, or returns `None` if it exceeds `limit` bytes.
 fn read_file(path: &Path, limit: usize) -> Result<Option<String>, SourceError> {
-    text_of(path, fs::File::open(path).map_err(|error| io_error(path, error))?, limit)
+    read_text(path, fs::File::open(path).map_err(|error| io_error(path, error))?, limit)
 }
 
-fn text_of(path: &Path, input: impl io::Read, limit: usize) -> Result<Option<String>, SourceError> {
+fn read_text(path: &Path, input: impl io::Read, limit: usize) -> Result<Option<String>, SourceError> {
     let mut bytes = Vec::new();
     input.take(limit as u64 + 1).read_to_end(&mut bytes).map_err(|error| io_error(path, error))?;
     if bytes.len() > limit {
@@ -319,9 +319,9 @@ mod tests {
 
     #[test]
     fn standard_input_is_read_once() {
-        let source = Source::read_input(&b"abc"[..]).unwrap();
+        let source = Source::read_stdin(&b"abc"[..]).unwrap();
         assert_eq!((source.path(), source.texts().get("<stdin>")), (None, Some("abc")));
-        assert_eq!(source.read_again().unwrap().hash(), source.hash());
+        assert_eq!(source.reread().unwrap().hash(), source.hash());
     }
 
     #[test]
@@ -346,11 +346,11 @@ mod tests {
         assert!(none.contains("b.ALLOY does not end in .alloy"), "{none}");
         fs::write(dir.path().join("a.alloy"), "").unwrap();
         let source = Source::read(dir.path()).unwrap();
-        let told: Vec<String> = source.remarks().iter().map(ToString::to_string).collect();
-        assert_eq!((told.len(), names(&source)), (2, vec!["a.alloy".to_owned()]), "{told:?}");
+        let messages: Vec<String> = source.warnings().iter().map(ToString::to_string).collect();
+        assert_eq!((messages.len(), names(&source)), (2, vec!["a.alloy".to_owned()]), "{messages:?}");
         assert!(
-            told[0].contains("b.ALLOY: this file is not loaded") && told[1].contains("c.alloy.txt"),
-            "{told:?}"
+            messages[0].contains("b.ALLOY: this file is not loaded") && messages[1].contains("c.alloy.txt"),
+            "{messages:?}"
         );
     }
 
@@ -400,8 +400,8 @@ mod tests {
         fs::write(&path, "a").unwrap();
         let source = Source::read(&path).unwrap();
         fs::write(&path, "b").unwrap();
-        assert_ne!(source.read_again().unwrap().hash(), source.hash());
+        assert_ne!(source.reread().unwrap().hash(), source.hash());
         let text = Source::text("t", "a");
-        assert_eq!(text.read_again().unwrap().hash(), text.hash());
+        assert_eq!(text.reread().unwrap().hash(), text.hash());
     }
 }

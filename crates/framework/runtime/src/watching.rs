@@ -18,31 +18,31 @@ use crate::source::{Source, SourceError};
 
 /// The timing of the watcher.
 #[derive(Clone, Copy)]
-pub(crate) struct Pace {
+pub(crate) struct WatchTiming {
     /// The debounce period. Editors and Kubernetes change files in several steps.
-    quiet: Duration,
+    debounce: Duration,
     /// The maximum debounce delay, for a directory that changes constantly.
-    longest: Duration,
+    max_debounce: Duration,
     /// The polling interval, which applies even without events.
     poll: Duration,
     /// Returns the directories to watch for events.
-    folders: fn(&Path) -> BTreeSet<PathBuf>,
+    dirs: fn(&Path) -> BTreeSet<PathBuf>,
 }
 
-pub(crate) const PACE: Pace = Pace {
-    quiet: Duration::from_millis(250),
-    longest: Duration::from_secs(2),
+pub(crate) const DEFAULT_TIMING: WatchTiming = WatchTiming {
+    debounce: Duration::from_millis(250),
+    max_debounce: Duration::from_secs(2),
     poll: Duration::from_secs(10),
-    folders: folders_of,
+    dirs: watch_dirs,
 };
 
-impl Pace {
+impl WatchTiming {
     /// Waits until no event has arrived for the debounce period, or until the maximum delay has passed.
     pub async fn wait_for_quiet(&self, watcher: &Watcher) {
-        let end = Instant::now() + self.longest;
+        let end = Instant::now() + self.max_debounce;
         while Instant::now() < end {
-            let quiet = (Instant::now() + self.quiet).min(end);
-            if timeout_at(quiet, watcher.changed()).await.is_err() {
+            let debounce = (Instant::now() + self.debounce).min(end);
+            if timeout_at(debounce, watcher.changed()).await.is_err() {
                 return;
             }
         }
@@ -56,19 +56,19 @@ impl Pace {
 /// nothing to watch.
 #[must_use]
 pub fn watch(controller: &Controller, source: &Source) -> JoinHandle<()> {
-    start(controller, source, PACE)
+    start(controller, source, DEFAULT_TIMING)
 }
 
-fn start(controller: &Controller, source: &Source, pace: Pace) -> JoinHandle<()> {
+fn start(controller: &Controller, source: &Source, timing: WatchTiming) -> JoinHandle<()> {
     let watch = source.path().map(|path| {
-        let mut watch = Watch {
+        let mut watch = ConfigWatcher {
             path: path.to_owned(),
             source: source.clone(),
             controller: controller.downgrade(),
             watcher: Watcher::new(),
-            pace,
+            timing,
             empty: None,
-            unreadable: None,
+            last_read_error: None,
         };
         // Attach before the task runs, so that no change is missed.
         watch.attach();
@@ -81,72 +81,72 @@ fn start(controller: &Controller, source: &Source, pace: Pace) -> JoinHandle<()>
     })
 }
 
-struct Watch {
+struct ConfigWatcher {
     path: PathBuf,
     source: Source,
     controller: WeakController,
     watcher: Watcher,
-    pace: Pace,
+    timing: WatchTiming,
     /// The hash of the configuration if the last check found an empty file.
     empty: Option<String>,
     /// The last read error, kept so that it is logged only once.
-    unreadable: Option<String>,
+    last_read_error: Option<String>,
 }
 
-impl Watch {
+impl ConfigWatcher {
     async fn run(mut self) {
         loop {
             tokio::select! {
-                () = self.watcher.changed() => self.pace.wait_for_quiet(&self.watcher).await,
-                () = sleep(self.pace.poll) => {}
+                () = self.watcher.changed() => self.timing.wait_for_quiet(&self.watcher).await,
+                () = sleep(self.timing.poll) => {}
             }
             let Some(controller) = self.controller.upgrade() else { return };
-            self.look(&controller).await;
+            self.check(&controller).await;
             self.attach();
         }
     }
 
     /// Registers the file system watches. This is repeated because a directory may have been replaced.
     fn attach(&mut self) {
-        for blind in self.watcher.watch((self.pace.folders)(&self.path)) {
-            tracing::debug!(directory = %blind.folder.display(), error = blind.cause, "file system notifications are unavailable; falling back to polling");
+        for failure in self.watcher.watch((self.timing.dirs)(&self.path)) {
+            tracing::debug!(directory = %failure.dir.display(), error = failure.cause, "file system notifications are unavailable; falling back to polling");
         }
     }
 
-    async fn look(&mut self, controller: &Controller) {
+    async fn check(&mut self, controller: &Controller) {
         let source = self.source.clone();
-        let Ok(read) = controller.data().spawn_blocking(move || source.read_again()).await else { return };
+        let Ok(read) = controller.data().spawn_blocking(move || source.reread()).await else { return };
         match read {
             Ok(source) => {
-                self.unreadable = None;
+                self.last_read_error = None;
                 if controller.loads().borrow().attempted_hash.as_deref() != Some(source.hash())
-                    && self.is_believed(&source)
+                    && self.should_load(&source)
                 {
                     load(controller, source, &self.path).await;
                 }
             }
-            Err(error) => self.tell_unreadable(&error),
+            Err(error) => self.log_read_error(&error),
         }
     }
 
     /// Whether to load this content. A file that is rewritten in place is briefly empty, so an empty file is
     /// ignored once. If it is still empty at the next check and components are running, the load is rejected
     /// with a warning.
-    fn is_believed(&mut self, source: &Source) -> bool {
+    fn should_load(&mut self, source: &Source) -> bool {
         let empty = source.files().any(|(_, text)| text.trim().is_empty()).then(|| source.hash().to_owned());
-        let believed = empty.is_none() || empty == self.empty;
+        let should_accept = empty.is_none() || empty == self.empty;
         self.empty = empty;
-        believed
+        should_accept
     }
 
-    fn tell_unreadable(&mut self, error: &SourceError) {
+    fn log_read_error(&mut self, error: &SourceError) {
         let message = error.to_string();
-        if self.unreadable.as_ref() != Some(&message) {
+        if self.last_read_error.as_ref() != Some(&message) {
             tracing::warn!(
                 error = message,
                 "failed to read the watched configuration; keeping the previous one"
             );
-            self.unreadable = Some(message);
+            self.last_read_error = Some(message);
         }
     }
 }
@@ -168,7 +168,7 @@ async fn load(controller: &Controller, source: Source, path: &Path) {
                 "changed configuration was not loaded; keeping the previous one"
             );
         }
-        Err(error) if error.is_adopted() => {
+        Err(error) if error.is_applied() => {
             tracing::error!(
                 config,
                 error = error.to_string(),
@@ -185,7 +185,7 @@ async fn load(controller: &Controller, source: Source, path: &Path) {
 
 /// Returns the directories to watch for `path` and its symlink target. A file is watched through its parent,
 /// because a watch on the file itself would be lost when it is replaced.
-pub(crate) fn folders_of(path: &Path) -> BTreeSet<PathBuf> {
+pub(crate) fn watch_dirs(path: &Path) -> BTreeSet<PathBuf> {
     let real = path.canonicalize().ok();
     let both = [Some(path.to_owned()), real].into_iter().flatten();
     let directory =
@@ -207,16 +207,17 @@ mod tests {
     use tokio::runtime::Handle;
 
     /// Detects changes only through file system events.
-    const TOLD: Pace = Pace {
-        quiet: Duration::from_millis(20),
-        longest: Duration::from_millis(200),
+    const EVENTS_ONLY: WatchTiming = WatchTiming {
+        debounce: Duration::from_millis(20),
+        max_debounce: Duration::from_millis(200),
         poll: Duration::from_secs(3600),
-        ..PACE
+        ..DEFAULT_TIMING
     };
     /// Detects changes only through polling.
-    const POLLED: Pace = Pace { poll: Duration::from_millis(20), folders: |_| BTreeSet::new(), ..PACE };
+    const POLLING_ONLY: WatchTiming =
+        WatchTiming { poll: Duration::from_millis(20), dirs: |_| BTreeSet::new(), ..DEFAULT_TIMING };
 
-    struct Watched {
+    struct Fixture {
         controller: Controller,
         loads: tokio::sync::watch::Receiver<LoadStatus>,
         task: JoinHandle<()>,
@@ -243,9 +244,9 @@ mod tests {
 
     static FAMILIES: &[&[Registration]] = &[&[Registration::of::<Idle>()]];
 
-    impl Watched {
+    impl Fixture {
         /// Starts watching the configuration that `prepare` creates in a temporary directory.
-        async fn start(pace: Pace, prepare: impl FnOnce(&Path) -> PathBuf) -> Self {
+        async fn start(timing: WatchTiming, prepare: impl FnOnce(&Path) -> PathBuf) -> Self {
             let storage = tempfile::tempdir().unwrap();
             let path = prepare(storage.path());
             let controller = Controller::start(Options {
@@ -263,7 +264,7 @@ mod tests {
             let source = Source::read(&path).unwrap();
             controller.load(source.clone()).await.unwrap();
             let loads = controller.loads();
-            let task = start(&controller, &source, pace);
+            let task = start(&controller, &source, timing);
             Self { controller, loads, task, storage }
         }
 
@@ -278,11 +279,11 @@ mod tests {
         }
 
         /// Replaces `config.alloy` atomically.
-        fn put(&self, text: &str) {
-            let elsewhere = self.dir().join("data");
-            fs::create_dir_all(&elsewhere).unwrap();
-            fs::write(elsewhere.join("next"), text).unwrap();
-            fs::rename(elsewhere.join("next"), self.dir().join("config.alloy")).unwrap();
+        fn replace_config(&self, text: &str) {
+            let staging = self.dir().join("data");
+            fs::create_dir_all(&staging).unwrap();
+            fs::write(staging.join("next"), text).unwrap();
+            fs::rename(staging.join("next"), self.dir().join("config.alloy")).unwrap();
         }
     }
 
@@ -294,20 +295,20 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_file_that_is_written_in_place_is_loaded() {
-        let mut watched = Watched::start(TOLD, plain_file).await;
-        fs::write(watched.dir().join("config.alloy"), "logging {\n}").unwrap();
-        let status = watched.next().await;
+        let mut fixture = Fixture::start(EVENTS_ONLY, plain_file).await;
+        fs::write(fixture.dir().join("config.alloy"), "logging {\n}").unwrap();
+        let status = fixture.next().await;
         assert_eq!((status.attempts, status.error), (2, None));
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_file_that_is_replaced_by_renaming_is_loaded_every_time() {
-        let mut watched = Watched::start(TOLD, plain_file).await;
+        let mut fixture = Fixture::start(EVENTS_ONLY, plain_file).await;
         for text in ["logging {\n}", "logging {\n\n}"] {
-            let next = watched.dir().join("config.alloy~");
+            let next = fixture.dir().join("config.alloy~");
             fs::write(&next, text).unwrap();
-            fs::rename(next, watched.dir().join("config.alloy")).unwrap();
-            assert_eq!(watched.next().await.error, None);
+            fs::rename(next, fixture.dir().join("config.alloy")).unwrap();
+            assert_eq!(fixture.next().await.error, None);
         }
     }
 
@@ -317,7 +318,7 @@ mod tests {
             fs::create_dir(dir.join(name)).unwrap();
             fs::write(dir.join(name).join("config.alloy"), text).unwrap();
         };
-        let mut watched = Watched::start(TOLD, |dir| {
+        let mut fixture = Fixture::start(EVENTS_ONLY, |dir| {
             revision(dir, "..1", "logging { }");
             symlink("..1", dir.join("..data")).unwrap();
             symlink("..data/config.alloy", dir.join("config.alloy")).unwrap();
@@ -325,125 +326,126 @@ mod tests {
         })
         .await;
         for name in ["..2", "..3"] {
-            revision(watched.dir(), name, &format!("logging {{ }} // {name}"));
-            symlink(name, watched.dir().join("..data_tmp")).unwrap();
-            fs::rename(watched.dir().join("..data_tmp"), watched.dir().join("..data")).unwrap();
-            assert_eq!(watched.next().await.error, None);
+            revision(fixture.dir(), name, &format!("logging {{ }} // {name}"));
+            symlink(name, fixture.dir().join("..data_tmp")).unwrap();
+            fs::rename(fixture.dir().join("..data_tmp"), fixture.dir().join("..data")).unwrap();
+            assert_eq!(fixture.next().await.error, None);
         }
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_new_file_in_a_directory_is_loaded() {
-        let mut watched = Watched::start(TOLD, |dir| plain_file(dir).parent().unwrap().to_owned()).await;
-        fs::write(watched.dir().join("other.alloy"), "livedebugging { }").unwrap();
-        assert_eq!(watched.next().await.error, None);
+        let mut fixture =
+            Fixture::start(EVENTS_ONLY, |dir| plain_file(dir).parent().unwrap().to_owned()).await;
+        fs::write(fixture.dir().join("other.alloy"), "livedebugging { }").unwrap();
+        assert_eq!(fixture.next().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn polling_detects_changes_without_events() {
-        let mut watched = Watched::start(POLLED, |dir| {
+        let mut fixture = Fixture::start(POLLING_ONLY, |dir| {
             fs::create_dir(dir.join("far")).unwrap();
             let real = plain_file(&dir.join("far"));
             symlink("far", dir.join("near")).unwrap();
             dir.join("near").join(real.file_name().unwrap())
         })
         .await;
-        fs::create_dir(watched.dir().join("other")).unwrap();
-        fs::write(watched.dir().join("other/config.alloy"), "logging {\n}").unwrap();
-        fs::remove_file(watched.dir().join("near")).unwrap();
-        symlink("other", watched.dir().join("near")).unwrap();
-        assert_eq!(watched.next().await.error, None);
+        fs::create_dir(fixture.dir().join("other")).unwrap();
+        fs::write(fixture.dir().join("other/config.alloy"), "logging {\n}").unwrap();
+        fs::remove_file(fixture.dir().join("near")).unwrap();
+        symlink("other", fixture.dir().join("near")).unwrap();
+        assert_eq!(fixture.next().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn invalid_file_is_tried_once_and_fixed_file_is_loaded() {
-        let mut watched = Watched::start(POLLED, plain_file).await;
-        let good = watched.controller.config_hash();
-        watched.put("nonsense.block \"a\" { }");
-        let broken = watched.next().await;
+        let mut fixture = Fixture::start(POLLING_ONLY, plain_file).await;
+        let good = fixture.controller.config_hash();
+        fixture.replace_config("nonsense.block \"a\" { }");
+        let broken = fixture.next().await;
         assert!(broken.error.unwrap().contains("nonsense.block"));
         assert_eq!(broken.running_hash, good);
         // Wait for several polls.
-        sleep(POLLED.poll * 5).await;
-        assert_eq!(watched.loads.borrow().attempts, 2);
-        watched.put("logging {\n}");
-        assert_eq!(watched.next().await.error, None);
+        sleep(POLLING_ONLY.poll * 5).await;
+        assert_eq!(fixture.loads.borrow().attempts, 2);
+        fixture.replace_config("logging {\n}");
+        assert_eq!(fixture.next().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_missing_file_changes_nothing_until_it_is_back() {
-        let mut watched = Watched::start(POLLED, plain_file).await;
-        fs::remove_file(watched.dir().join("config.alloy")).unwrap();
-        sleep(POLLED.poll * 5).await;
-        assert_eq!(watched.loads.borrow().attempts, 1);
-        watched.put("logging {\n}");
-        assert_eq!(watched.next().await.error, None);
+        let mut fixture = Fixture::start(POLLING_ONLY, plain_file).await;
+        fs::remove_file(fixture.dir().join("config.alloy")).unwrap();
+        sleep(POLLING_ONLY.poll * 5).await;
+        assert_eq!(fixture.loads.borrow().attempts, 1);
+        fixture.replace_config("logging {\n}");
+        assert_eq!(fixture.next().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn empty_file_is_loaded_only_if_it_stays_empty() {
-        let mut watched = Watched::start(TOLD, plain_file).await;
-        watched.put("");
-        sleep(TOLD.longest * 2).await;
-        assert_eq!(watched.loads.borrow().attempts, 1);
+        let mut fixture = Fixture::start(EVENTS_ONLY, plain_file).await;
+        fixture.replace_config("");
+        sleep(EVENTS_ONLY.max_debounce * 2).await;
+        assert_eq!(fixture.loads.borrow().attempts, 1);
         // Write repeatedly, because events that arrive together trigger only one check.
-        while !watched.loads.has_changed().unwrap() {
-            watched.put("");
-            sleep(TOLD.longest).await;
+        while !fixture.loads.has_changed().unwrap() {
+            fixture.replace_config("");
+            sleep(EVENTS_ONLY.max_debounce).await;
         }
-        assert_eq!(watched.next().await.error, None);
+        assert_eq!(fixture.next().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_file_that_lost_its_components_is_only_loaded_on_request() {
-        let mut watched = Watched::start(POLLED, |dir| {
+        let mut fixture = Fixture::start(POLLING_ONLY, |dir| {
             let path = plain_file(dir);
             fs::write(&path, "test.idle \"a\" { }").unwrap();
             path
         })
         .await;
-        let good = watched.controller.config_hash();
+        let good = fixture.controller.config_hash();
         for text in ["", "logging { }", "// test.idle \"a\" { }"] {
-            watched.put(text);
-            let status = watched.next().await;
+            fixture.replace_config(text);
+            let status = fixture.next().await;
             assert!(status.error.unwrap().contains("no longer has any components"), "{text:?}");
-            assert_eq!((status.running_hash, watched.controller.components().len()), (good.clone(), 1));
+            assert_eq!((status.running_hash, fixture.controller.components().len()), (good.clone(), 1));
         }
-        watched.controller.reload().await.unwrap();
-        assert_eq!(watched.controller.components().len(), 0);
+        fixture.controller.reload().await.unwrap();
+        assert_eq!(fixture.controller.components().len(), 0);
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn emptied_file_is_rejected_unless_its_components_moved() {
-        let mut watched = Watched::start(POLLED, |dir| {
+        let mut fixture = Fixture::start(POLLING_ONLY, |dir| {
             fs::write(dir.join("a.alloy"), "test.idle \"a\" { }").unwrap();
             fs::write(dir.join("config.alloy"), "test.idle \"b\" { }").unwrap();
             dir.to_owned()
         })
         .await;
-        watched.put("");
-        assert!(watched.next().await.error.unwrap().contains("config.alloy no longer has any components"));
-        assert_eq!(watched.controller.components().len(), 2);
+        fixture.replace_config("");
+        assert!(fixture.next().await.error.unwrap().contains("config.alloy no longer has any components"));
+        assert_eq!(fixture.controller.components().len(), 2);
         // Replace the file atomically, because it could be seen empty during a write.
-        let new = watched.dir().join("new");
+        let new = fixture.dir().join("new");
         fs::write(&new, "test.idle \"a\" { }\ntest.idle \"b\" { }").unwrap();
-        fs::rename(new, watched.dir().join("a.alloy")).unwrap();
-        assert_eq!(watched.next().await.error, None);
+        fs::rename(new, fixture.dir().join("a.alloy")).unwrap();
+        assert_eq!(fixture.next().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn the_watch_ends_with_the_controller() {
-        let watched = Watched::start(POLLED, plain_file).await;
-        watched.controller.shutdown(Duration::from_secs(1)).await;
-        watched.task.await.unwrap();
-        let Watched { controller, task, .. } = Watched::start(POLLED, plain_file).await;
+        let fixture = Fixture::start(POLLING_ONLY, plain_file).await;
+        fixture.controller.shutdown(Duration::from_secs(1)).await;
+        fixture.task.await.unwrap();
+        let Fixture { controller, task, .. } = Fixture::start(POLLING_ONLY, plain_file).await;
         drop(controller);
         task.await.unwrap();
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn string_source_is_not_watched() {
-        let watched = Watched::start(POLLED, plain_file).await;
-        start(&watched.controller, &Source::text("t", ""), POLLED).await.unwrap();
+        let fixture = Fixture::start(POLLING_ONLY, plain_file).await;
+        start(&fixture.controller, &Source::text("t", ""), POLLING_ONLY).await.unwrap();
     }
 }

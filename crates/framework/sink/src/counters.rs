@@ -16,11 +16,11 @@ pub fn queue_counters(metrics: &Metrics, rows: &str) -> Result<Counters<usize>, 
     let pending = metrics.gauge("collector_queue_pending", &help)?;
     Ok(Counters {
         pending: Pending::new(move |count| pending.set(count as i64)),
-        refused_payloads: counter(
+        rejected_payloads: counter(
             "refused_batches",
             "Total batches rejected because the queue was full.".to_owned(),
         )?,
-        refused: counter("refused", format!("Total {rows} rejected because the queue was full."))?,
+        rejected: counter("refused", format!("Total {rows} rejected because the queue was full."))?,
         spilled: counter("spilled", format!("Total {rows} written to disk."))?,
         replayed: counter("replayed", format!("Total {rows} read back from disk."))?,
         disk_full: counter(

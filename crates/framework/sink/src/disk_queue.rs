@@ -17,11 +17,11 @@ pub struct DiskQueue {
 }
 
 impl DiskQueue {
-    /// Returns the configuration of the disk queue in `folder`.
+    /// Returns the configuration of the disk queue in `dir`.
     #[must_use]
-    pub fn config(&self, folder: &Path) -> DiskConfig {
+    pub fn config(&self, dir: &Path) -> DiskConfig {
         let max_bytes = (self.max_bytes > 0).then_some(self.max_bytes);
-        DiskConfig { directory: folder.to_owned(), max_bytes, fsync: self.fsync }
+        DiskConfig { directory: dir.to_owned(), max_bytes, fsync: self.fsync }
     }
 
     /// Validates the arguments without accessing the disk.

@@ -5,21 +5,23 @@
 
 mod counters;
 mod disk_queue;
-mod folders;
-mod gap;
 mod names;
 mod outputs;
 mod post;
+mod queue_dirs;
 mod queued;
+mod replacement_buffer;
 mod transfer;
 mod writer;
 
 pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
-pub use folders::of_endpoint as queue_folder;
-pub use names::{Addressed, check_each};
+pub use names::{Addressed, validate_endpoints};
 pub use outputs::Outputs;
-pub use post::{Address, Answer, EXCERPT, Poster, headers};
-pub use queued::Queued;
+pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};
+pub use queue_dirs::endpoint_dir as queue_folder;
+pub use queued::QueuedEndpoint;
 pub use transfer::Transfer;
-pub use writer::{EXIT_DEADLINE, EndpointState, NamedWay, Sending, Started, Writer, Writing};
+pub use writer::{
+    EXIT_DEADLINE, EndpointState, NamedConsumer, RunningDelivery, StartedEndpoint, Writer, WriterComponent,
+};

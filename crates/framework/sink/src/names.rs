@@ -18,16 +18,16 @@ pub trait Addressed: Clone + PartialEq + Send + Sync + 'static {
 ///
 /// # Errors
 /// Returns the first error, which identifies the endpoint.
-pub fn check_each<E>(
+pub fn validate_endpoints<E>(
     endpoints: &[E],
-    called: impl Fn(&E) -> (&str, &HttpUrl),
+    name_and_url: impl Fn(&E) -> (&str, &HttpUrl),
     check: impl Fn(&E) -> Result<(), String>,
 ) -> Result<(), String> {
-    let mut taken = HashSet::new();
-    for (at, endpoint) in endpoints.iter().enumerate() {
-        let (name, url) = called(endpoint);
-        check(endpoint).map_err(|error| format!("endpoint {} ({url}): {error}", at + 1))?;
-        if !name.is_empty() && !taken.insert(name) {
+    let mut used = HashSet::new();
+    for (index, endpoint) in endpoints.iter().enumerate() {
+        let (name, url) = name_and_url(endpoint);
+        check(endpoint).map_err(|error| format!("endpoint {} ({url}): {error}", index + 1))?;
+        if !name.is_empty() && !used.insert(name) {
             return Err(format!("multiple endpoints are named {name:?}; endpoint names must be unique"));
         }
     }
@@ -36,18 +36,18 @@ pub fn check_each<E>(
 
 /// Assigns a unique name to each endpoint. If two would have the same name, as with two tenants of one
 /// receiver, the second gets a numeric suffix.
-pub(crate) fn named<E: Addressed>(endpoints: Vec<E>) -> Vec<(String, E)> {
-    let mut named: Vec<(String, E)> = Vec::with_capacity(endpoints.len());
+pub(crate) fn assign_names<E: Addressed>(endpoints: Vec<E>) -> Vec<(String, E)> {
+    let mut assign_names: Vec<(String, E)> = Vec::with_capacity(endpoints.len());
     for endpoint in endpoints {
         let first = name(&endpoint);
         let mut numbered = (2..).map(|number| format!("{first}-{number}"));
         let mut name = first.clone();
-        while named.iter().any(|(taken, _)| *taken == name) {
+        while assign_names.iter().any(|(used, _)| *used == name) {
             name = numbered.next().unwrap_or_default();
         }
-        named.push((name, endpoint));
+        assign_names.push((name, endpoint));
     }
-    named
+    assign_names
 }
 
 /// Returns the configured name or, as in Prometheus, one derived from the URL that is stable across restarts.
@@ -69,17 +69,20 @@ fn name(endpoint: &impl Addressed) -> String {
 ///
 /// All endpoints of a component receive the same data, so no successor inherits data that is not meant for
 /// it.
-pub(crate) fn successors<R>(ending: Vec<(String, R)>, beginning: &[&String]) -> (Vec<(R, String)>, Vec<R>) {
-    let is_new = |name: &&&String| !ending.iter().any(|(ends, _)| ends == **name);
-    let new: Vec<&String> = beginning.iter().filter(is_new).copied().collect();
-    let (mut new, mut followed, mut gone) = (new.into_iter(), Vec::new(), Vec::new());
-    for (name, running) in ending {
-        match beginning.iter().find(|begins| ***begins == name).copied().or_else(|| new.next()) {
-            Some(successor) => followed.push((running, successor.clone())),
-            None => gone.push(running),
+pub(crate) fn match_successors<R>(
+    stopping: Vec<(String, R)>,
+    starting: &[&String],
+) -> (Vec<(R, String)>, Vec<R>) {
+    let is_new = |name: &&&String| !stopping.iter().any(|(stopping_name, _)| stopping_name == **name);
+    let new: Vec<&String> = starting.iter().filter(is_new).copied().collect();
+    let (mut new, mut replaced, mut removed) = (new.into_iter(), Vec::new(), Vec::new());
+    for (name, running) in stopping {
+        match starting.iter().find(|starting_name| ***starting_name == name).copied().or_else(|| new.next()) {
+            Some(successor) => replaced.push((running, successor.clone())),
+            None => removed.push(running),
         }
     }
-    (followed, gone)
+    (replaced, removed)
 }
 
 #[cfg(test)]
@@ -101,7 +104,7 @@ mod tests {
 
     fn names(endpoints: &[(&'static str, &str)]) -> Vec<String> {
         let endpoints = endpoints.iter().map(|(name, url)| Endpoint(name, url.parse().unwrap())).collect();
-        named(endpoints).into_iter().map(|(name, _)| name).collect()
+        assign_names(endpoints).into_iter().map(|(name, _)| name).collect()
     }
 
     #[test]
@@ -118,8 +121,8 @@ mod tests {
     #[test]
     fn successor_is_matched_by_name_then_by_order() {
         let [a, b, c] = ["a", "b", "c"].map(str::to_owned);
-        let ending = || vec![(a.clone(), 1), (b.clone(), 2)];
-        assert_eq!(successors(ending(), &[&b, &c]), (vec![(1, c.clone()), (2, b.clone())], vec![]));
-        assert_eq!(successors(ending(), &[&b]), (vec![(2, b.clone())], vec![1]));
+        let stopping = || vec![(a.clone(), 1), (b.clone(), 2)];
+        assert_eq!(match_successors(stopping(), &[&b, &c]), (vec![(1, c.clone()), (2, b.clone())], vec![]));
+        assert_eq!(match_successors(stopping(), &[&b]), (vec![(2, b.clone())], vec![1]));
     }
 }

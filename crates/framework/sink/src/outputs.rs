@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
-use model::flow::{Consume, NoQueue, Owned, QueueControl, Room, Signal};
+use model::flow::{Capacity, Consume, NoQueue, Owned, QueueControl, Signal};
 use prometheus::IntCounter;
 
 /// The endpoints of a component. Each receives all data, and a full endpoint does not affect the others.
 pub struct Outputs<S: Signal> {
     /// Whether the configuration has any endpoint.
-    is_wanted: AtomicBool,
+    has_endpoints: AtomicBool,
     consumers: ArcSwap<Vec<Arc<dyn Consume<S>>>>,
     /// Counts the data that is dropped while no endpoint is available.
     pub(crate) dropped: IntCounter,
@@ -18,29 +18,29 @@ pub struct Outputs<S: Signal> {
 
 impl<S: Owned> Outputs<S> {
     pub(crate) fn new(dropped: IntCounter) -> Arc<Self> {
-        Arc::new(Self { is_wanted: AtomicBool::new(false), consumers: ArcSwap::default(), dropped })
+        Arc::new(Self { has_endpoints: AtomicBool::new(false), consumers: ArcSwap::default(), dropped })
     }
 
-    /// Replaces the consumers. `is_wanted` is true if any endpoint is configured, whether or not it works.
-    pub(crate) fn set(&self, consumers: Vec<Arc<dyn Consume<S>>>, is_wanted: bool) {
-        self.is_wanted.store(is_wanted, Ordering::Relaxed);
+    /// Replaces the consumers. `has_endpoints` is true if any endpoint is configured, whether or not it works.
+    pub(crate) fn set(&self, consumers: Vec<Arc<dyn Consume<S>>>, has_endpoints: bool) {
+        self.has_endpoints.store(has_endpoints, Ordering::Relaxed);
         self.consumers.store(Arc::new(consumers));
     }
 }
 
 impl<S: Owned> Consume<S> for Outputs<S> {
-    fn consume(&self, data: S::Kept) {
+    fn consume(&self, data: S::OwnedData) {
         let consumers = self.consumers.load();
         match consumers.split_last() {
             Some((last, others)) => {
                 others.iter().for_each(|consumer| consumer.consume(data.clone()));
                 last.consume(data);
             }
-            None if self.is_wanted.load(Ordering::Relaxed) => {
+            None if self.has_endpoints.load(Ordering::Relaxed) => {
                 self.dropped.inc();
-                S::lose(data);
+                S::discard_as_lost(data);
             }
-            None => S::settle(data),
+            None => S::acknowledge(data),
         }
     }
 
@@ -48,8 +48,8 @@ impl<S: Owned> Consume<S> for Outputs<S> {
         let consumers = self.consumers.load();
         consumers.iter().for_each(|consumer| consumer.queues(kind, visit));
         // If no endpoint is configured, the data is discarded on purpose and causes no backpressure.
-        if consumers.is_empty() && self.is_wanted.load(Ordering::Relaxed) {
-            visit(&NoQueue(Room::Full)); // incoming data would be lost
+        if consumers.is_empty() && self.has_endpoints.load(Ordering::Relaxed) {
+            visit(&NoQueue(Capacity::Full)); // incoming data would be lost
         }
     }
 }
@@ -58,7 +58,7 @@ impl<S: Owned> Consume<S> for Outputs<S> {
 mod tests {
     use super::*;
     use model::flow::{Downstream as _, Samples};
-    use testkit::{Collected, batch};
+    use testkit::{MockQueue, batch};
 
     #[test]
     fn drops_are_counted_while_no_endpoint_is_running() {
@@ -66,16 +66,16 @@ mod tests {
         let outputs = Outputs::<Samples>::new(dropped.clone());
         outputs.consume(batch());
         assert_eq!(
-            (outputs.room(()), dropped.get()),
-            (Room::Free, 0),
+            (outputs.capacity(()), dropped.get()),
+            (Capacity::Available, 0),
             "without configured endpoints, data is discarded on purpose"
         );
         outputs.set(vec![], true);
         outputs.consume(batch());
-        assert_eq!((outputs.room(()), dropped.get()), (Room::Full, 1));
-        let endpoint = Collected::default();
+        assert_eq!((outputs.capacity(()), dropped.get()), (Capacity::Full, 1));
+        let endpoint = MockQueue::default();
         outputs.set(vec![Arc::new(endpoint.clone()), Arc::new(endpoint.clone())], true);
         outputs.consume(batch());
-        assert_eq!((outputs.room(()), dropped.get(), endpoint.len()), (Room::Free, 1, 2));
+        assert_eq!((outputs.capacity(()), dropped.get(), endpoint.len()), (Capacity::Available, 1, 2));
     }
 }

@@ -13,18 +13,19 @@ use syntax::Secret;
 use tokio::time::timeout;
 
 /// The maximum length of the response excerpt that explains a status.
-pub const EXCERPT: usize = 1024;
+pub const EXCERPT_BYTES: usize = 1024;
 /// How long to wait for a response body after its status. Some servers neither send a length nor close the
 /// connection.
-const EXPLANATION: Duration = Duration::from_secs(2);
+const BODY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of response bytes that are read to keep the connection reusable. A longer response
 /// closes it.
-const MAX_ANSWER: usize = 64 << 10;
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 /// The transport headers, which users cannot set. A protocol may reserve additional ones.
-const TRAVEL: [&str; 5] = ["host", "content-encoding", "content-length", "content-type", "connection"];
+const TRANSPORT_HEADERS: [&str; 5] =
+    ["host", "content-encoding", "content-length", "content-type", "connection"];
 
 /// The configured destination and transport settings of an endpoint.
-pub struct Address<'a> {
+pub struct PosterConfig<'a> {
     /// The endpoint's URL.
     pub url: &'a HttpUrl,
     /// TLS, proxies and authentication.
@@ -34,7 +35,7 @@ pub struct Address<'a> {
     /// Headers of every request.
     pub headers: HeaderMap,
     /// The headers that the protocol reserves, in addition to the transport headers.
-    pub own: &'a [&'a str],
+    pub reserved_headers: &'a [&'a str],
     /// The maximum number of concurrent requests.
     pub connections: usize,
     /// When HTTP/2 is used if the configuration does not specify it.
@@ -45,7 +46,7 @@ pub struct Address<'a> {
 
 /// The relevant parts of a response.
 #[derive(Clone, Debug, Default)]
-pub struct Answer {
+pub struct HttpResponse {
     /// The status code.
     pub status: u16,
     /// The headers and trailers.
@@ -56,7 +57,7 @@ pub struct Answer {
     pub excerpt: Box<str>,
 }
 
-impl Answer {
+impl HttpResponse {
     /// Classifies the response by the rules that all protocols share. `describe` is called unless the
     /// request succeeded.
     #[must_use]
@@ -108,24 +109,24 @@ impl Poster {
     ///
     /// # Errors
     /// Fails if an argument is unusable. The message names the argument.
-    pub fn new(address: Address<'_>, setup: &Setup) -> Result<Self, BuildError> {
+    pub fn new(config: PosterConfig<'_>, setup: &Setup) -> Result<Self, BuildError> {
         let options = ClientOptions {
-            http2: address.http2,
-            max_idle_per_host: address.connections,
-            round_robin_dns: address.round_robin_dns,
+            http2: config.http2,
+            max_idle_per_host: config.connections,
+            round_robin_dns: config.round_robin_dns,
             keeps_body: true,
             internal: setup.services().get::<InternalAddress>().map(|own| (*own).clone()),
             ..ClientOptions::default()
         };
-        let client = Client::with_cloud_auth(address.http_client, address.cloud_auth, options)
+        let client = Client::with_cloud_auth(config.http_client, config.cloud_auth, options)
             .map_err(BuildError::new)?;
-        let url = address.url.to_uri().map_err(|error| BuildError::new(format!("url: {error}")))?;
-        let mut headers = address.headers;
-        for name in TRAVEL.iter().chain(address.own) {
+        let url = config.url.to_uri().map_err(|error| BuildError::new(format!("url: {error}")))?;
+        let mut headers = config.headers;
+        for name in TRANSPORT_HEADERS.iter().chain(config.reserved_headers) {
             if headers.remove(*name).is_some() {
                 tracing::warn!(
                     component_id = setup.id(),
-                    url = %address.url,
+                    url = %config.url,
                     header = name,
                     "ignoring a header that the protocol reserves; remove it from `headers`"
                 );
@@ -136,7 +137,7 @@ impl Poster {
             url,
             headers,
             fallbacks: HeaderMap::new(),
-            credentials: credentials(address.http_client),
+            credentials: credentials(config.http_client),
         })
     }
 
@@ -155,7 +156,7 @@ impl Poster {
     ///
     /// # Errors
     /// Fails if no response arrives. The message gives the cause and contains no secrets.
-    pub async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Answer, String> {
+    pub async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<HttpResponse, String> {
         self.post_to(self.url.clone(), headers, body).await
     }
 
@@ -163,7 +164,12 @@ impl Poster {
     ///
     /// # Errors
     /// See [`Poster::post`]. Also fails if the path is invalid.
-    pub async fn post_below(&self, path: &str, headers: HeaderMap, body: Bytes) -> Result<Answer, String> {
+    pub async fn post_to_path(
+        &self,
+        path: &str,
+        headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<HttpResponse, String> {
         let mut parts = self.url.clone().into_parts();
         let path = format!("{}{path}", self.url.path().trim_end_matches('/'));
         parts.path_and_query = Some(path.parse().map_err(|error| format!("{path:?}: {error}"))?);
@@ -171,7 +177,7 @@ impl Poster {
         self.post_to(url, headers, body).await
     }
 
-    async fn post_to(&self, url: Uri, headers: HeaderMap, body: Bytes) -> Result<Answer, String> {
+    async fn post_to(&self, url: Uri, headers: HeaderMap, body: Bytes) -> Result<HttpResponse, String> {
         let mut request = Request::post(url).body(body.into()).map_err(|error| error.to_string())?;
         request.headers_mut().extend(self.fallbacks.clone());
         request.headers_mut().extend(headers);
@@ -179,8 +185,8 @@ impl Poster {
         let response = self.client.send(request).await.map_err(|error| error.to_string())?;
         let (mut head, mut body) = response.into_parts();
         let mut text = Vec::new();
-        let explained = async {
-            while text.len() < MAX_ANSWER
+        let read_body = async {
+            while text.len() < MAX_RESPONSE_BYTES
                 && let Some(Ok(frame)) = body.frame().await
             {
                 match frame.into_data() {
@@ -191,15 +197,15 @@ impl Poster {
         };
         // The status determines the outcome and the body only explains it, so an incomplete body is
         // acceptable.
-        let _whole = timeout(EXPLANATION, explained).await;
+        let _complete = timeout(BODY_TIMEOUT, read_body).await;
         if !head.status.is_success() {
             self.credentials.iter().for_each(|secret| mask(&mut text, secret.expose().as_bytes()));
         }
         let body = Bytes::from(text);
         let text = redirect(head.status, &head.headers)
             .unwrap_or_else(|| String::from_utf8_lossy(&body).into_owned());
-        let excerpt = text[..text.floor_char_boundary(EXCERPT)].into();
-        Ok(Answer { status: head.status.as_u16(), headers: head.headers, body, excerpt })
+        let excerpt = text[..text.floor_char_boundary(EXCERPT_BYTES)].into();
+        Ok(HttpResponse { status: head.status.as_u16(), headers: head.headers, body, excerpt })
     }
 }
 
@@ -261,48 +267,53 @@ mod tests {
 
     #[test]
     fn wrong_path_is_distinguished_from_invalid_data() {
-        let answer = |text: &str| Answer { status: 400, excerpt: text.into(), ..Answer::default() };
-        let path = answer("unsupported path requested: \"/push\"");
+        let response =
+            |text: &str| HttpResponse { status: 400, excerpt: text.into(), ..HttpResponse::default() };
+        let path = response("unsupported path requested: \"/push\"");
         assert!(path.describe("lines", "").contains("are kept: check `url`"));
         assert!(
-            !answer("stream '{a=\"missing route for\"}' is too old").describe("lines", "").contains("url")
+            !response("stream '{a=\"missing route for\"}' is too old").describe("lines", "").contains("url")
         );
     }
 
-    /// Sends a request with these configured headers to a server that responds with `answer`. Returns the raw
+    /// Sends a request with these configured headers to a server that responds with `response`. Returns the raw
     /// request and the parsed response.
-    async fn exchange(configured: &[(&str, &str)], answer: &str) -> (String, Answer) {
+    async fn exchange(configured: &[(&str, &str)], response: &str) -> (String, HttpResponse) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url: HttpUrl = format!("http://{}/write", listener.local_addr().unwrap()).parse().unwrap();
         let setup = Setup::detached("prometheus.remote_write.x", Path::new("/nowhere"), Services::default());
         // Only responses that mention it need a token, and it would conflict with a configured header.
-        let token = Secret::from(if answer.contains("s3cr3t-token") { "s3cr3t-token" } else { "" });
+        let token = Secret::from(if response.contains("s3cr3t-token") { "s3cr3t-token" } else { "" });
         let configured =
             configured.iter().map(|(name, value)| ((*name).to_owned(), Secret::from(*value))).collect();
-        let address = Address {
+        let config = PosterConfig {
             url: &url,
             http_client: &HttpClientConfig { bearer_token: token, ..HttpClientConfig::default() },
             cloud_auth: &CloudAuthConfig::default(),
             headers: headers(&configured).unwrap(),
-            own: &["retry-attempt"],
+            reserved_headers: &["retry-attempt"],
             connections: 1,
             http2: Http2Use::Never,
             round_robin_dns: true,
         };
-        let poster = Poster::new(address, &setup).unwrap();
+        let poster = Poster::new(config, &setup).unwrap();
         let serving = async {
             let (mut socket, _) = listener.accept().await.unwrap();
             let mut request = Vec::new();
             while !request.ends_with(b"body") {
                 assert!(socket.read_buf(&mut request).await.unwrap() > 0);
             }
-            socket.write_all(answer.as_bytes()).await.unwrap();
+            socket.write_all(response.as_bytes()).await.unwrap();
             (String::from_utf8(request).unwrap(), socket)
         };
-        let own = [(header::USER_AGENT, "collector"), (header::CONTENT_ENCODING, "snappy")];
-        let own = own.into_iter().map(|(name, value)| (name, HeaderValue::from_static(value))).collect();
-        let (answer, (request, _open)) = tokio::join!(poster.post(own, Bytes::from_static(b"body")), serving);
-        (request, answer.unwrap())
+        let request_headers = [(header::USER_AGENT, "collector"), (header::CONTENT_ENCODING, "snappy")];
+        let request_headers = request_headers
+            .into_iter()
+            .map(|(name, value)| (name, HeaderValue::from_static(value)))
+            .collect();
+        let (response, (request, _open)) =
+            tokio::join!(poster.post(request_headers, Bytes::from_static(b"body")), serving);
+        (request, response.unwrap())
     }
 
     #[tokio::test]
@@ -314,8 +325,8 @@ mod tests {
             ("Retry-Attempt", "9"),
             ("X-Key", "from a file\n"),
         ];
-        let (request, answer) = exchange(&configured, "HTTP/1.1 204 No Content\r\n\r\n").await;
-        assert_eq!(answer.status, 204);
+        let (request, response) = exchange(&configured, "HTTP/1.1 204 No Content\r\n\r\n").await;
+        assert_eq!(response.status, 204);
         for line in
             ["authorization: Bearer x", "user-agent: mine", "content-encoding: snappy", "x-key: from a file"]
         {
@@ -327,8 +338,8 @@ mod tests {
     #[tokio::test]
     async fn redirect_that_would_drop_the_body_is_returned() {
         let head = "HTTP/1.1 301 Moved Permanently\r\ncontent-length: 0\r\nlocation: https://u:p@there/write?token=t\r\n\r\n";
-        let (_, answer) = exchange(&[], head).await;
-        assert_eq!((answer.status, &*answer.excerpt), (301, "redirects to https://there/write"));
+        let (_, response) = exchange(&[], head).await;
+        assert_eq!((response.status, &*response.excerpt), (301, "redirects to https://there/write"));
     }
 
     #[tokio::test]
@@ -339,15 +350,15 @@ mod tests {
 
     #[tokio::test]
     async fn long_response_is_truncated_to_excerpt() {
-        let page = format!("<html>{}", "x".repeat(2 * MAX_ANSWER));
+        let page = format!("<html>{}", "x".repeat(2 * MAX_RESPONSE_BYTES));
         let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{page}", page.len());
-        let (_, answer) = exchange(&[], &head).await;
-        assert_eq!((answer.status, &*answer.excerpt), (200, &page[..EXCERPT]));
+        let (_, response) = exchange(&[], &head).await;
+        assert_eq!((response.status, &*response.excerpt), (200, &page[..EXCERPT_BYTES]));
     }
 
     #[tokio::test]
     async fn response_without_length_is_returned_after_timeout() {
-        let (_, answer) = exchange(&[], "HTTP/1.1 200 OK\r\n\r\ntaken").await;
-        assert_eq!((answer.status, &*answer.excerpt), (200, "taken"));
+        let (_, response) = exchange(&[], "HTTP/1.1 200 OK\r\n\r\ntaken").await;
+        assert_eq!((response.status, &*response.excerpt), (200, "taken"));
     }
 }

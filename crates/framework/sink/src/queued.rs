@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use component::Metrics;
-use delivery::{Delivery, Drained, Payload, Status};
+use delivery::{Delivery, DrainResult, Payload, Status};
 
 use crate::transfer::Transfer;
-use crate::writer::Sending;
+use crate::writer::RunningDelivery;
 
 /// A queue and its endpoint's metrics, which are unregistered when it is dropped.
-pub struct Queued<P: Payload> {
+pub struct QueuedEndpoint<P: Payload> {
     delivery: Delivery<P>,
     transfer: Option<Transfer>,
     _metrics: Metrics,
 }
 
-impl<P: Payload> Queued<P> {
+impl<P: Payload> QueuedEndpoint<P> {
     /// `transfer` moves the backlog to another node when this one leaves its cluster.
     #[must_use]
     pub const fn new(delivery: Delivery<P>, transfer: Option<Transfer>, metrics: Metrics) -> Self {
@@ -23,16 +23,16 @@ impl<P: Payload> Queued<P> {
     }
 }
 
-impl<P: Payload> Sending for Queued<P> {
+impl<P: Payload> RunningDelivery for QueuedEndpoint<P> {
     fn status(&self) -> Status {
         self.delivery.endpoint().status()
     }
 
-    async fn shutdown(self, deadline: Duration) -> Drained {
+    async fn shutdown(self, deadline: Duration) -> DrainResult {
         self.delivery.shutdown(deadline).await
     }
 
-    async fn exit(self) -> Drained {
+    async fn exit(self) -> DrainResult {
         Transfer::exit(self.transfer, self.delivery).await
     }
 }

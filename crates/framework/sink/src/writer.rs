@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use component::{BuildError, Component, Context, Event, Receiver, RunError, Setup, Stop, Unsettled};
-use delivery::{ANSWER_PATIENCE, Drained, Payload, Status};
+use component::{BuildError, Component, Context, Event, Receiver, RunError, Setup, Stop, UnstableFeature};
+use delivery::{DrainResult, FINAL_RESPONSE_TIMEOUT, Payload, Status};
 use futures_util::future::{join, join_all};
 use model::flow::{Consume, Owned, Signal};
 use net::{Client, ClientOptions, CloudAuthConfig, HttpClientConfig};
@@ -17,13 +17,13 @@ use syntax::{Block, Stability};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::folders;
-use crate::gap::Gap;
-use crate::names::{Addressed, named, successors};
+use crate::names::{Addressed, assign_names, match_successors};
 use crate::outputs::Outputs;
+use crate::queue_dirs;
+use crate::replacement_buffer::ReplacementBuffer;
 
 /// The delay before retrying an endpoint that failed to start.
-const TRY_AGAIN: Duration = Duration::from_secs(1);
+const START_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long a removed endpoint may take to send its remaining data.
 const REMOVED_DEADLINE: Duration = Duration::from_secs(10);
 /// How long the endpoints of a failed component may send before its restart. The disk queue keeps the rest.
@@ -41,10 +41,10 @@ pub trait Writer: Sized + Send + Sync + 'static {
     const TICK: Duration = Duration::from_secs(1);
     /// The maximum number of rows buffered while an endpoint is replaced. It should cover a few seconds of
     /// input.
-    const GAP: usize;
+    const MAX_BUFFERED_ROWS: usize;
     /// Whether the data is partitioned among the endpoints. If so, a new endpoint does not inherit the queue
     /// of a removed one, whose data is not meant for it.
-    const SHARES_OUT: bool = false;
+    const PARTITIONS_DATA: bool = false;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
     /// The component's exports.
@@ -60,10 +60,10 @@ pub trait Writer: Sized + Send + Sync + 'static {
     /// The complete configuration of an endpoint.
     type Endpoint: Addressed;
     /// A running endpoint.
-    type Delivery: Sending;
+    type Delivery: RunningDelivery;
 
-    /// See [`Component::unsettled`].
-    fn unsettled(_arguments: &Self::Arguments) -> Vec<Unsettled> {
+    /// See [`Component::unstable_features`].
+    fn unstable_features(_arguments: &Self::Arguments) -> Vec<UnstableFeature> {
         Vec::new()
     }
 
@@ -86,7 +86,7 @@ pub trait Writer: Sized + Send + Sync + 'static {
     /// Returns the HTTP client settings of an endpoint.
     fn client(endpoint: &Self::Endpoint) -> (&HttpClientConfig, Option<&CloudAuthConfig>);
 
-    /// Starts an endpoint whose queue is in `folder`.
+    /// Starts an endpoint whose queue is in `dir`.
     ///
     /// # Errors
     /// Fails if the endpoint's configuration or its queue is unusable.
@@ -94,15 +94,15 @@ pub trait Writer: Sized + Send + Sync + 'static {
         &self,
         name: &str,
         endpoint: &Self::Endpoint,
-        folder: &Path,
+        dir: &Path,
         setup: &Setup,
-    ) -> Result<Started<Self>, BuildError>;
+    ) -> Result<StartedEndpoint<Self>, BuildError>;
 
     /// Applies the new arguments that do not belong to an endpoint.
     fn update(&self, _arguments: &Self::Arguments) {}
 
     /// Receives the name and consumer of every endpoint. Called before any previous consumer is closed.
-    fn open(&self, _arguments: &Self::Arguments, _ways: &[NamedWay<'_, Self::Output>]) {}
+    fn set_consumers(&self, _arguments: &Self::Arguments, _consumers: &[NamedConsumer<'_, Self::Output>]) {}
 
     /// Called periodically.
     fn tick(&self) {}
@@ -115,10 +115,10 @@ pub trait Writer: Sized + Send + Sync + 'static {
 }
 
 /// The name of an endpoint and its consumer.
-pub type NamedWay<'a, S> = (&'a str, Arc<dyn Consume<S>>);
+pub type NamedConsumer<'a, S> = (&'a str, Arc<dyn Consume<S>>);
 
 /// A started endpoint and its consumer.
-pub struct Started<W: Writer> {
+pub struct StartedEndpoint<W: Writer> {
     /// The endpoint.
     pub delivery: W::Delivery,
     /// The consumer of the endpoint's data.
@@ -126,20 +126,20 @@ pub struct Started<W: Writer> {
 }
 
 /// A running endpoint.
-pub trait Sending: Send + 'static {
+pub trait RunningDelivery: Send + 'static {
     /// Returns the endpoint's status.
     fn status(&self) -> Status;
 
     /// Stops accepting data and sends the remaining data until the deadline.
-    fn shutdown(self, deadline: Duration) -> impl Future<Output = Drained> + Send;
+    fn shutdown(self, deadline: Duration) -> impl Future<Output = DrainResult> + Send;
 
     /// Shuts down at process exit, within [`EXIT_DEADLINE`]. The remaining data may be transferred to other
     /// nodes.
-    fn exit(self) -> impl Future<Output = Drained> + Send
+    fn exit(self) -> impl Future<Output = DrainResult> + Send
     where
         Self: Sized,
     {
-        self.shutdown(EXIT_DEADLINE - ANSWER_PATIENCE)
+        self.shutdown(EXIT_DEADLINE - FINAL_RESPONSE_TIMEOUT)
     }
 }
 
@@ -156,142 +156,149 @@ pub struct EndpointState {
 }
 
 /// Adapts a `Writer` to the `Component` trait.
-pub struct Writing<W: Writer> {
+pub struct WriterComponent<W: Writer> {
     writer: W,
     arguments: W::Arguments,
     receiver: Receiver<W::Input>,
     outputs: Arc<Outputs<W::Output>>,
-    endpoints: Vec<Running<W>>,
+    endpoints: Vec<RunningEndpoint<W>>,
     /// The buffers for endpoints that have not started, by name.
-    gaps: Vec<(String, Arc<Gap<W::Output>>)>,
+    buffers: Vec<(String, Arc<ReplacementBuffer<W::Output>>)>,
     /// The number of configured endpoints.
-    wanted: usize,
+    configured_count: usize,
     /// The reason why the newest arguments were rejected, if they were.
-    refused: Option<String>,
+    rejected: Option<String>,
     /// When endpoints were last started.
-    tried: Instant,
+    last_start_attempt: Instant,
     /// The removed endpoints that are still sending their remaining data.
     draining: JoinSet<()>,
 }
 
-struct Running<W: Writer> {
+struct RunningEndpoint<W: Writer> {
     name: String,
     endpoint: W::Endpoint,
     /// The directory of the endpoint's disk queue.
-    folder: PathBuf,
+    dir: PathBuf,
     delivery: W::Delivery,
     consumer: Arc<dyn Consume<W::Output>>,
 }
 
-impl<W: Writer> Component for Writing<W> {
+impl<W: Writer> Component for WriterComponent<W> {
     const NAME: &'static str = W::NAME;
     const STABILITY: Stability = W::STABILITY;
     type Arguments = W::Arguments;
     type Exports = W::Exports;
 
-    fn unsettled(arguments: &W::Arguments) -> Vec<Unsettled> {
-        W::unsettled(arguments)
+    fn unstable_features(arguments: &W::Arguments) -> Vec<UnstableFeature> {
+        W::unstable_features(arguments)
     }
 
     fn build(arguments: W::Arguments, setup: &Setup) -> Result<(Self, W::Exports), BuildError> {
         let outputs = Outputs::new(component::dropped(setup.metrics()).map_err(BuildError::new)?);
-        let (writer, entrance) = W::new(&arguments, setup, outputs.clone())?;
+        let (writer, input) = W::new(&arguments, setup, outputs.clone())?;
         let receiver = setup.receiver();
-        receiver.fill_last(entrance, setup);
+        receiver.fill_terminal(input, setup);
         let exports = W::exports(receiver.clone());
         let endpoints = Vec::new();
         let draining = JoinSet::new();
-        let wanted = named(W::endpoints(&arguments));
+        let configured_count = assign_names(W::endpoints(&arguments));
         let mut component = Self {
             writer,
             arguments,
             receiver,
             outputs,
             endpoints,
-            gaps: vec![],
-            wanted: wanted.len(),
-            refused: None,
-            tried: Instant::now(),
+            buffers: vec![],
+            configured_count: configured_count.len(),
+            rejected: None,
+            last_start_attempt: Instant::now(),
             draining,
         };
-        let folders: Vec<PathBuf> =
-            wanted.iter().map(|(name, _)| folders::of_endpoint(setup.data_path(), name)).collect();
-        folders::settle::<W::Payload>(setup.id(), setup.data_path(), &folders);
+        let dirs: Vec<PathBuf> = configured_count
+            .iter()
+            .map(|(name, _)| queue_dirs::endpoint_dir(setup.data_path(), name))
+            .collect();
+        queue_dirs::reconcile_orphans::<W::Payload>(setup.id(), setup.data_path(), &dirs);
         let receivers: Vec<_> =
-            folders.into_iter().zip(wanted.iter().map(|(_, endpoint)| endpoint.url())).collect();
-        folders::inherit::<W::Payload>(W::NAME, setup, &receivers);
-        for (name, endpoint) in wanted {
+            dirs.into_iter().zip(configured_count.iter().map(|(_, endpoint)| endpoint.url())).collect();
+        queue_dirs::adopt_from_renamed::<W::Payload>(W::NAME, setup, &receivers);
+        for (name, endpoint) in configured_count {
             let running = component.start(name, endpoint, setup)?;
             component.endpoints.push(running);
         }
-        component.open();
+        component.update_routes();
         Ok((component, exports))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         let data_path = context.setup().data_path().to_owned();
-        let forgotten = Arc::new(OnceLock::new());
-        let found = forgotten.clone();
-        let report = move || {
-            let first = folders::report_forgotten_components::<W::Payload>(W::NAME, &data_path);
-            first.map(|first| found.set(first))
+        let orphan_warning = Arc::new(OnceLock::new());
+        let warning_slot = orphan_warning.clone();
+        let report_health = move || {
+            let first = queue_dirs::report_orphaned_components::<W::Payload>(W::NAME, &data_path);
+            first.map(|first| warning_slot.set(first))
         };
-        drop(tokio::task::spawn_blocking(report)); // runs in the background
+        drop(tokio::task::spawn_blocking(report_health)); // runs in the background
         // After a panic the endpoints still shut down in order, so that their buffers reach the disk.
         let supervisor = context.setup().supervisor().clone();
         let stop =
-            supervisor.catch_async(self.serve(&mut context, &forgotten)).await.unwrap_or(Stop::Restart);
+            supervisor.catch_async(self.serve(&mut context, &orphan_warning)).await.unwrap_or(Stop::Restart);
         self.receiver.close();
         supervisor.catch(|| self.writer.flush());
-        let ending = join_all(self.endpoints.into_iter().map(|endpoint| endpoint.end(stop)));
-        join(ending, self.draining.join_all()).await;
+        let stopping = join_all(self.endpoints.into_iter().map(|endpoint| endpoint.stop(stop)));
+        join(stopping, self.draining.join_all()).await;
         // Clear the receiver, so that sources no longer wait for the remaining data.
         self.receiver.clear();
         Ok(())
     }
 }
 
-impl<W: Writer> Running<W> {
+impl<W: Writer> RunningEndpoint<W> {
     /// Sends the remaining data. Whatever is left goes to other nodes if they accept it, or else stays on
     /// disk.
-    async fn end(self, stop: Stop) {
+    async fn stop(self, stop: Stop) {
         if stop == Stop::Removed {
-            return self.leave(EXIT_DEADLINE - ANSWER_PATIENCE, &folders::renamed(W::Payload::ROWS)).await;
+            return self
+                .drain(
+                    EXIT_DEADLINE - FINAL_RESPONSE_TIMEOUT,
+                    &queue_dirs::orphaned_component_message(W::Payload::ROW_NAME),
+                )
+                .await;
         }
         if stop == Stop::Restart {
             return self
-                .leave(RESTART_DEADLINE, "the component failed; data on disk is sent after its restart")
+                .drain(RESTART_DEADLINE, "the component failed; data on disk is sent after its restart")
                 .await;
         }
         let advice = format!(
             "stopped before all {} were sent; what is on disk is sent after the next start with the same storage path",
-            W::Payload::ROWS
+            W::Payload::ROW_NAME
         );
-        let left = self.delivery.exit();
-        let about = About::new(&self.name, &self.endpoint, &self.folder);
-        about.report(left.await, &advice);
+        let undelivered = self.delivery.exit();
+        let log_fields = EndpointLogFields::new(&self.name, &self.endpoint, &self.dir);
+        log_fields.report(undelivered.await, &advice);
     }
 
     /// Sends until the deadline, and logs `advice` if data is lost or remains on disk.
-    async fn leave(self, deadline: Duration, advice: &str) {
-        let about = About::new(&self.name, &self.endpoint, &self.folder);
-        about.report(self.delivery.shutdown(deadline).await, advice);
+    async fn drain(self, deadline: Duration, advice: &str) {
+        let log_fields = EndpointLogFields::new(&self.name, &self.endpoint, &self.dir);
+        log_fields.report(self.delivery.shutdown(deadline).await, advice);
     }
 
     /// Stops immediately and moves the disk queue to the successor's directory.
-    async fn make_way(self, successor: &Path) {
-        let Drained { lost, on_disk } = self.delivery.shutdown(Duration::ZERO).await;
-        let moved = if self.folder == successor {
+    async fn stop_for_successor(self, successor: &Path) {
+        let DrainResult { lost, on_disk } = self.delivery.shutdown(Duration::ZERO).await;
+        let moved = if self.dir == successor {
             Ok(())
         } else {
-            folders::follow::<W::Payload>(&self.folder, successor)
+            queue_dirs::move_queue::<W::Payload>(&self.dir, successor)
         };
         let remote_name = &*self.name;
-        let folder = self.folder.display();
-        let rows = W::Payload::ROWS;
+        let dir = self.dir.display();
+        let rows = W::Payload::ROW_NAME;
         match moved {
             Err(error) if on_disk > 0 => {
-                tracing::warn!(remote_name, lost, on_disk, %folder, %error, "{}", folders::forgotten(rows));
+                tracing::warn!(remote_name, lost, on_disk, %dir, %error, "{}", queue_dirs::orphaned_endpoint_message(rows));
             }
             _ if lost > 0 => tracing::warn!(
                 remote_name,
@@ -304,7 +311,7 @@ impl<W: Writer> Running<W> {
     }
 
     /// Returns the endpoint's errors, most severe first, or an empty string.
-    fn trouble(status: &Status) -> String {
+    fn error_message(status: &Status) -> String {
         // The message about dropped data already includes the disk error.
         let dropping = status.dropping.as_ref().or(status.disk.as_ref());
         let sending = status.retrying.as_ref().or(status.rejected.as_ref());
@@ -317,80 +324,85 @@ impl<W: Writer> Running<W> {
         let status = self.delivery.status();
         let name = self.name.clone();
         let url = self.endpoint.url().to_string();
-        let error = Self::trouble(&status);
+        let error = Self::error_message(&status);
         EndpointState { name, url, error, status }
     }
 }
 
 /// The fields that identify an endpoint in log messages.
-struct About<'a> {
+struct EndpointLogFields<'a> {
     remote_name: &'a str,
     url: String,
-    folder: &'a Path,
+    dir: &'a Path,
 }
 
-impl<'a> About<'a> {
-    fn new(remote_name: &'a str, endpoint: &impl Addressed, folder: &'a Path) -> Self {
-        Self { remote_name, url: endpoint.url().to_string(), folder }
+impl<'a> EndpointLogFields<'a> {
+    fn new(remote_name: &'a str, endpoint: &impl Addressed, dir: &'a Path) -> Self {
+        Self { remote_name, url: endpoint.url().to_string(), dir }
     }
 
-    fn report(&self, Drained { lost, on_disk }: Drained, advice: &str) {
+    fn report(&self, DrainResult { lost, on_disk }: DrainResult, advice: &str) {
         if lost > 0 || on_disk > 0 {
-            let Self { remote_name, url, folder } = self;
-            tracing::warn!(remote_name, url, lost, on_disk, folder = %folder.display(), "{advice}");
+            let Self { remote_name, url, dir } = self;
+            tracing::warn!(remote_name, url, lost, on_disk, folder = %dir.display(), "{advice}");
         }
     }
 }
 
-impl<W: Writer> Writing<W> {
+impl<W: Writer> WriterComponent<W> {
     /// Handles events until the component is stopped.
-    async fn serve(&mut self, context: &mut Context<Self>, forgotten: &OnceLock<String>) -> Stop {
+    async fn serve(&mut self, context: &mut Context<Self>, orphan_warning: &OnceLock<String>) -> Stop {
         let mut ticks = tokio::time::interval(W::TICK);
         loop {
             tokio::select! {
                 event = context.next() => match event {
                     Event::Update(arguments) => self.update(arguments, context.setup()).await,
-                    Event::Debug(reply) => reply.send(&W::debug(self.endpoints.iter().map(Running::state).collect())),
+                    Event::Debug(reply) => reply.send(&W::debug(self.endpoints.iter().map(RunningEndpoint::state).collect())),
                     Event::Stop(stop) => return stop,
                 },
                 _ = ticks.tick() => {
                     // Retry endpoints that failed to start, for example because a predecessor still held the
                     // queue.
-                    if self.endpoints.len() < self.wanted && self.tried.elapsed() >= TRY_AGAIN {
-                        self.take_up(self.arguments.clone(), context.setup()).await;
+                    if self.endpoints.len() < self.configured_count && self.last_start_attempt.elapsed() >= START_RETRY_DELAY {
+                        self.reconcile(self.arguments.clone(), context.setup()).await;
                     }
                     self.writer.tick();
                     self.fail_if_crashed(context.setup());
-                    self.report(context.setup(), forgotten.get());
+                    self.report_health(context.setup(), orphan_warning.get());
                 }
                 Some(_) = self.draining.join_next() => {}
             }
         }
     }
 
-    fn start(&self, name: String, endpoint: W::Endpoint, setup: &Setup) -> Result<Running<W>, BuildError> {
-        let folder = folders::of_endpoint(setup.data_path(), &name);
-        let started = self.writer.start(&name, &endpoint, &folder, setup);
-        let Started { delivery, consumer } =
+    fn start(
+        &self,
+        name: String,
+        endpoint: W::Endpoint,
+        setup: &Setup,
+    ) -> Result<RunningEndpoint<W>, BuildError> {
+        let dir = queue_dirs::endpoint_dir(setup.data_path(), &name);
+        let started = self.writer.start(&name, &endpoint, &dir, setup);
+        let StartedEndpoint { delivery, consumer } =
             started.map_err(|error| BuildError::new(format!("endpoint {}: {error}", endpoint.url())))?;
-        folders::mark(&folder, endpoint.url());
-        Ok(Running { name, endpoint, folder, delivery, consumer })
+        queue_dirs::record_receiver(&dir, endpoint.url());
+        Ok(RunningEndpoint { name, endpoint, dir, delivery, consumer })
     }
 
     /// Applies new arguments, unless an HTTP client cannot be built for one of their endpoints. This is
     /// checked first, because an endpoint has already stopped when its successor starts.
     pub async fn update(&mut self, arguments: W::Arguments, setup: &Setup) {
-        if let Some(error) = self.without_client(&arguments) {
-            setup.health().refused(error);
-            self.refused = Some(setup.health().get().message);
+        if let Some(error) = self.client_error(&arguments) {
+            setup.health().reject_update(error);
+            self.rejected = Some(setup.health().get().message);
         } else {
-            self.refused = None;
-            self.take_up(arguments, setup).await;
+            self.rejected = None;
+            self.reconcile(arguments, setup).await;
         }
     }
 
     /// Returns the error of the first new endpoint whose HTTP client cannot be built.
-    fn without_client(&self, arguments: &W::Arguments) -> Option<String> {
+    fn client_error(&self, arguments: &W::Arguments) -> Option<String> {
         let is_new = |new: &W::Endpoint| self.endpoints.iter().all(|running| running.endpoint != *new);
         W::endpoints(arguments).into_iter().filter(is_new).find_map(|endpoint| {
             let (http, cloud) = W::client(&endpoint);
@@ -405,69 +417,77 @@ impl<W: Writer> Writing<W> {
     /// Unchanged endpoints keep running. A changed endpoint stops first, because its successor takes over its
     /// disk queue, even under a new name. It is restored if the successor cannot start. Removed endpoints
     /// drain in the background.
-    async fn take_up(&mut self, arguments: W::Arguments, setup: &Setup) {
+    async fn reconcile(&mut self, arguments: W::Arguments, setup: &Setup) {
         self.writer.flush();
         self.writer.update(&arguments);
-        let wanted = named(W::endpoints(&arguments));
-        (self.arguments, self.wanted, self.tried) = (arguments, wanted.len(), Instant::now());
-        let is_wanted = |running: &Running<W>| {
-            wanted.iter().any(|(name, endpoint)| *name == running.name && *endpoint == running.endpoint)
+        let configured = assign_names(W::endpoints(&arguments));
+        (self.arguments, self.configured_count, self.last_start_attempt) =
+            (arguments, configured.len(), Instant::now());
+        let is_wanted = |running: &RunningEndpoint<W>| {
+            configured.iter().any(|(name, endpoint)| *name == running.name && *endpoint == running.endpoint)
         };
-        let (kept, ending): (Vec<_>, Vec<_>) =
+        let (unchanged, stopping): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.endpoints).into_iter().partition(is_wanted);
-        let is_missing = |(name, _): &(String, _)| !kept.iter().any(|running| running.name == *name);
-        let missing: Vec<(String, W::Endpoint)> = wanted.into_iter().filter(is_missing).collect();
-        self.endpoints = kept;
-        let known = std::mem::take(&mut self.gaps);
-        let gap = |name: &String| match known.iter().find(|(known, _)| known == name) {
-            Some((_, gap)) => gap.clone(),
-            None => Gap::new(W::GAP, self.outputs.dropped.clone()),
+        let is_missing = |(name, _): &(String, _)| !unchanged.iter().any(|running| running.name == *name);
+        let missing: Vec<(String, W::Endpoint)> = configured.into_iter().filter(is_missing).collect();
+        self.endpoints = unchanged;
+        let previous_buffers = std::mem::take(&mut self.buffers);
+        let buffer = |name: &String| match previous_buffers
+            .iter()
+            .find(|(previous_buffers, _)| previous_buffers == name)
+        {
+            Some((_, buffer)) => buffer.clone(),
+            None => ReplacementBuffer::new(W::MAX_BUFFERED_ROWS, self.outputs.dropped.clone()),
         };
-        self.gaps = missing.iter().map(|(name, _)| (name.clone(), gap(name))).collect();
-        self.open();
-        let ending: Vec<_> = ending.into_iter().map(|running| (running.name.clone(), running)).collect();
-        let may_follow = |name: &&String| !W::SHARES_OUT || ending.iter().any(|(ends, _)| ends == *name);
-        let names: Vec<&String> = missing.iter().map(|(name, _)| name).filter(may_follow).collect();
-        let (replaced, gone) = successors(ending, &names);
+        self.buffers = missing.iter().map(|(name, _)| (name.clone(), buffer(name))).collect();
+        self.update_routes();
+        let stopping: Vec<_> = stopping.into_iter().map(|running| (running.name.clone(), running)).collect();
+        let may_inherit = |name: &&String| {
+            !W::PARTITIONS_DATA || stopping.iter().any(|(stopping_name, _)| stopping_name == *name)
+        };
+        let names: Vec<&String> = missing.iter().map(|(name, _)| name).filter(may_inherit).collect();
+        let (replaced, removed) = match_successors(stopping, &names);
         let predecessors: Vec<_> = replaced
             .iter()
             .map(|(running, successor)| (successor.clone(), running.name.clone(), running.endpoint.clone()))
             .collect();
-        let ways = replaced.into_iter().map(|(running, successor)| async move {
-            running.make_way(&folders::of_endpoint(setup.data_path(), &successor)).await;
+        let replacements = replaced.into_iter().map(|(running, successor)| async move {
+            running.stop_for_successor(&queue_dirs::endpoint_dir(setup.data_path(), &successor)).await;
         });
-        join_all(ways).await;
+        join_all(replacements).await;
         let mut errors = Vec::new();
-        for ((name, endpoint), (_, gap)) in missing.into_iter().zip(std::mem::take(&mut self.gaps)) {
+        for ((name, endpoint), (_, buffer)) in missing.into_iter().zip(std::mem::take(&mut self.buffers)) {
             let started = self.start(name.clone(), endpoint, setup).or_else(|error| {
                 let predecessor = predecessors.iter().find(|(successor, ..)| *successor == name);
                 let restored =
                     predecessor.and_then(|(_, old, endpoint)| self.restore(&name, old, endpoint, setup));
-                let stays = if restored.is_some() { "keeping the last valid arguments: " } else { "" };
-                errors.push(format!("{stays}{error}"));
+                let prefix = if restored.is_some() { "keeping the last valid arguments: " } else { "" };
+                errors.push(format!("{prefix}{error}"));
                 restored.ok_or(error)
             });
             match started {
                 Ok(running) => {
-                    gap.end(running.consumer.clone());
+                    buffer.forward_to(running.consumer.clone());
                     self.endpoints.push(running);
                 }
                 Err(error) => {
-                    if !known.iter().any(|(known, _)| *known == name) {
+                    if !previous_buffers.iter().any(|(previous_buffers, _)| *previous_buffers == name) {
                         tracing::warn!(%error, "failed to start an endpoint; buffering its data in memory");
                     }
-                    self.gaps.push((name, gap)); // until a later attempt succeeds
+                    self.buffers.push((name, buffer)); // until a later attempt succeeds
                 }
             }
         }
-        match self.refused.clone().or_else(|| (!errors.is_empty()).then(|| errors.join("; "))) {
+        match self.rejected.clone().or_else(|| (!errors.is_empty()).then(|| errors.join("; "))) {
             Some(failure) => setup.health().update_failed(failure),
             None => setup.health().clear_update_failure(),
         }
-        self.open();
-        for running in gone {
+        self.update_routes();
+        for running in removed {
             let leaving = async move {
-                running.leave(REMOVED_DEADLINE, &folders::forgotten(W::Payload::ROWS)).await;
+                running
+                    .drain(REMOVED_DEADLINE, &queue_dirs::orphaned_endpoint_message(W::Payload::ROW_NAME))
+                    .await;
             };
             drop(self.draining.spawn(leaving));
         }
@@ -480,11 +500,12 @@ impl<W: Writer> Writing<W> {
         name: &str,
         endpoint: &W::Endpoint,
         setup: &Setup,
-    ) -> Option<Running<W>> {
-        let [moved, own] = [successor, name].map(|name| folders::of_endpoint(setup.data_path(), name));
+    ) -> Option<RunningEndpoint<W>> {
+        let [moved, own_dir] =
+            [successor, name].map(|name| queue_dirs::endpoint_dir(setup.data_path(), name));
         // If the endpoint still has its directory, the queue was never moved.
-        if !own.exists() {
-            folders::follow::<W::Payload>(&moved, &own).ok()?;
+        if !own_dir.exists() {
+            queue_dirs::move_queue::<W::Payload>(&moved, &own_dir).ok()?;
         }
         let restored = self.start(name.to_owned(), endpoint.clone(), setup).ok()?;
         tracing::warn!(
@@ -500,21 +521,25 @@ impl<W: Writer> Writing<W> {
     }
 
     /// Stops all endpoints within the deadline, and returns the undelivered data for each URL.
-    pub async fn shutdown(self, deadline: Duration) -> Vec<(String, Drained)> {
+    pub async fn shutdown(self, deadline: Duration) -> Vec<(String, DrainResult)> {
         self.writer.flush();
-        let endings = self.endpoints.into_iter().map(|running| async move {
+        let shutdowns = self.endpoints.into_iter().map(|running| async move {
             (running.endpoint.url().to_string(), running.delivery.shutdown(deadline).await)
         });
-        join(join_all(endings), self.draining.join_all()).await.0
+        join(join_all(shutdowns), self.draining.join_all()).await.0
     }
 
     /// Routes data to the running endpoints and to the buffers of those that have not started.
-    fn open(&self) {
+    fn update_routes(&self) {
         let running = self.endpoints.iter().map(|running| (&*running.name, running.consumer.clone()));
-        let gaps = self.gaps.iter().map(|(name, gap)| (&**name, gap.clone() as Arc<dyn Consume<W::Output>>));
-        let ways: Vec<_> = running.chain(gaps).collect();
-        self.writer.open(&self.arguments, &ways);
-        self.outputs.set(ways.into_iter().map(|(_, way)| way).collect(), self.wanted > 0);
+        let buffers = self
+            .buffers
+            .iter()
+            .map(|(name, buffer)| (&**name, buffer.clone() as Arc<dyn Consume<W::Output>>));
+        let consumers: Vec<_> = running.chain(buffers).collect();
+        self.writer.set_consumers(&self.arguments, &consumers);
+        self.outputs
+            .set(consumers.into_iter().map(|(_, consumer)| consumer).collect(), self.configured_count > 0);
     }
 
     /// Has the component restarted if a task of an endpoint has panicked, because its queue no longer drains.
@@ -527,18 +552,19 @@ impl<W: Writer> Writing<W> {
     }
 
     /// Reports health. An endpoint that cannot deliver makes the component unhealthy.
-    fn report(&self, setup: &Setup, forgotten: Option<&String>) {
-        if self.endpoints.len() < self.wanted {
+    fn report_health(&self, setup: &Setup, orphan_warning: Option<&String>) {
+        if self.endpoints.len() < self.configured_count {
             return; // keep the error of the endpoint that failed to start
         }
-        let states = self.endpoints.iter().map(Running::state).filter(|state| !state.error.is_empty());
-        let troubles = states.map(|state| format!("endpoint {}: {}", state.name, state.error));
+        let states =
+            self.endpoints.iter().map(RunningEndpoint::state).filter(|state| !state.error.is_empty());
+        let errors = states.map(|state| format!("endpoint {}: {}", state.name, state.error));
         let rejected = setup.health().update_failure().map(|failure| failure.message);
-        let troubles: Vec<String> = rejected.into_iter().chain(troubles).collect();
-        match forgotten {
-            _ if !troubles.is_empty() => setup.health().unhealthy(troubles.join("; ")),
-            Some(forgotten) => {
-                setup.health().flawed(format!("delivering, but an orphaned queue exists: {forgotten}"))
+        let errors: Vec<String> = rejected.into_iter().chain(errors).collect();
+        match orphan_warning {
+            _ if !errors.is_empty() => setup.health().unhealthy(errors.join("; ")),
+            Some(orphan_warning) => {
+                setup.health().degraded(format!("delivering, but an orphaned queue exists: {orphan_warning}"))
             }
             None => setup.health().healthy("delivering"),
         }

@@ -10,7 +10,7 @@ use model::LabelsBuilder;
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, Visitor};
 
 /// The groups as written. Go's decoders accept null for the list and for each group.
-type Written = Option<Vec<Option<Group>>>;
+type RawGroups = Option<Vec<Option<Group>>>;
 
 /// A target group. A null string is empty, and an empty label is treated as absent.
 #[derive(Default)]
@@ -24,13 +24,13 @@ const KEYS: &[&str] = &["targets", "labels"];
 
 impl<'de> Deserialize<'de> for Group {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Keys)
+        deserializer.deserialize_map(GroupVisitor)
     }
 }
 
-struct Keys;
+struct GroupVisitor;
 
-impl<'de> Visitor<'de> for Keys {
+impl<'de> Visitor<'de> for GroupVisitor {
     type Value = Group;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -70,7 +70,7 @@ fn decoded(text: &[u8]) -> Result<Cow<'_, str>, String> {
     syntax::decode_text(text).map_err(|error| error.to_string())
 }
 
-fn targets(groups: Written, (meta_name, meta_value): (&str, &str)) -> Result<Vec<Target>, String> {
+fn targets(groups: RawGroups, (meta_name, meta_value): (&str, &str)) -> Result<Vec<Target>, String> {
     let mut all = Vec::new();
     for (index, group) in groups.unwrap_or_default().into_iter().enumerate() {
         let Some(Group { targets, labels }) = group else {
@@ -102,7 +102,7 @@ mod tests {
 
     const META: (&str, &str) = ("__meta_x", "y");
 
-    fn shown(targets: Result<Vec<Target>, String>) -> Vec<String> {
+    fn rendered(targets: Result<Vec<Target>, String>) -> Vec<String> {
         targets.unwrap().iter().map(|target| target.0.to_string()).collect()
     }
 
@@ -114,33 +114,33 @@ mod tests {
             r#"{__address__="c:1", __meta_x="y"}"#,
         ];
         let json = br#"[{"targets":["a:1","b:1"],"labels":{"env":"prod","__meta_x":"not mine"}},{"targets":["c:1"]}]"#;
-        assert_eq!(shown(from_json(json, META)), expected);
+        assert_eq!(rendered(from_json(json, META)), expected);
         let yaml = "- targets: [a:1, \"b:1\"]\n  labels:\n    env: prod\n- targets: ['c:1']\n";
-        assert_eq!(shown(from_yaml(yaml.as_bytes(), META)), expected);
+        assert_eq!(rendered(from_yaml(yaml.as_bytes(), META)), expected);
     }
 
     #[test]
     fn target_address_overrides_address_label() {
         let json = br#"[{"targets":["a:1"],"labels":{"__address__":"label:1"}}]"#;
-        assert_eq!(shown(from_json(json, META)), [r#"{__address__="a:1", __meta_x="y"}"#]);
+        assert_eq!(rendered(from_json(json, META)), [r#"{__address__="a:1", __meta_x="y"}"#]);
     }
 
     #[test]
     fn null_label_is_absent_and_null_address_is_empty() {
         let expected = [r#"{__address__="a:1", __meta_x="y", site="s"}"#, r#"{__meta_x="y", site="s"}"#];
         assert_eq!(
-            shown(from_json(br#"[{"targets":["a:1", null],"labels":{"site":"s","rack":null}}]"#, META)),
+            rendered(from_json(br#"[{"targets":["a:1", null],"labels":{"site":"s","rack":null}}]"#, META)),
             expected
         );
         let yaml = "- targets: [a:1, ~]\n  labels:\n    site: s\n    rack:\n    row: null\n";
-        assert_eq!(shown(from_yaml(yaml.as_bytes(), META)), expected);
+        assert_eq!(rendered(from_yaml(yaml.as_bytes(), META)), expected);
     }
 
     #[test]
     fn keys_are_case_insensitive_but_labels_are_not() {
         let expected = [r#"{Rack="1", __address__="a:1", __meta_x="y"}"#];
-        assert_eq!(shown(from_json(br#"[{"TARGETS":["a:1"],"Labels":{"Rack":"1"}}]"#, META)), expected);
-        assert_eq!(shown(from_yaml(b"- Targets: [a:1]\n  LABELS: {Rack: 1}\n", META)), expected);
+        assert_eq!(rendered(from_json(br#"[{"TARGETS":["a:1"],"Labels":{"Rack":"1"}}]"#, META)), expected);
+        assert_eq!(rendered(from_yaml(b"- Targets: [a:1]\n  LABELS: {Rack: 1}\n", META)), expected);
     }
 
     #[test]
@@ -151,7 +151,7 @@ mod tests {
             "%YAML 1.1\n---\n- targets: [a:1]\n---\n- [\n",
         ] {
             assert_eq!(
-                shown(from_yaml(yaml.as_bytes(), META)),
+                rendered(from_yaml(yaml.as_bytes(), META)),
                 [r#"{__address__="a:1", __meta_x="y"}"#],
                 "{yaml:?}"
             );
@@ -169,10 +169,10 @@ mod tests {
         for line_end in ["\r\n", "\r"] {
             let yaml = yaml.replace('\n', line_end);
             let json = json.replace('\n', line_end);
-            assert_eq!(shown(from_yaml(format!("\u{feff}{yaml}").as_bytes(), META)), expected);
-            assert_eq!(shown(from_json(format!("\u{feff}{json}").as_bytes(), META)), expected);
-            assert_eq!(shown(from_yaml(&utf16(&yaml), META)), expected);
-            assert_eq!(shown(from_json(&utf16(&json), META)), expected);
+            assert_eq!(rendered(from_yaml(format!("\u{feff}{yaml}").as_bytes(), META)), expected);
+            assert_eq!(rendered(from_json(format!("\u{feff}{json}").as_bytes(), META)), expected);
+            assert_eq!(rendered(from_yaml(&utf16(&yaml), META)), expected);
+            assert_eq!(rendered(from_json(&utf16(&json), META)), expected);
         }
     }
 
@@ -181,7 +181,7 @@ mod tests {
         let yaml =
             "- targets: [a:1]\n  labels: &l {r: x}\n- targets: [b:1]\n  labels:\n    <<: *l\n    s: y\n";
         assert_eq!(
-            shown(from_yaml(yaml.as_bytes(), META))[1],
+            rendered(from_yaml(yaml.as_bytes(), META))[1],
             r#"{__address__="b:1", __meta_x="y", r="x", s="y"}"#
         );
     }
@@ -212,10 +212,10 @@ mod tests {
     #[test]
     fn null_and_empty_input_yield_no_targets() {
         for json in ["null", "[]", "[{}]", r#"[{"targets":null,"labels":null}]"#] {
-            assert!(shown(from_json(json.as_bytes(), META)).is_empty(), "{json}");
+            assert!(rendered(from_json(json.as_bytes(), META)).is_empty(), "{json}");
         }
         for yaml in ["", "\n", "[]", "null", "- targets: []"] {
-            assert!(shown(from_yaml(yaml.as_bytes(), META)).is_empty(), "{yaml:?}");
+            assert!(rendered(from_yaml(yaml.as_bytes(), META)).is_empty(), "{yaml:?}");
         }
     }
 
@@ -223,7 +223,7 @@ mod tests {
     fn yaml_scalars_keep_their_spelling() {
         let yaml = "- targets: [a:1]\n  labels: {shard: 1, ratio: 1.0, on: yes, flag: true, zero: 007}\n";
         assert_eq!(
-            shown(from_yaml(yaml.as_bytes(), META)),
+            rendered(from_yaml(yaml.as_bytes(), META)),
             [
                 r#"{__address__="a:1", __meta_x="y", flag="true", on="yes", ratio="1.0", shard="1", zero="007"}"#
             ]

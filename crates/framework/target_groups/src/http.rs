@@ -11,7 +11,7 @@ use net::{Client, ClientOptions, HttpClientConfig, HttpUrl};
 use crate::from_json;
 
 /// The maximum decoded size of a response, which fits about half a million targets.
-const MAX_ANSWER: usize = 64 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 /// A client for an HTTP service discovery endpoint.
 pub struct HttpList {
@@ -37,45 +37,47 @@ impl HttpList {
     /// Returns an error that names the URL and the cause.
     pub async fn fetch(&self) -> Result<Vec<Target>, String> {
         let limit = self.interval;
-        let fetched = tokio::time::timeout(limit, self.answer()).await;
+        let fetched = tokio::time::timeout(limit, self.request_targets()).await;
         fetched.unwrap_or_else(|_| Err(format!("{}: the request timed out after {limit:?}", self.url)))
     }
 
-    async fn answer(&self) -> Result<Vec<Target>, String> {
+    async fn request_targets(&self) -> Result<Vec<Target>, String> {
         let url = self.url.to_string();
-        let at = |error: &dyn std::fmt::Display| format!("{url}: {error}");
-        let request = Request::get(self.url.to_uri().map_err(|error| at(&error))?)
+        let with_url = |error: &dyn std::fmt::Display| format!("{url}: {error}");
+        let request = Request::get(self.url.to_uri().map_err(|error| with_url(&error))?)
             .header(header::ACCEPT, "application/json")
             .header(header::ACCEPT_ENCODING, "gzip")
             .header("x-prometheus-refresh-interval-seconds", self.interval.as_secs_f64().to_string())
             .body(Full::<Bytes>::default())
-            .map_err(|error| at(&error))?;
+            .map_err(|error| with_url(&error))?;
         let response = self.client.send(request).await.map_err(|error| error.to_string())?;
         if response.status() != StatusCode::OK {
-            return Err(at(&format_args!("server returned HTTP status {}", response.status())));
+            return Err(with_url(&format_args!("server returned HTTP status {}", response.status())));
         }
-        check_content_type(response.headers()).map_err(|error| at(&error))?;
-        let body = net::read_body(response, MAX_ANSWER).await.map_err(|error| at(&error))?;
+        check_content_type(response.headers()).map_err(|error| with_url(&error))?;
+        let body = net::read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| with_url(&error))?;
         // Relabeling rules read this label, so only its password is hidden. Pages redact the rest.
-        from_json(&body, ("__meta_url", &format!("{:#}", self.url))).map_err(|error| at(&error))
+        from_json(&body, ("__meta_url", &format!("{:#}", self.url))).map_err(|error| with_url(&error))
     }
 }
 
 /// Checks that the content type is `application/json`, with the charset UTF-8 or none.
 fn check_content_type(headers: &HeaderMap) -> Result<(), String> {
-    let given = headers.get(header::CONTENT_TYPE).map_or("", |value| value.to_str().unwrap_or("?")).trim();
-    let (kind, charset) =
-        given.split_once(';').map_or((given, None), |(kind, rest)| (kind, Some(rest.trim_start())));
-    let charset_fits = charset.is_none_or(|text| {
+    let content_type =
+        headers.get(header::CONTENT_TYPE).map_or("", |value| value.to_str().unwrap_or("?")).trim();
+    let (kind, charset) = content_type
+        .split_once(';')
+        .map_or((content_type, None), |(kind, rest)| (kind, Some(rest.trim_start())));
+    let is_utf8 = charset.is_none_or(|text| {
         let value = text.get(..8).filter(|name| name.eq_ignore_ascii_case("charset=")).map(|_| &text[8..]);
         value.is_some_and(|value| {
             value.eq_ignore_ascii_case("utf-8") || value.eq_ignore_ascii_case("\"utf-8\"")
         })
     });
-    if kind.eq_ignore_ascii_case("application/json") && charset_fits {
+    if kind.eq_ignore_ascii_case("application/json") && is_utf8 {
         Ok(())
     } else {
-        Err(format!("unsupported content type {given:?}"))
+        Err(format!("unsupported content type {content_type:?}"))
     }
 }
 
@@ -83,22 +85,22 @@ fn check_content_type(headers: &HeaderMap) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn fits(content_type: &str) -> bool {
+    fn is_accepted(content_type: &str) -> bool {
         check_content_type(&HeaderMap::from_iter([(header::CONTENT_TYPE, content_type.parse().unwrap())]))
             .is_ok()
     }
 
     #[test]
     fn accepted_content_types_match_prometheus() {
-        for taken in [
+        for accepted in [
             "application/json",
             " Application/JSON ",
             "application/json; charset=utf-8",
             "application/json;charset=\"UTF-8\"",
         ] {
-            assert!(fits(taken), "{taken}");
+            assert!(is_accepted(accepted), "{accepted}");
         }
-        for refused in [
+        for rejected in [
             "",
             "text/json",
             "application/json; charset=latin1",
@@ -106,7 +108,7 @@ mod tests {
             "application/json; q=1",
             "application/jsonx",
         ] {
-            assert!(!fits(refused), "{refused}");
+            assert!(!is_accepted(rejected), "{rejected}");
         }
     }
 }

@@ -19,35 +19,39 @@ impl Example {
     /// Reads an example of `component`.
     pub fn read(component: &str, text: &str) -> Result<Self, String> {
         let text = with_free_ports(text);
-        let blocks = blocks_of(component, &text)?;
+        let blocks = find_blocks(component, &text)?;
         let [short, full, ..] = &blocks[..] else {
             return Err(format!(
                 "the example must have two blocks of {component}: a short one and a full one"
             ));
         };
         let full_body = text[full.body.span.range()].to_owned();
-        let short_text = replaced(&text, full.span(), "");
+        let short_text = replace_span(&text, full.span(), "");
         let body = short.body.span;
-        let full = replaced(&short_text, body, &full_body);
+        let full = replace_span(&short_text, body, &full_body);
         Ok(Self { id: short.id(), short: short_text, full, body })
     }
 
     /// The example with another body, given without braces.
     pub fn with_body(&self, body: &str) -> String {
-        replaced(&self.short, self.body, &format!("{{\n{body}\n}}"))
+        replace_span(&self.short, self.body, &format!("{{\n{body}\n}}"))
     }
 
     /// Returns the short block with an unknown argument added, and that argument's line number.
     pub fn with_unknown_argument(&self, name: &str) -> (String, u32) {
-        let at = Span::new(self.body.start, self.body.start);
-        let mut text = replaced(&self.short, at, "");
+        let span = Span::new(self.body.start, self.body.start);
+        let mut text = replace_span(&self.short, span, "");
         text.insert_str(self.body.start.offset as usize + 1, &format!("\n{name} = 1\n"));
         (text, self.body.start.line + 1)
     }
 
     /// Returns the fuller block with `receiver` as its only destination, or `None` if it has no destinations.
     /// Destinations are in `forward_to` or in the attributes of an `output` block.
-    pub fn sending_to(&self, schema: &Schema, receiver: impl Fn(&str) -> &'static str) -> Option<String> {
+    pub fn with_destination(
+        &self,
+        schema: &Schema,
+        receiver: impl Fn(&str) -> &'static str,
+    ) -> Option<String> {
         let output = schema.fields.iter().find(|field| field.name == "output");
         let inner = output.and_then(|output| output.nested).map(|nested| nested());
         let fields = inner.map_or(&schema.fields, |inner| &inner.fields);
@@ -60,7 +64,7 @@ impl Example {
         let attributes: Vec<_> = body.attributes().filter(|attribute| sends(&attribute.name.name)).collect();
         for attribute in attributes.iter().rev() {
             let field = fields.iter().find(|field| field.name == *attribute.name.name)?;
-            text = replaced(&text, attribute.value.span, &format!("[{}]", receiver(&field.type_name)));
+            text = replace_span(&text, attribute.value.span, &format!("[{}]", receiver(&field.type_name)));
         }
         Some(text).filter(|_| !attributes.is_empty())
     }
@@ -77,13 +81,13 @@ impl Example {
             (body, missing) = (&block.body, rest);
         }
         let wrapped = missing.iter().rev().fold(statement.to_owned(), |inner, field| {
-            format!("{} {{\n{}{inner}\n}}", field.name, needed(field))
+            format!("{} {{\n{}{inner}\n}}", field.name, required_attributes(field))
         });
         // Replace an existing attribute instead of duplicating it.
         let name = wrapped.split([' ', '=']).next().unwrap_or_default();
         let present = body.attributes().find(|attribute| &*attribute.name.name == name);
         match present {
-            Some(attribute) => replaced(&self.full, attribute.span(), &wrapped),
+            Some(attribute) => replace_span(&self.full, attribute.span(), &wrapped),
             None => {
                 let mut text = self.full.clone();
                 text.insert_str(body.span.start.offset as usize + 1, &format!("\n{wrapped}\n"));
@@ -94,14 +98,14 @@ impl Example {
 }
 
 /// Returns the required string attributes of a block, with dummy values.
-fn needed(block: &syntax::Field) -> String {
+fn required_attributes(block: &syntax::Field) -> String {
     let schema = block.nested.map(|nested| nested());
     let fields = schema.into_iter().flat_map(|schema| &schema.fields);
-    let needed = fields.filter(|field| field.required && field.type_name == "string");
-    needed.map(|field| format!("{} = \"http://localhost:1\"\n", field.name)).collect()
+    let required_attributes = fields.filter(|field| field.required && field.type_name == "string");
+    required_attributes.map(|field| format!("{} = \"http://localhost:1\"\n", field.name)).collect()
 }
 
-fn blocks_of(component: &str, text: &str) -> Result<Vec<Block>, String> {
+fn find_blocks(component: &str, text: &str) -> Result<Vec<Block>, String> {
     let (file, diagnostics) = parse("example", text);
     if diagnostics.has_errors() {
         return Err(format!("failed to parse the example: {diagnostics}"));
@@ -109,7 +113,7 @@ fn blocks_of(component: &str, text: &str) -> Result<Vec<Block>, String> {
     Ok(file.body.blocks().filter(|block| block.full_name() == component).cloned().collect())
 }
 
-fn replaced(text: &str, span: Span, with: &str) -> String {
+fn replace_span(text: &str, span: Span, with: &str) -> String {
     let range = span.range();
     [&text[..range.start], with, &text[range.end..]].concat()
 }
@@ -133,7 +137,7 @@ fn with_free_ports(text: &str) -> String {
     let mut found = Vec::new();
     ports(&file.body, false, &mut found);
     found.sort();
-    found.into_iter().rev().fold(text.to_owned(), |text, (span, free)| replaced(&text, span, free))
+    found.into_iter().rev().fold(text.to_owned(), |text, (span, free)| replace_span(&text, span, free))
 }
 
 #[cfg(test)]

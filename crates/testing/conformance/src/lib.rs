@@ -8,28 +8,28 @@
 //! run time, `examples/family.name.broken` contains a body that is well-formed but unusable.
 
 mod edit;
+mod harness;
 mod log;
 mod matrix;
 mod running;
 mod secrets;
 mod sink;
-mod world;
 
 use std::time::Duration;
 
 use component::{Registration, Services};
 use edit::Example;
+use harness::Harness;
 pub use matrix::Writer;
-use model::flow::Room;
-pub use running::Running;
+use model::flow::Capacity;
+pub use running::RunningComponent;
 use runtime::Families;
 use syntax::Value;
-use world::World;
 
 /// How long a component may take to stop. The application allows 25 s.
-const END: Duration = Duration::from_secs(20);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 /// The marker value of secrets, which must not appear in any output.
-pub(crate) const MARK: &str = "marked-secret-5b1e";
+pub(crate) const SECRET_MARKER: &str = "marked-secret-5b1e";
 
 /// The environment that the checks run in.
 pub struct Suite {
@@ -38,7 +38,7 @@ pub struct Suite {
     /// Creates the shared services for components.
     pub services: fn() -> Services,
     /// The timeout for asynchronous effects.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 impl Suite {
@@ -50,111 +50,118 @@ impl Suite {
             Err(problem) => return vec![problem],
         };
         let mut findings = Vec::new();
-        findings.extend(self.refuses_unknown_arguments(&example));
-        findings.extend(self.changes_and_is_removed(&example, broken));
-        findings.extend(self.ends_with_the_process(&example));
-        findings.extend(self.shows_its_queues(component, &example));
-        findings.extend(self.keeps_secrets(component, &example));
+        findings.extend(self.check_unknown_arguments(&example));
+        findings.extend(self.check_update_and_removal(&example, broken));
+        findings.extend(self.check_shutdown(&example));
+        findings.extend(self.check_backpressure(component, &example));
+        findings.extend(self.check_secrets(component, &example));
         findings
     }
 
-    fn refuses_unknown_arguments(&self, example: &Example) -> Option<String> {
+    fn check_unknown_arguments(&self, example: &Example) -> Option<String> {
         let (text, line) = example.with_unknown_argument("no_such_argument");
-        let found = world::validate(self, &text);
-        let wanted = format!(":{line}:");
-        let told = found.iter().any(|told| told.contains(&wanted) && told.contains("no_such_argument"));
-        (!told).then(|| format!("an unknown argument on line {line} is not reported at that line: {found:?}"))
+        let found = harness::validate(self, &text);
+        let location = format!(":{line}:");
+        let is_reported = found
+            .iter()
+            .any(|is_reported| is_reported.contains(&location) && is_reported.contains("no_such_argument"));
+        (!is_reported)
+            .then(|| format!("an unknown argument on line {line} is not reported at that line: {found:?}"))
     }
 
     /// Loads the short block, the fuller block and the broken body in turn, then removes the component.
-    fn changes_and_is_removed(&self, example: &Example, broken: Option<&str>) -> Vec<String> {
+    fn check_update_and_removal(&self, example: &Example, broken: Option<&str>) -> Vec<String> {
         let mut findings = Vec::new();
-        let world = World::start(self);
-        findings.extend(world.load(&example.short).err().map(|error| format!("the short block: {error}")));
-        findings.extend(world.load(&example.full).err().map(|error| format!("the full block: {error}")));
-        findings.extend(world.trouble(&example.id).map(|health| format!("with the full block: {health}")));
-        if world.is_hidden(&example.id) {
+        let harness = Harness::start(self);
+        findings.extend(harness.load(&example.short).err().map(|error| format!("the short block: {error}")));
+        findings.extend(harness.load(&example.full).err().map(|error| format!("the full block: {error}")));
+        findings.extend(
+            harness.not_running_reason(&example.id).map(|health| format!("with the full block: {health}")),
+        );
+        if harness.lacks_live_debugging(&example.id) {
             findings.push("live debugging does not show the component's input".to_owned());
         }
         if let Some(broken) = broken {
-            let before = world.arguments(&example.id);
+            let before = harness.arguments(&example.id);
             // A file that is read per request may be missing without failing a start either.
-            let fails_start = || World::start(self).load(&example.with_body(broken)).is_err();
-            if world.load(&example.with_body(broken)).is_ok() && fails_start() {
+            let fails_start = || Harness::start(self).load(&example.with_body(broken)).is_err();
+            if harness.load(&example.with_body(broken)).is_ok() && fails_start() {
                 findings.push("arguments that fail at startup do not fail the reload".to_owned());
             }
-            if world.becomes_unhealthy(&example.id).is_none() {
+            if harness.wait_for_unhealthy(&example.id).is_none() {
                 findings.push("unusable arguments are not reported in the health".to_owned());
             }
-            if world.arguments(&example.id) != before && world.is_gone(&example.id) {
+            if harness.arguments(&example.id) != before && harness.is_stopped(&example.id) {
                 findings.push("unusable arguments stop the component".to_owned());
             }
-            findings.extend(world.load(&example.full).err());
+            findings.extend(harness.load(&example.full).err());
             findings.extend(
-                world.trouble(&example.id).map(|health| format!("after restoring valid arguments: {health}")),
+                harness
+                    .not_running_reason(&example.id)
+                    .map(|health| format!("after restoring valid arguments: {health}")),
             );
         }
-        findings.extend(world.load("").err());
-        findings.extend(world.left_behind().map(|left| format!("after removal, {left}")));
-        findings.extend(world.end());
+        findings.extend(harness.load("").err());
+        findings.extend(harness.leaked_metrics().map(|leftover| format!("after removal, {leftover}")));
+        findings.extend(harness.shut_down());
         findings
     }
 
-    fn ends_with_the_process(&self, example: &Example) -> Vec<String> {
-        let world = World::start(self);
-        let loaded = world.load(&example.full).err();
-        loaded.into_iter().chain(world.end()).collect()
+    fn check_shutdown(&self, example: &Example) -> Vec<String> {
+        let harness = Harness::start(self);
+        let loaded = harness.load(&example.full).err();
+        loaded.into_iter().chain(harness.shut_down()).collect()
     }
 
     /// Checks that a component which forwards data reports the capacity of its downstream queues.
-    fn shows_its_queues(&self, component: &Registration, example: &Example) -> Option<String> {
-        let text = example.sending_to((component.arguments)(), sink::receiver_of)?;
-        let world = World::start(self);
-        if let Err(error) = world.load(&(text + sink::BLOCK)) {
+    fn check_backpressure(&self, component: &Registration, example: &Example) -> Option<String> {
+        let text = example.with_destination((component.arguments)(), sink::receiver_of)?;
+        let harness = Harness::start(self);
+        if let Err(error) = harness.load(&(text + sink::BLOCK)) {
             return Some(format!("with another receiver: {error}"));
         }
-        let exports = world.exports(&example.id)?;
+        let exports = harness.exports(&example.id)?;
         // A component that is not ready may have no capacity itself, so only the absence of capacity is
         // tested.
-        world.collected.set_room(Room::Blocked);
-        let told = sink::room_behind(component.name, &exports)?;
-        if told != Room::Blocked {
+        harness.collected.set_capacity(Capacity::Blocked);
+        let reported = sink::receiver_capacity(component.name, &exports)?;
+        if reported != Capacity::Blocked {
             return Some(format!(
-                "downstream queues are blocked but the component reports {told:?}: `queues` omits some"
+                "downstream queues are blocked but the component reports {reported:?}: `queues` omits some"
             ));
         }
-        world.collected.set_room(Room::Full);
-        (sink::room_behind(component.name, &exports)? == Room::Free).then(|| {
+        harness.collected.set_capacity(Capacity::Full);
+        (sink::receiver_capacity(component.name, &exports)? == Capacity::Available).then(|| {
             "downstream queues are full but the component reports available capacity: see \
                  `TransientBuffer`"
                 .to_owned()
         })
     }
 
-    fn keeps_secrets(&self, component: &Registration, example: &Example) -> Vec<String> {
+    fn check_secrets(&self, component: &Registration, example: &Example) -> Vec<String> {
         let log = log::captured();
         let texts = secrets::marked((component.arguments)(), example);
         let mut findings = Vec::new();
         for (argument, text) in texts {
-            let world = World::start(self);
-            let error = world.load(&text).err().unwrap_or_default();
+            let harness = Harness::start(self);
+            let error = harness.load(&text).err().unwrap_or_default();
             std::thread::sleep(Duration::from_millis(50)); // let the component start its work
-            let places = [("an error", error), ("the API", world.shown()), ("the log", log.take())];
-            let told = places.iter().find(|(_, text)| text.contains(MARK));
-            findings.extend(told.map(|(place, text)| {
-                let line = text.lines().find(|line| line.contains(MARK)).unwrap_or_default();
-                format!("the secret {argument} is readable in {place}: {line:.300}")
+            let outputs = [("an error", error), ("the API", harness.exposed_text()), ("the log", log.take())];
+            let leak = outputs.iter().find(|(_, text)| text.contains(SECRET_MARKER));
+            findings.extend(leak.map(|(output, text)| {
+                let line = text.lines().find(|line| line.contains(SECRET_MARKER)).unwrap_or_default();
+                format!("the secret {argument} is readable in {output}: {line:.300}")
             }));
-            findings.extend(world.end());
+            findings.extend(harness.shut_down());
         }
         findings
     }
 }
 
 /// Visits every value in an object, recursively.
-pub(crate) fn each_value(value: &Value, visit: &mut dyn FnMut(&Value)) {
+pub(crate) fn for_each_value(value: &Value, visit: &mut dyn FnMut(&Value)) {
     visit(value);
     if let Some(object) = value.to_object() {
-        object.iter().for_each(|(_, value)| each_value(value, visit));
+        object.iter().for_each(|(_, value)| for_each_value(value, visit));
     }
 }

@@ -11,20 +11,20 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 /// A timeout far longer than any operation here needs.
-const SOON: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A component that runs on its own.
-pub struct Running {
+pub struct RunningComponent {
     /// The last observed exports, or null if there are none yet.
     pub exports: Value,
     registration: &'static Registration,
     control: InstanceControl,
     changed: mpsc::UnboundedReceiver<Value>,
     task: JoinHandle<Result<(), RunError>>,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
-impl Running {
+impl RunningComponent {
     /// Builds and runs the component `name` with the arguments in `body`.
     ///
     /// # Errors
@@ -32,13 +32,13 @@ impl Running {
     pub fn start(components: &'static [Registration], name: &str, body: &str) -> Result<Self, String> {
         let registration = components.iter().find(|registration| registration.name == name).unwrap();
         let (sender, changed) = mpsc::unbounded_channel();
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let host = Host {
             id: format!("{name}.test").into(),
             module_path: "/".into(),
             local_id: format!("{name}.test"),
-            data_path: folder.path().to_owned(),
-            configured: Arc::default(),
+            data_path: dir.path().to_owned(),
+            configured_paths: Arc::default(),
             services: Services::default(),
             on_export: Arc::new(move |value| drop(sender.send(value))),
         };
@@ -50,7 +50,7 @@ impl Running {
             control: instance.control,
             changed,
             task: tokio::spawn(instance.run),
-            _folder: folder,
+            _dir: dir,
         })
     }
 
@@ -62,7 +62,7 @@ impl Running {
     /// Waits for the next changed exports.
     pub async fn next(&mut self) -> Value {
         self.exports =
-            tokio::time::timeout(SOON, self.changed.recv()).await.expect("no new exports").unwrap();
+            tokio::time::timeout(TIMEOUT, self.changed.recv()).await.expect("no new exports").unwrap();
         self.exports.clone()
     }
 
@@ -81,7 +81,7 @@ impl Running {
 
     /// Polls until the health has this state and its message contains `part`. Health has no change
     /// notification.
-    pub async fn until(&self, state: &str, part: &str) -> String {
+    pub async fn wait_for_health(&self, state: &str, part: &str) -> String {
         let wait = async {
             loop {
                 let health = self.control.health();
@@ -91,7 +91,7 @@ impl Running {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
-        tokio::time::timeout(SOON, wait).await.unwrap_or_else(|_| {
+        tokio::time::timeout(TIMEOUT, wait).await.unwrap_or_else(|_| {
             panic!("timed out waiting for health {state} with {part:?}: {:?}", self.control.health())
         })
     }
@@ -116,7 +116,7 @@ impl Running {
     /// Stops the component as if a reload had removed it.
     pub async fn stop(self) {
         self.control.stop(Stop::Removed);
-        tokio::time::timeout(SOON, self.task).await.expect("the component did not stop").unwrap().unwrap();
+        tokio::time::timeout(TIMEOUT, self.task).await.expect("the component did not stop").unwrap().unwrap();
     }
 }
 

@@ -2,7 +2,7 @@
 
 use syntax::{Field, FieldKind, Schema};
 
-use crate::MARK;
+use crate::SECRET_MARKER;
 use crate::edit::Example;
 
 /// Returns the path of every secret argument, with a configuration that sets it to the marker.
@@ -11,10 +11,10 @@ pub(crate) fn marked(schema: &'static Schema, example: &Example) -> Vec<(String,
     walk(schema, &mut Vec::new(), &mut found);
     let variant = |(path, field): &(Vec<&'static Field>, &'static Field)| {
         let value = match field.type_name.as_str() {
-            "map(secret)" => format!("{{ \"x\" = \"{MARK}\" }}"),
-            "map(list(secret))" => format!("{{ \"x\" = [\"{MARK}\"] }}"),
-            "list(secret)" => format!("[\"{MARK}\"]"),
-            _ => format!("\"{MARK}\""),
+            "map(secret)" => format!("{{ \"x\" = \"{SECRET_MARKER}\" }}"),
+            "map(list(secret))" => format!("{{ \"x\" = [\"{SECRET_MARKER}\"] }}"),
+            "list(secret)" => format!("[\"{SECRET_MARKER}\"]"),
+            _ => format!("\"{SECRET_MARKER}\""),
         };
         let names: Vec<&str> = path.iter().chain([field]).map(|field| field.name.as_str()).collect();
         (names.join(" > "), example.with_statement(path, &format!("{} = {value}", field.name)))

@@ -3,12 +3,12 @@
 use component::{
     BuildError, Component, Context, Event, MetricsReceiver, Receiver, Registration, RunError, Setup,
 };
-use model::flow::{Downstream as _, Room, Signal as _};
+use model::flow::{Capacity, Downstream as _, Signal as _};
 use model::logs::Logs;
 use model::profiles::Profiles;
 use otlp::{Kind, Otlp};
 use syntax::{Block, Value};
-use testkit::{Collected, CollectedLines, CollectedProfiles, CollectedTelemetry};
+use testkit::{CollectedLines, CollectedProfiles, CollectedTelemetry, MockQueue};
 
 /// The registration of `contract.sink`.
 pub(crate) static COMPONENTS: &[Registration] = &[Registration::of::<Sink>()];
@@ -52,7 +52,7 @@ impl Component for Sink {
         let logs = setup.receiver();
         let profiles = setup.receiver();
         let input = setup.receiver();
-        let collected = setup.services().get::<Collected>().ok_or_else(|| BuildError::new("no queue"))?;
+        let collected = setup.services().get::<MockQueue>().ok_or_else(|| BuildError::new("no queue"))?;
         metrics.fill((*collected).clone());
         logs.fill(CollectedLines::with((*collected).clone()));
         profiles.fill(CollectedProfiles::with((*collected).clone()));
@@ -67,17 +67,17 @@ impl Component for Sink {
 }
 
 /// Returns the capacity of the receiver in a component's exports, if there is one.
-pub(crate) fn room_behind(name: &str, exports: &Value) -> Option<Room> {
+pub(crate) fn receiver_capacity(name: &str, exports: &Value) -> Option<Capacity> {
     // A connector is checked for the signal that it consumes, not the one that it emits.
     let kinds: &[Kind] = if name.starts_with("otelcol.connector.") { &[Kind::Traces] } else { &Kind::ALL };
     let mut found = None;
-    crate::each_value(exports, &mut |value| {
-        let metrics = || value.downcast::<MetricsReceiver>().map(|receiver| receiver.room(()));
-        let logs = || value.downcast::<Receiver<Logs>>().map(|receiver| receiver.room(()));
-        let profiles = || value.downcast::<Receiver<Profiles>>().map(|receiver| receiver.room(()));
+    crate::for_each_value(exports, &mut |value| {
+        let metrics = || value.downcast::<MetricsReceiver>().map(|receiver| receiver.capacity(()));
+        let logs = || value.downcast::<Receiver<Logs>>().map(|receiver| receiver.capacity(()));
+        let profiles = || value.downcast::<Receiver<Profiles>>().map(|receiver| receiver.capacity(()));
         let worst = |receiver: &Receiver<Otlp>| {
-            let mut rooms = kinds.iter().map(|kind| receiver.room(*kind));
-            rooms.find(|room| *room != Room::Free).unwrap_or(Room::Free)
+            let mut capacities = kinds.iter().map(|kind| receiver.capacity(*kind));
+            capacities.find(|capacity| *capacity != Capacity::Available).unwrap_or(Capacity::Available)
         };
         let input = || value.downcast::<Receiver<Otlp>>().map(|receiver| worst(&receiver));
         found = found.or_else(metrics).or_else(logs).or_else(profiles).or_else(input);

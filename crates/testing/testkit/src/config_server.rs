@@ -11,7 +11,7 @@ use proto::collector::{
     GetConfigRequest, GetConfigResponse, RegisterCollectorRequest, UnregisterCollectorRequest,
 };
 
-use crate::server::{Server, answer};
+use crate::server::{Server, build_response};
 
 /// A mock `remotecfg` server, which stops when it is dropped.
 pub struct ConfigServer {
@@ -22,13 +22,13 @@ pub struct ConfigServer {
 #[derive(Default)]
 struct State {
     content: String,
-    asked: Vec<Asked>,
+    requests: Vec<ConfigRequest>,
 }
 
 /// A request from a collector.
 #[derive(Clone, Debug, PartialEq)]
 #[expect(missing_docs, reason = "the variants are named after the RPC messages")]
-pub enum Asked {
+pub enum ConfigRequest {
     Register(RegisterCollectorRequest),
     Config(GetConfigRequest),
     Unregister(UnregisterCollectorRequest),
@@ -37,14 +37,14 @@ pub enum Asked {
 impl ConfigServer {
     /// Starts a server that sends `content` to all clients.
     pub async fn start(content: &str) -> Self {
-        Self::at(([127, 0, 0, 1], 0).into(), content).await
+        Self::start_at(([127, 0, 0, 1], 0).into(), content).await
     }
 
     /// Starts a server at a given address, to simulate a restart.
-    pub async fn at(address: SocketAddr, content: &str) -> Self {
-        let state = Arc::new(Mutex::new(State { content: content.to_owned(), asked: Vec::new() }));
+    pub async fn start_at(address: SocketAddr, content: &str) -> Self {
+        let state = Arc::new(Mutex::new(State { content: content.to_owned(), requests: Vec::new() }));
         let shared = state.clone();
-        let server = Server::at(address, move |request| shared.lock().answer(request)).await;
+        let server = Server::start_at(address, move |request| shared.lock().handle(request)).await;
         Self { server, state }
     }
 
@@ -55,44 +55,46 @@ impl ConfigServer {
     }
 
     /// Replaces the content that is served.
-    pub fn send(&self, content: &str) {
+    pub fn set_content(&self, content: &str) {
         content.clone_into(&mut self.state.lock().content);
     }
 
     /// Returns all requests so far.
     #[must_use]
-    pub fn asked(&self) -> Vec<Asked> {
-        self.state.lock().asked.clone()
+    pub fn requests(&self) -> Vec<ConfigRequest> {
+        self.state.lock().requests.clone()
     }
 }
 
 impl State {
-    fn answer(&mut self, request: &Request<Bytes>) -> Response<Bytes> {
+    fn handle(&mut self, request: &Request<Bytes>) -> Response<Bytes> {
         let message = request.body().clone();
         let is_connect =
             request.headers().get("connect-protocol-version").is_some_and(|version| version == "1");
         let is_proto = request.headers().get("content-type").is_some_and(|kind| kind == "application/proto");
         let method = request.uri().path().strip_prefix("/collector.v1.CollectorService/").unwrap_or_default();
-        let asked = match method {
-            "RegisterCollector" => RegisterCollectorRequest::decode(message).map(Asked::Register),
-            "GetConfig" => GetConfigRequest::decode(message).map(Asked::Config),
-            "UnregisterCollector" => UnregisterCollectorRequest::decode(message).map(Asked::Unregister),
-            _ => return answer(404, r#"{"code":"unimplemented","message":"no such method"}"#),
+        let decoded = match method {
+            "RegisterCollector" => RegisterCollectorRequest::decode(message).map(ConfigRequest::Register),
+            "GetConfig" => GetConfigRequest::decode(message).map(ConfigRequest::Config),
+            "UnregisterCollector" => {
+                UnregisterCollectorRequest::decode(message).map(ConfigRequest::Unregister)
+            }
+            _ => return build_response(404, r#"{"code":"unimplemented","message":"no such method"}"#),
         };
-        let Some(asked) = asked.ok().filter(|_| is_connect && is_proto) else {
-            return answer(400, r#"{"code":"invalid_argument","message":"invalid request message"}"#);
+        let Some(decoded) = decoded.ok().filter(|_| is_connect && is_proto) else {
+            return build_response(400, r#"{"code":"invalid_argument","message":"invalid request message"}"#);
         };
-        let body = match &asked {
-            Asked::Config(request) => self.config(&request.hash).encode_to_vec(),
-            Asked::Register(_) | Asked::Unregister(_) => Vec::new(),
+        let body = match &decoded {
+            ConfigRequest::Config(request) => self.config(&request.hash).encode_to_vec(),
+            ConfigRequest::Register(_) | ConfigRequest::Unregister(_) => Vec::new(),
         };
-        self.asked.push(asked);
-        answer(200, body)
+        self.requests.push(decoded);
+        build_response(200, body)
     }
 
     /// Builds the response, using the content as its own hash.
-    fn config(&self, known: &str) -> GetConfigResponse {
-        match known == self.content && !known.is_empty() {
+    fn config(&self, known_hash: &str) -> GetConfigResponse {
+        match known_hash == self.content && !known_hash.is_empty() {
             true => GetConfigResponse { not_modified: true, ..GetConfigResponse::default() },
             false => GetConfigResponse {
                 content: self.content.clone(),

@@ -3,10 +3,10 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
-mod collected;
 mod config_server;
 pub mod kubernetes;
 mod lines;
+mod mock_queue;
 mod profiles;
 pub mod server;
 mod telemetry;
@@ -15,23 +15,26 @@ use std::time::{Duration, Instant};
 
 use model::{Counts, Histogram, ResetHint, Span};
 
-pub use collected::{Collected, batch, samples};
-pub use config_server::{Asked, ConfigServer};
+pub use config_server::{ConfigRequest, ConfigServer};
 pub use lines::{CollectedLines, Line};
+pub use mock_queue::{MockQueue, batch, samples};
 pub use profiles::CollectedProfiles;
 pub use telemetry::CollectedTelemetry;
 
 /// The timeout for operations that are not themselves under test, long enough for a heavily loaded machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits until a condition is true.
 ///
 /// # Panics
-/// Panics if it does not become true within [`PATIENCE`].
-pub async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !is_so() {
-        assert!(begun.elapsed() < PATIENCE, "timed out after {PATIENCE:?} waiting for: {what}");
+/// Panics if it does not become true within [`TEST_TIMEOUT`].
+pub async fn until(description: &str, mut condition: impl FnMut() -> bool) {
+    let started = Instant::now();
+    while !condition() {
+        assert!(
+            started.elapsed() < TEST_TIMEOUT,
+            "timed out after {TEST_TIMEOUT:?} waiting for: {description}"
+        );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use model::flow::{Consume, QueueControl, Room};
+use model::flow::{Capacity, Consume, QueueControl};
 use model::logs::{Lines, Logs};
 use parking_lot::Mutex;
 
-use crate::Collected;
+use crate::MockQueue;
 
 /// A stored log line.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,19 +25,19 @@ pub struct Line {
 #[derive(Clone, Default)]
 pub struct CollectedLines {
     lines: Arc<Mutex<Vec<Line>>>,
-    queue: Collected,
+    queue: MockQueue,
 }
 
 impl CollectedLines {
     /// Creates a receiver that delegates capacity checks and control calls to `queue`.
     #[must_use]
-    pub fn with(queue: Collected) -> Self {
+    pub fn with(queue: MockQueue) -> Self {
         Self { lines: Arc::default(), queue }
     }
 
     /// Returns the queue that records control calls.
     #[must_use]
-    pub fn queue(&self) -> &Collected {
+    pub fn queue(&self) -> &MockQueue {
         &self.queue
     }
 
@@ -62,7 +62,7 @@ impl CollectedLines {
 
 impl Consume<Logs> for CollectedLines {
     fn consume(&self, lines: Lines<'_>) {
-        if QueueControl::room(&self.queue) != Room::Free {
+        if QueueControl::capacity(&self.queue) != Capacity::Available {
             return;
         }
         let owned = lines.entries.iter().map(|entry| Line {

@@ -2,23 +2,23 @@
 
 use std::sync::Arc;
 
-use model::flow::{Consume, QueueControl, Room};
+use model::flow::{Capacity, Consume, QueueControl};
 use model::profiles::{Profile, Profiles};
 use parking_lot::Mutex;
 
-use crate::Collected;
+use crate::MockQueue;
 
 /// Stores profiles in order. Clones share their state.
 #[derive(Clone, Default)]
 pub struct CollectedProfiles {
     profiles: Arc<Mutex<Vec<Profile>>>,
-    queue: Collected,
+    queue: MockQueue,
 }
 
 impl CollectedProfiles {
     /// Creates a receiver that delegates capacity checks and control calls to `queue`.
     #[must_use]
-    pub fn with(queue: Collected) -> Self {
+    pub fn with(queue: MockQueue) -> Self {
         Self { profiles: Arc::default(), queue }
     }
 
@@ -43,7 +43,7 @@ impl CollectedProfiles {
 
 impl Consume<Profiles> for CollectedProfiles {
     fn consume(&self, profile: Profile) {
-        if QueueControl::room(&self.queue) == Room::Free {
+        if QueueControl::capacity(&self.queue) == Capacity::Available {
             self.profiles.lock().push(profile);
         }
     }

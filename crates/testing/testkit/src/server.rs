@@ -15,43 +15,44 @@ use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-type Answering = dyn Fn(&Request<Bytes>) -> Response<Bytes> + Send + Sync;
+type Handler = dyn Fn(&Request<Bytes>) -> Response<Bytes> + Send + Sync;
 
 /// A mock HTTP server, which stops when it is dropped.
 pub struct Server {
     address: SocketAddr,
-    asked: Arc<Mutex<Vec<Request<Bytes>>>>,
+    requests: Arc<Mutex<Vec<Request<Bytes>>>>,
     task: JoinHandle<()>,
 }
 
 impl Server {
-    /// Starts a server that handles requests with `answer`.
+    /// Starts a server that handles requests with `handler`.
     ///
     /// # Panics
     /// Panics if loopback has no free port.
-    pub async fn start(answer: impl Fn(&Request<Bytes>) -> Response<Bytes> + Send + Sync + 'static) -> Self {
-        Self::at(([127, 0, 0, 1], 0).into(), answer).await
+    pub async fn start(handler: impl Fn(&Request<Bytes>) -> Response<Bytes> + Send + Sync + 'static) -> Self {
+        Self::start_at(([127, 0, 0, 1], 0).into(), handler).await
     }
 
     /// Starts a server at a given address, to simulate a restart.
     ///
     /// # Panics
     /// Panics if the address is in use.
-    pub async fn at(
+    pub async fn start_at(
         address: SocketAddr,
-        answer: impl Fn(&Request<Bytes>) -> Response<Bytes> + Send + Sync + 'static,
+        handler: impl Fn(&Request<Bytes>) -> Response<Bytes> + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind(address).await.unwrap_or_else(|error| panic!("{address}: {error}"));
         let address = listener.local_addr().unwrap_or(address);
-        let asked = Arc::new(Mutex::new(Vec::new()));
-        let (answer, log): (Arc<Answering>, _) = (Arc::new(answer), asked.clone());
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let (handler, log): (Arc<Handler>, _) = (Arc::new(handler), requests.clone());
         let task = tokio::spawn(async move {
             // Dropping the set closes the connections together with the server.
             let mut connections = tokio::task::JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
-                let (answer, log) = (answer.clone(), log.clone());
+                let (handler, log) = (handler.clone(), log.clone());
                 connections.spawn(async move {
-                    let service = service_fn(move |request| reply(request, answer.clone(), log.clone()));
+                    let service =
+                        service_fn(move |request| handle_request(request, handler.clone(), log.clone()));
                     // A client that disconnects is not an error.
                     let _ = Builder::new(TokioExecutor::new())
                         .serve_connection(TokioIo::new(stream), service)
@@ -59,7 +60,7 @@ impl Server {
                 });
             }
         });
-        Self { address, asked, task }
+        Self { address, requests, task }
     }
 
     /// Returns the bound address.
@@ -77,7 +78,7 @@ impl Server {
     /// Returns the requests received since the last call.
     #[must_use]
     pub fn take(&self) -> Vec<Request<Bytes>> {
-        std::mem::take(&mut self.asked.lock())
+        std::mem::take(&mut self.requests.lock())
     }
 }
 
@@ -87,15 +88,15 @@ impl Drop for Server {
     }
 }
 
-async fn reply(
+async fn handle_request(
     request: Request<Incoming>,
-    answer: Arc<Answering>,
+    handler: Arc<Handler>,
     log: Arc<Mutex<Vec<Request<Bytes>>>>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
     let (parts, body) = request.into_parts();
     let Ok(body) = body.collect().await else { return Ok(Response::default()) };
     let request = Request::from_parts(parts, body.to_bytes());
-    let response = answer(&request);
+    let response = handler(&request);
     log.lock().push(request);
     Ok(response.map(Full::new))
 }
@@ -105,7 +106,7 @@ async fn reply(
 /// # Panics
 /// Panics if the status is invalid.
 #[must_use]
-pub fn answer(status: u16, body: impl Into<Bytes>) -> Response<Bytes> {
+pub fn build_response(status: u16, body: impl Into<Bytes>) -> Response<Bytes> {
     let mut response = Response::new(body.into());
     *response.status_mut() = StatusCode::from_u16(status).unwrap_or_else(|error| panic!("{status}: {error}"));
     response

@@ -2,29 +2,29 @@
 
 use std::sync::Arc;
 
-use model::flow::{Consume, QueueControl, Room};
+use model::flow::{Capacity, Consume, QueueControl};
 use otlp::{Kind, Otlp, Telemetry};
 use parking_lot::Mutex;
 
-use crate::Collected;
+use crate::MockQueue;
 
 /// Stores telemetry in order. Clones share their state.
 #[derive(Clone, Default)]
 pub struct CollectedTelemetry {
     telemetry: Arc<Mutex<Vec<Telemetry>>>,
-    queue: Collected,
+    queue: MockQueue,
 }
 
 impl CollectedTelemetry {
     /// Creates a receiver that delegates capacity checks and control calls to `queue`.
     #[must_use]
-    pub fn with(queue: Collected) -> Self {
+    pub fn with(queue: MockQueue) -> Self {
         Self { telemetry: Arc::default(), queue }
     }
 
     /// Returns the queue that records control calls.
     #[must_use]
-    pub fn queue(&self) -> &Collected {
+    pub fn queue(&self) -> &MockQueue {
         &self.queue
     }
 
@@ -43,8 +43,8 @@ impl CollectedTelemetry {
 
 impl Consume<Otlp> for CollectedTelemetry {
     fn consume(&self, telemetry: Telemetry) {
-        if QueueControl::room(&self.queue) == Room::Free {
-            self.telemetry.lock().push(telemetry.with(None, &model::Receipt::default()));
+        if QueueControl::capacity(&self.queue) == Capacity::Available {
+            self.telemetry.lock().push(telemetry.with_origin_and_receipt(None, &model::Receipt::default()));
         }
     }
 

@@ -22,54 +22,54 @@ use super::*;
 
 /// A request that the API server received.
 #[derive(Clone, Debug)]
-struct Asked {
+struct RecordedRequest {
     path: String,
     query: Vec<(String, String)>,
     token: String,
 }
 
-impl Asked {
+impl RecordedRequest {
     fn query(&self, key: &str) -> Option<&str> {
-        self.query.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
+        self.query.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
     }
 }
 
-type Script = dyn Fn(&Asked) -> (u16, String) + Send + Sync;
+type Handler = dyn Fn(&RecordedRequest) -> (u16, String) + Send + Sync;
 
 /// A mock API server, and a pod's credentials for it.
-struct Api {
+struct MockApiServer {
     address: SocketAddr,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    requests: Arc<Mutex<Vec<RecordedRequest>>>,
     pod: TempDir,
     ca: String,
 }
 
-impl Api {
-    async fn start(script: impl Fn(&Asked) -> (u16, String) + Send + Sync + 'static) -> Self {
+impl MockApiServer {
+    async fn start(handler: impl Fn(&RecordedRequest) -> (u16, String) + Send + Sync + 'static) -> Self {
         let (acceptor, ca) = acceptor();
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let asked = Arc::default();
+        let requests = Arc::default();
         let pod = tempfile::tempdir().unwrap();
         std::fs::write(pod.path().join("token"), "first-token\n").unwrap();
         std::fs::write(pod.path().join("ca.crt"), &ca).unwrap();
-        tokio::spawn(serve(listener, acceptor, Arc::new(script), Arc::clone(&asked)));
-        Self { address, asked, pod, ca }
+        tokio::spawn(serve(listener, acceptor, Arc::new(handler), Arc::clone(&requests)));
+        Self { address, requests, pod, ca }
     }
 
-    fn surroundings(&self) -> Surroundings {
+    fn environment_for_pod(&self) -> HostEnvironment {
         let (host, port) = (self.address.ip().to_string(), self.address.port().to_string());
         let environment =
-            Environment::of([("KUBERNETES_SERVICE_HOST", &host), ("KUBERNETES_SERVICE_PORT", &port)]);
-        Surroundings { environment, service_account: self.pod.path().to_owned() }
+            Environment::from_pairs([("KUBERNETES_SERVICE_HOST", &host), ("KUBERNETES_SERVICE_PORT", &port)]);
+        HostEnvironment { environment, service_account: self.pod.path().to_owned() }
     }
 
     fn source(&self, flag: &str) -> Kubernetes {
-        Kubernetes::new(&Pairs::parse(flag).unwrap(), self.surroundings()).unwrap()
+        Kubernetes::new(&Pairs::parse(flag).unwrap(), self.environment_for_pod()).unwrap()
     }
 
-    fn last(&self) -> Asked {
-        self.asked.lock().last().cloned().unwrap()
+    fn last(&self) -> RecordedRequest {
+        self.requests.lock().last().cloned().unwrap()
     }
 }
 
@@ -96,18 +96,18 @@ fn acceptor() -> (TlsAcceptor, String) {
 async fn serve(
     listener: TcpListener,
     acceptor: TlsAcceptor,
-    script: Arc<Script>,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    handler: Arc<Handler>,
+    requests: Arc<Mutex<Vec<RecordedRequest>>>,
 ) {
     while let Ok((socket, _)) = listener.accept().await {
         let acceptor = acceptor.clone();
-        let script = script.clone();
-        let asked = asked.clone();
+        let handler = handler.clone();
+        let requests = requests.clone();
         tokio::spawn(async move {
             let Ok(stream) = acceptor.accept(socket).await else { return };
             let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-                let script = script.clone();
-                let asked = asked.clone();
+                let handler = handler.clone();
+                let requests = requests.clone();
                 async move {
                     let query =
                         url::form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes())
@@ -117,13 +117,13 @@ async fn serve(
                         .headers()
                         .get("authorization")
                         .map(|value| value.to_str().unwrap().to_owned());
-                    let question = Asked {
+                    let recorded_request = RecordedRequest {
                         path: request.uri().path().to_owned(),
                         query,
                         token: token.unwrap_or_default(),
                     };
-                    asked.lock().push(question.clone());
-                    let (status, body) = script(&question);
+                    requests.lock().push(recorded_request.clone());
+                    let (status, body) = handler(&recorded_request);
                     Ok::<_, Infallible>(
                         Response::builder().status(status).body(axum::body::Body::from(body)).unwrap(),
                     )
@@ -162,11 +162,11 @@ fn list(items: &[Value], next: &str) -> (u16, String) {
     (200, json!({ "kind": "PodList", "apiVersion": "v1", "metadata": metadata, "items": items }).to_string())
 }
 
-fn refusal(code: u16, message: &str) -> (u16, String) {
+fn error_response(code: u16, message: &str) -> (u16, String) {
     (code, json!({ "kind": "Status", "status": "Failure", "message": message, "code": code }).to_string())
 }
 
-async fn found(source: &Kubernetes) -> Vec<String> {
+async fn peer_addresses(source: &Kubernetes) -> Vec<String> {
     let peers = source.peers().await.unwrap_or_else(|error| panic!("{error}"));
     peers
         .into_iter()
@@ -180,7 +180,7 @@ async fn error(source: &Kubernetes) -> DiscoveryError {
 
 #[tokio::test]
 async fn running_and_pending_pods_are_peers_even_if_not_ready() {
-    let api = Api::start(|_| {
+    let api = MockApiServer::start(|_| {
         let mut unready = pod("Running", "10.0.0.2");
         unready["status"]["conditions"] = json!([{ "type": "Ready", "status": "False" }]);
         let pods = [
@@ -196,19 +196,19 @@ async fn running_and_pending_pods_are_peers_even_if_not_ready() {
     })
     .await;
     let source = api.source(r#"provider=k8s namespace=monitoring label_selector="app=a,tier in (x, y)" field_selector="spec.nodeName=n""#);
-    assert_eq!(found(&source).await, ["10.0.0.1", "10.0.0.2", "10.0.0.3", "fd00::1"]);
-    let asked = api.last();
-    assert_eq!(asked.path, "/api/v1/namespaces/monitoring/pods");
-    assert_eq!(asked.query("labelSelector"), Some("app=a,tier in (x, y)"));
-    assert_eq!(asked.query("fieldSelector"), Some("spec.nodeName=n"));
-    assert_eq!(asked.query("limit"), Some("500"));
-    assert_eq!(asked.token, "Bearer first-token");
+    assert_eq!(peer_addresses(&source).await, ["10.0.0.1", "10.0.0.2", "10.0.0.3", "fd00::1"]);
+    let recorded = api.last();
+    assert_eq!(recorded.path, "/api/v1/namespaces/monitoring/pods");
+    assert_eq!(recorded.query("labelSelector"), Some("app=a,tier in (x, y)"));
+    assert_eq!(recorded.query("fieldSelector"), Some("spec.nodeName=n"));
+    assert_eq!(recorded.query("limit"), Some("500"));
+    assert_eq!(recorded.token, "Bearer first-token");
     assert_eq!((source.name(), format!("{source:?}").as_str()), ("k8s", "Kubernetes"));
 }
 
 #[tokio::test]
 async fn ports_and_host_addresses_match_go_discover() {
-    let api = Api::start(|_| {
+    let api = MockApiServer::start(|_| {
         let pod = || pod("Running", "10.0.0.1");
         list(
             &[pod(), with_port(pod(), "http"), with_port(pod(), "9999"), with_port(pod(), "no-such-port")],
@@ -216,39 +216,42 @@ async fn ports_and_host_addresses_match_go_discover() {
         )
     })
     .await;
-    assert_eq!(found(&api.source("provider=k8s")).await, ["10.0.0.1", "10.0.0.1:80", "10.0.0.1:9999"]);
+    assert_eq!(
+        peer_addresses(&api.source("provider=k8s")).await,
+        ["10.0.0.1", "10.0.0.1:80", "10.0.0.1:9999"]
+    );
     assert_eq!(api.last().path, "/api/v1/namespaces/default/pods");
     assert_eq!(
-        found(&api.source("provider=k8s host_network=true")).await,
+        peer_addresses(&api.source("provider=k8s host_network=true")).await,
         ["192.168.0.1", "192.168.0.1:8080", "192.168.0.1:9999"]
     );
 }
 
 #[tokio::test]
 async fn lists_are_paginated_up_to_a_page_limit() {
-    let api = Api::start(|asked| match asked.query("continue") {
+    let api = MockApiServer::start(|recorded| match recorded.query("continue") {
         None => list(&[pod("Running", "10.0.0.1")], "page 2/&"),
         Some("page 2/&") => list(&[pod("Running", "10.0.0.2")], ""),
         Some(other) => panic!("{other}"),
     })
     .await;
-    assert_eq!(found(&api.source("provider=k8s")).await, ["10.0.0.1", "10.0.0.2"]);
-    let endless = Api::start(|_| list(&[], "again")).await;
+    assert_eq!(peer_addresses(&api.source("provider=k8s")).await, ["10.0.0.1", "10.0.0.2"]);
+    let endless = MockApiServer::start(|_| list(&[], "again")).await;
     let error = error(&endless.source("provider=k8s")).await;
     assert!(
         error.cause.contains("more than 10000 pods") && error.remedy.contains("label_selector"),
         "{error:?}"
     );
-    assert_eq!(endless.asked.lock().len(), MAX_PAGES);
+    assert_eq!(endless.requests.lock().len(), MAX_PAGES);
 }
 
 #[tokio::test]
 async fn uses_renewed_token() {
-    let api = Api::start(|_| list(&[pod("Running", "10.0.0.1")], "")).await;
+    let api = MockApiServer::start(|_| list(&[pod("Running", "10.0.0.1")], "")).await;
     let source = api.source("provider=k8s");
-    found(&source).await;
+    peer_addresses(&source).await;
     std::fs::write(api.pod.path().join("token"), "second-token-that-is-longer").unwrap();
-    found(&source).await;
+    peer_addresses(&source).await;
     assert_eq!(api.last().token, "Bearer second-token-that-is-longer");
 }
 
@@ -270,7 +273,7 @@ async fn api_errors_name_the_missing_rule_and_omit_selectors() {
         (410, "the provided continue parameter is too old", "changed during pagination", "will be retried"),
         (500, "hunter2", "500", "will be retried"),
     ] {
-        let api = Api::start(move |_| refusal(code, message)).await;
+        let api = MockApiServer::start(move |_| error_response(code, message)).await;
         let error = error(&api.source(flag)).await;
         assert!(error.cause.contains(cause) && error.remedy.contains(remedy), "{error:?}");
         assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
@@ -280,11 +283,11 @@ async fn api_errors_name_the_missing_rule_and_omit_selectors() {
 #[tokio::test]
 async fn invalid_or_oversized_pod_list_is_an_error() {
     for body in ["", "hunter2", "{}"] {
-        let api = Api::start(move |_| (200, body.to_owned())).await;
+        let api = MockApiServer::start(move |_| (200, body.to_owned())).await;
         let error = error(&api.source("provider=k8s")).await;
         assert!(error.cause.contains("not a list of pods") && !error.cause.contains("hunter2"), "{error:?}");
     }
-    let huge = Api::start(|_| (200, " ".repeat((64 << 20) + 1))).await;
+    let huge = MockApiServer::start(|_| (200, " ".repeat((64 << 20) + 1))).await;
     let error = error(&huge.source("provider=k8s")).await;
     assert!(error.cause.contains("larger than") && error.remedy.contains("label_selector"), "{error:?}");
 }
@@ -292,7 +295,7 @@ async fn invalid_or_oversized_pod_list_is_an_error() {
 #[tokio::test]
 async fn transport_errors_name_the_step_and_omit_the_query() {
     let flag = "provider=k8s label_selector=\"secret in (hunter2)\"";
-    let api = Api::start(|_| list(&[], "")).await;
+    let api = MockApiServer::start(|_| list(&[], "")).await;
     std::fs::write(api.pod.path().join("ca.crt"), acceptor().1).unwrap();
     let wrong_ca = error(&api.source(flag)).await;
     assert!(wrong_ca.cause.contains("tls:") && wrong_ca.remedy.contains("ca.crt"), "{wrong_ca:?}");
@@ -303,23 +306,26 @@ async fn transport_errors_name_the_step_and_omit_the_query() {
         no_token.cause.contains("credentials:") && no_token.remedy.contains("automountServiceAccountToken"),
         "{no_token:?}"
     );
-    let nobody = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap().local_addr().unwrap();
-    let (host, port) = (nobody.ip().to_string(), nobody.port().to_string());
+    let closed_address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap().local_addr().unwrap();
+    let (host, port) = (closed_address.ip().to_string(), closed_address.port().to_string());
     let environment =
-        Environment::of([("KUBERNETES_SERVICE_HOST", &host), ("KUBERNETES_SERVICE_PORT", &port)]);
+        Environment::from_pairs([("KUBERNETES_SERVICE_HOST", &host), ("KUBERNETES_SERVICE_PORT", &port)]);
     std::fs::write(api.pod.path().join("token"), "t").unwrap();
-    let around = Surroundings { environment, service_account: api.pod.path().to_owned() };
-    let refused = error(&Kubernetes::new(&Pairs::parse(flag).unwrap(), around).unwrap()).await;
-    assert!(refused.cause.contains("connect:") && refused.remedy.contains("network policies"), "{refused:?}");
-    for error in [wrong_ca, no_token, refused] {
+    let context = HostEnvironment { environment, service_account: api.pod.path().to_owned() };
+    let rejected = error(&Kubernetes::new(&Pairs::parse(flag).unwrap(), context).unwrap()).await;
+    assert!(
+        rejected.cause.contains("connect:") && rejected.remedy.contains("network policies"),
+        "{rejected:?}"
+    );
+    for error in [wrong_ca, no_token, rejected] {
         assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
     }
 }
 
 #[tokio::test]
 async fn kubeconfig_provides_server_and_credentials() {
-    let api = Api::start(|_| list(&[pod("Running", "10.0.0.1")], "")).await;
-    let folder = api.pod.path();
+    let api = MockApiServer::start(|_| list(&[pod("Running", "10.0.0.1")], "")).await;
+    let dir = api.pod.path();
     let kubeconfig = |user: &str, ca: &str| {
         let text = format!(
             "apiVersion: v1\nkind: Config\npreferences: {{}}\ncurrent-context: me@here\ncontexts:\n- name: other\n  context: {{cluster: x, user: y}}\n\
@@ -327,12 +333,12 @@ async fn kubeconfig_provides_server_and_credentials() {
              https://{}/prefix/\n    {ca}\nusers:\n- name: me\n  user: {{{user}}}\n",
             api.address
         );
-        let path = folder.join("config");
+        let path = dir.join("config");
         std::fs::write(&path, text).unwrap();
         path
     };
-    let outside = || Surroundings {
-        environment: Environment::of([("HOME", "/nowhere")]),
+    let outside = || HostEnvironment {
+        environment: Environment::from_pairs([("HOME", "/nowhere")]),
         service_account: "/nowhere".into(),
     };
     let source = |path: &Path| {
@@ -341,19 +347,25 @@ async fn kubeconfig_provides_server_and_credentials() {
     };
     let data = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, &api.ca);
     let inline = format!("certificate-authority-data: {data}");
-    assert_eq!(found(&source(&kubeconfig("token: of-the-user", &inline)).unwrap()).await, ["10.0.0.1"]);
+    assert_eq!(
+        peer_addresses(&source(&kubeconfig("token: of-the-user", &inline)).unwrap()).await,
+        ["10.0.0.1"]
+    );
     assert_eq!(
         (api.last().path.as_str(), api.last().token.as_str()),
         ("/prefix/api/v1/namespaces/n/pods", "Bearer of-the-user")
     );
     assert_eq!(
-        found(&source(&kubeconfig("tokenFile: token", "certificate-authority: ca.crt")).unwrap()).await,
+        peer_addresses(&source(&kubeconfig("tokenFile: token", "certificate-authority: ca.crt")).unwrap())
+            .await,
         ["10.0.0.1"]
     );
     assert_eq!(api.last().token, "Bearer first-token");
     assert_eq!(
-        found(&source(&kubeconfig("username: u, password: p", "insecure-skip-tls-verify: true")).unwrap())
-            .await,
+        peer_addresses(
+            &source(&kubeconfig("username: u, password: p", "insecure-skip-tls-verify: true")).unwrap()
+        )
+        .await,
         ["10.0.0.1"]
     );
     assert_eq!(api.last().token, "Basic dTpw");
@@ -375,11 +387,11 @@ async fn kubeconfig_provides_server_and_credentials() {
 
 #[test]
 fn kubeconfig_is_required_outside_kubernetes() {
-    let around = Surroundings {
-        environment: Environment::of([("HOME", "/nowhere")]),
+    let context = HostEnvironment {
+        environment: Environment::from_pairs([("HOME", "/nowhere")]),
         service_account: "/nowhere".into(),
     };
-    let error = Kubernetes::new(&Pairs::parse("provider=k8s").unwrap(), around).unwrap_err().to_string();
+    let error = Kubernetes::new(&Pairs::parse("provider=k8s").unwrap(), context).unwrap_err().to_string();
     assert!(error.contains("KUBERNETES_SERVICE_HOST") && error.contains("kubeconfig=FILE"), "{error}");
 }
 
@@ -388,8 +400,8 @@ async fn service_endpoints_are_listed_only_with_permission() {
     use cluster::ServiceEndpoints as _;
 
     for (allowed, expected) in [(true, vec![IpAddr::from([10, 0, 0, 1])]), (false, Vec::new())] {
-        let api = Api::start(move |asked| {
-            if asked.path.ends_with("/selfsubjectaccessreviews") {
+        let api = MockApiServer::start(move |recorded| {
+            if recorded.path.ends_with("/selfsubjectaccessreviews") {
                 return (201, json!({ "status": { "allowed": allowed } }).to_string());
             }
             let slice = |name: &str, ip: &str| {
@@ -401,7 +413,7 @@ async fn service_endpoints_are_listed_only_with_permission() {
         })
         .await;
         std::fs::write(api.pod.path().join("namespace"), "monitoring").unwrap();
-        let services = super::super::services::Services::new(api.surroundings(), [10, 0, 0, 9].into());
+        let services = super::super::services::Services::new(api.environment_for_pod(), [10, 0, 0, 9].into());
         assert_eq!(services.list("peers", None).await.unwrap_or_default(), expected);
         let last = api.last();
         if allowed {
@@ -410,7 +422,7 @@ async fn service_endpoints_are_listed_only_with_permission() {
             assert_eq!(last.query("labelSelector"), Some(selector));
         } else {
             assert!(services.addresses("peers").await.is_empty());
-            assert_eq!(api.asked.lock().len(), 1, "a denied node lists nothing and backs off");
+            assert_eq!(api.requests.lock().len(), 1, "a denied node lists nothing and backs off");
         }
     }
 }

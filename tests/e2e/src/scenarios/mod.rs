@@ -127,7 +127,7 @@ impl Requirement {
     /// The reason to skip a scenario on this cluster, if there is one.
     pub fn unmet(&self, cluster: &Cluster) -> Result<Option<&'static str>> {
         // The suite's own cluster meets every requirement, so nothing is ever skipped there.
-        if cluster.is_own() {
+        if cluster.is_managed() {
             return Ok(None);
         }
         Ok(match self {

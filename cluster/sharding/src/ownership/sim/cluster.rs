@@ -7,12 +7,12 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::super::mutant::Mutant;
-use super::gossip::{DETECT_MS, Fact, SETTLE_MS, SPREAD_MS, Stage};
-use super::judge::Log;
-use super::majority::Mail;
+use super::gossip::{CONVERGE_MS, DETECT_MS, MemberState, PROPAGATION_MS, Stage};
+use super::majority::Frame;
 use super::network::Network;
-use super::node::{COPY, Node, domain_of, node_of};
+use super::node::{Node, REPLICA_DOMAIN, domain_of, node_of};
 use super::script::{Class, Op, Script};
+use super::verify::Log;
 use crate::ownership::{Envelope, Name, Now, Ownership, View};
 use crate::placement::Table;
 use crate::quorum;
@@ -28,14 +28,14 @@ pub(super) enum Event {
         from: usize,
         to: usize,
         epoch: u64,
-        frame: Mail,
+        frame: Frame,
     },
     Wake(usize),
     /// An event for one incarnation of a node.
     Node {
         node: usize,
         incarnation: u64,
-        what: NodeEvent,
+        event: NodeEvent,
     },
 }
 
@@ -83,11 +83,11 @@ pub(super) struct Cluster {
     pub(super) log: Log,
     pub(super) mutant: Option<Mutant>,
     pub(super) quorum_mutant: Option<quorum::Mutant>,
-    pub(super) truth: BTreeMap<usize, Fact>,
+    pub(super) actual_states: BTreeMap<usize, MemberState>,
     /// The newest table.
     pub(super) table: Arc<Table>,
     queue: BTreeMap<(u64, u64), Event>,
-    numbered: u64,
+    event_sequence: u64,
     /// When each silent node became silent.
     pub(super) silent_since: BTreeMap<usize, u64>,
     /// Events queued for stalled nodes.
@@ -95,7 +95,7 @@ pub(super) struct Cluster {
     /// Pairs of nodes that are connected, even if gossip has not introduced them yet.
     pub(super) contacts: BTreeSet<(usize, usize)>,
     /// Messages held until a partition heals, with the time at which each was held.
-    pub(super) held_up: Vec<(u64, Event)>,
+    pub(super) delayed: Vec<(u64, Event)>,
 }
 
 impl Cluster {
@@ -108,18 +108,18 @@ impl Cluster {
             log: Log::new(verbose),
             mutant,
             quorum_mutant: None,
-            truth: BTreeMap::new(),
+            actual_states: BTreeMap::new(),
             table: Arc::default(),
             queue: BTreeMap::new(),
-            numbered: 0,
+            event_sequence: 0,
             silent_since: BTreeMap::new(),
             backlog: BTreeMap::new(),
             contacts: BTreeSet::new(),
-            held_up: Vec::new(),
+            delayed: Vec::new(),
             script,
         };
-        for (at, op) in cluster.script.ops.clone() {
-            cluster.at(START_MS + at, Event::Op(op));
+        for (schedule_at, op) in cluster.script.ops.clone() {
+            cluster.schedule_at(START_MS + schedule_at, Event::Op(op));
         }
         cluster
     }
@@ -127,31 +127,31 @@ impl Cluster {
     /// Runs to the end of the script.
     pub(super) fn run(&mut self) {
         let end = START_MS + self.script.end_ms;
-        while let Some(((at, _), event)) = self.queue.pop_first() {
-            if at > end {
+        while let Some(((schedule_at, _), event)) = self.queue.pop_first() {
+            if schedule_at > end {
                 break;
             }
-            self.now = at;
-            self.happen(event);
+            self.now = schedule_at;
+            self.handle_event(event);
         }
         self.now = end;
     }
 
-    pub(super) fn at(&mut self, at: u64, event: Event) {
-        self.numbered += 1;
-        self.queue.insert((at.max(self.now), self.numbered), event);
+    pub(super) fn schedule_at(&mut self, schedule_at: u64, event: Event) {
+        self.event_sequence += 1;
+        self.queue.insert((schedule_at.max(self.now), self.event_sequence), event);
     }
 
     /// Schedules an event for a node's current incarnation, `delay` ms from now.
-    pub(super) fn after(&mut self, delay: u64, node: usize, what: NodeEvent) {
+    pub(super) fn schedule_after(&mut self, delay: u64, node: usize, event: NodeEvent) {
         if let Some(incarnation) = self.nodes.get(&node).map(|node| node.incarnation) {
-            self.at(self.now + delay, Event::Node { node, incarnation, what });
+            self.schedule_at(self.now + delay, Event::Node { node, incarnation, event });
         }
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
-            Event::Op(op) => self.perform(op),
+            Event::Op(op) => self.execute(op),
             Event::Wake(node) => self.wake(node),
             Event::Deliver { from, to, epoch, frame } => match self.nodes.get(&to).map(|node| node.stalled) {
                 Some(true) => {
@@ -159,17 +159,18 @@ impl Cluster {
                 }
                 Some(false) if self.network.arrives(from, to, epoch) => self.arrive(from, to, frame),
                 Some(false)
-                    if self.script.class == Class::Majority && self.network.is_of(from, to, epoch) =>
+                    if self.script.class == Class::Majority
+                        && self.network.is_current_epoch(from, to, epoch) =>
                 {
-                    self.held_up.push((self.now, Event::Deliver { from, to, epoch, frame }));
+                    self.delayed.push((self.now, Event::Deliver { from, to, epoch, frame }));
                 }
                 _ => {}
             },
-            Event::Node { node, incarnation, what } => match self.nodes.get(&node) {
+            Event::Node { node, incarnation, event } => match self.nodes.get(&node) {
                 Some(known) if known.incarnation == incarnation && known.stalled => {
-                    self.backlog.entry(node).or_default().push(Event::Node { node, incarnation, what });
+                    self.backlog.entry(node).or_default().push(Event::Node { node, incarnation, event });
                 }
-                Some(known) if known.incarnation == incarnation => self.node_event(node, what),
+                Some(known) if known.incarnation == incarnation => self.node_event(node, event),
                 _ => {}
             },
         }
@@ -179,28 +180,28 @@ impl Cluster {
         let Some(woken) = self.nodes.get_mut(&node) else { return };
         woken.stalled = false;
         self.silent_since.remove(&node);
-        self.log.note(self.now, format_args!("node-{node} resumes"));
+        self.log.trace(self.now, format_args!("node-{node} resumes"));
         self.spread(node);
         for event in self.backlog.remove(&node).unwrap_or_default() {
-            self.happen(event);
+            self.handle_event(event);
         }
     }
 
     pub(super) fn deliver(&mut self, from: usize, to: usize, frame: &[u8]) {
         self.contacts.insert((to, from));
         let envelope = Envelope::decode(frame).unwrap();
-        self.log.note(self.now, format_args!("node-{from} -> node-{to}: {:?}", envelope.message));
+        self.log.trace(self.now, format_args!("node-{from} -> node-{to}: {:?}", envelope.message));
         let name = super::node::name_of(from);
         self.input(to, |machine, now| machine.receive(now, &name, envelope));
     }
 
-    fn node_event(&mut self, node: usize, what: NodeEvent) {
-        match what {
+    fn node_event(&mut self, node: usize, event: NodeEvent) {
+        match event {
             NodeEvent::Tick => {
-                self.keep_quorum(node);
+                self.tick_quorum(node);
                 self.input(node, Ownership::tick);
-                let pause = self.rng.random_range(100..300);
-                self.after(pause, node, NodeEvent::Tick);
+                let delay = self.rng.random_range(100..300);
+                self.schedule_after(delay, node, NodeEvent::Tick);
             }
             NodeEvent::Learn(about) => self.learn(node, about),
             NodeEvent::Suspect(about, silence) => self.suspect(node, about, silence),
@@ -210,7 +211,7 @@ impl Cluster {
                 let name = super::node::name_of(peer);
                 self.input(node, |machine, now| machine.peer_connected(now, &name));
             }
-            NodeEvent::Table => self.take_table(node),
+            NodeEvent::Table => self.apply_table(node),
             NodeEvent::Scrape { domain, key, generation } => self.scrape(node, domain, key, generation),
             NodeEvent::Stopped { domain, key, generation } => self.stopped(node, &domain, key, generation),
             NodeEvent::Exit => self.exit(node),
@@ -226,25 +227,25 @@ impl Cluster {
         let Some(running) = self.nodes.get_mut(&node) else { return };
         let now = running.now(self.now);
         for action in input(&mut running.machine, now) {
-            self.act(node, action);
+            self.execute_action(node, action);
         }
     }
 
-    pub(super) fn show_view(&mut self, node: usize) {
+    pub(super) fn update_view(&mut self, node: usize) {
         let Some(view) = self.nodes.get(&node).map(Node::view) else { return };
         if self.log.verbose {
-            self.log.note(self.now, format_args!("node-{node} view {}", brief(&view)));
+            self.log.trace(self.now, format_args!("node-{node} view {}", format_view(&view)));
         }
         self.input(node, |machine, now| machine.set_view(now, view));
     }
 
     pub(super) fn send(&mut self, from: usize, to: &str, envelope: &Envelope) {
         let to = node_of(to);
-        let known = self.nodes.get(&from).is_some_and(|node| node.beliefs.facts.contains_key(&to));
+        let known = self.nodes.get(&from).is_some_and(|node| node.membership.members.contains_key(&to));
         if !known && !self.contacts.contains(&(from, to)) {
             return;
         }
-        let frame = self.dated(from, to, envelope.encode());
+        let frame = self.stamp(from, to, envelope.encode());
         self.post(from, to, frame);
     }
 
@@ -254,19 +255,19 @@ impl Cluster {
             let delay = if self.rng.random_bool(0.5) {
                 self.rng.random_range(0..500)
             } else {
-                self.rng.random_range(0..SPREAD_MS)
+                self.rng.random_range(0..PROPAGATION_MS)
             };
-            self.after(delay, node, NodeEvent::Learn(about));
+            self.schedule_after(delay, node, NodeEvent::Learn(about));
         }
     }
 
     /// Marks a node as silent. All other nodes detect this if the silence lasts.
-    pub(super) fn fall_silent(&mut self, about: usize) {
-        let Some(incarnation) = self.truth.get(&about).map(|fact| fact.incarnation) else { return };
+    pub(super) fn mark_silent(&mut self, about: usize) {
+        let Some(incarnation) = self.actual_states.get(&about).map(|fact| fact.incarnation) else { return };
         self.silent_since.insert(about, self.now);
         for node in self.others(about) {
             let delay = self.rng.random_range(DETECT_MS);
-            self.after(delay, node, NodeEvent::Suspect(about, (incarnation, self.now)));
+            self.schedule_after(delay, node, NodeEvent::Suspect(about, (incarnation, self.now)));
         }
     }
 
@@ -280,30 +281,31 @@ impl Cluster {
     }
 
     fn learn(&mut self, node: usize, about: usize) {
-        let Some(fact) = self.truth.get(&about).copied() else { return };
+        let Some(fact) = self.actual_states.get(&about).copied() else { return };
         if !self.network.connected(node, about) {
             return;
         }
         let reached = self.reaches(node, about);
         let Some(running) = self.nodes.get_mut(&node) else { return };
-        let revived = reached && running.beliefs.dead.remove(&(about, fact.incarnation));
-        if running.beliefs.learn(about, fact) || revived {
-            self.show_view(node);
+        let revived = reached && running.membership.dead.remove(&(about, fact.incarnation));
+        if running.membership.learn(about, fact) || revived {
+            self.update_view(node);
         }
     }
 
     fn suspect(&mut self, node: usize, about: usize, (incarnation, since): Silence) {
-        if self.nodes.get(&node).is_some_and(|node| node.sight.is_some()) {
-            return self.refused(node, about, incarnation);
+        if self.nodes.get(&node).is_some_and(|node| node.quorum_view.is_some()) {
+            return self.simulate_connection_refused(node, about, incarnation);
         }
-        let same_life = self.truth.get(&about).is_some_and(|fact| fact.incarnation == incarnation);
+        let same_incarnation =
+            self.actual_states.get(&about).is_some_and(|fact| fact.incarnation == incarnation);
         let heard = self.silent_since.get(&about) != Some(&since);
-        if same_life && (heard || self.reaches(node, about)) {
+        if same_incarnation && (heard || self.reaches(node, about)) {
             return;
         }
         let Some(running) = self.nodes.get_mut(&node) else { return };
-        if running.beliefs.dead.insert((about, incarnation)) {
-            self.show_view(node);
+        if running.membership.dead.insert((about, incarnation)) {
+            self.update_view(node);
         }
     }
 
@@ -318,36 +320,36 @@ impl Cluster {
         // A starting node waits for a synchronised peer. If there is none, the first node begins.
         let waits = self.others(node).iter().any(|other| self.nodes[other].stalled || *other < node);
         if synced.is_empty() && waits && (self.network.cut.is_none() || !peers.is_empty()) {
-            return self.after(200, node, NodeEvent::Sync(round));
+            return self.schedule_after(200, node, NodeEvent::Sync(round));
         }
         if !synced.is_empty() {
             let seed = synced[self.rng.random_range(0..synced.len())];
-            let beliefs = self.nodes[&seed].beliefs.clone();
-            self.nodes.get_mut(&node).unwrap().beliefs.merge(&beliefs);
+            let membership = self.nodes[&seed].membership.clone();
+            self.nodes.get_mut(&node).unwrap().membership.merge(&membership);
         }
         if !self.has_lease(node, &synced) {
-            return self.after(200, node, NodeEvent::Sync(round));
+            return self.schedule_after(200, node, NodeEvent::Sync(round));
         }
         let running = self.nodes.get_mut(&node).unwrap();
-        running.beliefs.dead.remove(&(node, running.incarnation));
+        running.membership.dead.remove(&(node, running.incarnation));
         running.synced = true;
         self.catch_up(node);
-        self.show_view(node);
-        self.take_part(node);
+        self.update_view(node);
+        self.promote_if_ready(node);
     }
 
     /// Delivers later the facts that the node's seed did not know either.
     fn catch_up(&mut self, node: usize) {
-        for about in self.truth.keys().copied().collect::<Vec<_>>() {
-            let delay = self.rng.random_range(0..SPREAD_MS);
-            self.after(delay, node, NodeEvent::Learn(about));
-            if self.truth[&about].stage != Stage::Left && !self.reaches(node, about) {
+        for about in self.actual_states.keys().copied().collect::<Vec<_>>() {
+            let delay = self.rng.random_range(0..PROPAGATION_MS);
+            self.schedule_after(delay, node, NodeEvent::Learn(about));
+            if self.actual_states[&about].stage != Stage::Left && !self.reaches(node, about) {
                 let since = *self.silent_since.entry(about).or_insert(self.now);
                 let delay = self.rng.random_range(DETECT_MS);
-                let silence = (self.truth[&about].incarnation, since);
+                let silence = (self.actual_states[&about].incarnation, since);
                 // A new node needs the full detection time to find dead nodes.
-                self.log.fault(self.now, self.now + DETECT_MS.end() + SETTLE_MS);
-                self.after(delay, node, NodeEvent::Suspect(about, silence));
+                self.log.fault(self.now, self.now + DETECT_MS.end() + CONVERGE_MS);
+                self.schedule_after(delay, node, NodeEvent::Suspect(about, silence));
             }
         }
     }
@@ -358,27 +360,26 @@ impl Cluster {
         let running = self.nodes.get_mut(&node).unwrap();
         running.keys = keys;
         running.discovered = true;
-        for domain in [0, 1, COPY] {
-            self.show_keys(node, domain);
+        for domain in [0, 1, REPLICA_DOMAIN] {
+            self.update_keys(node, domain);
         }
-        self.take_part(node);
+        self.promote_if_ready(node);
     }
 
-    pub(super) fn show_keys(&mut self, node: usize, domain: usize) {
+    pub(super) fn update_keys(&mut self, node: usize, domain: usize) {
         let Some(running) = self.nodes.get_mut(&node) else { return };
         let specs = running.specs(domain);
         let name = domain_of(domain);
         // Loops of keys that are no longer discovered stop regardless of the machine's actions.
-        let left = running
-            .loops
-            .iter_mut()
-            .filter(|((of, key), _)| *of == name && !specs.iter().any(|spec| spec.key == *key));
-        left.for_each(|(_, left)| left.stopping = true);
+        let removed = running.loops.iter_mut().filter(|((key_domain, key), _)| {
+            *key_domain == name && !specs.iter().any(|spec| spec.key == *key)
+        });
+        removed.for_each(|(_, removed)| removed.stopping = true);
         self.input(node, |machine, now| machine.set_keys(now, &domain_of(domain), &specs));
     }
 
     /// Promotes a ready viewer to participant. In some runs it does not wait for its targets.
-    fn take_part(&mut self, node: usize) {
+    fn promote_if_ready(&mut self, node: usize) {
         let eager = self.script.class == Class::Sets && self.script.seed % 2 == 1;
         let running = &self.nodes[&node];
         if running.stage == Stage::Viewer && running.synced && (running.discovered || eager) {
@@ -389,16 +390,16 @@ impl Cluster {
     pub(super) fn enter_stage(&mut self, node: usize, stage: Stage) {
         let Some(running) = self.nodes.get_mut(&node) else { return };
         running.stage = stage;
-        let fact = Fact { incarnation: running.incarnation, stage };
-        running.beliefs.learn(node, fact);
-        self.truth.insert(node, fact);
-        self.log.note(self.now, format_args!("node-{node} is {stage:?}"));
-        self.show_view(node);
+        let fact = MemberState { incarnation: running.incarnation, stage };
+        running.membership.learn(node, fact);
+        self.actual_states.insert(node, fact);
+        self.log.trace(self.now, format_args!("node-{node} is {stage:?}"));
+        self.update_view(node);
         self.spread(node);
     }
 }
 
-fn brief(view: &View) -> String {
+fn format_view(view: &View) -> String {
     let nodes: Vec<String> = view
         .nodes
         .iter()

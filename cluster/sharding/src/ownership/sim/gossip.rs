@@ -7,16 +7,16 @@ use super::node::name_of;
 use crate::ownership::{Node, NodeState};
 
 /// The maximum propagation delay.
-pub(super) const SPREAD_MS: u64 = 3_000;
+pub(super) const PROPAGATION_MS: u64 = 3_000;
 /// Times within which a silent node is declared dead.
 pub(super) const DETECT_MS: std::ops::RangeInclusive<u64> = 4_000..=6_000;
 
 /// The time within which a dead node's keys are claimed after detection, in ms.
-pub(super) const SETTLE_MS: u64 = 2_000;
+pub(super) const CONVERGE_MS: u64 = 2_000;
 
 /// A gossiped fact about a node. Later facts compare greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Fact {
+pub(super) struct MemberState {
     pub(super) incarnation: u64,
     pub(super) stage: Stage,
 }
@@ -32,42 +32,43 @@ pub(super) enum Stage {
 
 /// One node's beliefs.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Beliefs {
-    pub(super) facts: BTreeMap<usize, Fact>,
+pub(super) struct MembershipView {
+    pub(super) members: BTreeMap<usize, MemberState>,
     /// The (node, incarnation) pairs that are considered dead.
     pub(super) dead: BTreeSet<(usize, u64)>,
 }
 
-impl Beliefs {
+impl MembershipView {
     /// Records a fact. Returns whether it was new.
-    pub(super) fn learn(&mut self, about: usize, fact: Fact) -> bool {
-        let known = self.facts.get(&about).copied();
-        if known.is_some_and(|known| known >= fact) {
+    pub(super) fn learn(&mut self, about: usize, member: MemberState) -> bool {
+        let known = self.members.get(&about).copied();
+        if known.is_some_and(|known| known >= member) {
             return false;
         }
-        self.facts.insert(about, fact);
+        self.members.insert(about, member);
         true
     }
 
     /// Merges another node's beliefs.
     pub(super) fn merge(&mut self, other: &Self) {
-        for (about, fact) in &other.facts {
-            self.learn(*about, *fact);
+        for (about, member) in &other.members {
+            self.learn(*about, *member);
         }
         self.dead.extend(other.dead.iter().copied());
     }
 
     /// The live nodes.
     pub(super) fn nodes(&self) -> Vec<Node> {
-        let live = self.facts.iter().filter(|(node, fact)| !self.dead.contains(&(**node, fact.incarnation)));
-        live.filter_map(|(node, fact)| {
-            let state = match fact.stage {
+        let live =
+            self.members.iter().filter(|(node, member)| !self.dead.contains(&(**node, member.incarnation)));
+        live.filter_map(|(node, member)| {
+            let state = match member.stage {
                 Stage::Viewer => NodeState::Viewer,
                 Stage::Participant => NodeState::Participant,
                 Stage::Terminating => NodeState::Terminating,
                 Stage::Left => return None,
             };
-            Some(Node { name: name_of(*node), incarnation: fact.incarnation, state })
+            Some(Node { name: name_of(*node), incarnation: member.incarnation, state })
         })
         .collect()
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rand::RngExt;
 
 use super::cluster::{Cluster, Event, START_MS};
-use super::gossip::{DETECT_MS, SETTLE_MS, Stage};
+use super::gossip::{CONVERGE_MS, DETECT_MS, Stage};
 use super::node::{name_of, node_of};
 use super::script::Class;
 use crate::ownership::{Name, Ownership};
@@ -16,11 +16,11 @@ use crate::quorum::{Census, Mutant, Nodes, Peer, Quorum, QuorumReport, SILENCE_M
 /// The maximum tolerated silence in ms: `membership`'s `SILENCE_MAX`.
 const SILENCE_MAX_MS: u64 = 9_000;
 /// For this many ms after a node was marked lost, its in-flight messages do not revive it.
-const LAST_WORDS_MS: u64 = 1_000;
+const IN_FLIGHT_GRACE_MS: u64 = 1_000;
 /// Messages held at a partition for longer than this many ms are lost with their stream.
-const STREAM_PATIENCE_MS: u64 = 10_000;
+const STREAM_TIMEOUT_MS: u64 = 10_000;
 /// The maximum time that a leaving node waits to be removed from the voters, in ms.
-const LEAVE_PATIENCE_MS: u64 = 12_000;
+const LEAVE_TIMEOUT_MS: u64 = 12_000;
 /// The guaranteed time after a heal by which each key is scraped again, in ms.
 const HEALED_MS: u64 = 10_000;
 /// The time from an agreed loss to the first scrape of its keys, in ms: reports, claims and one second of
@@ -29,19 +29,19 @@ const CLAIM_MS: u64 = 3_000;
 
 /// A node's direct observations of the other nodes.
 #[derive(Debug)]
-pub(super) struct Sight {
+pub(super) struct QuorumView {
     pub(super) quorum: Quorum,
     /// When each incarnation was last heard from, or first seen.
-    heard: BTreeMap<(usize, u64), u64>,
+    last_heard: BTreeMap<(usize, u64), u64>,
     /// The incarnations that are considered lost, and since when.
     lost: BTreeMap<(usize, u64), u64>,
-    patience_ms: u64,
-    works: bool,
+    timeout_ms: u64,
+    active: bool,
 }
 
 /// A message on a stream.
 #[derive(Debug, Clone)]
-pub(super) enum Mail {
+pub(super) enum Frame {
     /// An ownership message and the sequence number that proves its age.
     Ownership(Bytes, u64),
     QuorumReport(QuorumReport, u64),
@@ -52,21 +52,26 @@ impl Cluster {
         if self.script.class != Class::Majority {
             return;
         }
-        let patience_ms = self.rng.random_range(SILENCE_MS..SILENCE_MAX_MS);
+        let timeout_ms = self.rng.random_range(SILENCE_MS..SILENCE_MAX_MS);
         let mutant = self.quorum_mutant;
         let Some(running) = self.nodes.get_mut(&node) else { return };
         let quorum = Quorum::new(name_of(node), running.incarnation, self.now).with_mutant(mutant);
-        running.sight =
-            Some(Sight { quorum, heard: BTreeMap::new(), lost: BTreeMap::new(), patience_ms, works: false });
+        running.quorum_view = Some(QuorumView {
+            quorum,
+            last_heard: BTreeMap::new(),
+            lost: BTreeMap::new(),
+            timeout_ms,
+            active: false,
+        });
     }
 
     /// Checks a node's lease, runs its failure detection and sends its reports.
-    pub(super) fn keep_quorum(&mut self, node: usize) {
-        if self.nodes.get(&node).is_none_or(|node| node.sight.is_none()) {
+    pub(super) fn tick_quorum(&mut self, node: usize) {
+        if self.nodes.get(&node).is_none_or(|node| node.quorum_view.is_none()) {
             return;
         }
         self.check_lease(node);
-        self.look_around(node);
+        self.detect_failures(node);
         self.report(node);
     }
 
@@ -74,97 +79,108 @@ impl Cluster {
     fn check_lease(&mut self, node: usize) {
         let now = self.now;
         let Some(running) = self.nodes.get_mut(&node) else { return };
-        let Some(sight) = &mut running.sight else { return };
-        let works = sight.quorum.may_work(now, sight.works);
-        let stops = sight.works && !works;
-        sight.works = works;
-        running.machine.require_answers(true);
+        let Some(quorum_view) = &mut running.quorum_view else { return };
+        let active = quorum_view.quorum.may_work(now, quorum_view.active);
+        let stops = quorum_view.active && !active;
+        quorum_view.active = active;
+        running.machine.require_responses(true);
         if stops {
-            self.log.note(now, format_args!("node-{node} lost quorum"));
+            self.log.trace(now, format_args!("node-{node} lost quorum"));
             self.input(node, Ownership::isolate);
         }
     }
 
-    fn look_around(&mut self, node: usize) {
+    fn detect_failures(&mut self, node: usize) {
         let now = self.now;
         let Some(running) = self.nodes.get_mut(&node) else { return };
-        let census = census(running, self.quorum_mutant == Some(Mutant::ChangesAskNobody));
-        let Some(sight) = &mut running.sight else { return };
-        let others =
-            running.beliefs.facts.iter().filter(|(about, fact)| **about != node && fact.stage != Stage::Left);
-        let lives: BTreeSet<(usize, u64)> = others.map(|(about, fact)| (*about, fact.incarnation)).collect();
-        for life in &lives {
-            let heard = *sight.heard.entry(*life).or_insert(now);
-            if now - heard >= sight.patience_ms {
-                sight.lost.entry(*life).or_insert(now);
+        let census = census(running, self.quorum_mutant == Some(Mutant::UnilateralChange));
+        let Some(quorum_view) = &mut running.quorum_view else { return };
+        let others = running
+            .membership
+            .members
+            .iter()
+            .filter(|(about, fact)| **about != node && fact.stage != Stage::Left);
+        let instances: BTreeSet<(usize, u64)> =
+            others.map(|(about, fact)| (*about, fact.incarnation)).collect();
+        for instance in &instances {
+            let last_heard = *quorum_view.last_heard.entry(*instance).or_insert(now);
+            if now - last_heard >= quorum_view.timeout_ms {
+                quorum_view.lost.entry(*instance).or_insert(now);
             }
         }
-        sight.lost.retain(|life, _| lives.contains(life));
-        let lost = named(sight.lost.keys());
-        sight.quorum.govern(now, &census);
-        let agreed = sight
+        quorum_view.lost.retain(|instance, _| instances.contains(instance));
+        let lost = with_names(quorum_view.lost.keys());
+        quorum_view.quorum.maintain_electorate(now, &census);
+        let agreed = quorum_view
             .quorum
             .agreed(now, &lost)
             .into_iter()
             .map(|(name, incarnation)| (node_of(&name), incarnation))
             .collect();
-        if running.beliefs.dead != agreed {
-            running.beliefs.dead = agreed;
-            self.show_view(node);
+        if running.membership.dead != agreed {
+            running.membership.dead = agreed;
+            self.update_view(node);
         }
     }
 
     fn report(&mut self, node: usize) {
         let now = self.now;
         let Some(running) = self.nodes.get_mut(&node) else { return };
-        let Some(sight) = &mut running.sight else { return };
-        let others =
-            running.beliefs.facts.iter().filter(|(about, fact)| **about != node && fact.stage != Stage::Left);
+        let Some(quorum_view) = &mut running.quorum_view else { return };
+        let others = running
+            .membership
+            .members
+            .iter()
+            .filter(|(about, fact)| **about != node && fact.stage != Stage::Left);
         let peers: Vec<Peer> = others
             .map(|(about, fact)| Peer { name: name_of(*about), generation: fact.incarnation })
             .collect();
-        let lost = named(sight.lost.keys());
+        let lost = with_names(quorum_view.lost.keys());
         let incarnation = running.incarnation;
-        for (to, report) in sight.quorum.report(now, &peers, &lost) {
-            self.post(node, node_of(&to), Mail::QuorumReport(report, incarnation));
+        for (to, report) in quorum_view.quorum.report(now, &peers, &lost) {
+            self.post(node, node_of(&to), Frame::QuorumReport(report, incarnation));
         }
     }
 
     /// Sends a message. Under `majority`, a partition holds it back instead of dropping it.
-    pub(super) fn post(&mut self, from: usize, to: usize, frame: Mail) {
-        let way = match self.script.class {
+    pub(super) fn post(&mut self, from: usize, to: usize, frame: Frame) {
+        let delivery = match self.script.class {
             Class::Majority => self.network.queue(&mut self.rng, self.now, from, to),
             _ => self.network.send(&mut self.rng, self.now, from, to),
         };
-        if let Some((at, epoch)) = way {
-            self.at(at, Event::Deliver { from, to, epoch, frame });
+        if let Some((at, epoch)) = delivery {
+            self.schedule_at(at, Event::Deliver { from, to, epoch, frame });
         }
     }
 
     /// Attaches the proof of age to an ownership message.
-    pub(super) fn dated(&self, from: usize, to: usize, frame: Bytes) -> Mail {
-        let sight = self.nodes.get(&from).and_then(|node| node.sight.as_ref());
-        Mail::Ownership(frame, sight.map_or(0, |sight| sight.quorum.heard(&name_of(to))))
+    pub(super) fn stamp(&self, from: usize, to: usize, frame: Bytes) -> Frame {
+        let quorum_view = self.nodes.get(&from).and_then(|node| node.quorum_view.as_ref());
+        Frame::Ownership(
+            frame,
+            quorum_view.map_or(0, |quorum_view| quorum_view.quorum.last_received(&name_of(to))),
+        )
     }
 
-    pub(super) fn arrive(&mut self, from: usize, to: usize, frame: Mail) {
+    pub(super) fn arrive(&mut self, from: usize, to: usize, frame: Frame) {
         let now = self.now;
         // An expired lease must be detected before this message renews it.
         self.check_lease(to);
         match frame {
-            Mail::QuorumReport(report, incarnation) => {
+            Frame::QuorumReport(report, incarnation) => {
                 self.contacts.insert((to, from));
-                let held_for_lost = self.is_held_for_lost(from, to, incarnation);
-                let Some(sight) = self.nodes.get_mut(&to).and_then(|node| node.sight.as_mut()) else {
+                let considered_lost = self.is_considered_lost(from, to, incarnation);
+                let Some(quorum_view) = self.nodes.get_mut(&to).and_then(|node| node.quorum_view.as_mut())
+                else {
                     return;
                 };
                 let peer = Peer { name: name_of(from), generation: incarnation };
-                sight.quorum.receive(now, &peer, report, held_for_lost);
+                quorum_view.quorum.receive(now, &peer, report, considered_lost);
                 self.report(to);
             }
-            Mail::Ownership(frame, dated) => {
-                let sight = self.nodes.get(&to).and_then(|node| node.sight.as_ref());
-                if sight.is_none_or(|sight| sight.quorum.is_fresh(now, dated)) {
+            Frame::Ownership(frame, stamp) => {
+                let quorum_view = self.nodes.get(&to).and_then(|node| node.quorum_view.as_ref());
+                if quorum_view.is_none_or(|quorum_view| quorum_view.quorum.is_fresh(now, stamp)) {
                     self.deliver(from, to, &frame);
                 }
             }
@@ -172,25 +188,27 @@ impl Cluster {
     }
 
     /// Records a sign of life. Returns whether the sender is still considered lost.
-    fn is_held_for_lost(&mut self, from: usize, to: usize, incarnation: u64) -> bool {
+    fn is_considered_lost(&mut self, from: usize, to: usize, incarnation: u64) -> bool {
         let now = self.now;
-        let Some(sight) = self.nodes.get_mut(&to).and_then(|node| node.sight.as_mut()) else { return false };
-        let life = (from, incarnation);
-        sight.heard.insert(life, now);
-        if sight.lost.get(&life).is_some_and(|since| now - since > LAST_WORDS_MS) {
-            sight.lost.remove(&life);
+        let Some(quorum_view) = self.nodes.get_mut(&to).and_then(|node| node.quorum_view.as_mut()) else {
+            return false;
+        };
+        let instance = (from, incarnation);
+        quorum_view.last_heard.insert(instance, now);
+        if quorum_view.lost.get(&instance).is_some_and(|since| now - since > IN_FLIGHT_GRACE_MS) {
+            quorum_view.lost.remove(&instance);
         }
-        sight.lost.contains_key(&life)
+        quorum_view.lost.contains_key(&instance)
     }
 
     /// Simulates a refused connection to a node whose process has exited.
-    pub(super) fn refused(&mut self, node: usize, about: usize, incarnation: u64) {
+    pub(super) fn simulate_connection_refused(&mut self, node: usize, about: usize, incarnation: u64) {
         if self.nodes.get(&about).is_some_and(|about| about.incarnation == incarnation) {
             return;
         }
         let now = self.now;
-        if let Some(sight) = self.nodes.get_mut(&node).and_then(|node| node.sight.as_mut()) {
-            sight.lost.entry((about, incarnation)).or_insert(now);
+        if let Some(quorum_view) = self.nodes.get_mut(&node).and_then(|node| node.quorum_view.as_mut()) {
+            quorum_view.lost.entry((about, incarnation)).or_insert(now);
         }
     }
 
@@ -199,33 +217,36 @@ impl Cluster {
         let now = self.now;
         let first = synced.is_empty() && self.nodes.len() == 1;
         let Some(running) = self.nodes.get_mut(&node) else { return false };
-        let Some(sight) = &mut running.sight else { return true };
-        if first && sight.quorum.state().is_none() {
-            sight.quorum.found(now, Nodes::from([(name_of(node), running.incarnation)]));
+        let Some(quorum_view) = &mut running.quorum_view else { return true };
+        if first && quorum_view.quorum.state().is_none() {
+            quorum_view.quorum.bootstrap(now, Nodes::from([(name_of(node), running.incarnation)]));
         }
-        sight.quorum.may_work(now, sight.works)
+        quorum_view.quorum.may_work(now, quorum_view.active)
     }
 
     /// Returns whether a leaving node must still wait for its removal from the electorate.
     pub(super) fn is_still_voter(&self, node: usize) -> bool {
         let Some(running) = self.nodes.get(&node) else { return false };
-        let Some(sight) = running.sight.as_ref().filter(|sight| sight.works) else { return false };
-        let patient = running.leave_began.is_some_and(|began| self.now - began < LEAVE_PATIENCE_MS);
+        let Some(quorum_view) = running.quorum_view.as_ref().filter(|quorum_view| quorum_view.active) else {
+            return false;
+        };
+        let within_timeout =
+            running.leave_started_at.is_some_and(|started_at| self.now - started_at < LEAVE_TIMEOUT_MS);
         let others = running
-            .beliefs
-            .facts
+            .membership
+            .members
             .iter()
             .any(|(about, fact)| *about != node && fact.stage == Stage::Participant);
-        patient && others && !sight.quorum.may_go()
+        within_timeout && others && !quorum_view.quorum.may_leave()
     }
 
     pub(super) fn cut_majority(&mut self, sides: u32) {
         let (heal, end) =
-            (self.script.heal_ms() + START_MS, self.now + SILENCE_MAX_MS + SETTLE_MS + CLAIM_MS);
-        let voters = self.script.first_nodes();
+            (self.script.heal_ms() + START_MS, self.now + SILENCE_MAX_MS + CONVERGE_MS + CLAIM_MS);
+        let voters = self.script.initial_nodes();
         let on_one = (0..voters).filter(|node| (sides >> node) & 1 == 1).count();
         let divided_evenly = on_one * 2 == voters;
-        match self.script.is_plain_cut() {
+        match self.script.sole_partition() {
             Some(_) if !divided_evenly => self.log.fault(self.now, end),
             Some(_) => self.log.fault(self.now, heal + HEALED_MS),
             // Other operations may keep the cluster from working until all of them have ended.
@@ -237,11 +258,11 @@ impl Cluster {
     }
 
     /// Returns whether so many voters are permanently gone that the cluster correctly ends up idle.
-    pub(super) fn lost_its_majority(&self) -> bool {
+    pub(super) fn has_lost_majority(&self) -> bool {
         let states = || {
             self.nodes
                 .iter()
-                .filter_map(|(node, running)| Some((*node, running.sight.as_ref()?.quorum.state()?)))
+                .filter_map(|(node, running)| Some((*node, running.quorum_view.as_ref()?.quorum.state()?)))
         };
         let Some(latest) = states().map(|(_, state)| state).max_by_key(|state| state.epoch) else {
             return self.script.class == Class::Majority;
@@ -257,12 +278,12 @@ impl Cluster {
     }
 
     /// Ends all partitions and delivers the held messages, unless their streams have timed out.
-    pub(super) fn release_held_up(&mut self) {
+    pub(super) fn release_delayed(&mut self) {
         self.network.severed.clear();
-        for (since, event) in std::mem::take(&mut self.held_up) {
-            if self.now - since < STREAM_PATIENCE_MS {
+        for (since, event) in std::mem::take(&mut self.delayed) {
+            if self.now - since < STREAM_TIMEOUT_MS {
                 let delay = self.rng.random_range(0..50);
-                self.at(self.now + delay, event);
+                self.schedule_at(self.now + delay, event);
             }
         }
     }
@@ -288,17 +309,18 @@ impl Cluster {
     }
 }
 
-fn named<'a>(lives: impl Iterator<Item = &'a (usize, u64)>) -> Vec<(Name, u64)> {
-    lives.map(|(node, incarnation)| (name_of(*node), *incarnation)).collect()
+fn with_names<'a>(instances: impl Iterator<Item = &'a (usize, u64)>) -> Vec<(Name, u64)> {
+    instances.map(|(node, incarnation)| (name_of(*node), *incarnation)).collect()
 }
 
 /// Returns the cluster as a node sees it. With an injected fault, viewers count as well.
 fn census(node: &super::node::Node, viewers: bool) -> Census {
-    let Some(sight) = &node.sight else { return Census::default() };
-    let facts = || node.beliefs.facts.iter();
+    let Some(quorum_view) = &node.quorum_view else { return Census::default() };
+    let facts = || node.membership.members.iter();
     let stays = |stage| stage == Stage::Participant || (viewers && stage == Stage::Viewer);
-    let present = facts()
-        .filter(|(about, fact)| stays(fact.stage) && !sight.lost.contains_key(&(**about, fact.incarnation)));
+    let present = facts().filter(|(about, fact)| {
+        stays(fact.stage) && !quorum_view.lost.contains_key(&(**about, fact.incarnation))
+    });
     let leaving = facts().filter(|(_, fact)| matches!(fact.stage, Stage::Terminating | Stage::Left));
     Census {
         present: present.map(|(about, fact)| (name_of(*about), fact.incarnation)).collect(),

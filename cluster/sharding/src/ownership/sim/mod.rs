@@ -7,7 +7,6 @@
 
 mod cluster;
 mod gossip;
-mod judge;
 mod majority;
 mod network;
 mod node;
@@ -15,3 +14,4 @@ mod run;
 mod script;
 mod tables;
 mod tests;
+mod verify;

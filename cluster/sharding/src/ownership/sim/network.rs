@@ -54,11 +54,11 @@ impl Network {
 
     /// Returns whether an in-flight message still arrives.
     pub(super) fn arrives(&self, from: usize, to: usize, epoch: u64) -> bool {
-        self.connected(from, to) && self.is_of(from, to, epoch)
+        self.connected(from, to) && self.is_current_epoch(from, to, epoch)
     }
 
     /// Returns whether the stream is still in the epoch in which a message was sent.
-    pub(super) fn is_of(&self, from: usize, to: usize, epoch: u64) -> bool {
+    pub(super) fn is_current_epoch(&self, from: usize, to: usize, epoch: u64) -> bool {
         self.streams.get(&(from, to)).is_some_and(|stream| stream.epoch == epoch)
     }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::super::mutant::Mutant;
-use super::gossip::{Beliefs, Fact, Stage};
-use super::majority::Sight;
+use super::gossip::{MemberState, MembershipView, Stage};
+use super::majority::QuorumView;
 use crate::ownership::{KeySpec, Name, Now, Ownership, Settings, View};
 use crate::placement::domain_of_rank;
 use crate::slots::SlotClock;
@@ -23,12 +23,12 @@ pub(super) fn node_of(name: &str) -> usize {
 }
 
 /// The domain that replicates the keys of the first domain.
-pub(super) const COPY: usize = 2;
+pub(super) const REPLICA_DOMAIN: usize = 2;
 
 /// A domain's name.
 pub(super) fn domain_of(domain: usize) -> Name {
     match domain {
-        COPY => Name::from(domain_of_rank(&domain_of(0), 1)),
+        REPLICA_DOMAIN => Name::from(domain_of_rank(&domain_of(0), 1)),
         _ => Name::from(format!("prometheus.scrape.d{domain}")),
     }
 }
@@ -39,7 +39,7 @@ pub(super) struct Node {
     pub(super) index: usize,
     pub(super) incarnation: u64,
     pub(super) machine: Ownership,
-    pub(super) beliefs: Beliefs,
+    pub(super) membership: MembershipView,
     pub(super) stage: Stage,
     pub(super) synced: bool,
     /// The number of the latest resynchronisation. Earlier ones are ignored.
@@ -49,11 +49,11 @@ pub(super) struct Node {
     pub(super) discovered: bool,
     pub(super) loops: BTreeMap<(Name, u64), Loop>,
     pub(super) stalled: bool,
-    pub(super) leave_began: Option<u64>,
+    pub(super) leave_started_at: Option<u64>,
     /// When to start again after having left.
     pub(super) restart_after: Option<u64>,
     /// The node's quorum state under the `majority` policy.
-    pub(super) sight: Option<Sight>,
+    pub(super) quorum_view: Option<QuorumView>,
     skew: i64,
 }
 
@@ -62,7 +62,7 @@ pub(super) struct Node {
 pub(super) struct Loop {
     pub(super) clock: SlotClock,
     pub(super) next: u64,
-    pub(super) begun: Option<u64>,
+    pub(super) last_started: Option<u64>,
     /// Invalidates the timers of earlier loops.
     pub(super) generation: u64,
     pub(super) stopping: bool,
@@ -81,13 +81,13 @@ impl Node {
         let mut settings = Settings::new(CLUSTER, name_of(index), incarnation);
         settings.audit_ms = 10_000;
         settings.ring_tokens = 16;
-        let mut beliefs = Beliefs::default();
-        beliefs.learn(index, Fact { incarnation, stage: Stage::Viewer });
+        let mut membership = MembershipView::default();
+        membership.learn(index, MemberState { incarnation, stage: Stage::Viewer });
         Self {
             index,
             incarnation,
             machine: Ownership::new(settings, now).with_mutant(mutant),
-            beliefs,
+            membership,
             stage: Stage::Viewer,
             synced: false,
             sync_round: 0,
@@ -95,9 +95,9 @@ impl Node {
             discovered: false,
             loops: BTreeMap::new(),
             stalled: false,
-            leave_began: None,
+            leave_started_at: None,
             restart_after: None,
-            sight: None,
+            quorum_view: None,
             skew,
         }
     }
@@ -114,18 +114,19 @@ impl Node {
 
     /// Returns the time until which scrapes may start.
     pub(super) fn scrape_until_ms(&self, now_ms: u64) -> u64 {
-        let lease_ms = self.sight.as_ref().map_or(u64::MAX, |sight| sight.quorum.lease_ms(now_ms));
+        let lease_ms =
+            self.quorum_view.as_ref().map_or(u64::MAX, |quorum_view| quorum_view.quorum.lease_ms(now_ms));
         self.machine.scrape_until_ms().min(lease_ms)
     }
 
     /// The view for the machine.
     pub(super) fn view(&self) -> View {
-        View { nodes: self.beliefs.nodes(), zones: Default::default(), synced: self.synced, ready: true }
+        View { nodes: self.membership.nodes(), zones: Default::default(), synced: self.synced, ready: true }
     }
 
     /// The discovered keys of a domain.
     pub(super) fn specs(&self, domain: usize) -> Vec<KeySpec> {
-        let of_domain = self.keys.iter().filter(|((of, _), _)| *of == domain);
-        of_domain.map(|((_, key), interval_ms)| KeySpec { key: *key, interval_ms: *interval_ms }).collect()
+        let domain_keys = self.keys.iter().filter(|((key_domain, _), _)| *key_domain == domain);
+        domain_keys.map(|((_, key), interval_ms)| KeySpec { key: *key, interval_ms: *interval_ms }).collect()
     }
 }

@@ -4,7 +4,7 @@ use rand::RngExt;
 
 use super::super::mutant::Mutant;
 use super::cluster::{Cluster, Event, NodeEvent, START_MS};
-use super::gossip::{DETECT_MS, Fact, SETTLE_MS, SPREAD_MS, Stage};
+use super::gossip::{CONVERGE_MS, DETECT_MS, MemberState, PROPAGATION_MS, Stage};
 use super::node::{CLUSTER, Loop, Node, domain_of, name_of};
 use super::script::{Class, Op};
 use crate::ownership::{Action, Name, NodeState, Start, StartReason, StopReason, Stopped};
@@ -14,12 +14,12 @@ use crate::slots::SlotClock;
 const LEAVE_MS: u64 = 25_000;
 
 impl Cluster {
-    pub(super) fn perform(&mut self, op: Op) {
-        self.log.note(self.now, format_args!("op {op:?}"));
+    pub(super) fn execute(&mut self, op: Op) {
+        self.log.trace(self.now, format_args!("op {op:?}"));
         match op {
             Op::Start(node) => self.start(node),
             Op::Leave(node) => self.begin_leave(node, None),
-            Op::Restart(node, pause) => self.begin_leave(node, Some(pause)),
+            Op::Restart(node, delay) => self.begin_leave(node, Some(delay)),
             Op::Crash(node) => self.crash(node),
             Op::Stall(node, length) => self.stall(node, length),
             Op::Cut(sides) => self.cut(sides),
@@ -27,10 +27,10 @@ impl Cluster {
             Op::Heal => self.heal(),
             Op::Break(from, to, length) => {
                 self.network.break_stream(from, to, self.now + length);
-                self.after(length, from, NodeEvent::Connected(to));
+                self.schedule_after(length, from, NodeEvent::Connected(to));
             }
             Op::Discover(node, key, seen) => self.rediscover(node, key, seen),
-            Op::Place(number) => self.write_table(number),
+            Op::WriteTable(number) => self.write_table(number),
         }
     }
 
@@ -38,17 +38,17 @@ impl Cluster {
         if self.nodes.contains_key(&node) {
             return;
         }
-        let incarnation = self.truth.get(&node).map_or(1, |fact| fact.incarnation + 1);
-        self.truth.insert(node, Fact { incarnation, stage: Stage::Viewer });
+        let incarnation = self.actual_states.get(&node).map_or(1, |fact| fact.incarnation + 1);
+        self.actual_states.insert(node, MemberState { incarnation, stage: Stage::Viewer });
         let skew = self.script.skews[node];
         self.nodes.insert(node, Node::new(node, incarnation, skew, self.now, self.mutant));
         self.begin_quorum(node);
         let first = self.nodes.len() == 1;
         let sync = if first { 0 } else { self.rng.random_range(50..2_000) };
-        self.after(0, node, NodeEvent::Tick);
-        self.after(sync, node, NodeEvent::Sync(0));
+        self.schedule_after(0, node, NodeEvent::Tick);
+        self.schedule_after(sync, node, NodeEvent::Sync(0));
         let discover = self.rng.random_range(0..2_500);
-        self.after(discover, node, NodeEvent::Discover);
+        self.schedule_after(discover, node, NodeEvent::Discover);
         if !self.table.is_empty() {
             self.send_table(node);
         }
@@ -65,22 +65,24 @@ impl Cluster {
         else {
             return;
         };
-        running.leave_began = Some(self.now);
+        running.leave_started_at = Some(self.now);
         running.restart_after = restart_after;
         self.enter_stage(node, Stage::Terminating);
     }
 
     pub(super) fn exit(&mut self, node: usize) {
         if self.is_still_voter(node) {
-            return self.after(200, node, NodeEvent::Exit);
+            return self.schedule_after(200, node, NodeEvent::Exit);
         }
         let Some(gone) = self.nodes.remove(&node) else { return };
-        self.truth.insert(node, Fact { incarnation: gone.incarnation, stage: Stage::Left });
-        self.log.note(self.now, format_args!("node-{node} has left"));
-        let believed = gone.beliefs.nodes();
+        self.actual_states.insert(node, MemberState { incarnation: gone.incarnation, stage: Stage::Left });
+        self.log.trace(self.now, format_args!("node-{node} has left"));
+        let known_nodes = gone.membership.nodes();
         // If other nodes fail at the same time, the node may have to exit with keys.
-        let calm = matches!(self.script.class, Class::Planned | Class::Lossy | Class::Sets);
-        if calm && !gone.loops.is_empty() && believed.iter().any(|node| node.state == NodeState::Participant)
+        let fault_free = matches!(self.script.class, Class::Planned | Class::Lossy | Class::Sets);
+        if fault_free
+            && !gone.loops.is_empty()
+            && known_nodes.iter().any(|node| node.state == NodeState::Participant)
         {
             self.log.violation(format!(
                 "node-{node} exited while still holding {:?}",
@@ -88,9 +90,9 @@ impl Cluster {
             ));
         }
         self.spread(node);
-        self.hang_up(node);
-        if let Some(pause) = gone.restart_after {
-            self.at(self.now + pause, Event::Op(Op::Start(node)));
+        self.close_streams(node);
+        if let Some(delay) = gone.restart_after {
+            self.schedule_at(self.now + delay, Event::Op(Op::Start(node)));
         }
     }
 
@@ -102,22 +104,22 @@ impl Cluster {
         self.nodes.remove(&node);
         // During other membership changes, a claim may also wait for those to propagate.
         let quiet = self.script.is_quiet_around(self.now - START_MS);
-        let news = if quiet { 0 } else { SPREAD_MS };
-        self.log.fault(self.now, self.now + DETECT_MS.end() + SETTLE_MS + news);
-        self.fall_silent(node);
-        self.hang_up(node);
+        let propagation_ms = if quiet { 0 } else { PROPAGATION_MS };
+        self.log.fault(self.now, self.now + DETECT_MS.end() + CONVERGE_MS + propagation_ms);
+        self.mark_silent(node);
+        self.close_streams(node);
     }
 
     /// Returns whether another working node exists.
     fn has_survivor(&self, node: usize) -> bool {
-        let fit = |other: &Node| {
+        let is_working = |other: &Node| {
             other.stage == Stage::Participant && other.synced && other.discovered && !other.stalled
         };
-        self.nodes.values().any(|other| other.index != node && fit(other))
+        self.nodes.values().any(|other| other.index != node && is_working(other))
     }
 
     /// Breaks the streams of a node that has exited.
-    fn hang_up(&mut self, node: usize) {
+    fn close_streams(&mut self, node: usize) {
         for other in 0..self.script.nodes {
             self.network.break_stream(node, other, self.now);
             self.network.break_stream(other, node, self.now);
@@ -127,9 +129,9 @@ impl Cluster {
     fn stall(&mut self, node: usize, length: u64) {
         let Some(running) = self.nodes.get_mut(&node).filter(|node| !node.stalled) else { return };
         running.stalled = true;
-        self.at(self.now + length, Event::Wake(node));
-        self.log.fault(self.now, self.now + length.max(*DETECT_MS.end()) + SPREAD_MS + SETTLE_MS);
-        self.fall_silent(node);
+        self.schedule_at(self.now + length, Event::Wake(node));
+        self.log.fault(self.now, self.now + length.max(*DETECT_MS.end()) + PROPAGATION_MS + CONVERGE_MS);
+        self.mark_silent(node);
     }
 
     fn cut(&mut self, sides: u32) {
@@ -137,23 +139,23 @@ impl Cluster {
         if self.script.class == Class::Majority {
             return self.cut_majority(sides);
         }
-        self.log.fault(self.now, self.now + DETECT_MS.end() + SETTLE_MS);
+        self.log.fault(self.now, self.now + DETECT_MS.end() + CONVERGE_MS);
         self.log.cut = Some((self.now, sides));
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
-            self.fall_silent(node);
+            self.mark_silent(node);
         }
     }
 
     fn heal(&mut self) {
         self.network.cut = None;
-        self.release_held_up();
+        self.release_delayed();
         self.silent_since.clear();
         self.log.healed_at = Some(self.now);
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
             self.spread(node);
             for other in self.others(node) {
                 let delay = self.rng.random_range(0..1_000);
-                self.after(delay, node, NodeEvent::Connected(other));
+                self.schedule_after(delay, node, NodeEvent::Connected(other));
             }
         }
     }
@@ -172,13 +174,13 @@ impl Cluster {
             // The key is free immediately, but the claimer may have to wait for an acquaintance.
             self.log.key_fault(plan.key, self.now, self.now + 7_000);
         }
-        self.show_keys(node, plan.domain);
+        self.update_keys(node, plan.domain);
     }
 
     /// Executes a machine's action.
-    pub(super) fn act(&mut self, node: usize, action: Action) {
+    pub(super) fn execute_action(&mut self, node: usize, action: Action) {
         if !matches!(action, Action::Send { .. }) {
-            self.log.note(self.now, format_args!("node-{node} {action:?}"));
+            self.log.trace(self.now, format_args!("node-{node} {action:?}"));
         }
         match action {
             Action::Send { to, envelope } => self.send(node, &to, &envelope),
@@ -191,11 +193,11 @@ impl Cluster {
                 running.sync_round += 1;
                 let round = running.sync_round;
                 let delay = self.rng.random_range(50..3_000);
-                self.after(delay, node, NodeEvent::Sync(round));
+                self.schedule_after(delay, node, NodeEvent::Sync(round));
             }
             Action::Drained => {
                 let delay = self.rng.random_range(0..200);
-                self.after(delay, node, NodeEvent::Exit);
+                self.schedule_after(delay, node, NodeEvent::Exit);
             }
         }
     }
@@ -211,22 +213,24 @@ impl Cluster {
         let cluster = if self.mutant == Some(Mutant::PhaseByHost) { &*host } else { CLUSTER };
         let clock = SlotClock::new(cluster, start.key, plan.interval_ms);
         let running = self.nodes.get_mut(&node).unwrap();
-        let address = (start.domain.clone(), start.key);
-        let before = running.loops.get(&address);
+        let loop_key = (start.domain.clone(), start.key);
+        let before = running.loops.get(&loop_key);
         if before.is_some() && start.reason != StartReason::Rescheduled {
-            self.log
-                .violation(format!("node-{node} received a start for {address:?}, which is already running"));
+            self.log.violation(format!(
+                "node-{node} received a start for {loop_key:?}, which is already running"
+            ));
         }
         if start.state.is_none()
             && matches!(start.reason, StartReason::Handover { .. } | StartReason::Returned { .. })
         {
-            self.log.violation(format!("node-{node} received {address:?} without its state"));
+            self.log.violation(format!("node-{node} received {loop_key:?} without its state"));
         }
         let generation = self.now * 1_000 + before.map_or(0, |before| before.generation % 1_000 + 1);
         let stopping = !running.keys.contains_key(&(plan.domain, plan.key));
-        running
-            .loops
-            .insert(address, Loop { clock, next: start.first_slot, begun: None, generation, stopping });
+        running.loops.insert(
+            loop_key,
+            Loop { clock, next: start.first_slot, last_started: None, generation, stopping },
+        );
         self.arm(node, start.domain, start.key);
     }
 
@@ -235,8 +239,8 @@ impl Cluster {
         let running = &self.nodes[&node];
         let armed = running.loops[&(domain.clone(), key)];
         let at = running.true_time(armed.clock.instant(armed.next)).max(self.now);
-        let what = NodeEvent::Scrape { domain, key, generation: armed.generation };
-        self.after(at - self.now, node, what);
+        let event = NodeEvent::Scrape { domain, key, generation: armed.generation };
+        self.schedule_after(at - self.now, node, event);
     }
 
     pub(super) fn scrape(&mut self, node: usize, domain: Name, key: u64, generation: u64) {
@@ -250,7 +254,7 @@ impl Cluster {
         }
         // A late loop scrapes the current slot and skips past ones.
         let slot = due.next.max(due.clock.slot_at(wall_ms));
-        due.begun = Some(slot);
+        due.last_started = Some(slot);
         due.next = slot + 1;
         let instant = due.clock.instant(slot);
         self.log.scraped(&domain, key, instant, node, now);
@@ -260,34 +264,34 @@ impl Cluster {
 
     fn stop_loop(&mut self, node: usize, domain: Name, key: u64, reason: &StopReason) {
         let running = self.nodes.get_mut(&node).unwrap();
-        let address = (domain.clone(), key);
-        let Some(stopped) = running.loops.get_mut(&address) else {
-            self.log.violation(format!("node-{node} received a stop for {address:?}, which is not running"));
+        let loop_key = (domain.clone(), key);
+        let Some(stopped) = running.loops.get_mut(&loop_key) else {
+            self.log.violation(format!("node-{node} received a stop for {loop_key:?}, which is not running"));
             return;
         };
         if *reason == StopReason::Undiscovered {
             self.log.ended(&domain, key, self.now);
         }
         if !matches!(reason, StopReason::Handover { .. }) {
-            running.loops.remove(&address);
+            running.loops.remove(&loop_key);
             return;
         }
         stopped.stopping = true;
         let generation = stopped.generation;
         let delay = if self.rng.random_bool(0.5) { 0 } else { self.rng.random_range(0..300) };
-        self.after(delay, node, NodeEvent::Stopped { domain, key, generation });
+        self.schedule_after(delay, node, NodeEvent::Stopped { domain, key, generation });
     }
 
     pub(super) fn stopped(&mut self, node: usize, domain: &Name, key: u64, generation: u64) {
         let running = self.nodes.get_mut(&node).unwrap();
-        let address = (domain.clone(), key);
-        if running.loops.get(&address).is_none_or(|stopped| stopped.generation != generation) {
+        let loop_key = (domain.clone(), key);
+        if running.loops.get(&loop_key).is_none_or(|stopped| stopped.generation != generation) {
             return;
         }
-        let last_slot = running.loops.remove(&address).and_then(|stopped| stopped.begun);
+        let last_slot = running.loops.remove(&loop_key).and_then(|stopped| stopped.last_started);
         let state = Some(bytes::Bytes::copy_from_slice(&key.to_le_bytes()));
-        let answer = vec![Stopped { key, last_slot, state }];
-        self.input(node, |machine, now| machine.stopped(now, domain, answer));
+        let stopped_keys = vec![Stopped { key, last_slot, state }];
+        self.input(node, |machine, now| machine.stopped(now, domain, stopped_keys));
     }
 
     /// Reports leaving nodes that have not drained in time.
@@ -298,7 +302,7 @@ impl Cluster {
             2 * LEAVE_MS
         };
         for node in self.nodes.values() {
-            if node.leave_began.is_some_and(|began| self.now - began > tolerance) {
+            if node.leave_started_at.is_some_and(|started_at| self.now - started_at > tolerance) {
                 self.log.violation(format!("node-{} has not drained", node.index));
             }
         }

@@ -3,7 +3,7 @@
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::node::COPY;
+use super::node::REPLICA_DOMAIN;
 
 /// The fault class of a run. It determines what the verification tolerates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,12 +54,12 @@ pub(super) enum Op {
     /// Add a key to a node's discovered set, or remove it.
     Discover(usize, usize, bool),
     /// Write a placement table that moves some keys, generated from this seed.
-    Place(u64),
+    WriteTable(u64),
 }
 
 impl Op {
     /// How long the operation itself lasts.
-    fn lasts_ms(&self) -> u64 {
+    fn duration_ms(&self) -> u64 {
         match self {
             Self::Stall(_, length) | Self::Restart(_, length) => *length,
             _ => 0,
@@ -88,19 +88,19 @@ pub(super) struct Script {
     pub(super) skews: Vec<i64>,
     pub(super) keys: Vec<KeyPlan>,
     /// Every key of the first domain is scraped by two nodes.
-    pub(super) copies: bool,
+    pub(super) replicas: bool,
     /// (ms since the start, operation), sorted by time.
     pub(super) ops: Vec<(u64, Op)>,
     pub(super) end_ms: u64,
 }
 
 /// The initial nodes have started by this time.
-const WARM_MS: u64 = 18_000;
+const WARM_UP_MS: u64 = 18_000;
 /// The time that the cluster has to converge after the last operation.
-const REST_MS: u64 = 22_000;
+const CONVERGENCE_MS: u64 = 22_000;
 
 /// Returns true for half of the planned runs.
-fn has_copies(seed: u64) -> bool {
+fn has_replicas(seed: u64) -> bool {
     Script::class_of(seed) == Class::Planned && seed % 12 == 6
 }
 
@@ -121,11 +121,11 @@ impl Script {
     }
 
     /// The script of a seed.
-    pub(super) fn of(seed: u64) -> Self {
+    pub(super) fn from_seed(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let class = Self::class_of(seed);
         // Two replicas need two nodes while a third restarts.
-        let first = rng.random_range(2..=5).max(if has_copies(seed) { 3 } else { 2 });
+        let first = rng.random_range(2..=5).max(if has_replicas(seed) { 3 } else { 2 });
         let nodes = first + 3;
         let mut script = Self {
             seed,
@@ -133,32 +133,33 @@ impl Script {
             nodes,
             skews: (0..nodes).map(|_| rng.random_range(-500..=500)).collect(),
             keys: Vec::new(),
-            copies: has_copies(seed),
+            replicas: has_replicas(seed),
             ops: (0..first)
                 .map(|node| (if node == 0 { 0 } else { rng.random_range(0..2_000) }, Op::Start(node)))
                 .collect(),
             end_ms: 0,
         };
-        script.draw_keys(&mut rng);
+        script.generate_keys(&mut rng);
         match class {
-            Class::Planned if script.copies => script.draw_spaced_changes(&mut rng, first),
-            Class::Planned | Class::Lossy | Class::Sets => script.draw_changes(&mut rng, first, 3..=8),
-            Class::Crash => script.draw_crashes(&mut rng, first),
-            Class::Stall => script.draw_stalls(&mut rng, first),
-            Class::Partition => script.draw_partition(&mut rng, first),
-            Class::Majority => script.draw_majority(&mut rng, first),
+            Class::Planned if script.replicas => script.generate_spaced_changes(&mut rng, first),
+            Class::Planned | Class::Lossy | Class::Sets => script.generate_changes(&mut rng, first, 3..=8),
+            Class::Crash => script.generate_crashes(&mut rng, first),
+            Class::Stall => script.generate_stalls(&mut rng, first),
+            Class::Partition => script.generate_partition(&mut rng, first),
+            Class::Majority => script.generate_majority(&mut rng, first),
         }
         if class == Class::Sets {
-            script.draw_discoveries(&mut rng);
+            script.generate_discoveries(&mut rng);
         }
-        script.draw_breaks(&mut rng);
-        script.draw_tables();
+        script.generate_stream_breaks(&mut rng);
+        script.generate_tables();
         script.ops.sort_by_key(|(at, _)| *at);
-        script.end_ms = script.ops.iter().map(|(at, op)| at + op.lasts_ms()).max().unwrap() + REST_MS;
+        script.end_ms =
+            script.ops.iter().map(|(at, op)| at + op.duration_ms()).max().unwrap() + CONVERGENCE_MS;
         script
     }
 
-    fn draw_keys(&mut self, rng: &mut StdRng) {
+    fn generate_keys(&mut self, rng: &mut StdRng) {
         let domains = rng.random_range(1..=2);
         for _ in 0..rng.random_range(8..=30) {
             let hidden = match self.class {
@@ -173,20 +174,20 @@ impl Script {
                 hidden,
             });
         }
-        if self.copies {
-            let copies = self
+        if self.replicas {
+            let replicas = self
                 .keys
                 .iter()
                 .filter(|plan| plan.domain == 0)
-                .map(|plan| KeyPlan { domain: COPY, ..*plan });
-            self.keys.extend(copies.collect::<Vec<_>>());
+                .map(|plan| KeyPlan { domain: REPLICA_DOMAIN, ..*plan });
+            self.keys.extend(replicas.collect::<Vec<_>>());
         }
     }
 
     /// Generates joins, leaves and restarts that always leave two nodes for two replicas: each departure
     /// completes before the next begins.
-    fn draw_spaced_changes(&mut self, rng: &mut StdRng, first: usize) {
-        let mut at = WARM_MS;
+    fn generate_spaced_changes(&mut self, rng: &mut StdRng, first: usize) {
+        let mut at = WARM_UP_MS;
         let mut next = first;
         let mut staying = first;
         for _ in 0..rng.random_range(3..=7) {
@@ -208,8 +209,8 @@ impl Script {
     }
 
     /// Generates joins, leaves and restarts that often overlap.
-    fn draw_changes(&mut self, rng: &mut StdRng, first: usize, count: std::ops::RangeInclusive<u32>) {
-        let mut at = WARM_MS;
+    fn generate_changes(&mut self, rng: &mut StdRng, first: usize, count: std::ops::RangeInclusive<u32>) {
+        let mut at = WARM_UP_MS;
         let mut next = first;
         let mut free: Vec<usize> = (0..first).collect();
         for _ in 0..rng.random_range(count) {
@@ -237,9 +238,9 @@ impl Script {
         }
     }
 
-    fn draw_crashes(&mut self, rng: &mut StdRng, first: usize) {
-        self.draw_changes(rng, first, 0..=2);
-        let at = rng.random_range(WARM_MS..40_000);
+    fn generate_crashes(&mut self, rng: &mut StdRng, first: usize) {
+        self.generate_changes(rng, first, 0..=2);
+        let at = rng.random_range(WARM_UP_MS..40_000);
         let node = rng.random_range(0..first);
         self.ops.push((at, Op::Crash(node)));
         if rng.random_bool(0.5) {
@@ -251,17 +252,18 @@ impl Script {
         }
     }
 
-    fn draw_stalls(&mut self, rng: &mut StdRng, first: usize) {
-        self.draw_changes(rng, first, 0..=2);
+    fn generate_stalls(&mut self, rng: &mut StdRng, first: usize) {
+        self.generate_changes(rng, first, 0..=2);
         for _ in 0..rng.random_range(1..=2) {
             let length = [2_000, 4_000, 8_000, 20_000][rng.random_range(0..4)] + rng.random_range(0..1_000);
-            self.ops.push((rng.random_range(WARM_MS..45_000), Op::Stall(rng.random_range(0..first), length)));
+            self.ops
+                .push((rng.random_range(WARM_UP_MS..45_000), Op::Stall(rng.random_range(0..first), length)));
         }
     }
 
-    fn draw_partition(&mut self, rng: &mut StdRng, first: usize) {
+    fn generate_partition(&mut self, rng: &mut StdRng, first: usize) {
         let sides = rng.random_range(1..(1 << first) - 1);
-        let at = rng.random_range(WARM_MS..30_000);
+        let at = rng.random_range(WARM_UP_MS..30_000);
         self.ops.push((at, Op::Cut(sides)));
         let heal = at + rng.random_range(1_000..30_000);
         self.ops.push((heal, Op::Heal));
@@ -271,7 +273,7 @@ impl Script {
     }
 
     /// Returns the number of initial nodes.
-    pub(super) fn first_nodes(&self) -> usize {
+    pub(super) fn initial_nodes(&self) -> usize {
         self.nodes - 3
     }
 
@@ -286,11 +288,11 @@ impl Script {
     }
 
     pub(super) fn last_op_ms(&self) -> u64 {
-        self.ops.iter().map(|(at, op)| at + op.lasts_ms()).max().unwrap_or(0)
+        self.ops.iter().map(|(at, op)| at + op.duration_ms()).max().unwrap_or(0)
     }
 
     /// Returns the sides of the partition if one partition and its heal are the only disruption.
-    pub(super) fn is_plain_cut(&self) -> Option<u32> {
+    pub(super) fn sole_partition(&self) -> Option<u32> {
         let mut cuts =
             self.ops.iter().filter_map(|(_, op)| if let Op::Cut(sides) = op { Some(*sides) } else { None });
         let disturbed =
@@ -300,8 +302,8 @@ impl Script {
     }
 
     /// Generates changing partitions, one-way link failures and concurrent membership changes.
-    fn draw_majority(&mut self, rng: &mut StdRng, first: usize) {
-        let at = rng.random_range(WARM_MS..30_000);
+    fn generate_majority(&mut self, rng: &mut StdRng, first: usize) {
+        let at = rng.random_range(WARM_UP_MS..30_000);
         let heal = at + rng.random_range(1_000..30_000);
         self.ops.push((at, Op::Cut(rng.random_range(1..(1 << first) - 1))));
         self.ops.push((heal, Op::Heal));
@@ -331,28 +333,28 @@ impl Script {
     }
 
     /// Generates keys that are discovered late, or that one node loses while others keep them.
-    fn draw_discoveries(&mut self, rng: &mut StdRng) {
+    fn generate_discoveries(&mut self, rng: &mut StdRng) {
         for _ in 0..rng.random_range(3..15) {
             let node = rng.random_range(0..self.nodes);
             let key = rng.random_range(0..self.keys.len());
-            let at = rng.random_range(WARM_MS..50_000);
+            let at = rng.random_range(WARM_UP_MS..50_000);
             self.ops.push((at, Op::Discover(node, key, rng.random_bool(0.6))));
         }
     }
 
     /// Generates placement tables in half of all runs, except `Majority` runs, which do not model their
     /// propagation time. A separate generator keeps the rest of a run identical with and without tables.
-    fn draw_tables(&mut self) {
+    fn generate_tables(&mut self) {
         if self.seed % 4 >= 2 || self.class == Class::Majority {
             return;
         }
         let mut rng = StdRng::seed_from_u64(self.seed ^ 0x7ab1e);
         for _ in 0..rng.random_range(1..=4) {
-            self.ops.push((rng.random_range(2_000..45_000), Op::Place(rng.random())));
+            self.ops.push((rng.random_range(2_000..45_000), Op::WriteTable(rng.random())));
         }
     }
 
-    fn draw_breaks(&mut self, rng: &mut StdRng) {
+    fn generate_stream_breaks(&mut self, rng: &mut StdRng) {
         for _ in 0..rng.random_range(0..12) {
             let (from, to) = (rng.random_range(0..self.nodes), rng.random_range(0..self.nodes));
             let at = rng.random_range(0..50_000);

@@ -2,8 +2,8 @@
 
 use super::super::mutant::Mutant;
 use super::cluster::Cluster;
-use super::judge::Summary;
 use super::script::{CLASSES, Class, MAJORITY_SEEDS, Script};
+use super::verify::Summary;
 use crate::quorum;
 
 /// The default number of seeds.
@@ -16,18 +16,18 @@ fn run(seed: u64, mutant: Option<Mutant>, verbose: bool) -> Result<Summary, Stri
 }
 
 fn run_with(seed: u64, cluster: impl FnOnce(Script) -> Cluster) -> Result<Summary, String> {
-    let mut cluster = cluster(Script::of(seed));
+    let mut cluster = cluster(Script::from_seed(seed));
     let class = cluster.script.class;
     if cluster.log.verbose {
         println!("{:#?}", cluster.script);
     }
     cluster.run();
     cluster
-        .judge()
+        .verify()
         .map_err(|violation| format!("seed {seed} ({class:?}): {violation}; replay with SIM_SEED={seed}"))
 }
 
-fn number(variable: &str) -> Option<u64> {
+fn env_number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().expect(variable))
 }
 
@@ -55,12 +55,12 @@ fn run_all(seeds: std::ops::Range<u64>) -> (Vec<Summary>, Vec<String>) {
 
 #[test]
 fn every_key_is_scraped_once_per_slot_under_all_faults() {
-    if let Some(seed) = number("SIM_SEED") {
+    if let Some(seed) = env_number("SIM_SEED") {
         println!("{:?}", run(seed, None, true).unwrap());
         return;
     }
-    let first = number("SIM_FIRST").unwrap_or(0);
-    let seeds = number("SIM_SEEDS").unwrap_or(SEEDS);
+    let first = env_number("SIM_FIRST").unwrap_or(0);
+    let seeds = env_number("SIM_SEEDS").unwrap_or(SEEDS);
     let (totals, failures) = run_all(first..first + seeds);
     for (class, total) in CLASSES.iter().zip(&totals) {
         println!("{class:?}: {total:?}");
@@ -75,7 +75,7 @@ fn every_key_is_scraped_once_per_slot_under_all_faults() {
 
 #[test]
 fn majority_policy_never_gives_a_key_two_owners() {
-    let seeds = number("SIM_MAJORITY_SEEDS").unwrap_or(MAJORITY_RUNS);
+    let seeds = env_number("SIM_MAJORITY_SEEDS").unwrap_or(MAJORITY_RUNS);
     let (totals, failures) = run_all(MAJORITY_SEEDS..MAJORITY_SEEDS + seeds);
     let mut all = Summary::default();
     totals.iter().for_each(|total| all.add(total));
@@ -93,7 +93,7 @@ const MUTANT_RUNS: u64 = 1_500;
 
 /// Each injected fault, with a class of runs that must detect it.
 const MUTANTS: [(Mutant, Class); 12] = [
-    (Mutant::NoAnswerAwaited, Class::Planned),
+    (Mutant::NoResponseAwaited, Class::Planned),
     (Mutant::NoFence, Class::Stall),
     (Mutant::NoGrantResend, Class::Lossy),
     (Mutant::WrongTieBreak, Class::Sets),
@@ -101,8 +101,8 @@ const MUTANTS: [(Mutant, Class); 12] = [
     (Mutant::NoTrail, Class::Planned),
     (Mutant::CurrentSlotOnClaim, Class::Crash),
     (Mutant::NoQuery, Class::Sets),
-    (Mutant::NothingLeft, Class::Sets),
-    (Mutant::CopiesTogether, Class::Planned),
+    (Mutant::NoRetention, Class::Sets),
+    (Mutant::ReplicasColocated, Class::Planned),
     (Mutant::DuplicateKept, Class::Partition),
     (Mutant::AnyIncarnation, Class::Crash),
 ];
@@ -123,14 +123,14 @@ fn simulation_detects_every_mutant() {
 /// Injected faults for the `majority` policy.
 const QUORUM_MUTANTS: [quorum::Mutant; 4] = [
     quorum::Mutant::NoLease,
-    quorum::Mutant::LossOfOneSuffices,
+    quorum::Mutant::UnilateralLoss,
     quorum::Mutant::CrashShrinks,
-    quorum::Mutant::ChangesAskNobody,
+    quorum::Mutant::UnilateralChange,
 ];
 
 #[test]
 fn simulation_detects_every_quorum_mutant() {
-    let is_doubled =
+    let is_duplicate =
         |violation: &String| violation.contains("is held by node-") || violation.contains("scraped twice");
     let mut missed = Vec::new();
     for mutant in QUORUM_MUTANTS {
@@ -140,7 +140,7 @@ fn simulation_detects_every_quorum_mutant() {
             cluster
         };
         match (MAJORITY_SEEDS..MAJORITY_SEEDS + MUTANT_RUNS)
-            .find_map(|seed| run_with(seed, broken).err().filter(is_doubled))
+            .find_map(|seed| run_with(seed, broken).err().filter(is_duplicate))
         {
             Some(violation) => println!("{mutant:?}: {violation}"),
             None => missed.push(mutant),
@@ -153,9 +153,9 @@ fn simulation_detects_every_quorum_mutant() {
 fn run_is_deterministic_for_a_seed() {
     for seed in 0..12 {
         let trace = |_| {
-            let mut cluster = Cluster::new(Script::of(seed), None, false);
+            let mut cluster = Cluster::new(Script::from_seed(seed), None, false);
             cluster.run();
-            (cluster.judge().unwrap(), cluster.log.digest())
+            (cluster.verify().unwrap(), cluster.log.digest())
         };
         assert_eq!(trace(0), trace(1), "seed {seed}");
     }

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::rig::{DOMAIN, Rig, keys_of, view};
+use super::harness::{DOMAIN, Harness, keys_owned_by, view};
 use crate::ownership::{
-    Action, Answer, Envelope, Grant, KeySpec, MAX_KEYS, MAX_STATE_BYTES, Message, Name, Node, NodeState, Now,
-    Ownership, Phase, Pointer, Settings, StartReason, StopReason, Stopped, View,
+    Action, Envelope, Grant, KeySpec, MAX_KEYS, MAX_STATE_BYTES, Message, Name, Node, NodeState, Now,
+    Ownership, Phase, Pointer, Settings, StartReason, StopReason, Stopped, View, WantResponse,
 };
 
 fn large_view(nodes: usize) -> View {
@@ -35,9 +35,9 @@ fn large_cluster_change_sends_one_frame_per_peer_and_kind() {
     let mut machine = Ownership::new(Settings::new("test", "node-007", 1), now);
     let specs: Vec<KeySpec> = (0..20_000).map(|key| KeySpec { key, interval_ms: 15_000 }).collect();
     assert!(machine.set_keys(now, DOMAIN, &specs).is_empty());
-    let opening = machine.set_view(now, large_view(150));
+    let initial_actions = machine.set_view(now, large_view(150));
     let (mut wants, mut queries) = (0, 0);
-    for (_, message) in sends(&opening) {
+    for (_, message) in sends(&initial_actions) {
         match message {
             Message::Want { keys, .. } => wants += keys.len(),
             Message::Query { keys, .. } => queries += keys.len(),
@@ -47,17 +47,17 @@ fn large_cluster_change_sends_one_frame_per_peer_and_kind() {
     let own = 20_000 - queries;
     assert_eq!(wants, own * 149, "each own key must be requested from each peer");
     assert!((70..=220).contains(&own), "expected about 133 keys, got {own}");
-    assert_eq!(sends(&opening).count(), 2 * 149);
+    assert_eq!(sends(&initial_actions).count(), 2 * 149);
     assert!(machine.set_view(now, large_view(150)).is_empty(), "an identical view must produce no actions");
 }
 
 #[test]
 fn many_keys_are_split_into_bounded_frames() {
-    let mut rig = Rig::cluster(&["a", "b"]);
-    rig.deaf.insert("b".into(), Vec::new());
-    rig.keys("a", 0..50_000);
+    let mut harness = Harness::cluster(&["a", "b"]);
+    harness.blocked.insert("b".into(), Vec::new());
+    harness.keys("a", 0..50_000);
     let mut total = 0;
-    for (_, message) in rig.sent("a") {
+    for (_, message) in harness.sent("a") {
         let (Message::Want { keys, .. } | Message::Query { keys, .. }) = message else {
             panic!("{message:?}")
         };
@@ -69,8 +69,8 @@ fn many_keys_are_split_into_bounded_frames() {
 
 #[test]
 fn undiscovered_keys_and_domains_are_bounded_and_expire() {
-    let mut rig = Rig::cluster(&["a", "b"]);
-    rig.deaf.insert("b".into(), Vec::new());
+    let mut harness = Harness::cluster(&["a", "b"]);
+    harness.blocked.insert("b".into(), Vec::new());
     let want = |domain: String, keys: Vec<u64>| Envelope {
         from_incarnation: 1,
         to_incarnation: 1,
@@ -79,87 +79,89 @@ fn undiscovered_keys_and_domains_are_bounded_and_expire() {
     };
     for frame in 0..9 {
         let keys = (0..MAX_KEYS as u64).map(|key| frame * MAX_KEYS as u64 + key).collect();
-        rig.input("a", |machine, now| machine.receive(now, "b", want(DOMAIN.into(), keys)));
+        harness.input("a", |machine, now| machine.receive(now, "b", want(DOMAIN.into(), keys)));
     }
     for domain in 0..9 {
         let keys = (0..MAX_KEYS as u64).collect();
-        rig.input("a", |machine, now| machine.receive(now, "b", want(format!("e{domain}"), keys)));
+        harness.input("a", |machine, now| machine.receive(now, "b", want(format!("e{domain}"), keys)));
     }
     for domain in 0..5_000 {
-        rig.input("a", |machine, now| machine.receive(now, "b", want(format!("d{domain}"), vec![1])));
+        harness.input("a", |machine, now| machine.receive(now, "b", want(format!("d{domain}"), vec![1])));
     }
-    let machine = &rig.machines["a"];
+    let machine = &harness.machines["a"];
     assert_eq!(machine.domains.len(), 4_096);
     assert_eq!(machine.domains.values().map(|domain| domain.keys.len()).sum::<usize>(), 1 << 17);
-    let answered = rig.sent("a").iter().filter(|(_, message)| matches!(message, Message::Answer(_))).count();
-    assert_eq!(answered, 5_018, "requests beyond the limits must still get a response");
+    let responses =
+        harness.sent("a").iter().filter(|(_, message)| matches!(message, Message::WantResponse(_))).count();
+    assert_eq!(responses, 5_018, "requests beyond the limits must still get a response");
     for _ in 0..38 {
-        rig.at += 2_000;
-        rig.input("a", Ownership::tick);
+        harness.elapsed_ms += 2_000;
+        harness.input("a", Ownership::tick);
     }
-    assert!(rig.machines["a"].domains.is_empty());
+    assert!(harness.machines["a"].domains.is_empty());
 }
 
 #[test]
 fn oversized_state_is_dropped_and_counted() {
-    let mut rig = Rig::new(&["a", "b"]);
-    let key = keys_of("b", &["a", "b"], 1)[0];
-    rig.keys("a", [key]);
-    rig.keys("b", [key]);
-    rig.view("a", &["a"]);
-    rig.slow.insert("a".into());
-    rig.view("a", &["a", "b"]);
-    rig.view("b", &["a", "b"]);
+    let mut harness = Harness::new(&["a", "b"]);
+    let key = keys_owned_by("b", &["a", "b"], 1)[0];
+    harness.keys("a", [key]);
+    harness.keys("b", [key]);
+    harness.view("a", &["a"]);
+    harness.manual_stop.insert("a".into());
+    harness.view("a", &["a", "b"]);
+    harness.view("b", &["a", "b"]);
     let state = Some(Bytes::from(vec![0; MAX_STATE_BYTES + 1]));
-    rig.input("a", |machine, now| {
+    harness.input("a", |machine, now| {
         machine.stopped(now, DOMAIN, vec![Stopped { key, last_slot: None, state }])
     });
-    assert_eq!(rig.owners(key), ["b"]);
-    assert_eq!(rig.last_start("b").state, None);
-    assert_eq!(rig.machines["a"].counters().states_dropped, 1);
+    assert_eq!(harness.owners(key), ["b"]);
+    assert_eq!(harness.last_start("b").state, None);
+    assert_eq!(harness.machines["a"].counters().states_dropped, 1);
 }
 
 #[test]
 fn large_handover_is_batched_without_losing_keys() {
-    let mut rig = Rig::new(&["a", "b"]);
-    let keys = keys_of("b", &["a", "b"], 5_000);
-    rig.keys("a", keys.clone());
-    rig.keys("b", keys.clone());
-    rig.view("a", &["a"]);
-    rig.slow.insert("a".into());
-    rig.view("a", &["a", "b"]);
-    rig.view("b", &["a", "b"]);
-    rig.pass(2_000);
-    let releasing =
-        |rig: &Rig| rig.machines["a"].owners().filter(|owner| owner.phase == Phase::Releasing).count();
-    assert_eq!(releasing(&rig), 4_096);
-    let stopped = rig.machines["a"].owners().filter(|owner| owner.phase == Phase::Releasing);
-    let stopped: Vec<_> = stopped.map(|owner| rig.stopped("a", owner.key)).collect();
-    rig.slow.clear();
-    rig.input("a", |machine, now| machine.stopped(now, DOMAIN, stopped));
-    rig.pass(2_000);
-    assert!(keys.iter().all(|key| rig.owners(*key) == ["b"]));
+    let mut harness = Harness::new(&["a", "b"]);
+    let keys = keys_owned_by("b", &["a", "b"], 5_000);
+    harness.keys("a", keys.clone());
+    harness.keys("b", keys.clone());
+    harness.view("a", &["a"]);
+    harness.manual_stop.insert("a".into());
+    harness.view("a", &["a", "b"]);
+    harness.view("b", &["a", "b"]);
+    harness.advance(2_000);
+    let releasing = |harness: &Harness| {
+        harness.machines["a"].owners().filter(|owner| owner.phase == Phase::Releasing).count()
+    };
+    assert_eq!(releasing(&harness), 4_096);
+    let stopped = harness.machines["a"].owners().filter(|owner| owner.phase == Phase::Releasing);
+    let stopped: Vec<_> = stopped.map(|owner| harness.stopped("a", owner.key)).collect();
+    harness.manual_stop.clear();
+    harness.input("a", |machine, now| machine.stopped(now, DOMAIN, stopped));
+    harness.advance(2_000);
+    assert!(keys.iter().all(|key| harness.owners(*key) == ["b"]));
 }
 
 #[test]
 fn random_messages_keep_machine_consistent() {
     let mut rng = StdRng::seed_from_u64(7);
-    let mut rig = Rig::cluster(&["a", "b", "c"]);
-    rig.deaf.insert("b".into(), Vec::new());
-    rig.deaf.insert("c".into(), Vec::new());
+    let mut harness = Harness::cluster(&["a", "b", "c"]);
+    harness.blocked.insert("b".into(), Vec::new());
+    harness.blocked.insert("c".into(), Vec::new());
     let mut running = BTreeSet::new();
     for step in 0..20_000 {
         let from = ["b", "c", "stranger"][rng.random_range(0..3)];
-        let message = anything(&mut rng);
+        let message = random_message(&mut rng);
         let envelope =
             Envelope { from_incarnation: 1, to_incarnation: 1, domain: Name::from(DOMAIN), message };
-        rig.log.clear();
-        rig.input("a", |machine, now| machine.receive(now, from, envelope));
+        harness.log.clear();
+        harness.input("a", |machine, now| machine.receive(now, from, envelope));
         if step % 10 == 0 {
-            rig.keys("a", (0..8).filter(|key| (step >> key) & 1 == 0));
-            rig.pass(100);
+            harness.keys("a", (0..8).filter(|key| (step >> key) & 1 == 0));
+            harness.advance(100);
         }
-        for (_, action) in rig.log.iter().filter(|(name, _)| name == "a") {
+        for (_, action) in harness.log.iter().filter(|(name, _)| name == "a") {
             match action {
                 Action::Start(start) => {
                     let runs = !running.insert(start.key);
@@ -170,13 +172,13 @@ fn random_messages_keep_machine_consistent() {
             }
         }
     }
-    let owners = rig.machines["a"].owners();
+    let owners = harness.machines["a"].owners();
     let held = owners.filter(|owner| matches!(owner.phase, Phase::Held | Phase::Left)).map(|owner| owner.key);
     assert_eq!(held.collect::<BTreeSet<_>>(), running);
 }
 
 /// Generates a random message about a few keys.
-fn anything(rng: &mut StdRng) -> Message {
+fn random_message(rng: &mut StdRng) -> Message {
     let keys =
         |rng: &mut StdRng| (0..rng.random_range(0..4)).map(|_| rng.random_range(0..10)).collect::<Vec<u64>>();
     let pairs = |rng: &mut StdRng| {
@@ -197,7 +199,7 @@ fn anything(rng: &mut StdRng) -> Message {
             let busy = keys(rng);
             let granting = keys(rng);
             let last = pairs(rng);
-            Message::Answer(Answer { claim: number, free, busy, granting, last, pointers })
+            Message::WantResponse(WantResponse { claim: number, free, busy, granting, last, pointers })
         }
         2 => Message::Grant(
             keys(rng)
@@ -214,32 +216,34 @@ fn anything(rng: &mut StdRng) -> Message {
 
 #[test]
 fn duplicates_in_views_and_key_sets_are_ignored() {
-    let mut rig = Rig::new(&["a"]);
+    let mut harness = Harness::new(&["a"]);
     let twice = [("a", NodeState::Participant), ("a", NodeState::Participant), ("b", NodeState::Viewer)];
-    rig.input("a", |machine, now| {
+    harness.input("a", |machine, now| {
         let mut view = view(&twice);
         view.nodes[1].incarnation = 9;
         machine.set_view(now, view)
     });
-    rig.view_of("a", &twice[..2]);
-    rig.keys("a", [1, 1, 1]);
-    assert_eq!(rig.starts("a").len(), 1);
+    harness.view_with_states("a", &twice[..2]);
+    harness.keys("a", [1, 1, 1]);
+    assert_eq!(harness.starts("a").len(), 1);
 }
 
 #[test]
 fn retained_keys_wait_for_batched_handover() {
-    let mut rig = Rig::new(&["a", "b"]);
+    let mut harness = Harness::new(&["a", "b"]);
     let keys: Vec<u64> = (1..=5_000).collect();
-    rig.keys("a", keys.clone());
-    rig.view("a", &["a"]);
-    rig.pass(10_000);
-    rig.slow.insert("a".into());
-    rig.view("a", &["a", "b"]);
-    rig.view("b", &["a", "b"]);
-    rig.keys("b", keys.clone());
-    rig.keys("a", []);
-    rig.pass(20_000);
-    let phase = |rig: &Rig, phase| rig.machines["a"].owners().filter(|owner| owner.phase == phase).count();
-    assert_eq!((phase(&rig, Phase::Releasing), phase(&rig, Phase::Left)), (4_096, 904));
-    assert!(!rig.stops("a").contains(&StopReason::Undiscovered), "b is still requesting the keys");
+    harness.keys("a", keys.clone());
+    harness.view("a", &["a"]);
+    harness.advance(10_000);
+    harness.manual_stop.insert("a".into());
+    harness.view("a", &["a", "b"]);
+    harness.view("b", &["a", "b"]);
+    harness.keys("b", keys.clone());
+    harness.keys("a", []);
+    harness.advance(20_000);
+    let phase = |harness: &Harness, phase| {
+        harness.machines["a"].owners().filter(|owner| owner.phase == phase).count()
+    };
+    assert_eq!((phase(&harness, Phase::Releasing), phase(&harness, Phase::Left)), (4_096, 904));
+    assert!(!harness.stops("a").contains(&StopReason::Undiscovered), "b is still requesting the keys");
 }

@@ -2,8 +2,8 @@
 
 mod bounds;
 mod claiming;
+mod discovery;
 mod fence;
 mod granting;
-mod knowing;
+mod harness;
 mod leaving;
-mod rig;

@@ -8,10 +8,11 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::super::{
-    HEAVIEST, Memory, Proposal, Report, Table, Weighed, domain_of_rank, forecast, mostly_unmeasured, plan,
+    MAX_REPORTED_KEYS, PlannerState, Proposal, Report, Table, WeightedKey, domain_of_rank, forecast,
+    mostly_unmeasured, plan,
 };
-use super::judge::Judge;
 use super::script::{Event, Script};
+use super::verify::Verifier;
 use crate::Name;
 use crate::ring::Ring;
 
@@ -22,18 +23,18 @@ const UNMEASURED: u32 = 2;
 const TABLES: usize = 10;
 
 /// The number of planning rounds with weights that only fluctuate.
-const LOOKS: usize = 12;
+const FLUCTUATION_ROUNDS: usize = 12;
 
 /// A replica of a key.
 #[derive(Debug, Clone)]
-pub(super) struct Held {
+pub(super) struct HeldKey {
     pub(super) domain: Name,
     pub(super) key: u64,
     pub(super) weight: u64,
     pub(super) is_giant: bool,
     pub(super) owner: Name,
     /// The number of tables since the key moved to its owner.
-    since: u32,
+    tables_since_move: u32,
 }
 
 /// The owner of each replica of each key.
@@ -42,21 +43,21 @@ pub(super) type Owners = BTreeMap<(Name, u64), Name>;
 pub(super) struct Cluster {
     pub(super) script: Script,
     pub(super) nodes: Vec<Name>,
-    pub(super) keys: Vec<Held>,
+    pub(super) keys: Vec<HeldKey>,
     rng: StdRng,
     ring: Ring,
     pub(super) zones: BTreeMap<Name, Name>,
     table: Table,
-    memory: Memory,
+    planner_state: PlannerState,
     /// The owners at the time that the cluster converged.
-    pub(super) at_rest: Owners,
+    pub(super) converged: Owners,
     next_name: usize,
     next_key: u64,
 }
 
 impl Cluster {
     pub(super) fn new(seed: u64, shares_by_mean: bool) -> Self {
-        let script = Script::of(seed);
+        let script = Script::from_seed(seed);
         let (light, giants, nodes) = (script.light.clone(), script.giants.clone(), script.nodes);
         let mut cluster = Self {
             script,
@@ -66,8 +67,8 @@ impl Cluster {
             ring: Ring::new(Vec::<Name>::new()),
             zones: BTreeMap::new(),
             table: Table::default(),
-            memory: Memory::with_shares_by_mean(shares_by_mean),
-            at_rest: Owners::new(),
+            planner_state: PlannerState::with_shares_by_mean(shares_by_mean),
+            converged: Owners::new(),
             next_name: 0,
             next_key: 0,
         };
@@ -78,33 +79,34 @@ impl Cluster {
     }
 
     /// Measures planning time with one giant and `keys` light keys.
-    pub(super) fn measured(nodes: usize, keys: u64) -> [Duration; 3] {
+    pub(super) fn benchmark(nodes: usize, keys: u64) -> [Duration; 3] {
         let mut cluster = Self::new(0, false);
         (cluster.nodes, cluster.next_name) = (Vec::new(), 0);
         cluster.keys.clear();
         (0..nodes).for_each(|_| cluster.join());
         (0..keys).for_each(|key| cluster.add_key(500 + key % 500, false));
         cluster.add_key(keys * 200, true);
-        cluster.keys.iter_mut().for_each(|held| held.since = UNMEASURED);
+        cluster.keys.iter_mut().for_each(|held| held.tables_since_move = UNMEASURED);
         let plan_once = |cluster: &mut Self| {
-            let (reports, proposal) = (cluster.reports(HEAVIEST), cluster.proposal());
-            let begun = Instant::now();
-            let plan = plan(&proposal, &cluster.table, &reports, "author", &mut cluster.memory).unwrap();
-            let took = begun.elapsed();
+            let (reports, proposal) = (cluster.reports(MAX_REPORTED_KEYS), cluster.proposal());
+            let started = Instant::now();
+            let plan =
+                plan(&proposal, &cluster.table, &reports, "author", &mut cluster.planner_state).unwrap();
+            let elapsed = started.elapsed();
             cluster.table = plan.table;
-            cluster.follow();
-            cluster.keys.iter_mut().for_each(|held| held.since = UNMEASURED);
-            (took, plan.moved)
+            cluster.apply_proposal();
+            cluster.keys.iter_mut().for_each(|held| held.tables_since_move = UNMEASURED);
+            (elapsed, plan.moved)
         };
         let (first, _) = plan_once(&mut cluster);
         let last =
             std::iter::repeat_with(|| plan_once(&mut cluster)).find(|(_, moved)| *moved == 0).unwrap().0;
         let reports: Vec<_> = cluster.nodes.iter().cloned().zip(cluster.reports(usize::MAX)).collect();
-        let begun = Instant::now();
+        let started = Instant::now();
         assert!(
             !forecast(&cluster.proposal(), &cluster.table, &reports, &[name_of(nodes)], &[]).moves.is_empty()
         );
-        [first, last, begun.elapsed()]
+        [first, last, started.elapsed()]
     }
 
     /// Runs the script and stops at the first violation.
@@ -113,19 +115,19 @@ impl Cluster {
         for event in self.script.events.clone() {
             // Keep at least two nodes, so that there is load to balance.
             let event = if self.nodes.len() < 3 { Event::Join } else { event };
-            let before = Judge::before(self);
-            let foretold = self.foretell(event);
-            self.play(event)?;
+            let before = Verifier::before(self);
+            let predicted = self.predict(event);
+            self.apply_event(event)?;
             self.reconcile(&format!("{event:?}"))?;
-            before.judge_moves(self, event)?;
-            if let Some(expected) = foretold {
-                Judge::judge_forecast(self, &expected).map_err(|error| format!("{event:?}: {error}"))?;
+            before.verify_moves(self, event)?;
+            if let Some(expected) = predicted {
+                Verifier::verify_forecast(self, &expected).map_err(|error| format!("{event:?}: {error}"))?;
             }
         }
         Ok(())
     }
 
-    fn play(&mut self, event: Event) -> Result<(), String> {
+    fn apply_event(&mut self, event: Event) -> Result<(), String> {
         let some_giant = self.keys.iter().find(|held| held.is_giant).map(|held| (held.key, held.weight));
         let light = self.script.light[0];
         match event {
@@ -143,11 +145,11 @@ impl Cluster {
             Event::Grow => {
                 for step in 1..=20 {
                     let Some((key, weight)) = some_giant else { break };
-                    self.weigh(key, weight + weight * step / 20);
+                    self.set_weight(key, weight + weight * step / 20);
                     self.write_table()?;
                 }
             }
-            Event::Shrink => some_giant.into_iter().for_each(|(key, _)| self.weigh(key, light)),
+            Event::Shrink => some_giant.into_iter().for_each(|(key, _)| self.set_weight(key, light)),
             Event::Appear => self.add_key(light * 300, true),
             Event::Churn => {
                 let gone = self
@@ -164,7 +166,7 @@ impl Cluster {
     }
 
     /// Returns the forecast that the CLI would print before the event, if there is one.
-    fn foretell(&self, event: Event) -> Option<Owners> {
+    fn predict(&self, event: Event) -> Option<Owners> {
         let (add, remove) = match event {
             Event::Join => (vec![name_of(self.next_name)], vec![]),
             Event::Leave => (vec![], vec![name_of(self.leaver())]),
@@ -183,36 +185,41 @@ impl Cluster {
 
     /// Plans until no key moves, then verifies that fluctuating weights cause no oscillation.
     fn reconcile(&mut self, after: &str) -> Result<(), String> {
-        let listed = self.keys.len() / self.nodes.len() / HEAVIEST;
+        let listed = self.keys.len() / self.nodes.len() / MAX_REPORTED_KEYS;
         let tables = TABLES + 2 * listed * self.nodes.len();
-        let at_rest = (0..tables).find_map(|_| match self.write_table() {
-            Ok(moved) => {
-                (moved == 0 && self.keys.iter().all(|held| held.since > UNMEASURED)).then_some(Ok(()))
-            }
+        let converged = (0..tables).find_map(|_| match self.write_table() {
+            Ok(moved) => (moved == 0 && self.keys.iter().all(|held| held.tables_since_move > UNMEASURED))
+                .then_some(Ok(())),
             Err(error) => Some(Err(error)),
         });
-        at_rest
+        converged
             .unwrap_or_else(|| Err(format!("keys are still moving after {tables} tables")))
             .map_err(|error| format!("{after}: {error}"))?;
-        Judge::judge_shares(self).map_err(|error| format!("{after}: {error}"))?;
-        self.at_rest = self.owners();
+        Verifier::verify_shares(self).map_err(|error| format!("{after}: {error}"))?;
+        self.converged = self.owners();
         let weights: Vec<u64> = self.keys.iter().map(|held| held.weight).collect();
         let mut tables = 0;
         let mut moves = vec![0; weights.len()];
-        for look in 0..=LOOKS {
+        for round in 0..=FLUCTUATION_ROUNDS {
             for (held, weight) in self.keys.iter_mut().zip(&weights) {
                 // The last round restores the original weights.
-                held.weight =
-                    if look == LOOKS { *weight } else { weight * self.rng.random_range(98..=102) / 100 };
+                held.weight = if round == FLUCTUATION_ROUNDS {
+                    *weight
+                } else {
+                    weight * self.rng.random_range(98..=102) / 100
+                };
             }
             tables += usize::from(self.write_table()? > 0);
-            self.keys.iter().zip(&mut moves).for_each(|(held, moves)| *moves += u32::from(held.since == 0));
+            self.keys
+                .iter()
+                .zip(&mut moves)
+                .for_each(|(held, moves)| *moves += u32::from(held.tables_since_move == 0));
         }
         // A node that was just within its bounds may exceed them, but no key may move twice.
-        let again = moves.iter().filter(|moves| **moves > 1).count();
-        if tables > LOOKS / 3 || again > 0 {
+        let moved_twice = moves.iter().filter(|moves| **moves > 1).count();
+        if tables > FLUCTUATION_ROUNDS / 3 || moved_twice > 0 {
             return Err(format!(
-                "{after}: {tables} tables moved keys and {again} keys moved repeatedly, although weights \
+                "{after}: {tables} tables moved keys and {moved_twice} keys moved repeatedly, although weights \
                  fluctuated by only 2%"
             ));
         }
@@ -225,36 +232,36 @@ impl Cluster {
 
     /// Runs one planning round. Returns the number of keys that moved.
     fn write_table(&mut self) -> Result<usize, String> {
-        let reports = self.reports(HEAVIEST);
+        let reports = self.reports(MAX_REPORTED_KEYS);
         let proposal = self.proposal();
         if mostly_unmeasured(&reports) {
             // Advance time. The cluster has not converged just because nothing moved.
-            self.follow();
+            self.apply_proposal();
             return Ok(usize::MAX);
         }
-        let plan = plan(&proposal, &self.table, &reports, "author", &mut self.memory)
+        let plan = plan(&proposal, &self.table, &reports, "author", &mut self.planner_state)
             .ok_or("no plan was produced")?;
         self.table = plan.table;
-        let moved = self.follow();
+        let moved = self.apply_proposal();
         (moved.values().sum::<usize>() == plan.moved)
             .then_some(plan.moved)
             .ok_or("the moved keys differ from the plan".to_owned())?;
         match moved.values().max() {
-            Some(most) if *most > HEAVIEST => Err(format!("{most} keys left a node at once")),
+            Some(max) if *max > MAX_REPORTED_KEYS => Err(format!("{max} keys left a node at once")),
             _ => Ok(plan.moved),
         }
     }
 
     /// Moves keys to their proposed owners. Returns how many each node gave up.
-    fn follow(&mut self) -> BTreeMap<Name, usize> {
+    fn apply_proposal(&mut self) -> BTreeMap<Name, usize> {
         let proposal = self.proposal();
         let mut moved = BTreeMap::new();
         for held in &mut self.keys {
-            held.since += 1;
+            held.tables_since_move += 1;
             let owner = proposal.owner_name(&held.domain, held.key).unwrap();
             if *owner != held.owner {
                 *moved.entry(std::mem::replace(&mut held.owner, owner.clone())).or_default() += 1;
-                held.since = 0;
+                held.tables_since_move = 0;
             }
         }
         moved
@@ -265,13 +272,18 @@ impl Cluster {
     }
 
     fn reports(&self, limit: usize) -> Vec<Report> {
-        let mut held: BTreeMap<&Name, Vec<Weighed>> =
+        let mut held: BTreeMap<&Name, Vec<WeightedKey>> =
             self.nodes.iter().map(|name| (name, Vec::new())).collect();
         for key in &self.keys {
-            let weight = (key.since >= UNMEASURED || limit == usize::MAX).then_some(key.weight);
-            let weighed =
-                Weighed { domain: key.domain.clone(), key: key.key, weight, settled: true, zone: None };
-            held.get_mut(&key.owner).unwrap().push(weighed);
+            let weight = (key.tables_since_move >= UNMEASURED || limit == usize::MAX).then_some(key.weight);
+            let weighted_key = WeightedKey {
+                domain: key.domain.clone(),
+                key: key.key,
+                weight,
+                is_proposed_owner: true,
+                zone: None,
+            };
+            held.get_mut(&key.owner).unwrap().push(weighted_key);
         }
         held.into_values().map(|keys| Report::new(&self.table, 0, None, keys, limit)).collect()
     }
@@ -280,15 +292,15 @@ impl Cluster {
         self.next_key += 1;
         let key = xxhash_rust::xxh3::xxh3_64(&self.next_key.to_le_bytes());
         let proposal = self.proposal();
-        for copy in 0..self.script.copies {
+        for replica in 0..self.script.replicas {
             let domain =
-                if copy == 0 { Name::from("pods") } else { Name::from(domain_of_rank("pods", copy)) };
+                if replica == 0 { Name::from("pods") } else { Name::from(domain_of_rank("pods", replica)) };
             let owner = proposal.owner_name(&domain, key).unwrap().clone();
-            self.keys.push(Held { domain, key, weight, is_giant, owner, since: 0 });
+            self.keys.push(HeldKey { domain, key, weight, is_giant, owner, tables_since_move: 0 });
         }
     }
 
-    fn weigh(&mut self, key: u64, weight: u64) {
+    fn set_weight(&mut self, key: u64, weight: u64) {
         let is_giant = weight > 50 * self.script.light[0];
         self.keys
             .iter_mut()
@@ -325,7 +337,7 @@ impl Cluster {
                 .map(|name| (name.clone(), Name::from(format!("zone-{}", zone(name)))))
                 .collect();
         }
-        self.follow();
+        self.apply_proposal();
     }
 }
 

@@ -5,6 +5,6 @@
 //! `script` generates a cluster and its events, `cluster` runs them and `verify` checks the result.
 
 mod cluster;
-mod judge;
 mod script;
 mod tests;
+mod verify;

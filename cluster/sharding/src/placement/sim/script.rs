@@ -18,7 +18,7 @@ pub(super) enum Class {
     /// More light keys than a report lists.
     Thousands,
     /// Two replicas of each key, in three zones.
-    Copies,
+    Replicas,
     /// No giants.
     NoGiant,
 }
@@ -28,7 +28,7 @@ pub(super) const CLASSES: [Class; 6] = [
     Class::SeveralGiants,
     Class::GiantsEverywhere,
     Class::Thousands,
-    Class::Copies,
+    Class::Replicas,
     Class::NoGiant,
 ];
 
@@ -56,30 +56,30 @@ pub(super) struct Script {
     pub(super) class: Class,
     pub(super) nodes: usize,
     pub(super) zones: usize,
-    pub(super) copies: u32,
+    pub(super) replicas: u32,
     pub(super) light: Vec<u64>,
     pub(super) giants: Vec<u64>,
     pub(super) events: Vec<Event>,
 }
 
 impl Script {
-    pub(super) fn of(seed: u64) -> Self {
+    pub(super) fn from_seed(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let class = CLASSES[(seed % CLASSES.len() as u64) as usize];
         let nodes =
-            if class == Class::Copies { 3 * rng.random_range(2..=4) } else { rng.random_range(3..=12) };
+            if class == Class::Replicas { 3 * rng.random_range(2..=4) } else { rng.random_range(3..=12) };
         let count = match class {
             Class::Thousands => nodes * rng.random_range(1_100..1_600),
             _ => nodes * rng.random_range(8..60),
         };
         let giants = match class {
             Class::NoGiant => 0,
-            Class::OneGiant | Class::Thousands | Class::Copies => 1,
+            Class::OneGiant | Class::Thousands | Class::Replicas => 1,
             Class::SeveralGiants => rng.random_range(2..nodes),
             Class::GiantsEverywhere => rng.random_range(nodes + 1..3 * nodes),
         };
-        let least = 100 * LIGHT.end * if class == Class::Thousands { 50 } else { 1 };
-        let happens = [
+        let min_giant_weight = 100 * LIGHT.end * if class == Class::Thousands { 50 } else { 1 };
+        let event_kinds = [
             Event::Join,
             Event::Leave,
             Event::Restart { soon: true },
@@ -92,11 +92,11 @@ impl Script {
         Self {
             class,
             nodes,
-            zones: if class == Class::Copies { 3 } else { 0 },
-            copies: if class == Class::Copies { 2 } else { 1 },
+            zones: if class == Class::Replicas { 3 } else { 0 },
+            replicas: if class == Class::Replicas { 2 } else { 1 },
             light: (0..count).map(|_| rng.random_range(LIGHT)).collect(),
-            giants: (0..giants).map(|_| rng.random_range(least..4 * least)).collect(),
-            events: (0..4).map(|_| happens[rng.random_range(0..happens.len())]).collect(),
+            giants: (0..giants).map(|_| rng.random_range(min_giant_weight..4 * min_giant_weight)).collect(),
+            events: (0..4).map(|_| event_kinds[rng.random_range(0..event_kinds.len())]).collect(),
         }
     }
 }

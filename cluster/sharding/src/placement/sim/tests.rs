@@ -12,7 +12,7 @@ fn run(seed: u64, shares_by_mean: bool) -> Result<(), String> {
     cluster.run().map_err(|error| format!("seed {seed} ({class:?}): {error}; replay with SIM_SEED={seed}"))
 }
 
-fn number(variable: &str) -> Option<u64> {
+fn env_number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().expect(variable))
 }
 
@@ -30,7 +30,8 @@ fn failures(seeds: std::ops::Range<u64>, shares_by_mean: bool) -> Vec<String> {
 
 #[test]
 fn light_load_is_balanced_around_giants() {
-    let seeds = number("SIM_SEED").map_or(0..number("SIM_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
+    let seeds =
+        env_number("SIM_SEED").map_or(0..env_number("SIM_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
     let failures = failures(seeds, false);
     assert!(failures.is_empty(), "{} runs failed:\n{}", failures.len(), failures.join("\n"));
 }
@@ -53,7 +54,7 @@ fn simulation_detects_mean_based_shares() {
 #[ignore = "benchmark"]
 fn measures_planning() {
     for (nodes, keys) in [(5, 1_000), (5, 10_000), (5, 100_000), (50, 100_000), (150, 1_000_000)] {
-        let [first, next, forecast] = Cluster::measured(nodes, keys);
+        let [first, next, forecast] = Cluster::benchmark(nodes, keys);
         println!(
             "{nodes} nodes, {keys} keys: {first:?} for the first table, {next:?} for a table without \
              moves, {forecast:?} for a forecast"

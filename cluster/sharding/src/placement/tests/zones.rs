@@ -13,54 +13,62 @@ fn zoned(nodes: usize, keys: BTreeMap<u64, u64>, key_zones: &[&str]) -> Cluster 
     }
 }
 
-fn equal(count: u64) -> BTreeMap<u64, u64> {
+fn equal_weights(count: u64) -> BTreeMap<u64, u64> {
     (0..count).map(|key| (key, 1_000 + key % 7)).collect()
 }
 
 /// Returns the fraction of the load that is held in its own zone.
-fn at_home(cluster: &Cluster) -> f64 {
+fn in_zone_fraction(cluster: &Cluster) -> f64 {
     let owners = cluster.owners();
-    let home =
+    let in_zone =
         owners.iter().filter(|(key, node)| cluster.zone_of(**key).as_ref() == cluster.zones.get(*node));
-    home.map(|(key, _)| cluster.keys[key]).sum::<u64>() as f64 / cluster.keys.values().sum::<u64>() as f64
+    in_zone.map(|(key, _)| cluster.keys[key]).sum::<u64>() as f64 / cluster.keys.values().sum::<u64>() as f64
 }
 
 #[test]
 fn keys_move_to_their_zones_when_zones_are_balanced() {
     for (nodes, keys) in [(3, 3), (3, 12), (6, 600), (3, 9_000), (150, 15_000)] {
-        let mut cluster = zoned(nodes, equal(keys), &ZONES);
-        cluster.rest();
+        let mut cluster = zoned(nodes, equal_weights(keys), &ZONES);
+        cluster.converge();
         assert!(
-            at_home(&cluster) > 0.999 && cluster.worst() <= 1.0,
+            in_zone_fraction(&cluster) > 0.999 && cluster.worst_load_ratio() <= 1.0,
             "{nodes}, {keys}: {}",
-            at_home(&cluster)
+            in_zone_fraction(&cluster)
         );
     }
 }
 
 #[test]
 fn load_balance_takes_priority_over_zones() {
-    let mut cluster = zoned(6, equal(600), &["a", "a", "a", "nowhere"]);
-    cluster.rest();
-    assert!(cluster.worst() <= 1.0 && at_home(&cluster) > 0.33, "{}", at_home(&cluster));
+    let mut cluster = zoned(6, equal_weights(600), &["a", "a", "a", "nowhere"]);
+    cluster.converge();
+    assert!(
+        cluster.worst_load_ratio() <= 1.0 && in_zone_fraction(&cluster) > 0.33,
+        "{}",
+        in_zone_fraction(&cluster)
+    );
     assert!(cluster.loads().values().all(|load| *load > 85_000), "{:?}", cluster.loads());
 }
 
 #[test]
 fn keys_of_full_zone_do_not_hide_others_from_reports() {
-    let mut cluster = zoned(3, equal(18_000), &["a", "a", "a", "a", "a", "a", "a", "a", "b", "c"]);
-    let rests = (0..40).any(|_| {
-        let reports = cluster.reports(HEAVIEST);
-        let plan = plan(&cluster.proposal(), &cluster.table, &reports, "", &mut cluster.memory).unwrap();
+    let mut cluster = zoned(3, equal_weights(18_000), &["a", "a", "a", "a", "a", "a", "a", "a", "b", "c"]);
+    let converges = (0..40).any(|_| {
+        let reports = cluster.reports(MAX_REPORTED_KEYS);
+        let plan =
+            plan(&cluster.proposal(), &cluster.table, &reports, "", &mut cluster.planner_state).unwrap();
         cluster.table = plan.table;
         plan.moved == 0
     });
     let owners = cluster.owners();
     let of_small_zones = owners.iter().filter(|(key, _)| *key % 10 >= 8);
-    let away =
+    let out_of_zone =
         of_small_zones.filter(|(key, node)| cluster.zone_of(**key).as_ref() != cluster.zones.get(*node));
-    let away = away.count();
-    assert!(rests && away < 36 && cluster.worst() <= 1.0, "{away} of 3,600 keys are outside their zone");
+    let out_of_zone = out_of_zone.count();
+    assert!(
+        converges && out_of_zone < 36 && cluster.worst_load_ratio() <= 1.0,
+        "{out_of_zone} of 3,600 keys are outside their zone"
+    );
 }
 
 #[test]
@@ -68,32 +76,36 @@ fn mixed_weights_converge_and_join_moves_little() {
     for seed in 0..40 {
         let nodes = 3 * (1 + seed as usize % 4);
         let mut cluster = zoned(nodes, mix(200 * nodes as u64, seed), &ZONES);
-        cluster.rest();
-        assert!(cluster.worst() <= 1.0 && at_home(&cluster) > 0.6, "seed {seed}: {}", at_home(&cluster));
+        cluster.converge();
+        assert!(
+            cluster.worst_load_ratio() <= 1.0 && in_zone_fraction(&cluster) > 0.6,
+            "seed {seed}: {}",
+            in_zone_fraction(&cluster)
+        );
         let before = cluster.owners();
         cluster.nodes = sorted((0..=nodes).map(name));
-        cluster.rest();
+        cluster.converge();
         let moved = cluster.moved_since(&before, nodes + 1);
-        assert!(cluster.worst() <= 1.0 && moved < 3.0, "seed {seed}: {moved} shares");
+        assert!(cluster.worst_load_ratio() <= 1.0 && moved < 3.0, "seed {seed}: {moved} shares");
     }
 }
 
 #[test]
 fn full_table_still_moves_some_keys_to_their_zones() {
-    let mut cluster = zoned(240, equal(240_000), &ZONES);
-    cluster.rest();
-    assert!(at_home(&cluster) > 0.6, "{}", at_home(&cluster));
+    let mut cluster = zoned(240, equal_weights(240_000), &ZONES);
+    cluster.converge();
+    assert!(in_zone_fraction(&cluster) > 0.6, "{}", in_zone_fraction(&cluster));
 }
 
 #[test]
 fn zone_moves_wait_until_all_nodes_report_zones() {
-    let mut cluster = zoned(3, equal(600), &[]);
-    cluster.rest();
+    let mut cluster = zoned(3, equal_weights(600), &[]);
+    cluster.converge();
     cluster.key_zones = ZONES.map(Name::from).into();
-    let mut reports = cluster.reports(HEAVIEST);
+    let mut reports = cluster.reports(MAX_REPORTED_KEYS);
     reports[1].includes_zones = false;
     assert_eq!(
-        plan(&cluster.proposal(), &cluster.table, &reports, "", &mut cluster.memory).unwrap().moved,
+        plan(&cluster.proposal(), &cluster.table, &reports, "", &mut cluster.planner_state).unwrap().moved,
         0
     );
 }

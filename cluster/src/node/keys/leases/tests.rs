@@ -21,11 +21,11 @@ struct Fixture {
 impl Fixture {
     /// Returns a single node and its lease on key 7.
     fn holding() -> (Self, Lease) {
-        let cx = Context::among(&[]);
+        let cx = Context::with_peers(&[]);
         let clock = Clock::virtual_from(Duration::from_millis(cx.clock.wall_ms));
         let (sender, requests) = mpsc::channel();
-        let node: ToNode = Arc::new(move |request| sender.send(request).is_ok());
-        let claims = Claims::of_cluster("d".into(), 1, node.clone(), clock.clone(), "".into());
+        let node: NodeSender = Arc::new(move |request| sender.send(request).is_ok());
+        let claims = Claims::clustered("d".into(), 1, node.clone(), clock.clone(), "".into());
         claims.set_keys(vec![KeySpec { key: 7, interval_ms: 1_000 }]);
         let mut this = Self { leases: KeyLeases::new(&cx, clock, node), cx, requests, claims };
         this.view(&[("me", NodeState::Participant)]);
@@ -43,7 +43,7 @@ impl Fixture {
 
     /// Advances time and returns the component's next event.
     fn after(&mut self, ms: u64) -> Option<ClaimEvent> {
-        self.cx.pass(ms);
+        self.cx.advance(ms);
         self.requests.try_iter().for_each(|request| self.leases.request(&mut self.cx, request));
         self.leases.tick(&mut self.cx);
         self.claims.next_event().now_or_never().flatten()
@@ -62,7 +62,7 @@ impl Fixture {
     }
 
     /// The state of a grant that was sent.
-    fn granted(&mut self) -> Option<Option<Bytes>> {
+    fn granted_state(&mut self) -> Option<Option<Bytes>> {
         self.grant().map(|grant| grant.state)
     }
 
@@ -80,20 +80,20 @@ async fn key_is_granted_with_component_state_after_lease_closes() {
     let (mut node, lease) = Fixture::holding();
     assert!(lease.is_held());
     let handover = node.handover();
-    assert!(!lease.is_held() && node.granted().is_none());
+    assert!(!lease.is_held() && node.granted_state().is_none());
     handover.with_state("rows".into());
     node.after(0);
-    assert_eq!(node.granted(), Some(Some("rows".into())));
+    assert_eq!(node.granted_state(), Some(Some("rows".into())));
 }
 
 #[tokio::test(start_paused = true)]
 async fn unresponsive_component_delays_handover_by_two_seconds() {
     let (mut node, _) = Fixture::holding();
-    let _unanswered = node.handover();
+    let _pending_handover = node.handover();
     node.after(1_999);
-    assert_eq!(node.granted(), None);
+    assert_eq!(node.granted_state(), None);
     node.after(1);
-    assert_eq!(node.granted(), Some(None));
+    assert_eq!(node.granted_state(), Some(None));
 }
 
 #[tokio::test(start_paused = true)]
@@ -102,7 +102,7 @@ async fn no_slot_begins_without_quorum_or_after_stall() {
     node.leases.set_node_lease(0);
     assert!(!lease.is_held());
     node.leases.set_node_lease(u64::MAX);
-    assert!(matches!(node.after(3_000), Some(ClaimEvent::Stop(stop)) if stop.reason == Stopping::Fenced));
+    assert!(matches!(node.after(3_000), Some(ClaimEvent::Stop(stop)) if stop.reason == StopCause::Fenced));
     assert!(!lease.is_held() && node.cx.signals() == [Signal::Fenced]);
 }
 
@@ -115,12 +115,12 @@ async fn extended_handover_waits_until_extended_timeout() {
         for _ in 0..11 {
             node.after(1_000);
         }
-        assert_eq!(node.granted(), None);
+        assert_eq!(node.granted_state(), None);
         if is_completed {
             handover.with_state("rows".into());
         }
         node.after(1_000);
-        assert_eq!(node.granted(), Some(is_completed.then(|| "rows".into())));
+        assert_eq!(node.granted_state(), Some(is_completed.then(|| "rows".into())));
     }
 }
 

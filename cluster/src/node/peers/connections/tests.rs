@@ -9,22 +9,22 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn among(names: &[&str]) -> Self {
-        Self { cx: Context::among(names), connections: Connections::default() }
+    fn with_peers(names: &[&str]) -> Self {
+        Self { cx: Context::with_peers(names), connections: Connections::default() }
     }
 
     /// Advances time and returns the resulting dials.
     fn after(&mut self, ms: u64) -> Vec<(SocketAddr, StreamId)> {
-        self.cx.pass(ms);
+        self.cx.advance(ms);
         self.connections.poll(&mut self.cx);
         let dial =
             |action| if let Action::Open { addr, stream } = action { Some((addr, stream)) } else { None };
         self.cx.actions().into_iter().filter_map(dial).collect()
     }
 
-    fn answer(&mut self, (addr, stream): (SocketAddr, StreamId), peer: &Record, mode: Mode) -> bool {
+    fn complete_dial(&mut self, (addr, stream): (SocketAddr, StreamId), peer: &Record, mode: Mode) -> bool {
         let nodes = Nodes { sender: Some(Node::from(peer)), ..Nodes::default() };
-        self.connections.dialled(&mut self.cx, addr, stream, peer, &nodes, mode)
+        self.connections.on_dialed(&mut self.cx, addr, stream, peer, &nodes, mode)
     }
 
     fn fail(&mut self, (addr, stream): (SocketAddr, StreamId), error: impl Into<DialError>) {
@@ -42,39 +42,39 @@ fn addr(name: &str) -> SocketAddr {
 
 #[test]
 fn younger_node_dials_and_older_requests_call_back() {
-    let mut node = Fixture::among(&["a", "z"]);
+    let mut node = Fixture::with_peers(&["a", "z"]);
     assert_eq!(node.after(0), [(addr("a"), 1)]);
     assert_eq!(node.after(300), [(addr("z"), 2)]);
-    assert!(!node.answer((addr("z"), 2), &Record::named("z"), Mode::CallBack));
-    assert!(node.accept("z", Some(100)) && node.connections.reaches(addr("z")));
+    assert!(!node.complete_dial((addr("z"), 2), &Record::named("z"), Mode::CallBack));
+    assert!(node.accept("z", Some(100)) && node.connections.is_connected(addr("z")));
     assert_eq!(node.after(5_000), []);
 }
 
 #[test]
 fn simplex_peer_is_dialed_back_immediately() {
-    let mut node = Fixture::among(&["z"]);
+    let mut node = Fixture::with_peers(&["z"]);
     assert!(node.after(0).is_empty() && !node.accept("z", None));
     let dial = node.after(0)[0];
-    assert!(node.answer(dial, &Record::named("z"), Mode::Simplex) && node.connections.has_simplex());
+    assert!(node.complete_dial(dial, &Record::named("z"), Mode::Simplex) && node.connections.has_simplex());
 }
 
 #[test]
 fn broken_stream_is_redialed_and_refusal_is_broadcast() {
-    let mut node = Fixture::among(&["z"]);
+    let mut node = Fixture::with_peers(&["z"]);
     node.accept("z", Some(100));
     node.fail((addr("z"), 100), FrameError::Closed);
     let dial = node.after(0)[0];
-    node.fail(dial, ConnectError::Refused);
+    node.fail(dial, ConnectError::ConnectionRefused);
     assert!(matches!(node.cx.actions()[..], [Action::Close(_), Action::Broadcast(_)]));
     assert_eq!(node.cx.members.lost().count(), 1);
     let dial = node.after(100)[0];
-    node.fail(dial, ConnectError::Refused);
+    node.fail(dial, ConnectError::ConnectionRefused);
     assert_eq!((node.after(1_999).len(), node.after(1).len()), (0, 1));
 }
 
 #[test]
 fn new_stream_replaces_old_one() {
-    let mut node = Fixture::among(&["z"]);
+    let mut node = Fixture::with_peers(&["z"]);
     node.accept("z", Some(100));
     node.after(0);
     node.accept("z", Some(101));
@@ -85,10 +85,10 @@ fn new_stream_replaces_old_one() {
 
 #[test]
 fn streams_that_break_immediately_are_redialed_with_backoff() {
-    let mut node = Fixture::among(&["a"]);
+    let mut node = Fixture::with_peers(&["a"]);
     for _ in 0..2 {
         let dial = node.after(0)[0];
-        node.answer(dial, &Record::named("a"), Mode::Duplex);
+        node.complete_dial(dial, &Record::named("a"), Mode::Duplex);
         node.fail(dial, FrameError::Closed);
     }
     assert_eq!((node.after(0).len(), node.after(100).len()), (0, 1));
@@ -97,11 +97,11 @@ fn streams_that_break_immediately_are_redialed_with_backoff() {
 #[test]
 fn dial_concurrency_grows_on_success_and_shrinks_on_timeout() {
     let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
-    let mut node = Fixture::among(&names);
+    let mut node = Fixture::with_peers(&names);
     let first = node.after(0);
     assert_eq!(first.len(), 4);
     let name = names.into_iter().find(|name| addr(name) == first[0].0).unwrap();
-    node.answer(first[0], &Record::named(name), Mode::Duplex);
+    node.complete_dial(first[0], &Record::named(name), Mode::Duplex);
     assert_eq!(node.after(0).len(), 2);
     node.fail(first[1], ConnectError::TimedOut);
     assert_eq!(node.after(0), []);
@@ -109,29 +109,29 @@ fn dial_concurrency_grows_on_success_and_shrinks_on_timeout() {
 
 #[test]
 fn duplicate_name_at_another_nodes_address_is_ignored() {
-    let mut node = Fixture::among(&["a", "z"]);
+    let mut node = Fixture::with_peers(&["a", "z"]);
     let dial = node.after(0)[0];
-    let twin = Record::new(Identity { name: "z".into(), generation: 9, addr: addr("a") });
-    assert!(!node.answer(dial, &twin, Mode::Duplex));
-    assert_eq!(node.cx.members.presence(&Record::named("z").identity), Some(Presence::Alive));
+    let duplicate = Record::new(Identity { name: "z".into(), generation: 9, addr: addr("a") });
+    assert!(!node.complete_dial(dial, &duplicate, Mode::Duplex));
+    assert_eq!(node.cx.members.liveness(&Record::named("z").identity), Some(Liveness::Alive));
 }
 
 #[test]
 fn departed_peer_is_read_to_end_and_not_redialed() {
-    let mut node = Fixture::among(&["z"]);
+    let mut node = Fixture::with_peers(&["z"]);
     node.accept("z", Some(100));
-    node.cx.members.met(Record { left: true, counter: 2, ..Record::named("z") }, node.cx.now);
+    node.cx.members.merge_direct(Record { left: true, counter: 2, ..Record::named("z") }, node.cx.now);
     node.after(0);
     assert_eq!(node.connections.open(), 1);
     node.fail((addr("z"), 100), FrameError::Closed);
-    assert!(node.after(5_000).is_empty() && node.connections.slots.is_empty());
+    assert!(node.after(5_000).is_empty() && node.connections.connections.is_empty());
 }
 
 #[test]
 fn half_open_stream_is_reopened_on_call_back() {
-    let mut node = Fixture::among(&["a"]);
+    let mut node = Fixture::with_peers(&["a"]);
     let dial = node.after(0)[0];
-    node.answer(dial, &Record::named("a"), Mode::Duplex);
+    node.complete_dial(dial, &Record::named("a"), Mode::Duplex);
     for dials in [0, 1] {
         node.connections.call_back(&mut node.cx, &Record::named("a").identity);
         assert_eq!(

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
-pub use conformance::Running;
+pub use conformance::RunningComponent;
 use http::{HeaderMap, Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -14,35 +14,35 @@ use parking_lot::Mutex;
 use tokio::net::TcpListener;
 
 /// Builds and runs the component `name` with the arguments in `body`.
-pub fn running(name: &str, body: &str) -> Result<Running, String> {
-    Running::start(discovery_components::COMPONENTS, name, body)
+pub fn running(name: &str, body: &str) -> Result<RunningComponent, String> {
+    RunningComponent::start(discovery_components::COMPONENTS, name, body)
 }
 
-pub type Answer = Response<Full<Bytes>>;
+pub type MockResponse = Response<Full<Bytes>>;
 
 /// An HTTP server that records the headers of each request.
 pub struct Server {
     pub url: String,
-    pub asked: Arc<Mutex<Vec<HeaderMap>>>,
+    pub requests: Arc<Mutex<Vec<HeaderMap>>>,
 }
 
 impl Server {
-    /// Starts the server. `answer` receives the zero-based request number. If it returns `None`, the request
+    /// Starts the server. `respond` receives the zero-based request number. If it returns `None`, the request
     /// hangs.
-    pub async fn start(answer: impl Fn(usize) -> Option<Answer> + Send + Sync + 'static) -> Self {
+    pub async fn start(respond: impl Fn(usize) -> Option<MockResponse> + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/sd", listener.local_addr().unwrap());
-        let asked: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();
-        let seen = asked.clone();
-        let answer = Arc::new(answer);
+        let requests: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();
+        let recorded = requests.clone();
+        let respond = Arc::new(respond);
         tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                let seen = seen.clone();
-                let answer = answer.clone();
+                let recorded = recorded.clone();
+                let respond = respond.clone();
                 let service = service_fn(move |request: Request<Incoming>| {
-                    let number = seen.lock().len();
-                    seen.lock().push(request.headers().clone());
-                    let response = answer(number);
+                    let number = recorded.lock().len();
+                    recorded.lock().push(request.headers().clone());
+                    let response = respond(number);
                     async move {
                         match response {
                             Some(response) => Ok::<_, Infallible>(response),
@@ -56,12 +56,12 @@ impl Server {
                 );
             }
         });
-        Self { url, asked }
+        Self { url, requests }
     }
 }
 
 /// Builds a JSON response.
-pub fn json(body: &str) -> Answer {
+pub fn json(body: &str) -> MockResponse {
     Response::builder()
         .header("content-type", "application/json")
         .body(Full::new(Bytes::copy_from_slice(body.as_bytes())))

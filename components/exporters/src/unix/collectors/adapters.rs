@@ -6,7 +6,7 @@ use component::exporter::Page;
 
 use super::super::filter::Filter;
 use super::super::host::{Host, number};
-use super::attributes::{Attribute, add, is_numbered, show};
+use super::attributes::{Attribute, add, is_numbered, write_attributes};
 
 /// Files in `/sys/class/fc_host/<host>/statistics`.
 const FIBRE_CHANNEL: [Attribute; 14] = [
@@ -40,9 +40,8 @@ const FIBRE_CHANNEL_LABELS: [&str; 10] = [
 
 pub fn fibrechannel(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for name in host.sys_names("class/fc_host")?.iter() {
-        let folder = format!("class/fc_host/{name}");
-        let texts =
-            FIBRE_CHANNEL_LABELS.map(|file| host.sys(&format!("{folder}/{file}")).unwrap_or_default());
+        let dir = format!("class/fc_host/{name}");
+        let texts = FIBRE_CHANNEL_LABELS.map(|file| host.sys(&format!("{dir}/{file}")).unwrap_or_default());
         let mut labels = vec![("fc_host", &**name)];
         labels.extend(
             FIBRE_CHANNEL_LABELS.into_iter().zip(texts.iter().map(|text| text.trim_start_matches("0x"))),
@@ -54,7 +53,13 @@ pub fn fibrechannel(host: &mut Host, out: &mut Page) -> io::Result<()> {
             1.0,
             out,
         );
-        show("node_fibrechannel", (&format!("{folder}/statistics"), &FIBRE_CHANNEL), &labels[..1], host, out);
+        write_attributes(
+            "node_fibrechannel",
+            (&format!("{dir}/statistics"), &FIBRE_CHANNEL),
+            &labels[..1],
+            host,
+            out,
+        );
     }
     Ok(())
 }
@@ -86,7 +91,7 @@ const INFINIBAND: [Attribute; 22] = [
     ("VL15_dropped", "vl15_dropped_total", 1.0),
 ];
 /// The 64-bit counters of kernels before 4.5.
-const INFINIBAND_BEFORE: [Attribute; 8] = [
+const INFINIBAND_LEGACY: [Attribute; 8] = [
     ("port_multicast_rcv_packets", "multicast_packets_received_total", 1.0),
     ("port_multicast_xmit_packets", "multicast_packets_transmitted_total", 1.0),
     ("port_rcv_data_64", "data_received_bytes_total", 4.0),
@@ -99,9 +104,9 @@ const INFINIBAND_BEFORE: [Attribute; 8] = [
 
 pub fn infiniband(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for device in host.sys_names("class/infiniband")?.iter() {
-        let folder = format!("class/infiniband/{device}");
+        let dir = format!("class/infiniband/{device}");
         let [board, firmware, kind] = ["board_id", "fw_ver", "hca_type"]
-            .map(|file| host.sys(&format!("{folder}/{file}")).unwrap_or_default());
+            .map(|file| host.sys(&format!("{dir}/{file}")).unwrap_or_default());
         let labels = [
             ("device", &**device),
             ("board_id", &board),
@@ -115,8 +120,8 @@ pub fn infiniband(host: &mut Host, out: &mut Page) -> io::Result<()> {
             1.0,
             out,
         );
-        for port in host.sys_names(&format!("{folder}/ports"))?.iter() {
-            let folder = format!("{folder}/ports/{port}");
+        for port in host.sys_names(&format!("{dir}/ports"))?.iter() {
+            let dir = format!("{dir}/ports/{port}");
             let labels = [("device", &**device), ("port", port)];
             // Values look like `4: ACTIVE` and `40 Gb/sec (4X QDR)`. An unplugged port may have no rate.
             for (file, name, unit, help) in [
@@ -124,14 +129,20 @@ pub fn infiniband(host: &mut Host, out: &mut Page) -> io::Result<()> {
                 ("phys_state", "physical_state_id", 1.0, "State of a port's link: 5 is up."),
                 ("rate", "rate_bytes_per_second", 1e9 / 8.0, "Speed of a port."),
             ] {
-                let text = host.sys(&format!("{folder}/{file}")).unwrap_or_default();
+                let text = host.sys(&format!("{dir}/{file}")).unwrap_or_default();
                 if let Ok(value) = number(text.split([':', ' ']).next().unwrap_or_default()) {
                     add(format!("node_infiniband_{name}"), help, &labels, value * unit, out);
                 }
             }
-            show("node_infiniband", (&format!("{folder}/counters"), &INFINIBAND), &labels, host, out);
-            let before = format!("{folder}/counters_ext");
-            show("node_infiniband_legacy", (&before, &INFINIBAND_BEFORE), &labels, host, out);
+            write_attributes(
+                "node_infiniband",
+                (&format!("{dir}/counters"), &INFINIBAND),
+                &labels,
+                host,
+                out,
+            );
+            let legacy_dir = format!("{dir}/counters_ext");
+            write_attributes("node_infiniband_legacy", (&legacy_dir, &INFINIBAND_LEGACY), &labels, host, out);
         }
     }
     Ok(())
@@ -154,9 +165,9 @@ const TAPES: [Attribute; 10] = [
 pub fn tapestats(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
     // Skip names such as `nst0` and `st0a`, which are other modes of the same drive.
     for name in host.sys_names("class/scsi_tape")?.iter() {
-        if is_numbered(name, "st") && devices.shows(name) {
-            let folder = format!("class/scsi_tape/{name}/stats");
-            show("node_tape", (&folder, &TAPES), &[("device", name)], host, out);
+        if is_numbered(name, "st") && devices.matches(name) {
+            let dir = format!("class/scsi_tape/{name}/stats");
+            write_attributes("node_tape", (&dir, &TAPES), &[("device", name)], host, out);
         }
     }
     Ok(())

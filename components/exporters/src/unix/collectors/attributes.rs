@@ -10,19 +10,19 @@ use super::super::host::Host;
 pub type Attribute = (&'static str, &'static str, f64);
 
 /// The value that a driver reports for a counter that it does not maintain.
-const NOT_KEPT: f64 = u64::MAX as f64;
+const UNSUPPORTED_COUNTER: f64 = u64::MAX as f64;
 
 /// Writes a metric for each attribute file that exists.
-pub fn show(
+pub fn write_attributes(
     prefix: &str,
-    (folder, attributes): (&str, &[Attribute]),
+    (dir, attributes): (&str, &[Attribute]),
     labels: &[(&'static str, &str)],
     host: &mut Host,
     out: &mut Page,
 ) {
     for (file, name, unit) in attributes {
-        match host.sys_number(&format!("{folder}/{file}")) {
-            Ok(value) if value != NOT_KEPT => {
+        match host.sys_number(&format!("{dir}/{file}")) {
+            Ok(value) if value != UNSUPPORTED_COUNTER => {
                 let help = format_args!("Value of the sysfs attribute {file}.");
                 add(format!("{prefix}_{name}"), help, labels, value * unit, out);
             }
@@ -40,10 +40,10 @@ pub fn add(
     out: &mut Page,
 ) {
     let kind = if name.as_ref().ends_with("_total") { Kind::Counter } else { Kind::Gauge };
-    out.more(name, help, kind).add(labels, value);
+    out.get_or_create(name, help, kind).add(labels, value);
 }
 
-/// Returns whether a name is `word` followed by a number, as in `st0`.
-pub fn is_numbered(name: &str, word: &str) -> bool {
-    name.strip_prefix(word).is_some_and(|number| number.parse::<u32>().is_ok())
+/// Returns whether a name is `prefix` followed by a number, as in `st0`.
+pub fn is_numbered(name: &str, prefix: &str) -> bool {
+    name.strip_prefix(prefix).is_some_and(|number| number.parse::<u32>().is_ok())
 }

@@ -7,7 +7,7 @@ use component::exporter::Page;
 use super::super::host::Host;
 use super::attributes::{Attribute, add, is_numbered};
 
-const SET: [Attribute; 10] = [
+const CACHE_SET: [Attribute; 10] = [
     ("average_key_size", "average_key_size_sectors", 1.0),
     ("btree_cache_size", "btree_cache_size_bytes", 1.0),
     ("cache_available_percent", "cache_available_percent", 1.0),
@@ -20,7 +20,7 @@ const SET: [Attribute; 10] = [
     ("internal/btree_read_average_duration_us", "btree_read_average_duration_seconds", 1e-9),
     ("internal/cache_read_races", "cache_read_races_total", 1.0),
 ];
-const SLOW_DISK: [Attribute; 8] = [
+const BACKING_DEVICE: [Attribute; 8] = [
     ("dirty_data", "dirty_data_bytes", 1.0),
     ("stats_total/bypassed", "bypassed_bytes_total", 1.0),
     ("stats_total/cache_bypass_hits", "cache_bypass_hits_total", 1.0),
@@ -30,7 +30,7 @@ const SLOW_DISK: [Attribute; 8] = [
     ("stats_total/cache_misses", "cache_misses_total", 1.0),
     ("stats_total/cache_readaheads", "cache_readaheads_total", 1.0),
 ];
-const FAST_DISK: [Attribute; 3] = [
+const CACHE_DEVICE: [Attribute; 3] = [
     ("io_errors", "io_errors", 1.0),
     ("metadata_written", "metadata_written_bytes_total", 1.0),
     ("written", "written_bytes_total", 1.0),
@@ -47,41 +47,49 @@ const LINES: [(&str, &str); 7] = [
 ];
 const HELP: &str = "Statistic from /sys/fs/bcache.";
 
-pub fn bcache(shows_priorities: bool, host: &mut Host, out: &mut Page) -> io::Result<()> {
+pub fn bcache(priority_stats: bool, host: &mut Host, out: &mut Page) -> io::Result<()> {
     for uuid in host.sys_names("fs/bcache").unwrap_or_default().iter().filter(|name| name.contains('-')) {
-        let folder = format!("fs/bcache/{uuid}");
-        show(&folder, &SET, None, &[("uuid", uuid)], host, out);
-        for disk in host.sys_names(&folder)?.iter() {
+        let dir = format!("fs/bcache/{uuid}");
+        write_metrics(&dir, &CACHE_SET, None, &[("uuid", uuid)], host, out);
+        for disk in host.sys_names(&dir)?.iter() {
             let (label, attributes, lines) = if is_numbered(disk, "bdev") {
-                ("backing_device", &SLOW_DISK[..], Some("writeback_rate_debug"))
+                ("backing_device", &BACKING_DEVICE[..], Some("writeback_rate_debug"))
             } else if is_numbered(disk, "cache") {
-                ("cache_device", &FAST_DISK[..], shows_priorities.then_some("priority_stats"))
+                ("cache_device", &CACHE_DEVICE[..], priority_stats.then_some("priority_stats"))
             } else {
                 continue;
             };
-            show(&format!("{folder}/{disk}"), attributes, lines, &[("uuid", uuid), (label, disk)], host, out);
+            write_metrics(
+                &format!("{dir}/{disk}"),
+                attributes,
+                lines,
+                &[("uuid", uuid), (label, disk)],
+                host,
+                out,
+            );
         }
     }
     Ok(())
 }
 
-fn show(
-    folder: &str,
+fn write_metrics(
+    dir: &str,
     attributes: &[Attribute],
-    file_of_lines: Option<&str>,
+    key_value_file: Option<&str>,
     labels: &[(&'static str, &str)],
     host: &mut Host,
     out: &mut Page,
 ) {
-    let mut read = |file: &str| host.sys(&format!("{folder}/{file}")).unwrap_or_default();
+    let mut read = |file: &str| host.sys(&format!("{dir}/{file}")).unwrap_or_default();
     for (file, name, unit) in attributes {
-        if let Some(value) = amount(&read(file)) {
+        if let Some(value) = parse_human_size(&read(file)) {
             add(format!("node_bcache_{name}"), HELP, labels, value * unit, out);
         }
     }
-    let text = file_of_lines.map(read).unwrap_or_default();
+    let text = key_value_file.map(read).unwrap_or_default();
     for (key, value) in text.lines().filter_map(|line| line.split_once(':')) {
-        if let (Some((_, name)), Some(value)) = (LINES.iter().find(|(known, _)| *known == key), amount(value))
+        if let (Some((_, name)), Some(value)) =
+            (LINES.iter().find(|(name_key, _)| *name_key == key), parse_human_size(value))
         {
             add(format!("node_bcache_{name}"), HELP, labels, value, out);
         }
@@ -90,7 +98,7 @@ fn show(
 
 /// Parses a value such as `-1.5M/sec`. The digit after the point counts units of 100/1024 (`bch_hprint` in
 /// the kernel's `drivers/md/bcache/util.c`).
-fn amount(text: &str) -> Option<f64> {
+fn parse_human_size(text: &str) -> Option<f64> {
     let text = text.trim().trim_end_matches("/sec").trim_end_matches('%');
     let Some(power) = "kMGTPEZY".chars().position(|unit| text.ends_with(unit)) else {
         return text.parse().ok();

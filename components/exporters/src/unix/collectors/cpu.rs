@@ -11,14 +11,14 @@ use super::super::filter::pattern;
 use super::super::host::{Host, number};
 
 /// Clock ticks per second in the kernel's files (`USER_HZ`), independent of its timer frequency.
-const TICKS: f64 = 100.0;
+const TICKS_PER_SECOND: f64 = 100.0;
 const MODES: [&str; 8] = ["user", "nice", "system", "idle", "iowait", "irq", "softirq", "steal"];
 const IDLE: usize = 3;
 /// If a CPU's idle time drops by this many seconds, it is assumed to have been hotplugged and reset.
-const RESTART: f64 = 3.0;
+const HOTPLUG_JUMP_SECONDS: f64 = 3.0;
 
-pub struct Times {
-    shows_guests: bool,
+pub struct CpuCollector {
+    expose_guest: bool,
     info: Option<Info>,
     /// The highest values seen per CPU, because the kernel's counters occasionally decrease slightly.
     last: BTreeMap<u32, [f64; 10]>,
@@ -30,13 +30,13 @@ struct Info {
     bugs: Option<Regex>,
 }
 
-impl Times {
+impl CpuCollector {
     pub fn new(arguments: &Cpu) -> Result<Self, String> {
         let flags = pattern("cpu > flags_include", &arguments.flags_include)?;
         let bugs = pattern("cpu > bugs_include", &arguments.bugs_include)?;
-        let shows_info = arguments.info || flags.is_some() || bugs.is_some();
-        let info = shows_info.then_some(Info { flags, bugs });
-        Ok(Self { shows_guests: arguments.guest, info, last: BTreeMap::new() })
+        let expose_info = arguments.info || flags.is_some() || bugs.is_some();
+        let info = expose_info.then_some(Info { flags, bugs });
+        Ok(Self { expose_guest: arguments.guest, info, last: BTreeMap::new() })
     }
 
     pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
@@ -51,7 +51,7 @@ impl Times {
                 family.add(&[("cpu", &cpu), ("mode", mode)], *seconds);
             }
         }
-        if self.shows_guests {
+        if self.expose_guest {
             let help = "Seconds that each CPU spent running guests. Also included in user and nice time.";
             let family = out.counter("node_cpu_guest_seconds_total", help);
             for (cpu, times) in &self.last {
@@ -66,7 +66,7 @@ impl Times {
     }
 
     fn read(&mut self, stat: &str) -> io::Result<()> {
-        let mut here = BTreeSet::new();
+        let mut present = BTreeSet::new();
         for line in stat.lines().take_while(|line| line.starts_with("cpu")) {
             let mut fields = line["cpu".len()..].split_ascii_whitespace();
             if line.starts_with("cpu ") {
@@ -75,16 +75,16 @@ impl Times {
             let cpu = number(fields.next().unwrap_or_default())? as u32;
             let mut now = [0.0; 10];
             for (seconds, field) in now.iter_mut().zip(fields) {
-                *seconds = number(field)? / TICKS;
+                *seconds = number(field)? / TICKS_PER_SECOND;
             }
             let last = self.last.entry(cpu).or_default();
-            if last[IDLE] - now[IDLE] >= RESTART {
+            if last[IDLE] - now[IDLE] >= HOTPLUG_JUMP_SECONDS {
                 *last = [0.0; 10];
             }
             last.iter_mut().zip(now).for_each(|(last, now)| *last = last.max(now));
-            here.insert(cpu);
+            present.insert(cpu);
         }
-        self.last.retain(|cpu, _| here.contains(cpu));
+        self.last.retain(|cpu, _| present.contains(cpu));
         Ok(())
     }
 }
@@ -93,10 +93,11 @@ impl Info {
     fn collect(&self, text: &str, out: &mut Page) {
         let cpus: Vec<BTreeMap<&str, &str>> =
             text.split("\n\n").map(fields).filter(|cpu| cpu.contains_key("processor")).collect();
-        let of = |cpu: &BTreeMap<&str, &str>, key: &str| cpu.get(key).copied().unwrap_or_default().to_owned();
+        let field =
+            |cpu: &BTreeMap<&str, &str>, key: &str| cpu.get(key).copied().unwrap_or_default().to_owned();
         let family = out.gauge("node_cpu_info", "CPU information from /proc/cpuinfo. The value is always 1.");
         for cpu in &cpus {
-            let label = |key| of(cpu, key);
+            let label = |key| field(cpu, key);
             family.add(
                 &[
                     ("package", &label("physical id")),
@@ -115,9 +116,9 @@ impl Info {
         }
         let family = out.gauge("node_cpu_frequency_hertz", "Frequency of a CPU.");
         for cpu in &cpus {
-            if let Ok(megahertz) = number(&of(cpu, "cpu MHz")) {
+            if let Ok(megahertz) = number(&field(cpu, "cpu MHz")) {
                 let labels = [("package", "physical id"), ("core", "core id"), ("cpu", "processor")];
-                let labels = labels.map(|(label, key)| (label, of(cpu, key)));
+                let labels = labels.map(|(label, key)| (label, field(cpu, key)));
                 family.add(&labels.each_ref().map(|(label, text)| (*label, &**text)), megahertz * 1e6);
             }
         }
@@ -135,7 +136,7 @@ impl Info {
         ] {
             let Some(filter) = filter else { continue };
             let family = out.gauge(name, help);
-            for word in of(first, key).split_ascii_whitespace().filter(|word| filter.is_match(word)) {
+            for word in field(first, key).split_ascii_whitespace().filter(|word| filter.is_match(word)) {
                 family.add(&[(label, word)], 1.0);
             }
         }
@@ -207,7 +208,7 @@ mod tests {
 
     #[test]
     fn cpu_times_are_monotonic_except_after_hotplug() {
-        let mut times = Times::new(&Cpu::default()).unwrap();
+        let mut times = CpuCollector::new(&Cpu::default()).unwrap();
         let mut read = |stat: &str| {
             times.read(stat).unwrap();
             times.last.get(&0).map(|times| (times[0], times[IDLE]))

@@ -5,8 +5,8 @@ use std::io;
 use component::exporter::{Kind, Page};
 
 use super::super::arguments::Sysctl;
-use super::super::host::{Host, number, wrong};
-use super::attributes::{Attribute, add, is_numbered, show};
+use super::super::host::{Host, invalid_data, number};
+use super::attributes::{Attribute, add, is_numbered, write_attributes};
 
 /// Converts `/proc/interrupts`, which has one column per CPU: `9: 12 0 IO-APIC 9-fasteoi acpi` or `NMI: 47 50
 /// Non-maskable interrupts`.
@@ -17,10 +17,12 @@ pub fn interrupts(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for (kind, rest) in text.lines().filter_map(|line| line.trim_start().split_once(':')) {
         let words: Vec<&str> = rest.split_whitespace().collect();
         // Skip the lines that hold only one total for all CPUs.
-        let Some((counts, about @ [first, devices @ ..])) = words.split_at_checked(cpus) else { continue };
+        let Some((counts, description @ [first, devices @ ..])) = words.split_at_checked(cpus) else {
+            continue;
+        };
         let (info, devices) = match kind.parse::<u32>() {
             Ok(_) => ((*first).to_owned(), devices.join(" ")),
-            Err(_) => (about.join(" "), String::new()),
+            Err(_) => (description.join(" "), String::new()),
         };
         for (cpu, count) in counts.iter().enumerate() {
             let labels = [("cpu", &*cpu.to_string()), ("type", kind), ("info", &info), ("devices", &devices)];
@@ -59,7 +61,7 @@ pub fn buddyinfo(host: &mut Host, out: &mut Page) -> io::Result<()> {
 
 pub fn cgroups(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for line in host.proc("cgroups")?.lines().skip(1) {
-        let [name, _, groups, is_on] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
+        let [name, _, groups, enabled] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
         let labels = [("subsys_name", name)];
         add(
             "node_cgroups_cgroups",
@@ -68,7 +70,7 @@ pub fn cgroups(host: &mut Host, out: &mut Page) -> io::Result<()> {
             number(groups)?,
             out,
         );
-        add("node_cgroups_enabled", "Whether the controller is enabled.", &labels, number(is_on)?, out);
+        add("node_cgroups_enabled", "Whether the controller is enabled.", &labels, number(enabled)?, out);
     }
     Ok(())
 }
@@ -87,7 +89,7 @@ pub fn ksmd(host: &mut Host, out: &mut Page) -> io::Result<()> {
         ("sleep_millisecs", "sleep_seconds", 1e-3),
     ];
     host.sys_names("kernel/mm/ksm")?;
-    show("node_ksmd", ("kernel/mm/ksm", &FILES), &[], host, out);
+    write_attributes("node_ksmd", ("kernel/mm/ksm", &FILES), &[], host, out);
     Ok(())
 }
 
@@ -95,17 +97,17 @@ pub fn ksmd(host: &mut Host, out: &mut Page) -> io::Result<()> {
 pub fn meminfo_numa(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const NODES: &str = "devices/system/node";
     const HELP: &str = "Memory statistic of a NUMA node.";
-    for folder in host.sys_names(NODES).unwrap_or_default().iter().filter(|name| is_numbered(name, "node")) {
-        let labels = [("node", &folder["node".len()..])];
-        for line in host.sys(&format!("{NODES}/{folder}/meminfo"))?.lines() {
+    for dir in host.sys_names(NODES).unwrap_or_default().iter().filter(|name| is_numbered(name, "node")) {
+        let labels = [("node", &dir["node".len()..])];
+        for line in host.sys(&format!("{NODES}/{dir}/meminfo"))?.lines() {
             let [_, _, name, value, ref unit @ ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
                 continue;
             };
             let name = name.replace('(', "_").replace([')', ':'], "");
             let value = number(value)? * if unit.is_empty() { 1.0 } else { 1024.0 };
-            out.more(format!("node_memory_numa_{name}"), HELP, Kind::Gauge).add(&labels, value);
+            out.get_or_create(format!("node_memory_numa_{name}"), HELP, Kind::Gauge).add(&labels, value);
         }
-        let counters = host.sys(&format!("{NODES}/{folder}/numastat"))?;
+        let counters = host.sys(&format!("{NODES}/{dir}/numastat"))?;
         for (name, value) in counters.lines().filter_map(|line| line.split_once(' ')) {
             add(format!("node_memory_numa_{name}_total"), HELP, &labels, number(value)?, out);
         }
@@ -115,13 +117,13 @@ pub fn meminfo_numa(host: &mut Host, out: &mut Page) -> io::Result<()> {
 
 /// Converts values such as `Mitigation: Retpolines` (<https://docs.kernel.org/admin-guide/hw-vuln/>).
 pub fn cpu_vulnerabilities(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    const FOLDER: &str = "devices/system/cpu/vulnerabilities";
+    const DIR: &str = "devices/system/cpu/vulnerabilities";
     let family = out.gauge(
         "node_cpu_vulnerabilities_info",
         "Known CPU vulnerability and its state. The value is always 1.",
     );
-    for name in host.sys_names(FOLDER).unwrap_or_default().iter() {
-        let text = host.sys(&format!("{FOLDER}/{name}"))?;
+    for name in host.sys_names(DIR).unwrap_or_default().iter() {
+        let text = host.sys(&format!("{DIR}/{name}"))?;
         let states = ["not affected", "vulnerable", "mitigation", "unknown"];
         let (state, mitigation) =
             match states.into_iter().find(|state| text.to_lowercase().starts_with(state)) {
@@ -136,37 +138,38 @@ pub fn cpu_vulnerabilities(host: &mut Host, out: &mut Page) -> io::Result<()> {
 
 /// Collects kernel parameters. The form `fs.file-nr:total,current,max` names the values of a multi-value
 /// parameter.
-pub fn sysctl(asked: &Sysctl, host: &mut Host, out: &mut Page) -> io::Result<()> {
+pub fn sysctl(arguments: &Sysctl, host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut read = |name: &str| {
         let text = host.proc(&format!("sys/{}", name.replace('.', "/")));
-        text.map_err(|error| wrong(&format!("failed to read sysctl {name}: {error}")))
+        text.map_err(|error| invalid_data(&format!("failed to read sysctl {name}: {error}")))
     };
-    for setting in &asked.include {
+    for setting in &arguments.include {
         let (setting, keys) =
             setting.split_once(':').map_or((&**setting, None), |(name, keys)| (name, Some(keys)));
         let text = read(setting)?;
         let values: Vec<&str> = text.split_whitespace().collect();
         if keys.is_some_and(|keys| keys.split(',').count() != values.len()) {
-            return Err(wrong(&format!(
+            return Err(invalid_data(&format!(
                 "sysctl {setting} has {} values; specify a name for each",
                 values.len()
             )));
         }
-        for (at, value) in values.iter().enumerate() {
-            let key = keys.and_then(|keys| keys.split(',').nth(at));
+        for (position, value) in values.iter().enumerate() {
+            let key = keys.and_then(|keys| keys.split(',').nth(position));
             let name =
                 format!("node_sysctl_{setting}{}", key.map(|key| format!("_{key}")).unwrap_or_default());
-            let name = name.replace(|one: char| !one.is_ascii_alphanumeric(), "_");
-            let index = [("index", &*at.to_string())];
+            let name = name.replace(|character: char| !character.is_ascii_alphanumeric(), "_");
+            let index = [("index", &*position.to_string())];
             let labels = if key.is_none() && values.len() > 1 { &index[..] } else { &[] };
-            out.more(name, "Value of a kernel parameter.", Kind::Untyped).add(labels, number(value)?);
+            out.get_or_create(name, "Value of a kernel parameter.", Kind::Untyped)
+                .add(labels, number(value)?);
         }
     }
     let family = out
         .gauge("node_sysctl_info", "String value of a kernel parameter as a label. The value is always 1.");
-    for setting in &asked.include_info {
-        for (at, word) in read(setting)?.split_whitespace().enumerate() {
-            family.add(&[("name", setting), ("value", word), ("index", &at.to_string())], 1.0);
+    for setting in &arguments.include_info {
+        for (position, word) in read(setting)?.split_whitespace().enumerate() {
+            family.add(&[("name", setting), ("value", word), ("index", &position.to_string())], 1.0);
         }
     }
     Ok(())

@@ -7,7 +7,7 @@ use std::path::Path;
 use component::exporter::{Kind, Page};
 
 use super::super::filter::Filter;
-use super::super::host::{Host, number, wrong};
+use super::super::host::{Host, invalid_data, number};
 
 /// The columns of `/proc/diskstats` after the device name, with their scale factors. Sectors are always 512
 /// bytes, and times are in milliseconds (<https://docs.kernel.org/admin-guide/iostats.html>).
@@ -47,28 +47,28 @@ pub fn diskstats(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::R
         let (Some(major), Some(minor), Some(name)) = (words.next(), words.next(), words.next()) else {
             continue;
         };
-        if devices.shows(name) {
+        if devices.matches(name) {
             let udev = udev(&host.udev.join(format!("b{major}:{minor}")));
             disks.push(Disk { major, minor, name, numbers: words.collect(), udev });
         }
     }
-    for (at, (column, unit, help)) in COLUMNS.iter().enumerate() {
+    for (index, (column, unit, help)) in COLUMNS.iter().enumerate() {
         let kind = if column.ends_with("_total") { Kind::Counter } else { Kind::Gauge };
         let family = out.family(format_args!("node_disk_{column}"), *help, kind);
         for disk in &disks {
             // Older kernels have fewer columns.
-            if let Some(value) = disk.numbers.get(at) {
+            if let Some(value) = disk.numbers.get(index) {
                 family.add(&[("device", disk.name)], number(value)? * unit);
             }
         }
     }
-    infos(&disks, host, out);
+    write_info_metrics(&disks, host, out);
     Ok(())
 }
 
 /// Writes the info metrics from the udev properties of disks.
-fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
-    let of = |disk: &Disk<'_>, keys: &[&str]| {
+fn write_info_metrics(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
+    let property = |disk: &Disk<'_>, keys: &[&str]| {
         let found = keys.iter().find_map(|key| disk.udev.get(*key).filter(|value| !value.is_empty()));
         found.cloned().unwrap_or_default()
     };
@@ -79,16 +79,16 @@ fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
             ("device", disk.name.to_owned()),
             ("major", disk.major.to_owned()),
             ("minor", disk.minor.to_owned()),
-            ("path", of(disk, &["ID_PATH"])),
-            ("wwn", of(disk, &["ID_WWN"])),
-            ("model", of(disk, &["ID_MODEL"])),
-            ("serial", of(disk, &["SCSI_IDENT_SERIAL", "ID_SERIAL_SHORT", "ID_SERIAL"])),
-            ("revision", of(disk, &["ID_REVISION"])),
+            ("path", property(disk, &["ID_PATH"])),
+            ("wwn", property(disk, &["ID_WWN"])),
+            ("model", property(disk, &["ID_MODEL"])),
+            ("serial", property(disk, &["SCSI_IDENT_SERIAL", "ID_SERIAL_SHORT", "ID_SERIAL"])),
+            ("revision", property(disk, &["ID_REVISION"])),
             ("rotational", if rotational.is_ok_and(|text| text == "1") { "1" } else { "0" }.to_owned()),
         ];
         family.add(&labels.each_ref().map(|(name, text)| (*name, &**text)), 1.0);
     }
-    for (name, help, needed, labels) in [
+    for (name, help, required_key, labels) in [
         (
             "node_disk_filesystem_info",
             "The file system on a disk; the value is 1.",
@@ -114,11 +114,11 @@ fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
         ),
     ] {
         let family = out.gauge(name, help);
-        for disk in disks.iter().filter(|disk| !of(disk, &[needed]).is_empty()) {
-            let texts: Vec<_> = labels.iter().map(|(label, key)| (*label, of(disk, &[key]))).collect();
-            let own = std::iter::once(("device", disk.name));
+        for disk in disks.iter().filter(|disk| !property(disk, &[required_key]).is_empty()) {
+            let texts: Vec<_> = labels.iter().map(|(label, key)| (*label, property(disk, &[key]))).collect();
+            let device_label = std::iter::once(("device", disk.name));
             family.add(
-                &own.chain(texts.iter().map(|(label, text)| (*label, &**text))).collect::<Vec<_>>(),
+                &device_label.chain(texts.iter().map(|(label, text)| (*label, &**text))).collect::<Vec<_>>(),
                 1.0,
             );
         }
@@ -138,7 +138,7 @@ fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
     ] {
         let family = out.gauge(name, help);
         for disk in disks.iter().filter(|disk| disk.udev.contains_key("ID_ATA")) {
-            if let Ok(value) = number(&of(disk, &[key])) {
+            if let Ok(value) = number(&property(disk, &[key])) {
                 family.add(&[("device", disk.name)], value);
             }
         }
@@ -219,28 +219,28 @@ pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
 fn arrays(text: &str) -> io::Result<Vec<Array<'_>>> {
     let lines: Vec<&str> = text.lines().collect();
     let mut arrays = Vec::new();
-    for (at, line) in lines.iter().enumerate() {
-        let Some((name, what)) =
+    for (index, line) in lines.iter().enumerate() {
+        let Some((name, description)) =
             line.split_once(" : ").filter(|(name, _)| !name.contains(' ') && *name != "Personalities")
         else {
             continue;
         };
-        let state = what.split(' ').next().unwrap_or_default();
+        let state = description.split(' ').next().unwrap_or_default();
         let after: Vec<&str> =
-            lines[at + 1..].iter().take_while(|line| line.starts_with(' ')).copied().collect();
+            lines[index + 1..].iter().take_while(|line| line.starts_with(' ')).copied().collect();
         let status = after.first().copied().unwrap_or_default();
         let blocks = number(status.split_ascii_whitespace().next().unwrap_or_default())?;
-        let (required, active) = if ["raid0", "linear"].iter().any(|kind| what.contains(kind)) {
-            let disks = what.matches('[').count() as f64;
+        let (required, active) = if ["raid0", "linear"].iter().any(|kind| description.contains(kind)) {
+            let disks = description.matches('[').count() as f64;
             (disks, disks)
         } else if state == "inactive" {
             (0.0, 0.0)
         } else {
-            disks(status).ok_or_else(|| wrong("mdstat has no disk count for an array"))?
+            disks(status).ok_or_else(|| invalid_data("mdstat has no disk count for an array"))?
         };
         let (state, synced) =
-            under_way(&after[1..]).map_or((state, blocks), |(state, synced)| (state, synced));
-        let [failed, spare] = ["(F)", "(S)"].map(|mark| what.matches(mark).count() as f64);
+            sync_progress(&after[1..]).map_or((state, blocks), |(state, synced)| (state, synced));
+        let [failed, spare] = ["(F)", "(S)"].map(|mark| description.matches(mark).count() as f64);
         arrays.push(Array { name, state, active, failed, spare, required, blocks, synced });
     }
     Ok(arrays)
@@ -253,13 +253,13 @@ fn disks(status: &str) -> Option<(f64, f64)> {
 }
 
 /// Parses the running operation and its synced blocks from `recovery = 8.5% (16775552/195310144)`.
-fn under_way<'a>(lines: &[&str]) -> Option<(&'a str, f64)> {
+fn sync_progress<'a>(lines: &[&str]) -> Option<(&'a str, f64)> {
     const WORDS: [(&str, &str); 4] =
         [("recovery", "recovering"), ("reshape", "reshaping"), ("check", "check"), ("resync", "resync")];
     lines.iter().find_map(|line| {
         let (_, state) = WORDS.iter().find(|(word, _)| line.contains(word))?;
-        let done = line.split_once('(').and_then(|(_, rest)| rest.split_once('/')?.0.parse().ok());
-        Some((*state, done.unwrap_or(0.0)))
+        let synced_blocks = line.split_once('(').and_then(|(_, rest)| rest.split_once('/')?.0.parse().ok());
+        Some((*state, synced_blocks.unwrap_or(0.0)))
     })
 }
 
@@ -275,14 +275,14 @@ mod tests {
             md1 : active raid0 sda2[0] sdb2[1]\n      50 blocks 64k chunks\n      \n\
             md2 : inactive sdb3[0](S)\n      7 blocks super 1.2\n      \nunused devices: <none>\n";
         let found = arrays(text).unwrap();
-        let short =
+        let summary =
             |array: &Array<'_>| (array.active, array.required, array.failed, array.spare, array.synced);
         assert_eq!(
             found.iter().map(|array| array.state).collect::<Vec<_>>(),
             ["recovering", "active", "inactive"]
         );
         assert_eq!(
-            found.iter().map(short).collect::<Vec<_>>(),
+            found.iter().map(summary).collect::<Vec<_>>(),
             [(1.0, 2.0, 1.0, 1.0, 17.0), (2.0, 2.0, 0.0, 0.0, 50.0), (0.0, 0.0, 0.0, 1.0, 7.0)]
         );
     }

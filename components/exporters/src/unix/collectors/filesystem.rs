@@ -12,7 +12,7 @@ use rustix::fs::StatFs;
 use super::super::arguments;
 use super::super::filter::Filter;
 use super::super::host::Host;
-use crate::mounts::{Asked, Mount, State};
+use crate::mounts::{Mount, StatfsResult, StatfsRunner};
 
 /// The maximum number of file systems whose `options` file is kept open.
 const MAX_WATCHED: usize = 32;
@@ -20,30 +20,30 @@ const MAX_WATCHED: usize = 32;
 pub struct Filesystem {
     mount_points: Filter,
     types: Filter,
-    asked: Asked,
+    statfs: StatfsRunner,
     /// The mount table as last read, and the mounts in it that pass the filters.
     table: String,
     mounts: Vec<Mount>,
     /// Whether no attempt has been made yet to watch this version of the table.
     is_new: bool,
-    watch: Option<Watch>,
+    watch: Option<MountWatcher>,
     /// The `statfs` results of the previous scrape.
-    states: Vec<State>,
+    states: Vec<StatfsResult>,
 }
 
 /// Detects changes to the mount table without reading it, which is expensive for the kernel.
-struct Watch {
+struct MountWatcher {
     table: File,
     /// The `options` file of each writable ext4 file system. Only this file reveals a switch to
     /// `emergency_ro` after an error.
     options: Vec<File>,
 }
 
-impl Watch {
+impl MountWatcher {
     /// Starts watching for changes. Returns `None` if change notifications are unavailable or there are too
     /// many file systems.
     fn new(table: &str, mounts: &[Mount], host: &Host) -> Option<Self> {
-        host.announced?;
+        host.uevent_seqnum?;
         let table = File::open(host.proc.join(table)).ok()?;
         let options = |mount: &Mount| {
             let device = std::fs::read_link(host.sys.join("dev/block").join(&mount.number)).ok()?;
@@ -52,8 +52,8 @@ impl Watch {
         let mut seen = HashSet::new();
         let at_risk = mounts.iter().filter(|mount| mount.kind.starts_with("ext") && !mount.is_read_only);
         let at_risk: Vec<&Mount> = at_risk.filter(|mount| seen.insert(&mount.number)).collect();
-        let is_real = rustix::fs::fstatfs(&table).ok()?.f_type == rustix::fs::PROC_SUPER_MAGIC;
-        if !is_real || at_risk.len() > MAX_WATCHED {
+        let is_procfs = rustix::fs::fstatfs(&table).ok()?.f_type == rustix::fs::PROC_SUPER_MAGIC;
+        if !is_procfs || at_risk.len() > MAX_WATCHED {
             return None;
         }
         Some(Self { table, options: at_risk.into_iter().map(options).collect::<Option<_>>()? })
@@ -61,15 +61,15 @@ impl Watch {
 
     /// Returns whether the mounts are unchanged
     /// (<https://man7.org/linux/man-pages/man5/proc_pid_mounts.5.html>).
-    fn is_quiet(&self) -> bool {
+    fn is_unchanged(&self) -> bool {
         let mut text = [0; 2048];
-        let is_sound = |options: &File| {
+        let is_healthy = |options: &File| {
             let length = options.read_at(&mut text, 0);
             length.is_ok_and(|length| memchr::memmem::find(&text[..length], b"emergency_ro").is_none())
         };
         rustix::event::poll(&mut [PollFd::new(&self.table, PollFlags::PRI)], Some(&Timespec::default()))
             == Ok(0)
-            && self.options.iter().all(is_sound)
+            && self.options.iter().all(is_healthy)
     }
 }
 
@@ -82,7 +82,7 @@ impl Filesystem {
                 &arguments.mount_points_exclude,
             )?,
             types: Filter::new("filesystem > fs_types_exclude", "", &arguments.fs_types_exclude)?,
-            asked: Asked::within(arguments.mount_timeout),
+            statfs: StatfsRunner::with_timeout(arguments.mount_timeout),
             table: String::new(),
             mounts: Vec::new(),
             is_new: false,
@@ -92,19 +92,23 @@ impl Filesystem {
     }
 
     pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
-        let is_quiet = self.watch.as_ref().is_some_and(Watch::is_quiet);
-        if !is_quiet {
+        let is_unchanged = self.watch.as_ref().is_some_and(MountWatcher::is_unchanged);
+        if !is_unchanged {
             self.is_new |= self.watch.take().is_some();
             self.read(host)?;
         }
-        let mut states = self.asked.states(&self.mounts, &host.root);
+        let mut states = self.statfs.states(&self.mounts, &host.root);
         // There is no notification when a file system turns read-only by itself or its mount point moves.
-        let outline =
-            |state: &State| state.as_ref().ok().map(|state| (state.f_type, state.f_flags, state.f_blocks));
-        if is_quiet && !states.iter().map(outline).eq(self.states.iter().map(outline)) && self.read(host)? {
-            states = self.asked.states(&self.mounts, &host.root);
+        let signature = |state: &StatfsResult| {
+            state.as_ref().ok().map(|state| (state.f_type, state.f_flags, state.f_blocks))
+        };
+        if is_unchanged
+            && !states.iter().map(signature).eq(self.states.iter().map(signature))
+            && self.read(host)?
+        {
+            states = self.statfs.states(&self.mounts, &host.root);
         }
-        show(&self.mounts, &states, out);
+        write_metrics(&self.mounts, &states, out);
         self.states = states;
         Ok(())
     }
@@ -118,25 +122,25 @@ impl Filesystem {
             // Start one watch per stable table. Read the table again afterwards, because the watch would miss
             // a change just before it started.
             if std::mem::take(&mut self.is_new) {
-                let watch = Watch::new(table, &self.mounts, host);
+                let watch = MountWatcher::new(table, &self.mounts, host);
                 self.watch = watch.filter(|_| host.proc(table).is_ok_and(|now| now == text));
             }
             return Ok(false);
         }
         let mut seen = HashSet::new();
-        self.mounts = Mount::all(&text, &host.root);
+        self.mounts = Mount::parse_table(&text, &host.root);
         self.mounts.retain(|mount| {
             let is_new = seen.insert((mount.device.clone(), mount.point.clone(), mount.kind.clone()));
-            is_new && self.mount_points.shows(&mount.point) && self.types.shows(&mount.kind)
+            is_new && self.mount_points.matches(&mount.point) && self.types.matches(&mount.kind)
         });
         (self.table, self.watch, self.is_new) = (text, None, true);
         Ok(true)
     }
 }
 
-fn show(mounts: &[Mount], states: &[State], out: &mut Page) {
-    let flag = |is_so| f64::from(u8::from(is_so));
-    let mut all = |name: &str, help: &str, value: &dyn Fn(&Mount, &State) -> Option<f64>| {
+fn write_metrics(mounts: &[Mount], states: &[StatfsResult], out: &mut Page) {
+    let flag = |flag_value| f64::from(u8::from(flag_value));
+    let mut write_gauge = |name: &str, help: &str, value: &dyn Fn(&Mount, &StatfsResult) -> Option<f64>| {
         let family = out.gauge(format_args!("node_filesystem_{name}"), help);
         for (mount, state) in mounts.iter().zip(states) {
             if let Some(value) = value(mount, state) {
@@ -150,12 +154,14 @@ fn show(mounts: &[Mount], states: &[State], out: &mut Page) {
             }
         }
     };
-    all("device_error", "Whether reading the file system's statistics failed.", &|_, state| {
+    write_gauge("device_error", "Whether reading the file system's statistics failed.", &|_, state| {
         Some(flag(state.is_err()))
     });
-    all("readonly", "Whether the file system is read-only.", &|mount, _| Some(flag(mount.is_read_only)));
-    type Part = fn(&StatFs) -> f64;
-    let parts: [(&str, &str, Part); 5] = [
+    write_gauge("readonly", "Whether the file system is read-only.", &|mount, _| {
+        Some(flag(mount.is_read_only))
+    });
+    type StatField = fn(&StatFs) -> f64;
+    let parts: [(&str, &str, StatField); 5] = [
         ("size_bytes", "Size of a file system.", |state| state.f_blocks as f64 * state.f_bsize as f64),
         ("free_bytes", "Free space of a file system.", |state| state.f_bfree as f64 * state.f_bsize as f64),
         ("avail_bytes", "Space available to non-root users, in bytes.", |state| {
@@ -165,6 +171,6 @@ fn show(mounts: &[Mount], states: &[State], out: &mut Page) {
         ("files_free", "Number of free inodes.", |state| state.f_ffree as f64),
     ];
     for (name, help, part) in parts {
-        all(name, help, &|_, state| state.as_ref().ok().map(part));
+        write_gauge(name, help, &|_, state| state.as_ref().ok().map(part));
     }
 }

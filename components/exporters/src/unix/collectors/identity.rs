@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use component::exporter::{Kind, Page};
 
-use super::super::host::{Host, number, wrong};
+use super::super::host::{Host, invalid_data, number};
 
 pub fn uname(_: &mut Host, out: &mut Page) -> io::Result<()> {
     let uname = rustix::system::uname();
@@ -28,12 +28,12 @@ pub fn uname(_: &mut Host, out: &mut Page) -> io::Result<()> {
 /// The `os` collector, which reads `/etc/os-release`
 /// (<https://www.freedesktop.org/software/systemd/man/latest/os-release.html>).
 #[derive(Default)]
-pub struct Release {
+pub struct OsRelease {
     /// The file's identity and change time, and the metrics text rendered from it.
     last: Option<((u64, u64, i64, i64), String)>,
 }
 
-impl Release {
+impl OsRelease {
     pub fn collect(&mut self, host: &Host, out: &mut Page) -> io::Result<()> {
         let find = |path| {
             let path = host.root.join(path);
@@ -41,7 +41,7 @@ impl Release {
         };
         let (path, version) = find("etc/os-release").or_else(|_| find("usr/lib/os-release"))?;
         let page = match self.last.take() {
-            Some((known, page)) if known == version => page,
+            Some((cached_version, page)) if cached_version == version => page,
             _ => {
                 let mut page = Page::default();
                 os(&std::fs::read_to_string(path)?, &mut page)?;
@@ -71,32 +71,34 @@ fn os(text: &str, out: &mut Page) -> io::Result<()> {
     ];
     let lines = text.lines().filter_map(|line| line.trim().split_once('='));
     let lines: Vec<(&str, &str)> = lines.collect();
-    let of = |label: &str| {
+    let field = |label: &str| {
         let found = lines.iter().rfind(|(key, _)| key.eq_ignore_ascii_case(label));
         found.map_or("", |(_, value)| value.trim_matches(['"', '\'']))
     };
     out.gauge("node_os_info", "The operating system; the value is 1.")
-        .add(&LABELS.map(|label| (label, of(label))), 1.0);
+        .add(&LABELS.map(|label| (label, field(label))), 1.0);
     // Only the first two parts count: `12.04.5` becomes 12.04.
-    let version: Vec<&str> = of("version_id").splitn(3, '.').take(2).collect();
+    let version: Vec<&str> = field("version_id").splitn(3, '.').take(2).collect();
     if let Ok(version) = version.join(".").parse::<f64>() {
-        let labels = ["id", "id_like", "name"].map(|label| (label, of(label)));
+        let labels = ["id", "id_like", "name"].map(|label| (label, field(label)));
         out.gauge("node_os_version", "Major and minor version of the operating system.")
             .add(&labels, version);
     }
     if let Some(Ok(end)) =
-        Some(of("support_end")).filter(|end| !end.is_empty()).map(str::parse::<jiff::civil::Date>)
+        Some(field("support_end")).filter(|end| !end.is_empty()).map(str::parse::<jiff::civil::Date>)
     {
-        let end = end.to_zoned(jiff::tz::TimeZone::UTC).map_err(|error| wrong(&error.to_string()))?;
+        let end = end.to_zoned(jiff::tz::TimeZone::UTC).map_err(|error| invalid_data(&error.to_string()))?;
         let help = "Unix time at which support for the operating system ends.";
-        out.gauge("node_os_support_end_timestamp_seconds", help).one(end.timestamp().as_second() as f64);
+        out.gauge("node_os_support_end_timestamp_seconds", help)
+            .add_unlabeled(end.timestamp().as_second() as f64);
     }
     Ok(())
 }
 
 pub fn time(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    out.gauge("node_time_seconds", "System time in seconds since the Unix epoch.").one(now.as_secs_f64());
+    out.gauge("node_time_seconds", "System time in seconds since the Unix epoch.")
+        .add_unlabeled(now.as_secs_f64());
     let zoned = jiff::Zoned::now();
     let zone = zoned.strftime("%Z").to_string();
     out.gauge("node_time_zone_offset_seconds", "Offset of the system time zone from UTC, in seconds.")
@@ -138,30 +140,30 @@ pub fn timex(_: &mut Host, out: &mut Page) -> io::Result<()> {
         ("status", "Clock status bits.", clock.status),
         ("loop_time_constant", "Time constant of the phase-locked loop.", clock.constant),
         ("tick_seconds", "Seconds between ticks.", clock.tick),
-        ("pps_frequency_hertz", "Frequency of the pulse per second.", clock.pulse_frequency),
-        ("pps_jitter_seconds", "Jitter of the pulse per second.", clock.pulse_jitter),
-        ("pps_shift_seconds", "Interval of the pulse per second.", clock.pulse_shift),
-        ("pps_stability_hertz", "Stability of the pulse per second.", clock.pulse_stability),
-        ("tai_offset_seconds", "Offset of International Atomic Time (TAI), in seconds.", clock.atomic_offset),
+        ("pps_frequency_hertz", "Frequency of the pulse per second.", clock.pps_frequency),
+        ("pps_jitter_seconds", "Jitter of the pulse per second.", clock.pps_jitter),
+        ("pps_shift_seconds", "Interval of the pulse per second.", clock.pps_shift),
+        ("pps_stability_hertz", "Stability of the pulse per second.", clock.pps_stability),
+        ("tai_offset_seconds", "Offset of International Atomic Time (TAI), in seconds.", clock.tai_offset),
         (
             "sync_status",
             "Whether the clock is synchronized to a reliable source.",
             f64::from(u8::from(clock.is_synchronized)),
         ),
     ] {
-        out.gauge(format_args!("node_timex_{name}"), help).one(value);
+        out.gauge(format_args!("node_timex_{name}"), help).add_unlabeled(value);
     }
     for (name, help, value) in [
-        ("pps_jitter_total", "Number of times the PPS jitter limit was exceeded.", clock.pulse_jitters),
-        ("pps_calibration_total", "Number of PPS calibration intervals.", clock.pulse_calibrations),
-        ("pps_error_total", "Number of PPS calibration errors.", clock.pulse_errors),
+        ("pps_jitter_total", "Number of times the PPS jitter limit was exceeded.", clock.pps_jitter_count),
+        ("pps_calibration_total", "Number of PPS calibration intervals.", clock.pps_calibration_count),
+        ("pps_error_total", "Number of PPS calibration errors.", clock.pps_error_count),
         (
             "pps_stability_exceeded_total",
             "Number of times the PPS stability limit was exceeded.",
-            clock.pulse_instabilities,
+            clock.pps_stability_exceeded_count,
         ),
     ] {
-        out.counter(format_args!("node_timex_{name}"), help).one(value);
+        out.counter(format_args!("node_timex_{name}"), help).add_unlabeled(value);
     }
     Ok(())
 }
@@ -218,7 +220,7 @@ pub fn cpufreq(host: &mut Host, out: &mut Page) -> io::Result<()> {
         ("scaling_min_freq", "node_cpu_scaling_frequency_min_hertz", "Minimum scaled frequency of the CPU."),
         ("scaling_max_freq", "node_cpu_scaling_frequency_max_hertz", "Maximum scaled frequency of the CPU."),
     ] {
-        let family = out.more(name, help, Kind::Gauge);
+        let family = out.get_or_create(name, help, Kind::Gauge);
         for cpu in &cpus {
             if let Ok(kilohertz) = host.sys_number(&format!("{CPUS}/cpu{cpu}/cpufreq/{file}")) {
                 family.add(&[("cpu", cpu)], kilohertz * 1000.0);
@@ -227,9 +229,9 @@ pub fn cpufreq(host: &mut Host, out: &mut Page) -> io::Result<()> {
     }
     let family = out.gauge("node_cpu_scaling_governor", "Whether the CPU uses this frequency governor.");
     for cpu in &cpus {
-        let folder = format!("{CPUS}/cpu{cpu}/cpufreq");
-        let Ok(current) = host.sys(&format!("{folder}/scaling_governor")) else { continue };
-        let all = host.sys(&format!("{folder}/scaling_available_governors")).unwrap_or_default();
+        let dir = format!("{CPUS}/cpu{cpu}/cpufreq");
+        let Ok(current) = host.sys(&format!("{dir}/scaling_governor")) else { continue };
+        let all = host.sys(&format!("{dir}/scaling_available_governors")).unwrap_or_default();
         for governor in all.split_ascii_whitespace() {
             family.add(&[("cpu", cpu), ("governor", governor)], f64::from(u8::from(governor == current)));
         }
@@ -256,7 +258,7 @@ pub fn rapl(host: &mut Host, out: &mut Page) -> io::Result<()> {
         let path = host.sys.join(ZONES).join(zone);
         let family = format!("node_rapl_{}_joules_total", name.replace('-', "_"));
         let help = format_args!("Energy used by the {name} zone, in joules.");
-        out.more(family, help, Kind::Counter)
+        out.get_or_create(family, help, Kind::Counter)
             .add(&[("index", &index), ("path", &path.to_string_lossy())], joules);
     }
     Ok(())

@@ -6,18 +6,18 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use component::exporter::Page;
 
-use super::super::host::{Host, number, wrong};
+use super::super::host::{Host, invalid_data, number};
 
 const LABELS: [&str; 6] =
     ["local_address", "local_port", "remote_address", "remote_port", "proto", "local_mark"];
-const SUMS: [(&str, &str); 5] = [
+const TOTALS: [(&str, &str); 5] = [
     ("node_ipvs_connections_total", "Total number of connections."),
     ("node_ipvs_incoming_packets_total", "Total number of incoming packets."),
     ("node_ipvs_outgoing_packets_total", "Total number of outgoing packets."),
     ("node_ipvs_incoming_bytes_total", "Total incoming bytes."),
     ("node_ipvs_outgoing_bytes_total", "Total outgoing bytes."),
 ];
-const OF_BACKENDS: [(&str, &str); 3] = [
+const BACKEND_METRICS: [(&str, &str); 3] = [
     ("node_ipvs_backend_weight", "Weight of a backend."),
     ("node_ipvs_backend_connections_active", "Number of active connections to the backend."),
     ("node_ipvs_backend_connections_inactive", "Number of inactive connections to the backend."),
@@ -25,7 +25,7 @@ const OF_BACKENDS: [(&str, &str); 3] = [
 
 pub struct Ipvs {
     /// The indexes in [`LABELS`] of the labels to keep. Backends with equal values are summed.
-    shown: Vec<usize>,
+    label_indexes: Vec<usize>,
 }
 
 impl Ipvs {
@@ -36,26 +36,31 @@ impl Ipvs {
                 LABELS.join(", ")
             ));
         }
-        let is_shown = |at: &usize| labels.is_empty() || labels.iter().any(|label| label == LABELS[*at]);
-        Ok(Self { shown: (0..LABELS.len()).filter(is_shown).collect() })
+        let is_selected =
+            |index: &usize| labels.is_empty() || labels.iter().any(|label| label == LABELS[*index]);
+        Ok(Self { label_indexes: (0..LABELS.len()).filter(is_selected).collect() })
     }
 
     pub fn collect(&self, host: &mut Host, out: &mut Page) -> io::Result<()> {
         let sums = host.proc("net/ip_vs_stats")?;
         for ((name, help), sum) in
-            SUMS.into_iter().zip(sums.lines().nth(2).unwrap_or_default().split_whitespace())
+            TOTALS.into_iter().zip(sums.lines().nth(2).unwrap_or_default().split_whitespace())
         {
-            out.counter(name, help).one(number(&format!("0x{sum}"))?);
+            out.counter(name, help).add_unlabeled(number(&format!("0x{sum}"))?);
         }
         let backends = self
             .backends(&host.proc("net/ip_vs")?)
-            .ok_or_else(|| wrong("malformed line in /proc/net/ip_vs"))?;
-        for (at, (name, help)) in OF_BACKENDS.into_iter().enumerate() {
+            .ok_or_else(|| invalid_data("malformed line in /proc/net/ip_vs"))?;
+        for (index, (name, help)) in BACKEND_METRICS.into_iter().enumerate() {
             let family = out.gauge(name, help);
             for (texts, values) in &backends {
-                let labels: Vec<_> =
-                    self.shown.iter().zip(texts).map(|(at, text)| (LABELS[*at], &**text)).collect();
-                family.add(&labels, values[at]);
+                let labels: Vec<_> = self
+                    .label_indexes
+                    .iter()
+                    .zip(texts)
+                    .map(|(index, text)| (LABELS[*index], &**text))
+                    .collect();
+                family.add(&labels, values[index]);
             }
         }
         Ok(())
@@ -70,7 +75,7 @@ impl Ipvs {
                 ["->", backend, _, weight, active, inactive, ..] => {
                     (labels[2], labels[3]) = address(backend)?;
                     let sums = backends
-                        .entry(self.shown.iter().map(|at| labels[*at].clone()).collect())
+                        .entry(self.label_indexes.iter().map(|index| labels[*index].clone()).collect())
                         .or_default();
                     for (sum, value) in sums.iter_mut().zip([weight, active, inactive]) {
                         *sum += number(value).ok()?;
@@ -92,7 +97,7 @@ impl Ipvs {
 fn address(text: &str) -> Option<(String, String)> {
     let (host, port) = text.rsplit_once(':')?;
     let host = match host.strip_prefix('[') {
-        Some(six) => six.trim_end_matches(']').parse::<Ipv6Addr>().ok()?.to_string(),
+        Some(ipv6) => ipv6.trim_end_matches(']').parse::<Ipv6Addr>().ok()?.to_string(),
         None => Ipv4Addr::from(u32::from_str_radix(host, 16).ok()?).to_string(),
     };
     Some((host, u16::from_str_radix(port, 16).ok()?.to_string()))

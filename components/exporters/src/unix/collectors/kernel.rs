@@ -7,13 +7,13 @@ use std::path::Path;
 
 use component::exporter::Page;
 
-use super::super::host::{Host, names, number, wrong};
+use super::super::host::{Host, invalid_data, names, number};
 
 pub fn loadavg(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc_whole("loadavg")?;
     for (minutes, load) in ["1", "5", "15"].iter().zip(text.split(' ')) {
         out.gauge(format_args!("node_load{minutes}"), format_args!("{minutes}m load average."))
-            .one(number(load)?);
+            .add_unlabeled(number(load)?);
     }
     Ok(())
 }
@@ -21,18 +21,20 @@ pub fn loadavg(host: &mut Host, out: &mut Page) -> io::Result<()> {
 /// Collects the number of open files and its limit.
 pub fn filefd(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc_whole("sys/fs/file-nr")?;
-    let [open, _, most] = text.split_ascii_whitespace().collect::<Vec<_>>()[..] else {
-        return Err(wrong("expected three numbers in file-nr"));
+    let [open, _, max] = text.split_ascii_whitespace().collect::<Vec<_>>()[..] else {
+        return Err(invalid_data("expected three numbers in file-nr"));
     };
-    out.gauge("node_filefd_allocated", "Open files.").one(number(open)?);
-    out.gauge("node_filefd_maximum", "Maximum number of open files.").one(number(most)?);
+    out.gauge("node_filefd_allocated", "Open files.").add_unlabeled(number(open)?);
+    out.gauge("node_filefd_maximum", "Maximum number of open files.").add_unlabeled(number(max)?);
     Ok(())
 }
 
 pub fn entropy(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut read = |file: &str| number(&host.proc_whole(&["sys/kernel/random/", file].concat())?);
-    out.gauge("node_entropy_available_bits", "Bits of available entropy.").one(read("entropy_avail")?);
-    out.gauge("node_entropy_pool_size_bits", "Size of the entropy pool in bits.").one(read("poolsize")?);
+    out.gauge("node_entropy_available_bits", "Bits of available entropy.")
+        .add_unlabeled(read("entropy_avail")?);
+    out.gauge("node_entropy_pool_size_bits", "Size of the entropy pool in bits.")
+        .add_unlabeled(read("poolsize")?);
     Ok(())
 }
 
@@ -49,14 +51,14 @@ pub fn stat(host: &mut Host, out: &mut Page) -> io::Result<()> {
         ("ctxt", "node_context_switches_total", "Context switches."),
         ("processes", "node_forks_total", "Total number of forks."),
     ] {
-        out.counter(name, help).one(first(key)?);
+        out.counter(name, help).add_unlabeled(first(key)?);
     }
     for (key, name, help) in [
         ("btime", "node_boot_time_seconds", "Boot time in seconds since the Unix epoch."),
         ("procs_running", "node_procs_running", "Number of runnable processes."),
         ("procs_blocked", "node_procs_blocked", "Number of processes blocked on I/O."),
     ] {
-        out.gauge(name, help).one(first(key)?);
+        out.gauge(name, help).add_unlabeled(first(key)?);
     }
     Ok(())
 }
@@ -67,14 +69,14 @@ pub fn schedstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let cpus = text.lines().filter_map(|line| line.strip_prefix("cpu")?.split_once(' '));
     let cpus: Vec<(&str, Vec<&str>)> = cpus.map(|(cpu, rest)| (cpu, rest.split(' ').collect())).collect();
     // These are the last three of nine fields (https://docs.kernel.org/scheduler/sched-stats.html).
-    for (at, unit, name, help) in [
+    for (index, unit, name, help) in [
         (6, 1e9, "node_schedstat_running_seconds_total", "Seconds for which a CPU ran processes."),
         (7, 1e9, "node_schedstat_waiting_seconds_total", "Seconds for which processes waited for a CPU."),
         (8, 1.0, "node_schedstat_timeslices_total", "Time slices that a CPU ran."),
     ] {
         let family = out.counter(name, help);
         for (cpu, fields) in &cpus {
-            family.add(&[("cpu", cpu)], number(fields.get(at).copied().unwrap_or_default())? / unit);
+            family.add(&[("cpu", cpu)], number(fields.get(index).copied().unwrap_or_default())? / unit);
         }
     }
     Ok(())
@@ -84,19 +86,19 @@ pub fn schedstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
 pub fn processes(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let (mut pids, mut threads) = (0.0, 0.0);
     let (mut states, mut thread_states) = (BTreeMap::<char, f64>::new(), BTreeMap::<char, f64>::new());
-    for pid in numbered(&host.proc)? {
-        let folder = host.proc.join(&pid);
+    for pid in numeric_entries(&host.proc)? {
+        let dir = host.proc.join(&pid);
         // The process may have exited since the directory was listed.
-        let Some((state, count)) = state_of(&folder.join("stat")) else { continue };
+        let Some((state, count)) = read_task_state(&dir.join("stat")) else { continue };
         pids += 1.0;
         threads += count;
         *states.entry(state).or_default() += 1.0;
         *thread_states.entry(state).or_default() += 1.0;
         if count > 1.0
-            && let Ok(tasks) = numbered(&folder.join("task"))
+            && let Ok(tasks) = numeric_entries(&dir.join("task"))
         {
             for task in tasks.iter().filter(|task| **task != pid) {
-                if let Some((state, _)) = state_of(&folder.join("task").join(task).join("stat")) {
+                if let Some((state, _)) = read_task_state(&dir.join("task").join(task).join("stat")) {
                     *thread_states.entry(state).or_default() += 1.0;
                 }
             }
@@ -116,7 +118,7 @@ pub fn processes(host: &mut Host, out: &mut Page) -> io::Result<()> {
             number(&host.proc_whole("sys/kernel/pid_max")?)?,
         ),
     ] {
-        out.gauge(name, help).one(value);
+        out.gauge(name, help).add_unlabeled(value);
     }
     for (name, label, help, states) in [
         ("node_processes_state", "state", "Processes in each state.", states),
@@ -129,15 +131,15 @@ pub fn processes(host: &mut Host, out: &mut Page) -> io::Result<()> {
 }
 
 /// Lists the directory entries whose name starts with a digit.
-fn numbered(folder: &Path) -> io::Result<Vec<String>> {
-    let mut names = names(folder)?;
+fn numeric_entries(dir: &Path) -> io::Result<Vec<String>> {
+    let mut names = names(dir)?;
     names.retain(|name| name.starts_with(|first: char| first.is_ascii_digit()));
     Ok(names)
 }
 
 /// Returns the state and thread count from a `stat` file. The name before them is in parentheses and may
 /// contain any character.
-fn state_of(stat: &Path) -> Option<(char, f64)> {
+fn read_task_state(stat: &Path) -> Option<(char, f64)> {
     // The file has about 300 bytes, which one read returns.
     let mut text = [0; 1024];
     let length = File::open(stat).ok()?.read(&mut text).ok()?;
@@ -151,7 +153,7 @@ fn state_of(stat: &Path) -> Option<(char, f64)> {
 pub fn selinux(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let enforce = host.sys("fs/selinux/enforce").and_then(|text| number(&text)).ok();
     out.gauge("node_selinux_enabled", "Whether SELinux is enabled.")
-        .one(f64::from(u8::from(enforce.is_some())));
+        .add_unlabeled(f64::from(u8::from(enforce.is_some())));
     if let Some(enforce) = enforce {
         let config = std::fs::read_to_string(host.root.join("etc/selinux/config")).unwrap_or_default();
         let mode = config.lines().find_map(|line| line.trim().strip_prefix("SELINUX="));
@@ -164,9 +166,9 @@ pub fn selinux(host: &mut Host, out: &mut Page) -> io::Result<()> {
             "node_selinux_config_mode",
             "Configured SELinux mode: 1 enforcing, 0 permissive, -1 disabled.",
         )
-        .one(mode);
+        .add_unlabeled(mode);
         out.gauge("node_selinux_current_mode", "Current SELinux mode: 1 enforcing, 0 permissive.")
-            .one(enforce);
+            .add_unlabeled(enforce);
     }
     Ok(())
 }

@@ -30,36 +30,36 @@ use component::exporter::Page;
 use super::arguments::Arguments;
 use super::filter::Filter;
 use super::host::Host;
-use super::named::Named;
+use super::key_value::KeyValueParser;
 
 /// A collector's function. If it fails, all metrics that it wrote are discarded.
-pub type Collect = Box<dyn FnMut(&mut Host, &mut Page) -> io::Result<()> + Send>;
+pub type CollectFn = Box<dyn FnMut(&mut Host, &mut Page) -> io::Result<()> + Send>;
 
-type New = fn(&Arguments) -> Result<Collect, String>;
+type Constructor = fn(&Arguments) -> Result<CollectFn, String>;
 
 /// Each collector's name, whether it is on by default, and its constructor.
-pub const COLLECTORS: &[(&str, bool, New)] = &[
-    ("arp", true, |given| {
-        let mut devices = Filter::new("arp", &given.arp.device_include, &given.arp.device_exclude)?;
+pub const COLLECTORS: &[(&str, bool, Constructor)] = &[
+    ("arp", true, |arguments| {
+        let mut devices = Filter::new("arp", &arguments.arp.device_include, &arguments.arp.device_exclude)?;
         Ok(Box::new(move |host, out| network::arp(&mut devices, host, out)))
     }),
-    ("bcache", true, |given| {
-        let shows_priorities = given.bcache.priority_stats;
-        Ok(Box::new(move |host, out| bcache::bcache(shows_priorities, host, out)))
+    ("bcache", true, |arguments| {
+        let priority_stats = arguments.bcache.priority_stats;
+        Ok(Box::new(move |host, out| bcache::bcache(priority_stats, host, out)))
     }),
     ("bonding", true, |_| Ok(Box::new(network::bonding))),
     ("btrfs", true, |_| Ok(Box::new(volumes::btrfs))),
     ("buddyinfo", false, |_| Ok(Box::new(details::buddyinfo))),
     ("cgroups", false, |_| Ok(Box::new(details::cgroups))),
     ("conntrack", true, |_| Ok(Box::new(network::conntrack))),
-    ("cpu", true, |given| {
-        let mut times = cpu::Times::new(&given.cpu)?;
+    ("cpu", true, |arguments| {
+        let mut times = cpu::CpuCollector::new(&arguments.cpu)?;
         Ok(Box::new(move |host, out| times.collect(host, out)))
     }),
     ("cpu_vulnerabilities", false, |_| Ok(Box::new(details::cpu_vulnerabilities))),
     ("cpufreq", true, |_| Ok(Box::new(identity::cpufreq))),
-    ("diskstats", true, |given| {
-        let mut devices = Filter::new("disk", &given.disk.device_include, given.disk.excluded())?;
+    ("diskstats", true, |arguments| {
+        let mut devices = Filter::new("disk", &arguments.disk.device_include, arguments.disk.excluded())?;
         Ok(Box::new(move |host, out| disks::diskstats(&mut devices, host, out)))
     }),
     ("dmi", true, |_| Ok(Box::new(identity::dmi))),
@@ -67,51 +67,53 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
     ("entropy", true, |_| Ok(Box::new(kernel::entropy))),
     ("fibrechannel", true, |_| Ok(Box::new(adapters::fibrechannel))),
     ("filefd", true, |_| Ok(Box::new(kernel::filefd))),
-    ("filesystem", true, |given| {
-        let mut filesystem = filesystem::Filesystem::new(&given.filesystem)?;
+    ("filesystem", true, |arguments| {
+        let mut filesystem = filesystem::Filesystem::new(&arguments.filesystem)?;
         Ok(Box::new(move |host, out| filesystem.collect(host, out)))
     }),
-    ("hwmon", true, |given| {
-        let mut chips = Filter::new("hwmon", &given.hwmon.chip_include, &given.hwmon.chip_exclude)?;
+    ("hwmon", true, |arguments| {
+        let mut chips = Filter::new("hwmon", &arguments.hwmon.chip_include, &arguments.hwmon.chip_exclude)?;
         Ok(Box::new(move |host, out| sensors::hwmon(&mut chips, host, out)))
     }),
     ("infiniband", true, |_| Ok(Box::new(adapters::infiniband))),
     ("interrupts", false, |_| Ok(Box::new(details::interrupts))),
-    ("ipvs", true, |given| {
-        let ipvs = ipvs::Ipvs::new(&given.ipvs.backend_labels)?;
+    ("ipvs", true, |arguments| {
+        let ipvs = ipvs::Ipvs::new(&arguments.ipvs.backend_labels)?;
         Ok(Box::new(move |host, out| ipvs.collect(host, out)))
     }),
     ("ksmd", false, |_| Ok(Box::new(details::ksmd))),
     ("loadavg", true, |_| Ok(Box::new(kernel::loadavg))),
     ("mdadm", true, |_| Ok(Box::new(disks::mdadm))),
     ("meminfo", true, |_| {
-        let mut lines = Named::default();
+        let mut lines = KeyValueParser::default();
         Ok(Box::new(move |host, out| memory::meminfo(&mut lines, host, out)))
     }),
     ("meminfo_numa", false, |_| Ok(Box::new(details::meminfo_numa))),
-    ("netclass", true, |given| {
-        let devices = Filter::new("netclass > ignored_devices", "", &given.netclass.ignored_devices)?;
-        let mut netclass = netclass::Netclass::new(devices, given.netclass.ignore_invalid_speed_device);
+    ("netclass", true, |arguments| {
+        let devices = Filter::new("netclass > ignored_devices", "", &arguments.netclass.ignored_devices)?;
+        let mut netclass = netclass::Netclass::new(devices, arguments.netclass.ignore_invalid_speed_device);
         Ok(Box::new(move |host, out| netclass.collect(host, out)))
     }),
-    ("netdev", true, |given| {
-        let mut devices = Filter::new("netdev", &given.netdev.device_include, &given.netdev.device_exclude)?;
+    ("netdev", true, |arguments| {
+        let mut devices =
+            Filter::new("netdev", &arguments.netdev.device_include, &arguments.netdev.device_exclude)?;
         Ok(Box::new(move |host, out| network::netdev(&mut devices, host, out)))
     }),
-    ("netstat", true, |given| {
-        let mut netstat = network::Netstat::new(Filter::new("netstat > fields", &given.netstat.fields, "")?);
+    ("netstat", true, |arguments| {
+        let mut netstat =
+            network::Netstat::new(Filter::new("netstat > fields", &arguments.netstat.fields, "")?);
         Ok(Box::new(move |host, out| netstat.collect(host, out)))
     }),
     ("nfs", true, |_| Ok(Box::new(nfs::client))),
     ("nfsd", true, |_| Ok(Box::new(nfs::server))),
     ("nvme", true, |_| Ok(Box::new(sensors::nvme))),
     ("os", true, |_| {
-        let mut release = identity::Release::default();
+        let mut release = identity::OsRelease::default();
         Ok(Box::new(move |host, out| release.collect(host, out)))
     }),
-    ("powersupplyclass", true, |given| {
+    ("powersupplyclass", true, |arguments| {
         let mut supplies =
-            Filter::new("powersupply > ignored_supplies", "", &given.powersupply.ignored_supplies)?;
+            Filter::new("powersupply > ignored_supplies", "", &arguments.powersupply.ignored_supplies)?;
         Ok(Box::new(move |host, out| sensors::powersupplyclass(&mut supplies, host, out)))
     }),
     ("pressure", true, |_| Ok(Box::new(memory::pressure))),
@@ -123,31 +125,32 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
     ("softirqs", false, |_| Ok(Box::new(details::softirqs))),
     ("softnet", true, |_| Ok(Box::new(network::softnet))),
     ("stat", true, |_| Ok(Box::new(kernel::stat))),
-    ("sysctl", false, |given| {
-        let asked = given.sysctl.clone();
-        Ok(Box::new(move |host, out| details::sysctl(&asked, host, out)))
+    ("sysctl", false, |arguments| {
+        let sysctl_arguments = arguments.sysctl.clone();
+        Ok(Box::new(move |host, out| details::sysctl(&sysctl_arguments, host, out)))
     }),
-    ("systemd", false, |given| {
-        let mut systemd = systemd::Systemd::new(&given.systemd)?;
+    ("systemd", false, |arguments| {
+        let mut systemd = systemd::Systemd::new(&arguments.systemd)?;
         Ok(Box::new(move |host, out| systemd.collect(host, out)))
     }),
-    ("tapestats", true, |given| {
-        let mut devices = Filter::new("tapestats > ignored_devices", "", &given.tapestats.ignored_devices)?;
+    ("tapestats", true, |arguments| {
+        let mut devices =
+            Filter::new("tapestats > ignored_devices", "", &arguments.tapestats.ignored_devices)?;
         Ok(Box::new(move |host, out| adapters::tapestats(&mut devices, host, out)))
     }),
     ("tcpstat", false, |_| Ok(Box::new(tcpstat::tcpstat))),
-    ("textfile", true, |given| {
-        let folder = given.textfile.directory.clone();
-        Ok(Box::new(move |host, out| textfile::textfile(&folder, host, out)))
+    ("textfile", true, |arguments| {
+        let dir = arguments.textfile.directory.clone();
+        Ok(Box::new(move |host, out| textfile::textfile(&dir, host, out)))
     }),
     ("thermal_zone", true, |_| Ok(Box::new(sensors::thermal_zone))),
     ("time", true, |_| Ok(Box::new(identity::time))),
     ("timex", true, |_| Ok(Box::new(identity::timex))),
     ("udp_queues", true, |_| Ok(Box::new(network::udp_queues))),
     ("uname", true, |_| Ok(Box::new(identity::uname))),
-    ("vmstat", true, |given| {
-        let mut fields = Filter::new("vmstat > fields", &given.vmstat.fields, "")?;
-        let mut lines = Named::default();
+    ("vmstat", true, |arguments| {
+        let mut fields = Filter::new("vmstat > fields", &arguments.vmstat.fields, "")?;
+        let mut lines = KeyValueParser::default();
         Ok(Box::new(move |host, out| memory::vmstat(&mut fields, &mut lines, host, out)))
     }),
     ("xfs", true, |_| Ok(Box::new(volumes::xfs))),
@@ -156,7 +159,7 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
 
 /// The node_exporter collectors that are not implemented. Enabling one is reported in the component's health
 /// and does not affect the others.
-pub const MISSING: &[&str] = &[
+pub const UNIMPLEMENTED: &[&str] = &[
     "boottime",
     "devstat",
     "drbd",

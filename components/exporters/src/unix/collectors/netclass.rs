@@ -9,7 +9,7 @@ use component::exporter::{Kind, Page};
 
 use super::super::filter::Filter;
 use super::super::host::Host;
-use super::super::netlink::{Netlink, attributes, word};
+use super::super::netlink::{Netlink, attributes, read_u32};
 
 /// Files in `/sys/class/net/<device>`, with their metric name and type, and whether they can change.
 const PROPERTIES: [(&str, &str, Kind, bool); 14] = [
@@ -32,7 +32,7 @@ const PROPERTIES: [(&str, &str, Kind, bool); 14] = [
 const IFINDEX: usize = 6;
 /// Netlink is not used if there are more than this many devices per reported device, because dumping a device
 /// costs the kernel as much as reading a few files.
-const MAX_FOR_EACH_SHOWN: usize = 4;
+const MAX_DEVICES_PER_REPORTED: usize = 4;
 
 /// From `include/uapi/linux/rtnetlink.h` and `if_link.h`.
 const RTM_GETLINK: u16 = 18;
@@ -46,28 +46,28 @@ const RTEXT_FILTER_SKIP_STATS: u32 = 8;
 const REPORTED: [u16; 14] = [IFLA_ADDRESS, 2, IFLA_IFNAME, 4, 5, 13, 16, 17, 20, 27, 33, 35, 47, 48];
 
 pub struct Netclass {
-    shown: Filter,
-    hides_invalid_speed: bool,
-    kernel: Option<Netlink>,
-    last: Option<Last>,
+    filter: Filter,
+    ignore_invalid_speed: bool,
+    netlink: Option<Netlink>,
+    last: Option<CachedScrape>,
 }
 
 /// The devices of an earlier scrape, their rendered metrics, and the netlink dump at that time.
-struct Last {
+struct CachedScrape {
     devices: Vec<Device>,
     page: String,
     links: Vec<u8>,
-    announced: Option<u64>,
+    uevent_seqnum: Option<u64>,
 }
 
 impl Netclass {
-    pub fn new(shown: Filter, hides_invalid_speed: bool) -> Self {
-        Self { shown, hides_invalid_speed, kernel: None, last: None }
+    pub fn new(filter: Filter, ignore_invalid_speed: bool) -> Self {
+        Self { filter, ignore_invalid_speed, netlink: None, last: None }
     }
 
     pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
         if let Some(last) = self.last.take()
-            && last.announced == host.announced
+            && last.uevent_seqnum == host.uevent_seqnum
             && self.links().is_some_and(|links| links == last.links)
             && last.devices.iter().all(|device| device.is_unchanged(host))
         {
@@ -77,27 +77,29 @@ impl Netclass {
         let names = host.sys_names("class/net")?;
         // `bonding_masters` is a file, not a device.
         let all: Vec<&String> = names.iter().filter(|name| *name != "bonding_masters").collect();
-        let names: Vec<&String> = all.iter().copied().filter(|name| self.shown.shows(name)).collect();
-        let is_worth_it = host.announced.is_some() && all.len() <= names.len() * MAX_FOR_EACH_SHOWN;
-        let links = if is_worth_it { self.links() } else { None };
+        let names: Vec<&String> = all.iter().copied().filter(|name| self.filter.matches(name)).collect();
+        let use_netlink = host.uevent_seqnum.is_some() && all.len() <= names.len() * MAX_DEVICES_PER_REPORTED;
+        let links = if use_netlink { self.links() } else { None };
         let devices: Vec<Device> = names.iter().map(|name| Device::read(name, host)).collect();
         let mut page = Page::default();
-        show(&devices, self.hides_invalid_speed, &mut page);
+        write_metrics(&devices, self.ignore_invalid_speed, &mut page);
         let page = page.finish();
         out.append(&page);
         // Dump again, because a device may have changed while its files were read.
-        let links =
-            links.filter(|links| are_of(links, all.len(), &devices) && self.links().as_ref() == Some(links));
-        self.last = links.map(|links| Last { devices, page, links, announced: host.announced });
+        let links = links.filter(|links| {
+            dump_matches_devices(links, all.len(), &devices) && self.links().as_ref() == Some(links)
+        });
+        self.last =
+            links.map(|links| CachedScrape { devices, page, links, uevent_seqnum: host.uevent_seqnum });
         Ok(())
     }
 
     /// Dumps all devices as a list of attributes: for each device, its `ifinfomsg` as type 0, followed by the
     /// attributes in [`REPORTED`]. Returns `None` if netlink is unavailable.
     fn links(&mut self) -> Option<Vec<u8>> {
-        let mut kernel = self.kernel.take().or_else(|| Netlink::open(None).ok())?;
-        let mut question = Vec::from([0; IFINFOMSG]);
-        push(IFLA_EXT_MASK, &RTEXT_FILTER_SKIP_STATS.to_ne_bytes(), &mut question);
+        let mut netlink = self.netlink.take().or_else(|| Netlink::open(None).ok())?;
+        let mut request = Vec::from([0; IFINFOMSG]);
+        push(IFLA_EXT_MASK, &RTEXT_FILTER_SKIP_STATS.to_ne_bytes(), &mut request);
         let mut links = Vec::with_capacity(1024);
         let mut add = |link: &[u8]| {
             let (head, rest) = link.split_at_checked(IFINFOMSG)?;
@@ -106,8 +108,8 @@ impl Netclass {
             reported.for_each(|(kind, value)| push(kind, value, &mut links));
             Some(())
         };
-        kernel.dump(RTM_GETLINK, &question, &mut add).ok()?;
-        self.kernel = Some(kernel);
+        netlink.dump(RTM_GETLINK, &request, &mut add).ok()?;
+        self.netlink = Some(netlink);
         Some(links)
     }
 }
@@ -121,11 +123,11 @@ fn push(kind: u16, value: &[u8], attributes: &mut Vec<u8>) {
 
 /// Returns whether the netlink dump describes these devices. A container may have the host's `/sys` but its
 /// own network namespace.
-fn are_of(links: &[u8], count: usize, devices: &[Device]) -> bool {
+fn dump_matches_devices(links: &[u8], count: usize, devices: &[Device]) -> bool {
     let mut all: Vec<(Option<f64>, &[u8], String)> = Vec::new();
     for (kind, value) in attributes(links) {
         match (kind, all.last_mut()) {
-            (0, _) => all.push((word(value, 4).map(f64::from), &[], String::new())),
+            (0, _) => all.push((read_u32(value, 4).map(f64::from), &[], String::new())),
             (IFLA_IFNAME, Some((_, name, _))) => *name = value.strip_suffix(&[0]).unwrap_or(value),
             (IFLA_ADDRESS, Some((.., address))) => {
                 *address = value.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":");
@@ -134,11 +136,12 @@ fn are_of(links: &[u8], count: usize, devices: &[Device]) -> bool {
         }
     }
     all.sort_by_key(|(_, name, _)| *name);
-    let is_there = |device: &Device| {
-        let found = all.binary_search_by_key(&device.name.as_bytes(), |(_, name, _)| name);
-        found.is_ok_and(|at| all[at].0 == device.properties[IFINDEX] && all[at].2 == device.texts[0])
+    let is_in_dump = |device: &Device| {
+        let position = all.binary_search_by_key(&device.name.as_bytes(), |(_, name, _)| name);
+        position
+            .is_ok_and(|index| all[index].0 == device.properties[IFINDEX] && all[index].2 == device.texts[0])
     };
-    all.len() == count && devices.iter().all(is_there)
+    all.len() == count && devices.iter().all(is_in_dump)
 }
 
 /// The properties of a network device.
@@ -147,12 +150,12 @@ struct Device {
     properties: [Option<f64>; PROPERTIES.len()],
     /// In the order of [`Device::TEXTS`].
     texts: [String; 4],
-    unreported: Unreported,
+    sysfs_only: SysfsOnlyProperties,
 }
 
 /// The properties that netlink does not report, or reports differently.
 #[derive(PartialEq)]
-struct Unreported {
+struct SysfsOnlyProperties {
     assign_type: Option<f64>,
     flags: Option<f64>,
     /// The speed in Mbit/s. It is missing or -1 if unknown.
@@ -164,71 +167,89 @@ impl Device {
     const TEXTS: [&'static str; 4] = ["address", "broadcast", "operstate", "ifalias"];
 
     fn read(name: &str, host: &mut Host) -> Self {
-        let properties = PROPERTIES.map(|(file, _, _, changes)| {
-            if changes { host.sys_number(&at(name, file)).ok() } else { host.sys_fixed(&at(name, file)) }
+        let properties = PROPERTIES.map(|(file, _, _, is_mutable)| {
+            if is_mutable {
+                host.sys_number(&attribute_path(name, file)).ok()
+            } else {
+                host.sys_constant(&attribute_path(name, file))
+            }
         });
-        let texts = Self::TEXTS.map(|file| host.sys(&at(name, file)).unwrap_or_default());
-        Self { name: name.to_owned(), properties, texts, unreported: Unreported::read(name, true, host) }
+        let texts = Self::TEXTS.map(|file| host.sys(&attribute_path(name, file)).unwrap_or_default());
+        Self {
+            name: name.to_owned(),
+            properties,
+            texts,
+            sysfs_only: SysfsOnlyProperties::read(name, true, host),
+        }
     }
 
     fn is_unchanged(&self, host: &mut Host) -> bool {
         // The kernel reports no speed for a device that is down.
-        let is_on = self.unreported.flags.is_none_or(|flags| flags as u64 & 1 == 1);
-        Unreported::read(&self.name, is_on, host) == self.unreported
+        let is_up = self.sysfs_only.flags.is_none_or(|flags| flags as u64 & 1 == 1);
+        SysfsOnlyProperties::read(&self.name, is_up, host) == self.sysfs_only
     }
 }
 
-impl Unreported {
+impl SysfsOnlyProperties {
     fn read(name: &str, has_speed: bool, host: &mut Host) -> Self {
         let [assign_type, flags] =
-            ["addr_assign_type", "flags"].map(|file| host.sys_number(&at(name, file)).ok());
+            ["addr_assign_type", "flags"].map(|file| host.sys_number(&attribute_path(name, file)).ok());
         if !has_speed {
             return Self { assign_type, flags, speed: None, duplex: String::new() };
         }
-        let speed = host.sys_number(&at(name, "speed")).ok();
-        Self { assign_type, flags, speed, duplex: host.sys(&at(name, "duplex")).unwrap_or_default() }
+        let speed = host.sys_number(&attribute_path(name, "speed")).ok();
+        Self {
+            assign_type,
+            flags,
+            speed,
+            duplex: host.sys(&attribute_path(name, "duplex")).unwrap_or_default(),
+        }
     }
 }
 
-fn at(device: &str, file: &str) -> String {
+fn attribute_path(device: &str, file: &str) -> String {
     ["class/net/", device, "/", file].concat()
 }
 
-fn show(devices: &[Device], hides_invalid_speed: bool, out: &mut Page) {
+fn write_metrics(devices: &[Device], ignore_invalid_speed: bool, out: &mut Page) {
     const HELP: &str = "Attribute from /sys/class/net.";
-    let show = |family: &mut Page, value: &dyn Fn(&Device) -> Option<f64>| {
+    let write_metrics = |family: &mut Page, value: &dyn Fn(&Device) -> Option<f64>| {
         for device in devices {
             if let Some(value) = value(device) {
                 family.add(&[("device", &*device.name)], value);
             }
         }
     };
-    for (at, (_, name, kind, _)) in PROPERTIES.iter().enumerate() {
-        show(out.family(format_args!("node_network_{name}"), HELP, *kind), &|device| device.properties[at]);
+    for (index, (_, name, kind, _)) in PROPERTIES.iter().enumerate() {
+        write_metrics(out.family(format_args!("node_network_{name}"), HELP, *kind), &|device| {
+            device.properties[index]
+        });
     }
-    show(out.gauge("node_network_address_assign_type", HELP), &|device| device.unreported.assign_type);
-    show(out.gauge("node_network_flags", HELP), &|device| device.unreported.flags);
-    show(
+    write_metrics(out.gauge("node_network_address_assign_type", HELP), &|device| {
+        device.sysfs_only.assign_type
+    });
+    write_metrics(out.gauge("node_network_flags", HELP), &|device| device.sysfs_only.flags);
+    write_metrics(
         out.gauge("node_network_speed_bytes", "Speed of a network device in bytes per second."),
         &|device| {
             device
-                .unreported
+                .sysfs_only
                 .speed
-                .filter(|speed| *speed >= 0.0 || !hides_invalid_speed)
+                .filter(|speed| *speed >= 0.0 || !ignore_invalid_speed)
                 .map(|speed| speed * 1e6 / 8.0)
         },
     );
-    show(out.gauge("node_network_up", "Whether the network device is up."), &|device| {
+    write_metrics(out.gauge("node_network_up", "Whether the network device is up."), &|device| {
         Some(f64::from(u8::from(device.texts[2] == "up")))
     });
     let family = out.gauge("node_network_info", "Network device information. The value is always 1.");
     for device in devices {
         let admin = device
-            .unreported
+            .sysfs_only
             .flags
             .map_or("unknown", |flags| if flags as u64 & 1 == 1 { "up" } else { "down" });
         let mut labels =
-            vec![("device", &*device.name), ("adminstate", admin), ("duplex", &device.unreported.duplex)];
+            vec![("device", &*device.name), ("adminstate", admin), ("duplex", &device.sysfs_only.duplex)];
         labels.extend(Device::TEXTS.into_iter().zip(device.texts.iter().map(String::as_str)));
         family.add(&labels, 1.0);
     }

@@ -6,8 +6,8 @@ use std::io;
 use component::exporter::{Kind, Page};
 
 use super::super::filter::Filter;
-use super::super::host::{Host, number, wrong};
-use super::super::named::Named;
+use super::super::host::{Host, invalid_data, number};
+use super::super::key_value::KeyValueParser;
 
 /// The columns of `/proc/net/dev`.
 const COLUMNS: [&str; 16] = [
@@ -33,14 +33,14 @@ pub fn netdev(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Resu
     let text = host.proc_table("net/dev")?;
     let lines = text.lines().skip(2).filter_map(|line| line.trim().rsplit_once(':'));
     let lines: Vec<(&str, Vec<&str>)> = lines
-        .filter(|(device, _)| devices.shows(device))
+        .filter(|(device, _)| devices.matches(device))
         .map(|(device, numbers)| (device, numbers.split_ascii_whitespace().collect()))
         .collect();
-    for (at, column) in COLUMNS.iter().enumerate() {
+    for (index, column) in COLUMNS.iter().enumerate() {
         let help = format_args!("The column {column} of /proc/net/dev.");
         let family = out.counter(format_args!("node_network_{column}_total"), help);
         for (device, numbers) in &lines {
-            family.add(&[("device", device)], number(numbers.get(at).copied().unwrap_or_default())?);
+            family.add(&[("device", device)], number(numbers.get(index).copied().unwrap_or_default())?);
         }
     }
     Ok(())
@@ -52,51 +52,52 @@ pub struct Netstat {
     fields: Filter,
     /// A cache of each header line, with the positions and metric names of its selected counters.
     lines: Vec<(String, Vec<(usize, String)>)>,
-    of_ipv6: Named,
+    ipv6_fields: KeyValueParser,
 }
 
 impl Netstat {
     pub fn new(fields: Filter) -> Self {
-        Self { fields, lines: Vec::new(), of_ipv6: Named::default() }
+        Self { fields, lines: Vec::new(), ipv6_fields: KeyValueParser::default() }
     }
 
     pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
         const HELP: &str = "A counter of a network protocol.";
         let text = host.proc_whole("net/netstat")? + &host.proc_whole("net/snmp")?;
-        let (mut lines, mut place) = (text.lines(), 0);
+        let (mut lines, mut line_index) = (text.lines(), 0);
         while let (Some(names), Some(values)) = (lines.next(), lines.next()) {
-            if self.lines.get(place).is_none_or(|(known, _)| known != names) {
-                self.lines.truncate(place);
-                let shown =
-                    self.choose(names).ok_or_else(|| wrong("a netstat header line has no protocol name"))?;
-                self.lines.push((names.to_owned(), shown));
+            if self.lines.get(line_index).is_none_or(|(cached, _)| cached != names) {
+                self.lines.truncate(line_index);
+                let selected = self
+                    .select_counters(names)
+                    .ok_or_else(|| invalid_data("a netstat header line has no protocol name"))?;
+                self.lines.push((names.to_owned(), selected));
             }
-            let (mut values, mut passed) = (values.split_ascii_whitespace().skip(1), 0);
-            for (at, name) in &self.lines[place].1 {
-                let Some(value) = values.nth(at - passed) else { break };
-                passed = at + 1;
-                out.family(name, HELP, Kind::Untyped).one(number(value)?);
+            let (mut values, mut consumed) = (values.split_ascii_whitespace().skip(1), 0);
+            for (index, name) in &self.lines[line_index].1 {
+                let Some(value) = values.nth(index - consumed) else { break };
+                consumed = index + 1;
+                out.family(name, HELP, Kind::Untyped).add_unlabeled(number(value)?);
             }
-            place += 1;
+            line_index += 1;
         }
         // This file is missing without IPv6. `Ip6InReceives` is renamed to `Ip6_InReceives`.
         let text = host.proc_whole("net/snmp6").unwrap_or_default();
         let mut metric = |name: &str, _: &str| {
             let key = name.replacen('6', "6_", 1);
-            self.fields.shows(&key).then(|| format!("node_netstat_{key}"))
+            self.fields.matches(&key).then(|| format!("node_netstat_{key}"))
         };
-        for (name, value) in self.of_ipv6.read(&text, &mut metric) {
-            out.family(name, HELP, Kind::Untyped).one(number(value)?);
+        for (name, value) in self.ipv6_fields.read(&text, &mut metric) {
+            out.family(name, HELP, Kind::Untyped).add_unlabeled(number(value)?);
         }
         Ok(())
     }
 
     /// Selects the counters from a header line such as `Tcp: InSegs OutSegs`.
-    fn choose(&mut self, names: &str) -> Option<Vec<(usize, String)>> {
+    fn select_counters(&mut self, names: &str) -> Option<Vec<(usize, String)>> {
         let (protocol, names) = names.split_once(": ")?;
         let keys = names.split(' ').map(|name| format!("{protocol}_{name}")).enumerate();
-        let shown = keys.filter(|(_, key)| self.fields.shows(key));
-        Some(shown.map(|(at, key)| (at, format!("node_netstat_{key}"))).collect())
+        let selected = keys.filter(|(_, key)| self.fields.matches(key));
+        Some(selected.map(|(index, key)| (index, format!("node_netstat_{key}"))).collect())
     }
 }
 
@@ -109,9 +110,10 @@ pub fn sockstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
             let mut words = pairs.split_ascii_whitespace();
             while let (Some(word), Some(value)) = (words.next(), words.next()) {
                 let value = number(value)?;
-                out.gauge(format_args!("node_sockstat_{protocol}_{word}"), HELP).one(value);
+                out.gauge(format_args!("node_sockstat_{protocol}_{word}"), HELP).add_unlabeled(value);
                 if word == "mem" {
-                    out.gauge(format_args!("node_sockstat_{protocol}_mem_bytes"), HELP).one(value * page);
+                    out.gauge(format_args!("node_sockstat_{protocol}_mem_bytes"), HELP)
+                        .add_unlabeled(value * page);
                 }
             }
         }
@@ -125,11 +127,12 @@ pub fn softnet(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut cpus = Vec::new();
     for (line, words) in text.lines().enumerate() {
         let words = words.split_ascii_whitespace().map(|word| u32::from_str_radix(word, 16));
-        let words: Vec<u32> = words.collect::<Result<_, _>>().map_err(|error| wrong(&error.to_string()))?;
+        let words: Vec<u32> =
+            words.collect::<Result<_, _>>().map_err(|error| invalid_data(&error.to_string()))?;
         // Newer kernels include the CPU number; otherwise the line number is used.
         cpus.push((words.get(12).map_or(line.to_string(), ToString::to_string), words));
     }
-    for (at, name, kind, help) in [
+    for (index, name, kind, help) in [
         (0, "processed_total", Kind::Counter, "Packets that a CPU has handled."),
         (1, "dropped_total", Kind::Counter, "Packets that a CPU has dropped."),
         (
@@ -150,7 +153,7 @@ pub fn softnet(host: &mut Host, out: &mut Page) -> io::Result<()> {
     ] {
         let family = out.family(format_args!("node_softnet_{name}"), help, kind);
         for (cpu, words) in &cpus {
-            family.add(&[("cpu", cpu)], f64::from(words.get(at).copied().unwrap_or_default()));
+            family.add(&[("cpu", cpu)], f64::from(words.get(index).copied().unwrap_or_default()));
         }
     }
     Ok(())
@@ -160,7 +163,7 @@ pub fn arp(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<
     let text = host.proc_table("net/arp")?;
     let mut entries = BTreeMap::<&str, f64>::new();
     for device in text.lines().skip(1).filter_map(|line| line.split_ascii_whitespace().last()) {
-        if devices.shows(device) {
+        if devices.matches(device) {
             *entries.entry(device).or_default() += 1.0;
         }
     }
@@ -173,8 +176,9 @@ pub fn arp(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<
 pub fn conntrack(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut read = |file: &str| number(&host.proc_whole(&["sys/net/netfilter/", file].concat())?);
     let (entries, limit) = (read("nf_conntrack_count")?, read("nf_conntrack_max")?);
-    out.gauge("node_nf_conntrack_entries", "Number of tracked connections.").one(entries);
-    out.gauge("node_nf_conntrack_entries_limit", "Maximum number of tracked connections.").one(limit);
+    out.gauge("node_nf_conntrack_entries", "Number of tracked connections.").add_unlabeled(entries);
+    out.gauge("node_nf_conntrack_entries_limit", "Maximum number of tracked connections.")
+        .add_unlabeled(limit);
     // Many kernels are built without this file.
     let Ok(text) = host.proc_table("net/stat/nf_conntrack") else { return Ok(()) };
     let mut lines = text.lines().map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
@@ -190,24 +194,25 @@ pub fn conntrack(host: &mut Host, out: &mut Page) -> io::Result<()> {
         ("early_drop", "Number of entries dropped to free space for new ones."),
         ("search_restart", "Number of lookups that had to be restarted."),
     ] {
-        let at = names.iter().position(|known| *known == name);
-        let counts = cpus.iter().filter_map(|cpu| u64::from_str_radix(cpu.get(at?)?, 16).ok());
+        let index = names.iter().position(|cached| *cached == name);
+        let counts = cpus.iter().filter_map(|cpu| u64::from_str_radix(cpu.get(index?)?, 16).ok());
         let value = counts.sum::<u64>() as f64;
-        out.gauge(format_args!("node_nf_conntrack_stat_{name}"), help).one(value);
+        out.gauge(format_args!("node_nf_conntrack_stat_{name}"), help).add_unlabeled(value);
     }
     Ok(())
 }
 
 /// Collects the bytes queued in UDP sockets.
 pub fn udp_queues(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    let mut found = Err(io::ErrorKind::NotFound.into());
+    let mut result = Err(io::ErrorKind::NotFound.into());
     let mut queues = Vec::new();
-    for (file, ip, counts, none) in [
+    for (file, ip, counts, empty_marker) in [
         ("net/udp", "v4", "net/sockstat", "\nUDP: inuse 0 "),
         ("net/udp6", "v6", "net/sockstat6", "\nUDP6: inuse 0\n"),
     ] {
         // Skip the file if there are no sockets, because the kernel would still scan its whole socket table.
-        let is_empty = host.announced.is_some() && host.shared(counts).is_ok_and(|text| text.contains(none));
+        let is_empty =
+            host.uevent_seqnum.is_some() && host.shared(counts).is_ok_and(|text| text.contains(empty_marker));
         let Ok(text) = (if is_empty { Ok(String::new()) } else { host.proc_table(file) }) else { continue };
         let pairs =
             text.lines().skip(1).filter_map(|line| line.split_ascii_whitespace().nth(4)?.split_once(':'));
@@ -215,13 +220,13 @@ pub fn udp_queues(host: &mut Host, out: &mut Page) -> io::Result<()> {
         let (sent, received) =
             pairs.fold((0, 0), |(sent, received), (tx, rx)| (sent + hex(tx), received + hex(rx)));
         queues.extend([("tx", ip, sent), ("rx", ip, received)]);
-        found = Ok(());
+        result = Ok(());
     }
     let family = out.gauge("node_udp_queues", "Bytes queued in UDP sockets.");
     for (queue, ip, bytes) in queues {
         family.add(&[("queue", queue), ("ip", ip)], bytes as f64);
     }
-    found
+    result
 }
 
 /// Collects the state of bonded network interfaces.

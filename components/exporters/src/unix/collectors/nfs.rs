@@ -57,16 +57,16 @@ const SERVER: [Column; 17] = [
 
 pub fn client(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let methods = [("proc2", VERSION_2), ("proc3", VERSION_3), ("proc4", CLIENT_4)];
-    show("nfs", &CLIENT, methods, "-", host, out)
+    write_metrics("nfs", &CLIENT, methods, "-", host, out)
 }
 
 pub fn server(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let methods = [("proc2", VERSION_2), ("proc3", VERSION_3), ("proc4ops", SERVER_4)];
-    show("nfsd", &SERVER, methods, "Null", host, out)
+    write_metrics("nfsd", &SERVER, methods, "Null", host, out)
 }
 
 /// Writes the metrics of one file. Counters that the kernel lacks are reported as 0.
-fn show(
+fn write_metrics(
     file: &str,
     columns: &[Column],
     methods: [(&str, &str); 3],
@@ -80,8 +80,8 @@ fn show(
         let line = text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(' '));
         line.unwrap_or_default().split_ascii_whitespace().chain(std::iter::repeat("0"))
     };
-    for (key, at, name, labels) in columns {
-        let value = number(numbers(key).nth(*at).unwrap_or_default())?;
+    for (key, index, name, labels) in columns {
+        let value = number(numbers(key).nth(*index).unwrap_or_default())?;
         add(format!("node_{file}_{name}"), HELP, labels, value, out);
     }
     for (version, (key, methods)) in ["2", "3", "4"].into_iter().zip(methods) {

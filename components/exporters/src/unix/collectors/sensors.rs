@@ -11,18 +11,18 @@ use super::super::filter::Filter;
 use super::super::host::{Host, names, number};
 
 pub fn thermal_zone(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    const FOLDER: &str = "class/thermal";
-    let devices = host.sys_names(FOLDER)?;
-    let mut of = |prefix: &str, file: &str, label: &'static str, family: &mut Page, unit: f64| {
+    const DIR: &str = "class/thermal";
+    let devices = host.sys_names(DIR)?;
+    let mut write_devices = |prefix: &str, file: &str, label: &'static str, family: &mut Page, unit: f64| {
         for device in devices.iter() {
             let Some(name) = device.strip_prefix(prefix) else { continue };
-            let kind = host.sys(&format!("{FOLDER}/{device}/type")).unwrap_or_default();
-            if let Ok(value) = host.sys_number(&format!("{FOLDER}/{device}/{file}")) {
+            let kind = host.sys(&format!("{DIR}/{device}/type")).unwrap_or_default();
+            if let Ok(value) = host.sys_number(&format!("{DIR}/{device}/{file}")) {
                 family.add(&[(label, name), ("type", &kind)], value * unit);
             }
         }
     };
-    of(
+    write_devices(
         "thermal_zone",
         "temp",
         "zone",
@@ -30,33 +30,33 @@ pub fn thermal_zone(host: &mut Host, out: &mut Page) -> io::Result<()> {
         1e-3,
     );
     let family = out.gauge("node_cooling_device_cur_state", "Current state of the cooling device.");
-    of("cooling_device", "cur_state", "name", family, 1.0);
+    write_devices("cooling_device", "cur_state", "name", family, 1.0);
     let family = out.gauge("node_cooling_device_max_state", "Maximum state of the cooling device.");
-    of("cooling_device", "max_state", "name", family, 1.0);
+    write_devices("cooling_device", "max_state", "name", family, 1.0);
     Ok(())
 }
 
-/// A sensor chip. `own` is its driver's name, which distinguishes chips on the same device.
+/// A sensor chip. `driver` is its driver's name, which distinguishes chips on the same device.
 struct Chip {
     name: String,
-    own: String,
-    folder: PathBuf,
+    driver: String,
+    dir: PathBuf,
 }
 
 /// Collects hardware sensors (<https://docs.kernel.org/hwmon/sysfs-interface.html>).
-pub fn hwmon(shown: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
-    let folder = host.sys.join("class/hwmon");
-    let chips: Vec<Chip> = names(&folder)?.iter().map(|name| chip(folder.join(name), name)).collect();
+pub fn hwmon(filter: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let dir = host.sys.join("class/hwmon");
+    let chips: Vec<Chip> = names(&dir)?.iter().map(|name| chip(dir.join(name), name)).collect();
     for chip in &chips {
-        let same = || chips.iter().filter(|other| other.name == chip.name);
-        let name = match same().count() {
+        let same_name = || chips.iter().filter(|other| other.name == chip.name);
+        let name = match same_name().count() {
             1 => chip.name.clone(),
-            _ if same().filter(|other| other.own == chip.own).count() == 1 => {
-                format!("{}_{}", chip.name, chip.own)
+            _ if same_name().filter(|other| other.driver == chip.driver).count() == 1 => {
+                format!("{}_{}", chip.name, chip.driver)
             }
-            _ => format!("{}_{}", chip.name, clean(&file_name(&chip.folder))),
+            _ => format!("{}_{}", chip.name, sanitize(&file_name(&chip.dir))),
         };
-        if shown.shows(&name) {
+        if filter.matches(&name) {
             sensors(&name, chip, out);
         }
     }
@@ -64,29 +64,34 @@ pub fn hwmon(shown: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<
 }
 
 /// Names a chip after its bus and device, which are stable, or otherwise after its driver.
-fn chip(folder: PathBuf, entry: &str) -> Chip {
-    let own = clean(&fs::read_to_string(folder.join("name")).unwrap_or_default());
-    let device = fs::canonicalize(folder.join("device")).ok();
+fn chip(dir: PathBuf, entry: &str) -> Chip {
+    let driver = sanitize(&fs::read_to_string(dir.join("name")).unwrap_or_default());
+    let device = fs::canonicalize(dir.join("device")).ok();
     let path = device.iter().flat_map(|device| [device.parent().map(file_name), Some(file_name(device))]);
-    let path: Vec<String> = path.flatten().map(|name| clean(&name)).filter(|name| !name.is_empty()).collect();
-    let name = if path.is_empty() { own.clone() } else { path.join("_") };
-    Chip { name: if name.is_empty() { clean(entry) } else { name }, own, folder }
+    let path: Vec<String> =
+        path.flatten().map(|name| sanitize(&name)).filter(|name| !name.is_empty()).collect();
+    let name = if path.is_empty() { driver.clone() } else { path.join("_") };
+    Chip { name: if name.is_empty() { sanitize(entry) } else { name }, driver, dir }
 }
 
 fn file_name(path: &Path) -> String {
     path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
 }
 
-fn clean(name: &str) -> String {
+fn sanitize(name: &str) -> String {
     let lower = name.trim().to_lowercase();
-    let kept = |one: char| {
-        if one.is_ascii_lowercase() || one.is_ascii_digit() || ":_".contains(one) { one } else { '_' }
+    let sanitize_char = |character: char| {
+        if character.is_ascii_lowercase() || character.is_ascii_digit() || ":_".contains(character) {
+            character
+        } else {
+            '_'
+        }
     };
-    lower.chars().map(kept).collect::<String>().trim_matches('_').to_owned()
+    lower.chars().map(sanitize_char).collect::<String>().trim_matches('_').to_owned()
 }
 
 /// The sensor types with their scale factors and unit suffixes. Longer prefixes come first.
-const KINDS: [(&str, f64, &str); 13] = [
+const SENSOR_TYPES: [(&str, f64, &str); 13] = [
     ("update_interval", 1e-3, "seconds"),
     ("beep_enable", 1.0, ""),
     ("humidity", 1e-6, ""),
@@ -103,35 +108,41 @@ const KINDS: [(&str, f64, &str); 13] = [
 ];
 
 fn sensors(name: &str, chip: &Chip, out: &mut Page) {
-    if !chip.own.is_empty() {
-        out.more("node_hwmon_chip_names", "Human-readable chip name. The value is always 1.", Kind::Gauge)
-            .add(&[("chip", name), ("chip_name", &chip.own)], 1.0);
+    if !chip.driver.is_empty() {
+        out.get_or_create(
+            "node_hwmon_chip_names",
+            "Human-readable chip name. The value is always 1.",
+            Kind::Gauge,
+        )
+        .add(&[("chip", name), ("chip_name", &chip.driver)], 1.0);
     }
     // Some drivers keep their files in the `device` subdirectory.
-    let own = names(&chip.folder).unwrap_or_default();
-    own.iter().for_each(|file| element(name, &chip.folder, file, out));
-    let folder = chip.folder.join("device");
-    for file in names(&folder).unwrap_or_default().iter().filter(|file| !own.contains(file)) {
-        element(name, &folder, file, out);
+    let chip_files = names(&chip.dir).unwrap_or_default();
+    chip_files.iter().for_each(|file| element(name, &chip.dir, file, out));
+    let dir = chip.dir.join("device");
+    for file in names(&dir).unwrap_or_default().iter().filter(|file| !chip_files.contains(file)) {
+        element(name, &dir, file, out);
     }
 }
 
 /// Converts one sensor file. A name such as `temp1_input` consists of the type, the index and the element.
-fn element(chip: &str, folder: &Path, file: &str, out: &mut Page) {
-    let Some((kind, unit, suffix)) = KINDS.iter().find(|(kind, ..)| file.starts_with(kind)) else { return };
+fn element(chip: &str, dir: &Path, file: &str, out: &mut Page) {
+    let Some((kind, unit, suffix)) = SENSOR_TYPES.iter().find(|(kind, ..)| file.starts_with(kind)) else {
+        return;
+    };
     let rest = &file[kind.len()..];
-    let digits = rest.len() - rest.trim_start_matches(|one: char| one.is_ascii_digit()).len();
+    let digits = rest.len() - rest.trim_start_matches(|character: char| character.is_ascii_digit()).len();
     let (index, element) = rest.split_at(digits);
     // Skip files such as `input`, which only start like the type `in`.
     if !element.is_empty() && (!element.starts_with('_') || index.is_empty()) {
         return; // Also skips battery files such as `energy_now`.
     }
     let element = element.trim_start_matches('_');
-    let read = |file: &str| fs::read_to_string(folder.join(file)).ok().map(|text| text.trim().to_owned());
+    let read = |file: &str| fs::read_to_string(dir.join(file)).ok().map(|text| text.trim().to_owned());
     let sensor = format!("{kind}{}", if index.is_empty() { "0" } else { index });
     let Some(text) = read(file) else { return };
     if element == "label" {
-        out.more(
+        out.get_or_create(
             "node_hwmon_sensor_label",
             "Human-readable sensor label. The value is always 1.",
             Kind::Gauge,
@@ -143,23 +154,31 @@ fn element(chip: &str, folder: &Path, file: &str, out: &mut Page) {
     if *kind == "freq" {
         // A frequency sensor is named by its label, and skipped if it has none.
         if let Some(label) = read(&format!("freq{index}_label")).filter(|_| element == "input") {
-            out.more("node_hwmon_freq_freq_mhz", "Frequency of a graphics card.", Kind::Gauge)
-                .add(&[("chip", chip), ("sensor", &clean(&label))], value / 1e6);
+            out.get_or_create("node_hwmon_freq_freq_mhz", "Frequency of a graphics card.", Kind::Gauge)
+                .add(&[("chip", chip), ("sensor", &sanitize(&label))], value / 1e6);
         }
         return;
     }
-    let has_plain = folder.join(format!("{kind}{index}")).exists();
-    let (name, value) = named(kind, element, has_plain, suffix, value, *unit);
+    let has_plain = dir.join(format!("{kind}{index}")).exists();
+    let (name, value) = metric_name_and_value(kind, element, has_plain, suffix, value, *unit);
     let family = if name.ends_with("_total") { Kind::Counter } else { Kind::Gauge };
-    out.more(name, "Hardware sensor reading.", family).add(&[("chip", chip), ("sensor", &sensor)], value);
+    out.get_or_create(name, "Hardware sensor reading.", family)
+        .add(&[("chip", chip), ("sensor", &sensor)], value);
 }
 
 /// Returns the metric name of a sensor's element, and its value in base units.
-fn named(kind: &str, element: &str, has_plain: bool, suffix: &str, value: f64, unit: f64) -> (String, f64) {
+fn metric_name_and_value(
+    kind: &str,
+    element: &str,
+    has_plain: bool,
+    suffix: &str,
+    value: f64,
+    unit: f64,
+) -> (String, f64) {
     let part = match element {
         "" => String::new(),
         "input" if !has_plain => String::new(),
-        element => format!("_{}", clean(element)),
+        element => format!("_{}", sanitize(element)),
     };
     let name = format!("node_hwmon_{kind}{part}");
     match (kind, element) {
@@ -243,10 +262,10 @@ const SUPPLY_LABELS: [&str; 11] = [
     "scope",
 ];
 
-pub fn powersupplyclass(shown: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
-    const FOLDER: &str = "class/power_supply";
-    let names = host.sys_names(FOLDER)?;
-    let supplies: Vec<&String> = names.iter().filter(|name| shown.shows(name)).collect();
+pub fn powersupplyclass(filter: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
+    const DIR: &str = "class/power_supply";
+    let names = host.sys_names(DIR)?;
+    let supplies: Vec<&String> = names.iter().filter(|name| filter.matches(name)).collect();
     if supplies.is_empty() {
         return Ok(());
     }
@@ -254,15 +273,15 @@ pub fn powersupplyclass(shown: &mut Filter, host: &mut Host, out: &mut Page) -> 
         let help = format_args!("The file {file} below /sys/class/power_supply.");
         let family = out.gauge(format_args!("node_power_supply_{name}"), help);
         for supply in &supplies {
-            if let Ok(value) = host.sys_number(&format!("{FOLDER}/{supply}/{file}")) {
+            if let Ok(value) = host.sys_number(&format!("{DIR}/{supply}/{file}")) {
                 family.add(&[("power_supply", supply)], value / unit);
             }
         }
     }
     let family = out.gauge("node_power_supply_info", "Power supply information. The value is always 1.");
     for supply in &supplies {
-        let texts = SUPPLY_LABELS
-            .map(|file| (file, host.sys(&format!("{FOLDER}/{supply}/{file}")).unwrap_or_default()));
+        let texts =
+            SUPPLY_LABELS.map(|file| (file, host.sys(&format!("{DIR}/{supply}/{file}")).unwrap_or_default()));
         let texts = texts.iter().map(|(label, text)| (*label, &**text)).filter(|(_, text)| !text.is_empty());
         family.add(&std::iter::once(("power_supply", supply.as_str())).chain(texts).collect::<Vec<_>>(), 1.0);
     }
@@ -270,10 +289,10 @@ pub fn powersupplyclass(shown: &mut Filter, host: &mut Host, out: &mut Page) -> 
 }
 
 pub fn nvme(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    const FOLDER: &str = "class/nvme";
+    const DIR: &str = "class/nvme";
     let family = out.gauge("node_nvme_info", "NVMe device information. The value is always 1.");
-    for device in host.sys_names(FOLDER)?.iter() {
-        let mut read = |file| host.sys(&format!("{FOLDER}/{device}/{file}")).unwrap_or_default();
+    for device in host.sys_names(DIR)?.iter() {
+        let mut read = |file| host.sys(&format!("{DIR}/{device}/{file}")).unwrap_or_default();
         let texts = [
             ("firmware_revision", read("firmware_rev")),
             ("model", read("model")),
@@ -288,32 +307,32 @@ pub fn nvme(host: &mut Host, out: &mut Page) -> io::Result<()> {
 
 /// Collects memory errors by controller and row.
 pub fn edac(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    const FOLDER: &str = "devices/system/edac/mc";
+    const DIR: &str = "devices/system/edac/mc";
     let (mut controllers, mut rows) = (BTreeMap::new(), BTreeMap::new());
     // Most machines have no EDAC memory controller.
-    let folders = host.sys_names(FOLDER).unwrap_or_default();
-    for folder in folders.iter() {
-        let Some(controller) = folder.strip_prefix("mc").filter(|index| index.parse::<u32>().is_ok()) else {
+    let dirs = host.sys_names(DIR).unwrap_or_default();
+    for dir in dirs.iter() {
+        let Some(controller) = dir.strip_prefix("mc").filter(|index| index.parse::<u32>().is_ok()) else {
             continue;
         };
-        let mut read = |file: &str| host.sys_number(&format!("{FOLDER}/{folder}/{file}"));
+        let mut read = |file: &str| host.sys_number(&format!("{DIR}/{dir}/{file}"));
         controllers.insert(controller, [read("ce_count")?, read("ue_count")?]);
         rows.insert((controller, "unknown".to_owned()), [read("ce_noinfo_count")?, read("ue_noinfo_count")?]);
-        for name in host.sys_names(&format!("{FOLDER}/{folder}"))?.iter() {
+        for name in host.sys_names(&format!("{DIR}/{dir}"))?.iter() {
             let Some(row) = name.strip_prefix("csrow") else { continue };
-            let mut read = |file: &str| host.sys_number(&format!("{FOLDER}/{folder}/{name}/{file}"));
+            let mut read = |file: &str| host.sys_number(&format!("{DIR}/{dir}/{name}/{file}"));
             rows.insert((controller, row.to_owned()), [read("ce_count")?, read("ue_count")?]);
         }
     }
-    for (at, word) in ["correctable", "uncorrectable"].iter().enumerate() {
+    for (index, word) in ["correctable", "uncorrectable"].iter().enumerate() {
         let help = format_args!("Total number of {word} memory errors.");
         let family = out.counter(format_args!("node_edac_{word}_errors_total"), help);
         controllers
             .iter()
-            .for_each(|(controller, counts)| family.add(&[("controller", controller)], counts[at]));
+            .for_each(|(controller, counts)| family.add(&[("controller", controller)], counts[index]));
         let family = out.counter(format_args!("node_edac_csrow_{word}_errors_total"), help);
         for ((controller, row), counts) in &rows {
-            family.add(&[("controller", controller), ("csrow", row)], counts[at]);
+            family.add(&[("controller", controller), ("csrow", row)], counts[index]);
         }
     }
     Ok(())
@@ -325,7 +344,7 @@ mod tests {
 
     #[test]
     fn sensor_metric_names_match_node_exporter() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         for (file, text) in [
             ("name", "coretemp"),
             ("temp1_input", "42000"),
@@ -337,10 +356,10 @@ mod tests {
             ("power1_average", "5000000"),
             ("uevent", "x"),
         ] {
-            fs::write(folder.path().join(file), text).unwrap();
+            fs::write(dir.path().join(file), text).unwrap();
         }
         let mut out = Page::default();
-        sensors("chip", &chip(folder.path().to_owned(), "hwmon0"), &mut out);
+        sensors("chip", &chip(dir.path().to_owned(), "hwmon0"), &mut out);
         let text = out.finish();
         for line in [
             "node_hwmon_chip_names{chip=\"chip\",chip_name=\"coretemp\"} 1",

@@ -9,7 +9,7 @@ use component::exporter::Page;
 use rustix::net::{AddressFamily, netlink};
 
 use super::super::host::Host;
-use super::super::netlink::{Netlink, word};
+use super::super::netlink::{Netlink, read_u32};
 
 /// The states in the order of `include/net/tcp_states.h`, starting at 1.
 const STATES: [&str; 11] = [
@@ -26,7 +26,7 @@ const STATES: [&str; 11] = [
     "closing",
 ];
 /// The size of `inet_diag_req_v2`.
-const QUESTION: usize = 56;
+const REQUEST_LEN: usize = 56;
 /// The offsets of `idiag_state`, `idiag_rqueue` and `idiag_wqueue` in a response.
 const STATE: usize = 1;
 const QUEUES: [usize; 2] = [56, 60];
@@ -56,19 +56,19 @@ pub fn tcpstat(_: &mut Host, out: &mut Page) -> io::Result<()> {
 
 impl Sockets {
     fn count(&mut self, family: AddressFamily) -> io::Result<()> {
-        let mut question = [0; QUESTION];
-        question[..2].copy_from_slice(&[family.as_raw() as u8, IPPROTO_TCP]);
-        question[4..8].copy_from_slice(&0xfff_u32.to_ne_bytes()); // Match all states.
-        let mut kernel = Netlink::open(Some(netlink::SOCK_DIAG))?;
-        kernel.dump(SOCK_DIAG_BY_FAMILY, &question, &mut |socket| self.add(socket))
+        let mut request = [0; REQUEST_LEN];
+        request[..2].copy_from_slice(&[family.as_raw() as u8, IPPROTO_TCP]);
+        request[4..8].copy_from_slice(&0xfff_u32.to_ne_bytes()); // Match all states.
+        let mut socket_diag = Netlink::open(Some(netlink::SOCK_DIAG))?;
+        socket_diag.dump(SOCK_DIAG_BY_FAMILY, &request, &mut |socket| self.add(socket))
     }
 
     fn add(&mut self, socket: &[u8]) -> Option<()> {
         if let Some(count) = self.states.get_mut(usize::from(*socket.get(STATE)?).wrapping_sub(1)) {
             *count += 1.0;
         }
-        for (bytes, at) in self.queued.iter_mut().zip(QUEUES) {
-            *bytes += f64::from(word(socket, at)?);
+        for (bytes, offset) in self.queued.iter_mut().zip(QUEUES) {
+            *bytes += f64::from(read_u32(socket, offset)?);
         }
         Some(())
     }

@@ -15,20 +15,22 @@ use crate::text::parse;
 const MAX_BYTES: u64 = 64 << 20;
 
 /// Reads the `*.prom` files in a directory. An unreadable file is logged and does not affect the others.
-pub fn textfile(folder: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
+pub fn textfile(dir: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut has_failed = false;
     let mut times = Vec::new();
-    let (mut known, mut joined) = (HashMap::new(), Vec::new());
-    let files = if folder.is_empty() { Ok(Vec::new()) } else { names(Path::new(folder)) };
+    let (mut family_indexes, mut merged) = (HashMap::new(), Vec::new());
+    let files = if dir.is_empty() { Ok(Vec::new()) } else { names(Path::new(dir)) };
     if let Err(error) = &files {
         has_failed = true;
-        tracing::warn!(folder, %error, "failed to read the textfile directory");
+        tracing::warn!(dir, %error, "failed to read the textfile directory");
     }
     for name in files.unwrap_or_default().iter().filter(|name| name.ends_with(".prom")) {
-        let path = Path::new(folder).join(name);
+        let path = Path::new(dir).join(name);
         match read(&path) {
             Ok((families, time)) => {
-                families.into_iter().for_each(|family| join(family, &path, &mut known, &mut joined));
+                families
+                    .into_iter()
+                    .for_each(|family| merge_family(family, &path, &mut family_indexes, &mut merged));
                 times.push((path.to_string_lossy().into_owned(), time));
             }
             Err(error) => {
@@ -37,14 +39,14 @@ pub fn textfile(folder: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
             }
         }
     }
-    out.append(&text(&joined));
+    out.append(&text(&merged));
     if !times.is_empty() {
         let family =
             out.gauge("node_textfile_mtime_seconds", "Unix time at which the file was last modified.");
         times.iter().for_each(|(file, time)| family.add(&[("file", file)], *time));
     }
     let help = "Whether a file could not be read.";
-    out.gauge("node_textfile_scrape_error", help).one(f64::from(u8::from(has_failed)));
+    out.gauge("node_textfile_scrape_error", help).add_unlabeled(f64::from(u8::from(has_failed)));
     Ok(())
 }
 
@@ -62,18 +64,23 @@ fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
     if families.iter().flat_map(|family| &family.metrics).any(|metric| metric.timestamp.is_some()) {
         return Err("timestamps are not supported".to_owned());
     }
-    let written = metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    Ok((families, written.unwrap_or_default().as_secs() as f64))
+    let modified = metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    Ok((families, modified.unwrap_or_default().as_secs() as f64))
 }
 
 /// Merges a family into the result, because several files may define the same metric.
-fn join(mut family: Family, path: &Path, known: &mut HashMap<String, usize>, out: &mut Vec<Family>) {
-    if let Some(at) = known.get(&*family.name) {
-        out[*at].metrics.append(&mut family.metrics);
+fn merge_family(
+    mut family: Family,
+    path: &Path,
+    family_indexes: &mut HashMap<String, usize>,
+    out: &mut Vec<Family>,
+) {
+    if let Some(index) = family_indexes.get(&*family.name) {
+        out[*index].metrics.append(&mut family.metrics);
         return;
     }
     family.help.get_or_insert_with(|| format!("Metric read from {}", path.display()).into());
-    known.insert(family.name.clone().into_owned(), out.len());
+    family_indexes.insert(family.name.clone().into_owned(), out.len());
     out.push(family);
 }
 
@@ -83,7 +90,7 @@ mod tests {
 
     #[test]
     fn files_are_merged_and_invalid_ones_are_reported() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         for (name, text) in [
             ("a.prom", "# HELP backup_ok One.\n# TYPE backup_ok gauge\nbackup_ok{db=\"a\"} 1\n"),
             ("b.prom", "backup_ok{db=\"b\"} 0\n"),
@@ -91,11 +98,11 @@ mod tests {
             ("d.prom", "late 1 1395066363000\n"),
             ("e.txt", "other 1\n"),
         ] {
-            fs::write(folder.path().join(name), text).unwrap();
+            fs::write(dir.path().join(name), text).unwrap();
         }
-        rustix::fs::mkfifoat(rustix::fs::CWD, folder.path().join("f.prom"), 0o600.into()).unwrap();
+        rustix::fs::mkfifoat(rustix::fs::CWD, dir.path().join("f.prom"), 0o600.into()).unwrap();
         let mut out = Page::default();
-        textfile(folder.path().to_str().unwrap(), &mut Host::new("", "", "", ""), &mut out).unwrap();
+        textfile(dir.path().to_str().unwrap(), &mut Host::new("", "", "", ""), &mut out).unwrap();
         let text = out.finish();
         assert!(text.contains("backup_ok{db=\"a\"} 1\nbackup_ok{db=\"b\"} 0\n"), "{text}");
         assert!(

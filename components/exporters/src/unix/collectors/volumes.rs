@@ -5,7 +5,7 @@ use std::io;
 use component::exporter::{Kind, Page};
 
 use super::super::host::{Host, names, number};
-use super::attributes::{Attribute, add, show};
+use super::attributes::{Attribute, add, write_attributes};
 
 /// The lines of `/sys/fs/xfs/<device>/stats/stats`, with their metric prefix and column names.
 const XFS: [(&str, &str, &str); 8] = [
@@ -28,7 +28,9 @@ pub fn xfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
         // Not every entry is a device.
         let Ok(text) = host.sys(&format!("fs/xfs/{device}/stats/stats")) else { continue };
         for (key, values) in text.lines().filter_map(|line| line.split_once(' ')) {
-            let Some((_, start, columns)) = XFS.iter().find(|(known, ..)| *known == key) else { continue };
+            let Some((_, start, columns)) = XFS.iter().find(|(line_key, ..)| *line_key == key) else {
+                continue;
+            };
             for (column, value) in columns.split(' ').zip(values.split(' ')) {
                 let name = format!("node_xfs_{start}{column}_total");
                 add(name, "A counter of an XFS file system.", &[("device", device)], number(value)?, out);
@@ -49,9 +51,9 @@ const COMMITS: [Attribute; 4] = [
 /// Collects Btrfs statistics (<https://btrfs.readthedocs.io/en/latest/ch-sysfs.html>).
 pub fn btrfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for name in host.sys_names("fs/btrfs").unwrap_or_default().iter().filter(|name| name.contains('-')) {
-        let folder = format!("fs/btrfs/{name}");
+        let dir = format!("fs/btrfs/{name}");
         let [uuid, label, commits] = ["metadata_uuid", "label", "commit_stats"]
-            .map(|file| host.sys(&format!("{folder}/{file}")).unwrap_or_default());
+            .map(|file| host.sys(&format!("{dir}/{file}")).unwrap_or_default());
         let uuid = ("uuid", if uuid.is_empty() { &**name } else { &*uuid });
         add("node_btrfs_info", "A file system; the value is 1.", &[uuid, ("label", &label)], 1.0, out);
         for (key, name, per_unit) in COMMITS {
@@ -59,32 +61,26 @@ pub fn btrfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
             add(format!("node_btrfs_{name}"), "A line of commit_stats.", &[uuid], value / per_unit, out);
         }
         let reserve = [("allocation/global_rsv_size", "global_rsv_size_bytes", 1.0)];
-        show("node_btrfs", (&folder, &reserve), &[uuid], host, out);
-        let devices = host.sys_names(&format!("{folder}/devices"))?;
+        write_attributes("node_btrfs", (&dir, &reserve), &[uuid], host, out);
+        let devices = host.sys_names(&format!("{dir}/devices"))?;
         for device in devices.iter() {
             let size = [("size", "device_size_bytes", 512.0)];
-            let folder = format!("{folder}/devices/{device}");
-            show("node_btrfs", (&folder, &size), &[uuid, ("device", device)], host, out);
+            let dir = format!("{dir}/devices/{device}");
+            write_attributes("node_btrfs", (&dir, &size), &[uuid, ("device", device)], host, out);
         }
         for kind in ["data", "metadata", "system"] {
-            let folder = format!("{folder}/allocation/{kind}");
-            block_groups(&folder, [uuid, ("block_group_type", kind)], devices.len() as f64, host, out);
+            let dir = format!("{dir}/allocation/{kind}");
+            block_groups(&dir, [uuid, ("block_group_type", kind)], devices.len() as f64, host, out);
         }
     }
     Ok(())
 }
 
 /// Writes the allocation of one block group type, for each RAID profile.
-fn block_groups(
-    folder: &str,
-    labels: [(&'static str, &str); 2],
-    devices: f64,
-    host: &mut Host,
-    out: &mut Page,
-) {
-    const ROOM: [Attribute; 2] = [("used_bytes", "used_bytes", 1.0), ("total_bytes", "size_bytes", 1.0)];
-    show("node_btrfs", (folder, &[("bytes_reserved", "reserved_bytes", 1.0)]), &labels, host, out);
-    for mode in host.sys_names(folder).unwrap_or_default().iter() {
+fn block_groups(dir: &str, labels: [(&'static str, &str); 2], devices: f64, host: &mut Host, out: &mut Page) {
+    const USAGE: [Attribute; 2] = [("used_bytes", "used_bytes", 1.0), ("total_bytes", "size_bytes", 1.0)];
+    write_attributes("node_btrfs", (dir, &[("bytes_reserved", "reserved_bytes", 1.0)]), &labels, host, out);
+    for mode in host.sys_names(dir).unwrap_or_default().iter() {
         let ratio = match &**mode {
             "single" | "raid0" => 1.0,
             "dup" | "raid1" | "raid10" => 2.0,
@@ -95,7 +91,7 @@ fn block_groups(
             _ => continue,
         };
         let labels = [labels[0], labels[1], ("mode", mode)];
-        show("node_btrfs", (&format!("{folder}/{mode}"), &ROOM), &labels, host, out);
+        write_attributes("node_btrfs", (&format!("{dir}/{mode}"), &USAGE), &labels, host, out);
         add("node_btrfs_allocation_ratio", "Ratio of raw disk space to usable space.", &labels, ratio, out);
     }
 }
@@ -123,9 +119,9 @@ pub fn zfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for entry in names(&host.proc.join(ZFS))? {
         let path = format!("{ZFS}/{entry}");
         if let Some((_, part)) = ZFS_PARTS.iter().find(|(file, _)| *file == entry) {
-            for (name, value) in figures(&host.proc_once(&path)?) {
+            for (name, value) in parse_kstat(&host.proc_once(&path)?) {
                 let name = format!("node_zfs_{part}_{}", name.replace('-', "_"));
-                out.family(name, ZFS_HELP, Kind::Untyped).one(value);
+                out.family(name, ZFS_HELP, Kind::Untyped).add_unlabeled(value);
             }
             continue;
         }
@@ -134,26 +130,27 @@ pub fn zfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
             if (file == "io" || file == "state" || file.starts_with("objset-"))
                 && let Ok(text) = host.proc_once(&format!("{path}/{file}"))
             {
-                of_pool(&entry, &file, &text, out)?;
+                write_pool_metrics(&entry, &file, &text, out)?;
             }
         }
     }
     Ok(())
 }
 
-fn of_pool(pool: &str, file: &str, text: &str, out: &mut Page) -> io::Result<()> {
+fn write_pool_metrics(pool: &str, file: &str, text: &str, out: &mut Page) -> io::Result<()> {
     match file {
         "state" => {
-            let family = out.more("node_zfs_zpool_state", "Whether the pool is in this state.", Kind::Gauge);
+            let family =
+                out.get_or_create("node_zfs_zpool_state", "Whether the pool is in this state.", Kind::Gauge);
             for state in POOL_STATES {
-                let is_so = text.trim().eq_ignore_ascii_case(state);
-                family.add(&[("zpool", pool), ("state", state)], f64::from(u8::from(is_so)));
+                let flag_value = text.trim().eq_ignore_ascii_case(state);
+                family.add(&[("zpool", pool), ("state", state)], f64::from(u8::from(flag_value)));
             }
         }
         "io" => {
             let mut lines = text.lines().skip(1).map(str::split_ascii_whitespace);
             for (name, value) in lines.next().into_iter().flatten().zip(lines.flatten()) {
-                out.more(format!("node_zfs_zpool_{name}"), ZFS_HELP, Kind::Untyped)
+                out.get_or_create(format!("node_zfs_zpool_{name}"), ZFS_HELP, Kind::Untyped)
                     .add(&[("zpool", pool)], number(value)?);
             }
         }
@@ -161,8 +158,8 @@ fn of_pool(pool: &str, file: &str, text: &str, out: &mut Page) -> io::Result<()>
             // A dataset name may contain spaces.
             let line = text.lines().find_map(|line| line.strip_prefix("dataset_name")).unwrap_or_default();
             let dataset = line.trim_start().split_once(' ').map_or("", |(_type, name)| name.trim_start());
-            for (name, value) in figures(text) {
-                out.more(format!("node_zfs_zpool_dataset_{name}"), ZFS_HELP, Kind::Untyped)
+            for (name, value) in parse_kstat(text) {
+                out.get_or_create(format!("node_zfs_zpool_dataset_{name}"), ZFS_HELP, Kind::Untyped)
                     .add(&[("zpool", pool), ("dataset", dataset)], value);
             }
         }
@@ -172,7 +169,7 @@ fn of_pool(pool: &str, file: &str, text: &str, out: &mut Page) -> io::Result<()>
 
 /// Parses a kstat file: two header lines, then name, type and value per line. Types 3 and 4 are 64-bit
 /// integers (`include/os/linux/spl/sys/kstat.h` in OpenZFS).
-fn figures(text: &str) -> impl Iterator<Item = (&str, f64)> {
+fn parse_kstat(text: &str) -> impl Iterator<Item = (&str, f64)> {
     text.lines().skip(2).filter_map(|line| {
         let mut words = line.split_ascii_whitespace();
         let (name, kind, value) = (words.next()?, words.next()?, words.next()?);

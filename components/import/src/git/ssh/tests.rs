@@ -12,7 +12,7 @@ use crate::git::fetch::Repository;
 
 #[test]
 fn addresses_are_parsed_like_git() {
-    for (text, wanted) in [
+    for (text, expected) in [
         ("git@github.com:a/b.git", ("git", "github.com", 22, "a/b.git")),
         ("host:/srv/it's", ("", "host", 22, "/srv/it's")),
         ("me@corp@host:2222:a", ("me@corp", "host", 2222, "a")),
@@ -20,7 +20,7 @@ fn addresses_are_parsed_like_git() {
         ("ssh://[::1]/~me/a", ("", "::1", 22, "~me/a")),
     ] {
         let Address { user, host, port, path, .. } = text.parse().unwrap();
-        assert_eq!((&*user, &*host, port, &*path), wanted);
+        assert_eq!((&*user, &*host, port, &*path), expected);
     }
 }
 
@@ -43,7 +43,7 @@ fn option_like_and_malformed_addresses_are_rejected() {
 
 /// Runs `sshd` for each connection, with a repository and a user `git` that needs no system account.
 struct Server {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     debian: PathBuf,
     port: u16,
     accepting: JoinHandle<()>,
@@ -64,9 +64,10 @@ impl Server {
     async fn start() -> Self {
         let debian = std::env::var_os("COLLECTOR_TEST_DEBIAN_ROOT").map(PathBuf::from);
         let debian = debian.expect("run the tests with `cargo xtask test`, which installs OpenSSH");
-        let folder = tempfile::tempdir().unwrap();
-        let own = folder.path().metadata().unwrap();
-        let (user, group) = if own.uid() == 0 { (NOBODY, NOBODY) } else { (own.uid(), own.gid()) };
+        let dir = tempfile::tempdir().unwrap();
+        let metadata = dir.path().metadata().unwrap();
+        let (user, group) =
+            if metadata.uid() == 0 { (NOBODY, NOBODY) } else { (metadata.uid(), metadata.gid()) };
         let script = format!(
             r#"for key in host other plain; do ssh-keygen -q -t ed25519 -N '' -f $key; done
             ssh-keygen -q -t ed25519 -a 1 -N 'open sesame' -f locked
@@ -79,10 +80,10 @@ impl Server {
             chown -R {user}:{group} .."#
         );
         let mut prepare = Command::new("sh");
-        prepare.args(["-ec", &script]).arg(&debian).current_dir(&folder).env("PATH", path(&debian));
+        prepare.args(["-ec", &script]).arg(&debian).current_dir(&dir).env("PATH", path(&debian));
         assert!(prepare.status().await.unwrap().success());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (port, at) = (listener.local_addr().unwrap().port(), folder.path().to_owned());
+        let (port, at) = (listener.local_addr().unwrap().port(), dir.path().to_owned());
         let accepting = tokio::spawn(async move {
             let mut servers = Vec::new();
             while let Ok((connection, _)) = listener.accept().await {
@@ -104,11 +105,11 @@ impl Server {
                 servers.push(sshd.spawn().unwrap());
             }
         });
-        Self { folder, debian, port, accepting }
+        Self { dir, debian, port, accepting }
     }
 
     fn file(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     fn trust(&self, key: &str) {
@@ -128,18 +129,21 @@ impl Server {
 
     /// Fetches the latest commit and returns its file.
     async fn read(&self, repository: &str, key: SshKey) -> Result<String, String> {
-        let known = self.file("known hosts").display().to_string();
+        let known_hosts = self.file("known hosts").display().to_string();
         let mut repository = Repository::Ssh(Ssh {
             address: format!("ssh://other@127.0.0.1:{}/~/{repository}", self.port).parse()?,
             key: Some(key),
-            folder: self.file("ssh"),
-            environment: Environment::of([("SSH_KNOWN_HOSTS", &*known), ("PATH", &*path(&self.debian))]),
+            dir: self.file("ssh"),
+            environment: Environment::from_pairs([
+                ("SSH_KNOWN_HOSTS", &*known_hosts),
+                ("PATH", &*path(&self.debian)),
+            ]),
         });
-        let found = repository.find("main").await;
+        let revision = repository.resolve("main").await;
         assert!(!self.file("ssh").exists(), "the key must be removed after use");
-        let (found, into) = (found?, tempfile::tempdir().unwrap());
+        let (revision, into) = (revision?, tempfile::tempdir().unwrap());
         let into = into.path().join("commit");
-        crate::git::tree::check_out(&repository.fetch(&found).await?, &found.commit, &into, None)?;
+        crate::git::tree::check_out(&repository.fetch(&revision).await?, &revision.commit, &into, None)?;
         Ok(fs::read_to_string(into.join("a.alloy")).unwrap())
     }
 }
@@ -172,8 +176,8 @@ async fn inline_file_and_encrypted_keys_are_supported() {
     let mounted = SshKey { key: Secret::default(), key_file, ..server.key("plain", "") };
     assert_eq!(server.read(REPOSITORY, mounted).await.unwrap(), "one\n");
     for key in [server.key("locked", "hunter2"), server.key("locked", ""), server.key("other", "")] {
-        let refused = server.read(REPOSITORY, key).await.unwrap_err();
-        assert!(refused.contains("passphrase in ssh_key") && !refused.contains("hunter2"), "{refused}");
+        let rejected = server.read(REPOSITORY, key).await.unwrap_err();
+        assert!(rejected.contains("passphrase in ssh_key") && !rejected.contains("hunter2"), "{rejected}");
     }
     let missing = server.read("nowhere", server.key("plain", "")).await.unwrap_err();
     assert!(missing.contains("does not appear to be a git repository"), "{missing}");

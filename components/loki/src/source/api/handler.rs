@@ -9,12 +9,12 @@ use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Pairs, TENANT};
 use model::{Labels, LabelsBuilder, Receipt};
 use net::server::{Reply, ReplyBody, RequestBody};
-use push_source::{Intake, Refusal};
+use push_source::{PushState, Rejection};
 use stages::Warning;
 
 use super::request::{self, Format, Stream};
 use super::{Api, Options};
-use crate::labels::ruled;
+use crate::labels::apply_relabel_rules;
 
 /// The header that names the tenant.
 const ORG_ID: &str = "x-scope-orgid";
@@ -31,7 +31,7 @@ pub(super) enum Route {
 }
 
 impl Route {
-    pub fn of(path: &str) -> Option<Self> {
+    pub fn from_path(path: &str) -> Option<Self> {
         Some(match path {
             "/loki/api/v1/push" => Self::Push("loki_api_v1_push"),
             "/api/v1/push" => Self::Push("api_v1_push"),
@@ -51,9 +51,9 @@ impl Route {
     }
 }
 
-pub(super) async fn answer(intake: Arc<Intake<Api>>, request: Request<RequestBody>) -> Reply {
-    let Some(route) = Route::of(request.uri().path()) else {
-        return push_source::text(
+pub(super) async fn handle(intake: Arc<PushState<Api>>, request: Request<RequestBody>) -> Reply {
+    let Some(route) = Route::from_path(request.uri().path()) else {
+        return push_source::text_response(
             StatusCode::NOT_FOUND,
             "not found; send logs to /loki/api/v1/push or /loki/api/v1/raw",
         );
@@ -63,62 +63,62 @@ pub(super) async fn answer(intake: Arc<Intake<Api>>, request: Request<RequestBod
     }
     let format = match route {
         Route::Raw(_) => Ok(Format::Raw),
-        _ => Format::of(request.headers()),
+        _ => Format::from_headers(request.headers()),
     };
-    let taken = async { take(&intake, format?, request).await };
-    taken.await.unwrap_or_else(|refusal| {
-        report(&intake, &refusal);
-        refusal.reply()
+    let result = async { ingest(&intake, format?, request).await };
+    result.await.unwrap_or_else(|rejection| {
+        report(&intake, &rejection);
+        rejection.to_response()
     })
 }
 
 /// Counts a rejected request, and logs each reason at most once per minute.
-fn report(intake: &Intake<Api>, refusal: &Refusal) {
+fn report(intake: &PushState<Api>, rejection: &Rejection) {
     let new = || {
-        let counter = intake.push.rejected.with_label_values(&[refusal.reason()]);
+        let counter = intake.push.rejected.with_label_values(&[rejection.reason()]);
         Warning::new(counter, &intake.id, "a push request was fully or partly rejected")
     };
-    let warning = intake.push.rejections.lock().entry(refusal.reason()).or_insert_with(new).clone();
+    let warning = intake.push.rejections.lock().entry(rejection.reason()).or_insert_with(new).clone();
     // A decoding error can quote the body, which may contain a secret, so only the debug log has it.
-    warning.add_with(refusal.reason());
-    tracing::debug!(component_id = &*intake.id, error = %refusal, "request was fully or partly rejected");
+    warning.add_with(rejection.reason());
+    tracing::debug!(component_id = &*intake.id, error = %rejection, "request was fully or partly rejected");
 }
 
-async fn take(
-    intake: &Arc<Intake<Api>>,
+async fn ingest(
+    intake: &Arc<PushState<Api>>,
     format: Format,
     request: Request<RequestBody>,
-) -> Result<Reply, Refusal> {
+) -> Result<Reply, Rejection> {
     if request.method() != Method::POST {
-        return Err(Refusal::Method);
+        return Err(Rejection::Method);
     }
     let tenant = tenant(request.headers())?;
-    intake.ask_for_room(())?; // before buffering the body
+    intake.check_capacity(())?; // before buffering the body
     let options = intake.push.options.load_full();
     let (_, body) = intake.read(request, options.max_bytes).await?;
-    let size = if format.is_dense() { usize::MAX } else { body.len() };
-    let taken = intake.process(body, size, move |intake, body| {
-        let body = request::unpack(body, format, options.max_bytes)?;
+    let size = if format.has_content_encoding() { usize::MAX } else { body.len() };
+    let result = intake.process(body, size, move |intake, body| {
+        let body = request::decompress(body, format, options.max_bytes)?;
         let (streams, error) = request::streams(&body, format)?;
-        intake.ask_for_room(())?;
-        hand_on(intake, &options, &streams, (format != Format::Raw).then_some(tenant).flatten())?;
-        error.map_or(Ok(()), |error| Err(Refusal::Malformed(error)))
+        intake.check_capacity(())?;
+        forward(intake, &options, &streams, (format != Format::Raw).then_some(tenant).flatten())?;
+        error.map_or(Ok(()), |error| Err(Rejection::Malformed(error)))
     });
-    taken.await?;
+    result.await?;
     let mut reply = Response::new(ReplyBody::default());
     *reply.status_mut() = StatusCode::NO_CONTENT;
     Ok(reply)
 }
 
 /// Returns the validated tenant ID of the request, if any.
-fn tenant(headers: &HeaderMap) -> Result<Option<String>, Refusal> {
+fn tenant(headers: &HeaderMap) -> Result<Option<String>, Rejection> {
     let Some(tenant) = headers.get(ORG_ID).filter(|value| !value.is_empty()) else { return Ok(None) };
-    let belongs = |byte: &u8| byte.is_ascii_alphanumeric() || TENANT_CHARS.as_bytes().contains(byte);
+    let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || TENANT_CHARS.as_bytes().contains(byte);
     match tenant.to_str() {
-        Ok(tenant) if tenant.len() <= MAX_TENANT && tenant.as_bytes().iter().all(belongs) => {
+        Ok(tenant) if tenant.len() <= MAX_TENANT && tenant.as_bytes().iter().all(is_allowed) => {
             Ok(Some(tenant.into()))
         }
-        _ => Err(Refusal::Malformed(format!(
+        _ => Err(Rejection::Malformed(format!(
             "invalid tenant ID in X-Scope-OrgID: only letters, digits and {TENANT_CHARS} are allowed, up \
              to {MAX_TENANT} characters"
         ))),
@@ -129,13 +129,13 @@ fn tenant(headers: &HeaderMap) -> Result<Option<String>, Refusal> {
 ///
 /// # Errors
 /// The lines were lost downstream; or a stream has no labels, and only the other streams are forwarded.
-fn hand_on(
-    intake: &Intake<Api>,
+fn forward(
+    intake: &PushState<Api>,
     options: &Options,
     pushed: &[Stream<'_>],
     tenant: Option<String>,
-) -> Result<(), Refusal> {
-    let mut has_unlabelled = false;
+) -> Result<(), Rejection> {
+    let mut has_unlabeled = false;
     let (mut streams, mut entries) = (Vec::new(), Vec::new());
     let metadata: Vec<Vec<(&str, &str)>> = pushed
         .iter()
@@ -149,14 +149,14 @@ fn hand_on(
     for stream in pushed {
         let labels = labels(stream, options, tenant.as_deref());
         // Without any labels, the stream is invalid. Otherwise the rules have dropped it, as configured.
-        has_unlabelled |= labels.is_none()
+        has_unlabeled |= labels.is_none()
             && !stream.entries.is_empty()
             && options.labels.is_empty()
             && stream.labels.as_ref().is_some_and(LabelsBuilder::is_empty);
         for entry in &stream.entries {
             with_metadata += u32::from(!entry.metadata.is_empty());
             if labels.is_none() {
-                intake.push.unlabelled.inc();
+                intake.push.unlabeled.inc();
                 continue;
             }
             now += 1; // Loki merges equal lines with the same timestamp
@@ -172,18 +172,20 @@ fn hand_on(
     if !entries.is_empty() {
         let is_lost = Arc::new(AtomicBool::new(false));
         let outcome = is_lost.clone();
-        let receipt = Receipt::new(move |is_safe| outcome.store(!is_safe, Ordering::Release));
+        let receipt = Receipt::new(move |is_acked| outcome.store(!is_acked, Ordering::Release));
         let lines = Lines { entries: &entries, streams: &streams, metadata: &metadata, receipt: &receipt };
-        intake.next().consume(lines);
-        receipt.settle();
+        intake.downstream().consume(lines);
+        receipt.acknowledge();
         // A receiver can close after the capacity check. If another one is still open, it has the lines.
         if is_lost.load(Ordering::Acquire) {
-            intake.ask_for_room(())?;
+            intake.check_capacity(())?;
         }
         intake.push.written.inc_by(entries.len() as u64);
     }
-    if has_unlabelled {
-        return Err(Refusal::Malformed("a stream has no labels; each stream needs at least one".to_owned()));
+    if has_unlabeled {
+        return Err(Rejection::Malformed(
+            "a stream has no labels; each stream needs at least one".to_owned(),
+        ));
     }
     Ok(())
 }
@@ -195,7 +197,7 @@ fn labels(stream: &Stream<'_>, options: &Options, tenant: Option<&str>) -> Optio
     for (name, value) in options.labels.iter() {
         labels.set(name, value);
     }
-    let mut labels = ruled(labels, options.rules.as_ref())?;
+    let mut labels = apply_relabel_rules(labels, options.rules.as_ref())?;
     labels.set(TENANT, tenant.unwrap_or_default());
     Some(labels.build())
 }

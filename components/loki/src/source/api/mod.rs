@@ -17,7 +17,7 @@ use model::logs::Logs;
 use net::server::{HttpServerConfig, Reply, RequestBody, ServerConfig};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
-use push_source::{Intake, Push};
+use push_source::{Push, PushState};
 use stages::Warning;
 use syntax::{Block, ByteSize};
 
@@ -26,7 +26,7 @@ use crate::LogsReceiver;
 /// The memory budget for all request bodies together (see `endpoints`).
 const MAX_BYTES: usize = 128 << 20;
 /// The default of `max_send_message_size`.
-const DEFAULT_BYTES: u64 = 100 << 20;
+const DEFAULT_MAX_MESSAGE_BYTES: u64 = 100 << 20;
 
 /// Receives log lines through Loki's push API at `/loki/api/v1/push`, or as plain text at `/loki/api/v1/raw`.
 /// Serves a readiness check at `/ready`.
@@ -46,7 +46,7 @@ pub struct Arguments {
     /// Whether to keep the sender's timestamp. Otherwise each line gets its time of arrival.
     pub use_incoming_timestamp: bool,
     /// Maximum request size, before and after decompression. Values above 128 MiB are capped.
-    #[syntax(default = ByteSize(DEFAULT_BYTES))]
+    #[syntax(default = ByteSize(DEFAULT_MAX_MESSAGE_BYTES))]
     pub max_send_message_size: ByteSize,
 }
 
@@ -65,7 +65,7 @@ pub struct Api {
     /// Increments `rejected` and logs, for each reason that has occurred.
     rejections: Mutex<HashMap<&'static str, Warning>>,
     /// Counts lines dropped because they have no labels.
-    unlabelled: IntCounter,
+    unlabeled: IntCounter,
 }
 
 /// The arguments that apply to each request.
@@ -84,7 +84,7 @@ impl From<&Arguments> for Options {
             use_incoming_timestamp: arguments.use_incoming_timestamp,
             // 0 selects the default, and `alloy convert` writes it (`loki/source/api/routes.go`).
             max_bytes: match usize::try_from(arguments.max_send_message_size.0) {
-                Ok(0) => DEFAULT_BYTES as usize,
+                Ok(0) => DEFAULT_MAX_MESSAGE_BYTES as usize,
                 max => max.map_or(MAX_BYTES, |max| max.min(MAX_BYTES)),
             },
         }
@@ -106,12 +106,12 @@ impl Push for Api {
             "Requests that were fully or partly rejected, by reason.",
             &["reason"],
         );
-        let unlabelled = metrics.counter(
+        let unlabeled = metrics.counter(
             "collector_source_api_unlabelled_entries_total",
             "Lines dropped because they had no labels after relabeling, which Loki requires.",
         );
         Ok(Self {
-            unlabelled: unlabelled.map_err(BuildError::new)?,
+            unlabeled: unlabeled.map_err(BuildError::new)?,
             options: ArcSwap::from_pointee(arguments.into()),
             written: written.map_err(BuildError::new)?,
             rejected: rejected.map_err(BuildError::new)?,
@@ -123,7 +123,7 @@ impl Push for Api {
         vec![arguments.server.http.clone()]
     }
 
-    fn shutdown_within(arguments: &Arguments) -> Duration {
+    fn shutdown_timeout(arguments: &Arguments) -> Duration {
         arguments.server.graceful_shutdown_timeout
     }
 
@@ -136,11 +136,11 @@ impl Push for Api {
     }
 
     fn route(path: &str) -> &'static str {
-        handler::Route::of(path).map_or("other", handler::Route::name)
+        handler::Route::from_path(path).map_or("other", handler::Route::name)
     }
 
-    fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
-        Box::pin(handler::answer(intake, request))
+    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+        Box::pin(handler::handle(intake, request))
     }
 
     fn debug(&self, listening_on: String) -> DebugInfo {

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use http::{HeaderMap, header};
 use model::LabelsBuilder;
 use net::server::ReadError;
-use net::{BodyEncoding, Encoding, UnpackError};
+use net::{BodyEncoding, DecompressError, Encoding};
 use proto::wire::{Malformed, Reader, Value};
-use push_source::Refusal;
+use push_source::Rejection;
 use serde::Deserialize;
 
 /// The maximum number of lines in a request, since even short lines use memory. At this limit, the lines of a
@@ -44,11 +44,11 @@ impl Budget {
 pub(super) struct Stream<'a> {
     /// None for plain lines.
     pub labels: Option<LabelsBuilder>,
-    pub entries: Vec<Pushed<'a>>,
+    pub entries: Vec<PushedEntry<'a>>,
 }
 
 /// A line of a request.
-pub(super) struct Pushed<'a> {
+pub(super) struct PushedEntry<'a> {
     /// Nanoseconds since the epoch, if the request has a timestamp.
     pub time: Option<i64>,
     pub line: Cow<'a, str>,
@@ -70,14 +70,14 @@ impl Format {
     ///
     /// # Errors
     /// The content encoding is unsupported.
-    pub fn of(headers: &HeaderMap) -> Result<Self, Refusal> {
+    pub fn from_headers(headers: &HeaderMap) -> Result<Self, Rejection> {
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let encoding = match BodyEncoding::of(headers) {
+        let encoding = match BodyEncoding::from_headers(headers) {
             // Protobuf is always Snappy-compressed regardless of the header, and JSON never is.
             Ok(BodyEncoding::Snappy) => BodyEncoding::Http(Encoding::Identity),
             Ok(encoding) => encoding,
             Err(other) => {
-                return Err(Refusal::Malformed(format!("Content-Encoding {other:?} not supported")));
+                return Err(Rejection::Malformed(format!("Content-Encoding {other:?} not supported")));
             }
         };
         let media = text(header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
@@ -88,7 +88,7 @@ impl Format {
 
 impl Format {
     /// Whether the body has a content encoding, so that it may expand greatly.
-    pub fn is_dense(self) -> bool {
+    pub fn has_content_encoding(self) -> bool {
         match self {
             Self::Raw => false,
             Self::Json(encoding) | Self::Protobuf(encoding) => {
@@ -102,47 +102,47 @@ impl Format {
 ///
 /// # Errors
 /// The result is too large, or the body does not match its declared encoding.
-pub(super) fn unpack(body: &[u8], format: Format, max: usize) -> Result<Cow<'_, [u8]>, Refusal> {
-    let malformed = |error: UnpackError| match error {
-        UnpackError::TooLarge(limit) => Refusal::Unread(ReadError::TooLarge { limit }),
-        other => Refusal::Malformed(other.to_string()),
+pub(super) fn decompress(body: &[u8], format: Format, max: usize) -> Result<Cow<'_, [u8]>, Rejection> {
+    let malformed = |error: DecompressError| match error {
+        DecompressError::TooLarge(limit) => Rejection::BodyRead(ReadError::TooLarge { limit }),
+        other => Rejection::Malformed(other.to_string()),
     };
     Ok(match format {
         Format::Raw => body.into(),
         Format::Json(encoding) => {
-            let text = encoding.unpack(body, max).map_err(malformed)?;
+            let text = encoding.decompress(body, max).map_err(malformed)?;
             let is_text =
                 std::str::from_utf8(&text).is_ok() && memchr::memmem::find(&text, b"\\ud").is_none();
-            if is_text { text } else { model::mended_json(&text).into() }
+            if is_text { text } else { model::repair_json(&text).into() }
         }
         Format::Protobuf(encoding) => {
-            let packed = encoding.unpack(body, max).map_err(malformed)?;
-            BodyEncoding::Snappy.unpack(&packed, max).map_err(malformed)?.into_owned().into()
+            let compressed = encoding.decompress(body, max).map_err(malformed)?;
+            BodyEncoding::Snappy.decompress(&compressed, max).map_err(malformed)?.into_owned().into()
         }
     })
 }
 
 /// The valid streams, and an error if others were skipped.
-type Found<'a> = (Vec<Stream<'a>>, Option<String>);
+type Decoded<'a> = (Vec<Stream<'a>>, Option<String>);
 
 /// Decodes the streams of a body.
 ///
 /// # Errors
 /// The body is malformed or expands beyond the limits.
-pub(super) fn streams(body: &[u8], format: Format) -> Result<Found<'_>, Refusal> {
-    let found = match format {
+pub(super) fn streams(body: &[u8], format: Format) -> Result<Decoded<'_>, Rejection> {
+    let decoded = match format {
         Format::Raw if memchr::memchr_iter(b'\n', body).count() > MAX_LINES => Err(Error::TooMany),
         Format::Raw => Ok((vec![raw(body)], None)),
         // Each item takes at least one byte, so ordinary requests need no counting pass.
-        Format::Json(_) if body.len() > MAX_ITEMS && push_source::json_items(body) > MAX_ITEMS => {
+        Format::Json(_) if body.len() > MAX_ITEMS && push_source::count_json_items(body) > MAX_ITEMS => {
             Err(Error::TooMany)
         }
         Format::Json(_) => json(body).map_err(Error::Malformed),
         Format::Protobuf(_) => protobuf(body),
     };
-    let (streams, wrong) = found.map_err(|error| match error {
-        Error::Malformed(error) => Refusal::Malformed(error),
-        Error::TooMany => Refusal::ExpandsTooMuch(format!(
+    let (streams, label_error) = decoded.map_err(|error| match error {
+        Error::Malformed(error) => Rejection::Malformed(error),
+        Error::TooMany => Rejection::ExpandsTooMuch(format!(
             "the request has more than {MAX_LINES} lines, or more than {MAX_ITEMS} lines, streams, labels \
              and structured metadata pairs; send smaller requests"
         )),
@@ -152,22 +152,22 @@ pub(super) fn streams(body: &[u8], format: Format) -> Result<Found<'_>, Refusal>
         (labels.map(|(name, value)| name.len() + value.len()).sum(), stream.entries.len())
     });
     push_source::check_repeated_labels(body.len(), sizes)?;
-    Ok((streams, wrong))
+    Ok((streams, label_error))
 }
 
 fn raw(body: &[u8]) -> Stream<'_> {
-    let without_end =
+    let trimmed_len =
         |line: &'_ [u8]| line.iter().rposition(|byte| *byte != b'\r').map_or(0, |last| last + 1);
-    let lines = body.split(|byte| *byte == b'\n').map(|line| &line[..without_end(line)]);
-    let pushed = |line| Pushed { time: None, line: String::from_utf8_lossy(line), metadata: Vec::new() };
+    let lines = body.split(|byte| *byte == b'\n').map(|line| &line[..trimmed_len(line)]);
+    let pushed = |line| PushedEntry { time: None, line: String::from_utf8_lossy(line), metadata: Vec::new() };
     Stream { labels: None, entries: lines.filter(|line| !line.is_empty()).map(pushed).collect() }
 }
 
 /// `PushRequest` of Loki's `pkg/push/push.proto`.
-fn protobuf(body: &[u8]) -> Result<Found<'_>, Error> {
+fn protobuf(body: &[u8]) -> Result<Decoded<'_>, Error> {
     let mut request = Reader::new(body);
     let mut streams = Vec::new();
-    let mut wrong = None;
+    let mut label_error = None;
     let (mut lines, mut items) = (Budget(MAX_LINES), Budget(MAX_ITEMS));
     while let Some((number, value)) = request.field()? {
         if number != 1 {
@@ -191,14 +191,14 @@ fn protobuf(body: &[u8]) -> Result<Found<'_>, Error> {
         items.take(1 + labels.as_ref().map_or(0, LabelsBuilder::len))?;
         match labels {
             Ok(labels) => streams.push(Stream { labels: Some(labels), entries }),
-            Err(error) => wrong = Some(error),
+            Err(error) => label_error = Some(error),
         }
     }
-    Ok((streams, wrong))
+    Ok((streams, label_error))
 }
 
-fn entry<'a>(mut entry: Reader<'a>, items: &mut Budget) -> Result<Pushed<'a>, Error> {
-    let mut pushed = Pushed { time: Some(0), line: Cow::default(), metadata: Vec::new() };
+fn entry<'a>(mut entry: Reader<'a>, items: &mut Budget) -> Result<PushedEntry<'a>, Error> {
+    let mut pushed = PushedEntry { time: Some(0), line: Cow::default(), metadata: Vec::new() };
     while let Some((number, value)) = entry.field()? {
         match number {
             1 => pushed.time = Some(timestamp(value.bytes()?)?),
@@ -227,15 +227,15 @@ fn timestamp(mut timestamp: Reader<'_>) -> Result<i64, Malformed> {
 }
 
 fn pair(mut pair: Reader<'_>) -> Result<(Cow<'_, str>, Cow<'_, str>), Malformed> {
-    let mut found = (Cow::default(), Cow::default());
+    let mut decoded = (Cow::default(), Cow::default());
     while let Some((number, value)) = pair.field()? {
         match number {
-            1 => found.0 = text(value)?,
-            2 => found.1 = text(value)?,
+            1 => decoded.0 = text(value)?,
+            2 => decoded.1 = text(value)?,
             _ => {}
         }
     }
-    Ok(found)
+    Ok(decoded)
 }
 
 /// Replaces invalid UTF-8, because Loki and its clients do not validate it.
@@ -274,18 +274,18 @@ struct JsonEntry<'a> {
 #[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
-fn json(body: &[u8]) -> Result<Found<'_>, String> {
+fn json(body: &[u8]) -> Result<Decoded<'_>, String> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let message: Message<'_> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let mut streams = Vec::new();
-    let mut wrong = None;
+    let mut label_error = None;
     for stream in message.streams.unwrap_or_default() {
         match crate::labels::check_names(stream.stream.keys().map(|name| &*name.0)) {
             Ok(()) => streams.push(json_stream(stream)?),
-            Err(error) => wrong = Some(error),
+            Err(error) => label_error = Some(error),
         }
     }
-    Ok((streams, wrong))
+    Ok((streams, label_error))
 }
 
 fn json_stream(stream: JsonStream<'_>) -> Result<Stream<'_>, String> {
@@ -295,10 +295,10 @@ fn json_stream(stream: JsonStream<'_>) -> Result<Stream<'_>, String> {
     }
     let entries = stream.values.unwrap_or_default().into_iter().flatten().map(|entry| {
         let time = entry.time.0.parse();
-        let time =
-            time.map_err(|_| format!("invalid nanosecond timestamp {:.50?}", model::Short(&entry.time.0)))?;
+        let time = time
+            .map_err(|_| format!("invalid nanosecond timestamp {:.50?}", model::Truncated(&entry.time.0)))?;
         let metadata = entry.metadata.into_iter().map(|(name, value)| (name.0, value.0)).collect();
-        Ok(Pushed { time: Some(time), line: entry.line.0, metadata })
+        Ok(PushedEntry { time: Some(time), line: entry.line.0, metadata })
     });
     Ok(Stream { labels: Some(labels), entries: entries.collect::<Result<_, String>>()? })
 }
@@ -312,20 +312,20 @@ mod tests {
     const PROTOBUF: Format = Format::Protobuf(BodyEncoding::Http(Encoding::Identity));
 
     /// Labels, timestamp, text and number of metadata pairs.
-    type Found = (String, Option<i64>, String, usize);
+    type Decoded = (String, Option<i64>, String, usize);
 
-    fn lines(body: &[u8], format: Format) -> Result<Vec<Found>, String> {
-        let (streams, _) = streams(body, format).map_err(|refusal| refusal.to_string())?;
+    fn lines(body: &[u8], format: Format) -> Result<Vec<Decoded>, String> {
+        let (streams, _) = streams(body, format).map_err(|rejection| rejection.to_string())?;
         let labels = |stream: &Stream<'_>| {
             stream.labels.as_ref().map_or_else(String::new, |labels| crate::labels::text(labels.iter()))
         };
-        let each = streams.iter().flat_map(|stream| {
+        let entries = streams.iter().flat_map(|stream| {
             let labels = labels(stream);
             stream.entries.iter().map(move |entry| {
                 (labels.clone(), entry.time, entry.line.clone().into_owned(), entry.metadata.len())
             })
         });
-        Ok(each.collect())
+        Ok(entries.collect())
     }
 
     #[test]
@@ -336,27 +336,27 @@ mod tests {
             lines(body, JSON).unwrap(),
             [(labels.into(), Some(7), "x\ny".into(), 0), (labels.into(), Some(8), "z".into(), 1)]
         );
-        for wrong in [
+        for label_error in [
             r#"{"streams":[{"values":[["x","y"]]}]}"#,
             r#"{"streams":[{"values":[["1",2]]}]}"#,
             r#"{"streams":[{"values":[["1","y",{"a":1}]]}]}"#,
             "{",
         ] {
-            assert!(lines(wrong.as_bytes(), JSON).is_err(), "{wrong}");
+            assert!(lines(label_error.as_bytes(), JSON).is_err(), "{label_error}");
         }
     }
 
     #[test]
     fn raw_lines_are_trimmed_and_empty_ones_skipped() {
-        let found = lines(b"a\r\n\n b\nc", Format::Raw).unwrap();
-        assert_eq!(found.iter().map(|line| &*line.2).collect::<Vec<_>>(), ["a", " b", "c"]);
+        let decoded = lines(b"a\r\n\n b\nc", Format::Raw).unwrap();
+        assert_eq!(decoded.iter().map(|line| &*line.2).collect::<Vec<_>>(), ["a", " b", "c"]);
     }
 
     #[test]
     fn oversized_body_is_rejected_before_decompression() {
-        let packed = snap::raw::Encoder::new().compress_vec(&[0; 1000]).unwrap();
-        assert!(unpack(&packed, PROTOBUF, 1000).is_ok());
-        let error = unpack(&packed, PROTOBUF, 999).unwrap_err();
+        let compressed = snap::raw::Encoder::new().compress_vec(&[0; 1000]).unwrap();
+        assert!(decompress(&compressed, PROTOBUF, 1000).is_ok());
+        let error = decompress(&compressed, PROTOBUF, 999).unwrap_err();
         assert!(error.to_string().contains("larger than 999 bytes"), "{error}");
     }
 
@@ -365,7 +365,7 @@ mod tests {
         fn arbitrary_bytes_do_not_panic(body in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = protobuf(&body);
             let _ = json(&body);
-            let _ = unpack(&body, Format::Protobuf(BodyEncoding::Http(Encoding::Gzip)), 1000);
+            let _ = decompress(&body, Format::Protobuf(BodyEncoding::Http(Encoding::Gzip)), 1000);
         }
     }
 }

@@ -6,32 +6,33 @@ use bytes::Bytes;
 use component::{Component as _, Services};
 use http::request::Builder;
 use http_body_util::Full;
-use model::flow::{Consume, NoQueue, QueueControl, Room, Signal as _};
+use model::flow::{Capacity, Consume, NoQueue, QueueControl, Signal as _};
 use model::logs::Lines;
-use push_source::Pushing;
+use push_source::PushComponent;
 use syntax::{Scope, ToValue as _};
 use testkit::CollectedLines;
 
 use super::*;
 
-struct Stage {
-    component: Pushing<Api>,
+struct Fixture {
+    component: PushComponent<Api>,
     lines: CollectedLines,
-    to: LogsReceiver,
+    receiver: LogsReceiver,
     setup: Setup,
 }
 
-impl Stage {
-    fn new(more: &str) -> Self {
+impl Fixture {
+    fn new(extra_arguments: &str) -> Self {
         let lines = CollectedLines::default();
-        let to = LogsReceiver::new("to");
-        to.fill(lines.clone());
-        let scope = Scope::new().with("to", vec![to.to_value()].to_value());
+        let receiver = LogsReceiver::new("to");
+        receiver.fill(lines.clone());
+        let scope = Scope::new().with("to", vec![receiver.to_value()].to_value());
         let http = "http {\nlisten_address = \"127.0.0.1\"\nlisten_port = 0\n}";
-        let arguments = syntax::decode_str(&format!("forward_to = to\n{http}\n{more}"), &scope).unwrap();
+        let arguments =
+            syntax::decode_str(&format!("forward_to = to\n{http}\n{extra_arguments}"), &scope).unwrap();
         let setup = Setup::detached("loki.source.api.x", Path::new("/nowhere"), Services::default());
-        let (component, _) = Pushing::<Api>::build(arguments, &setup).unwrap();
-        Self { component, lines, to, setup }
+        let (component, _) = PushComponent::<Api>::build(arguments, &setup).unwrap();
+        Self { component, lines, receiver, setup }
     }
 
     async fn send(&self, request: Builder, path: &str, body: impl Into<Bytes>) -> (u16, String) {
@@ -50,22 +51,22 @@ impl Stage {
     }
 }
 
-const TWO: &str = r#"{"streams":[{"stream":{"app":"web","__x":"y"},"values":[["5","a"],["5","a"]]}]}"#;
+const TWO_LINES: &str = r#"{"streams":[{"stream":{"app":"web","__x":"y"},"values":[["5","a"],["5","a"]]}]}"#;
 
 #[tokio::test]
 async fn lines_get_labels_and_arrival_timestamps() {
-    let stage = Stage::new("labels = { gateway = \"one\", app = \"fixed\" }");
-    assert_eq!(stage.push(TWO).await, (204, String::new()));
-    let lines = stage.lines.take();
+    let fixture = Fixture::new("labels = { gateway = \"one\", app = \"fixed\" }");
+    assert_eq!(fixture.push(TWO_LINES).await, (204, String::new()));
+    let lines = fixture.lines.take();
     assert_eq!(lines[0].labels, r#"{app="fixed", gateway="one"}"#);
     assert!(lines[0].time > 1_700_000_000_000_000_000 && lines[1].time > lines[0].time, "{lines:?}");
-    let raw = stage.send(Request::post("/"), "/api/v1/raw", "a\r\n\nb").await;
-    assert_eq!((raw.0, stage.lines.len()), (204, 2));
+    let raw = fixture.send(Request::post("/"), "/api/v1/raw", "a\r\n\nb").await;
+    assert_eq!((raw.0, fixture.lines.len()), (204, 2));
 }
 
 #[tokio::test]
 async fn invalid_requests_are_rejected_with_a_reason() {
-    let stage = Stage::new("max_send_message_size = \"1KB\"");
+    let fixture = Fixture::new("max_send_message_size = \"1KB\"");
     let json = || Request::post("/").header("content-type", "application/json");
     let push = "/api/v1/push";
     for (request, path, body, status, part) in [
@@ -77,12 +78,12 @@ async fn invalid_requests_are_rejected_with_a_reason() {
         (Request::get("/"), push, "", 405, "POST"),
         (Request::post("/"), push, "no snappy", 400, "snappy"),
     ] {
-        let (answered, text) = stage.send(request, path, body.to_owned()).await;
-        assert!(answered == status && text.contains(part), "{path} {body:.20}: {answered} {text}");
+        let (actual_status, text) = fixture.send(request, path, body.to_owned()).await;
+        assert!(actual_status == status && text.contains(part), "{path} {body:.20}: {actual_status} {text}");
     }
-    assert_eq!(stage.send(Request::get("/"), "/ready", "").await, (200, "ready".to_owned()));
-    assert!(stage.lines.is_empty());
-    let metrics = stage.setup.metrics().text();
+    assert_eq!(fixture.send(Request::get("/"), "/ready", "").await, (200, "ready".to_owned()));
+    assert!(fixture.lines.is_empty());
+    let metrics = fixture.setup.metrics().text();
     assert!(
         metrics.contains("collector_source_api_rejected_requests_total{reason=\"too_large\"} 1\n"),
         "{metrics}"
@@ -91,27 +92,28 @@ async fn invalid_requests_are_rejected_with_a_reason() {
 
 #[tokio::test]
 async fn backpressure_returns_503() {
-    let stage = Stage::new("");
-    stage.lines.queue().set_room(Room::Full);
-    assert_eq!(stage.push(TWO).await.0, 503);
-    stage.lines.queue().set_room(Room::Free);
-    assert_eq!(stage.push(TWO).await.0, 204);
-    assert_eq!(stage.lines.len(), 2);
+    let fixture = Fixture::new("");
+    fixture.lines.queue().set_capacity(Capacity::Full);
+    assert_eq!(fixture.push(TWO_LINES).await.0, 503);
+    fixture.lines.queue().set_capacity(Capacity::Available);
+    assert_eq!(fixture.push(TWO_LINES).await.0, 204);
+    assert_eq!(fixture.lines.len(), 2);
 }
 
 #[tokio::test]
 async fn lone_surrogate_does_not_drop_lines() {
-    let stage = Stage::new("");
-    assert_eq!(stage.push(&TWO.replacen("\"a\"", r#""cut \ud83d""#, 1)).await, (204, String::new()));
-    assert_eq!(stage.lines.take().len(), 2);
+    let fixture = Fixture::new("");
+    assert_eq!(fixture.push(&TWO_LINES.replacen("\"a\"", r#""cut \ud83d""#, 1)).await, (204, String::new()));
+    assert_eq!(fixture.lines.take().len(), 2);
 }
 
 #[tokio::test]
 async fn unlabeled_stream_is_rejected_and_others_are_forwarded() {
-    let stage = Stage::new("");
-    let (status, text) = stage.push(&TWO.replacen('[', r#"[{"stream":{},"values":[["5","b"]]},"#, 1)).await;
+    let fixture = Fixture::new("");
+    let (status, text) =
+        fixture.push(&TWO_LINES.replacen('[', r#"[{"stream":{},"values":[["5","b"]]},"#, 1)).await;
     assert!(status == 400 && text.contains("no labels"), "{status} {text}");
-    assert_eq!(stage.lines.len(), 2);
+    assert_eq!(fixture.lines.len(), 2);
 }
 
 #[tokio::test]
@@ -122,17 +124,17 @@ async fn lines_that_a_closing_receiver_loses_are_not_acknowledged() {
     impl Consume<Logs> for Closing {
         fn consume(&self, lines: Lines<'_>) {
             self.0.clear();
-            Logs::lose(lines);
+            Logs::discard_as_lost(lines);
         }
 
         fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-            visit(&NoQueue(Room::Free));
+            visit(&NoQueue(Capacity::Available));
         }
     }
 
-    let stage = Stage::new("");
-    stage.to.fill(Closing(stage.to.clone()));
-    assert_eq!(stage.push(TWO).await.0, 503);
+    let fixture = Fixture::new("");
+    fixture.receiver.fill(Closing(fixture.receiver.clone()));
+    assert_eq!(fixture.push(TWO_LINES).await.0, 503);
 }
 
 /// A length-delimited protobuf field.
@@ -145,18 +147,18 @@ fn field(number: u8, content: &[u8]) -> Vec<u8> {
 
 #[tokio::test]
 async fn small_requests_that_expand_are_rejected() {
-    let stage = Stage::new("");
+    let fixture = Fixture::new("");
     let json = |label: &str, values: &str| {
         format!(r#"{{"streams":[{{"stream":{{"a":"{label}"}},"values":[{values}null]}}]}}"#)
     };
     let repeated = json(&"x".repeat(200_000), &r#"["1","x"],"#.repeat(1000));
     for body in [repeated, json("b", &"null,".repeat(4_000_000))] {
-        let (status, text) = stage.push(&body).await;
+        let (status, text) = fixture.push(&body).await;
         assert!(status == 413 && text.contains("send smaller requests"), "{status} {text}");
     }
     let empty_metadata = field(3, &[]).repeat(4_000_000);
     let message = field(1, &[field(1, br#"{a="b"}"#), field(2, &empty_metadata)].concat());
     let body = snap::raw::Encoder::new().compress_vec(&message).unwrap();
-    assert_eq!(stage.send(Request::post("/"), "/loki/api/v1/push", body).await.0, 413);
-    assert!(stage.lines.is_empty());
+    assert_eq!(fixture.send(Request::post("/"), "/loki/api/v1/push", body).await.0, 413);
+    assert!(fixture.lines.is_empty());
 }

@@ -13,15 +13,15 @@ use tail::Observer;
 pub(super) struct Metrics {
     paths: Paths,
     pub active: IntGauge,
-    pub cut: IntCounter,
+    pub split_lines: IntCounter,
 }
 
 /// The counters of each path. Regular `prometheus` metrics would use 700 bytes per value, and there may be
 /// tens of thousands of files.
-type Paths = Arc<Mutex<BTreeMap<Arc<str>, Figures>>>;
+type Paths = Arc<Mutex<BTreeMap<Arc<str>, PathStats>>>;
 
 #[derive(Default)]
-struct Figures {
+struct PathStats {
     read: u64,
     size: u64,
     lines: u64,
@@ -31,7 +31,7 @@ struct Figures {
 #[derive(Clone)]
 struct PerPath {
     desc: Desc,
-    figure: fn(&Figures) -> Metric,
+    to_metric: fn(&PathStats) -> Metric,
     kind: MetricType,
     paths: Paths,
 }
@@ -53,21 +53,21 @@ fn counter(value: u64) -> Metric {
 impl Metrics {
     pub fn new(metrics: &Registry) -> Result<Self, Error> {
         let paths = Paths::default();
-        let per_path = |name, help, kind, figure| {
+        let per_path = |name, help, kind, to_metric| {
             metrics.custom(name, help, |opts: Opts| {
                 let desc = Desc::new(opts.fq_name(), opts.help, vec!["path".to_owned()], opts.const_labels)?;
-                Ok(PerPath { desc, figure, kind, paths: paths.clone() })
+                Ok(PerPath { desc, to_metric, kind, paths: paths.clone() })
             })
         };
         let (read, size) = ("loki_source_file_read_bytes_total", "loki_source_file_file_bytes_total");
-        per_path(read, "Number of bytes read.", MetricType::GAUGE, |figures| gauge(figures.read))?;
-        per_path(size, "Number of bytes total.", MetricType::GAUGE, |figures| gauge(figures.size))?;
+        per_path(read, "Number of bytes read.", MetricType::GAUGE, |stats| gauge(stats.read))?;
+        per_path(size, "Number of bytes total.", MetricType::GAUGE, |stats| gauge(stats.size))?;
         let lines = "loki_source_file_read_lines_total";
-        per_path(lines, "Number of lines read.", MetricType::COUNTER, |figures| counter(figures.lines))?;
+        per_path(lines, "Number of lines read.", MetricType::COUNTER, |stats| counter(stats.lines))?;
         Ok(Self {
             paths,
             active: metrics.gauge("loki_source_file_files_active_total", "Number of active files.")?,
-            cut: metrics.counter(
+            split_lines: metrics.counter(
                 "collector_source_file_cut_lines_total",
                 "Number of parts into which lines longer than 1 MiB were split.",
             )?,
@@ -78,14 +78,14 @@ impl Metrics {
 impl Observer for Metrics {
     fn read(&mut self, path: &Arc<str>, lines: u64, read: u64, size: u64) {
         let mut paths = self.paths.lock();
-        if let Some(figures) = paths.get_mut(path) {
-            *figures = Figures { read, size, lines: figures.lines + lines };
+        if let Some(stats) = paths.get_mut(path) {
+            *stats = PathStats { read, size, lines: stats.lines + lines };
         } else {
-            paths.insert(path.clone(), Figures { read, size, lines });
+            paths.insert(path.clone(), PathStats { read, size, lines });
         }
     }
 
-    fn left(&mut self, path: &str) {
+    fn removed(&mut self, path: &str) {
         self.paths.lock().remove(path);
     }
 }
@@ -96,18 +96,18 @@ impl Collector for PerPath {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let metric = |path: &str, figures: &Figures| {
+        let metric = |path: &str, stats: &PathStats| {
             let mut label = LabelPair::default();
             label.set_name("path".to_owned());
             label.set_value(path.to_string());
             let mut labels = self.desc.const_label_pairs.clone();
             labels.push(label);
-            let mut metric = (self.figure)(figures);
+            let mut metric = (self.to_metric)(stats);
             metric.set_label(labels);
             metric
         };
         let metrics: Vec<Metric> =
-            self.paths.lock().iter().map(|(path, figures)| metric(path, figures)).collect();
+            self.paths.lock().iter().map(|(path, stats)| metric(path, stats)).collect();
         if metrics.is_empty() {
             return Vec::new();
         }
@@ -131,7 +131,7 @@ mod tests {
         metrics.read(&"/a".into(), 2, 10, 20);
         metrics.read(&"/a".into(), 3, 20, 20);
         metrics.read(&"/b".into(), 1, 5, 5);
-        metrics.left("/b");
+        metrics.removed("/b");
         let text = registry.text();
         for line in [
             "loki_source_file_read_bytes_total{path=\"/a\"} 20\n",

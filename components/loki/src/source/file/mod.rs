@@ -1,7 +1,7 @@
 //! `loki.source.file`: selects the files to read and reports their status. The `tail` crate does the reading.
 
 mod arguments;
-mod before;
+mod legacy_positions;
 mod metrics;
 
 use std::collections::{BTreeSet, HashMap};
@@ -10,54 +10,54 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use component::{
-    BuildError, Component, Context, Event, Fanout, HealthCell, NoExports, RunError, Setup, Target, Told,
+    BuildError, Component, Context, Event, FailureLog, Fanout, HealthCell, NoExports, RunError, Setup, Target,
 };
 use model::Labels;
 use model::flow::Downstream as _;
 use model::logs::Logs;
 use syntax::Block;
-use tail::{Files, Options, Search, TextProblem, Trouble};
+use tail::{Files, Options, ReadProblem, Search, TextProblem};
 use tokio::task::spawn_blocking;
 
 pub use arguments::Arguments;
 use arguments::PositionError;
-use before::Before;
-pub(super) use before::cursors;
+use legacy_positions::ImportedPositions;
+pub(super) use legacy_positions::cursors;
 use metrics::Metrics;
 
 /// How often health is updated and new problems are logged.
-const REPORT: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long shutdown waits for in-flight lines to become durable. The others are read again on the next
 /// start. A flushed queue needs half a second; a queue that the flush no longer reaches needs up to two.
-const SETTLE: Duration = Duration::from_millis(2500);
+const ACK_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// How long health reports corrupt positions, which only affect startup.
-const DAMAGE_SHOWN: Duration = Duration::from_secs(3600);
+const CORRUPTION_REPORT_TIME: Duration = Duration::from_secs(3600);
 
 /// The component's state.
-pub struct File(Reading);
+pub struct File(Tailer);
 
 /// The reader's state. It moves to a blocking thread for each round of file I/O.
-struct Reading {
+struct Tailer {
     files: Files,
     arguments: Arguments,
     next: Fanout<Logs>,
     metrics: Metrics,
     id: Box<str>,
-    folder: PathBuf,
-    told: Told,
+    dir: PathBuf,
+    failure_log: FailureLog,
     health: HealthCell,
     /// Unreadable files and their errors, so that each is logged once.
-    troubles: HashMap<Arc<str>, Trouble>,
+    read_problems: HashMap<Arc<str>, ReadProblem>,
     /// Files whose text cannot be decoded or split into lines, so that each is logged once.
     text_problems: HashMap<Arc<str>, TextProblem>,
     /// Errors in targets or patterns.
-    wrong: BTreeSet<String>,
+    target_errors: BTreeSet<String>,
     /// The positions error found at startup, and until when health reports it.
-    damage: Option<(String, Instant)>,
-    has_cut: bool,
-    matched: Instant,
-    reported: Option<Instant>,
+    corruption: Option<(String, Instant)>,
+    has_logged_split: bool,
+    last_match: Instant,
+    last_report: Option<Instant>,
 }
 
 /// The component's debug information.
@@ -84,128 +84,131 @@ impl Component for File {
     type Exports = NoExports;
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
-        Ok((Self(Reading::new(arguments, setup)?), NoExports {}))
+        Ok((Self(Tailer::new(arguments, setup)?), NoExports {}))
     }
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
-        let mut reading = self.0;
+        let mut tailer = self.0;
         loop {
             let round = spawn_blocking(move || {
-                let pause = reading.round();
-                (reading, pause)
+                let delay = tailer.poll_round();
+                (tailer, delay)
             });
-            let pause;
-            (reading, pause) = round.await.map_err(RunError::new)?;
-            let again = tokio::time::sleep(pause);
-            tokio::pin!(again);
+            let delay;
+            (tailer, delay) = round.await.map_err(RunError::new)?;
+            let next_round = tokio::time::sleep(delay);
+            tokio::pin!(next_round);
             loop {
                 tokio::select! {
                     biased;
                     event = context.next() => match event {
-                        Event::Update(arguments) => reading.update(arguments, context.setup()),
-                        Event::Debug(reply) => reply.send(&reading.info()),
+                        Event::Update(arguments) => tailer.update(arguments, context.setup()),
+                        Event::Debug(reply) => reply.send(&tailer.info()),
                         Event::Stop(_) => {
-                            reading.stop().await;
+                            tailer.stop().await;
                             return Ok(());
                         }
                     },
-                    () = &mut again => break,
+                    () = &mut next_round => break,
                 }
             }
         }
     }
 }
 
-impl Reading {
+impl Tailer {
     fn new(arguments: Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let folder = setup.data_path();
-        let before = Before::read(folder, &arguments.legacy_positions_file).map_err(BuildError::new)?;
-        let of_others = before.damage.as_ref().map(|damage| {
-            format!("{}; on_positions_file_error determines where reading starts", damage.text)
+        let dir = setup.data_path();
+        let imported =
+            ImportedPositions::read(dir, &arguments.legacy_positions_file).map_err(BuildError::new)?;
+        let imported_corruption = imported.corruption.as_ref().map(|corruption| {
+            format!("{}; on_positions_file_error determines where reading starts", corruption.text)
         });
-        let options = options(&arguments, before).map_err(BuildError::new)?;
-        let files = Files::open(folder, options).map_err(|error| {
-            BuildError::new(format!("failed to read the positions in {}: {error}", folder.display()))
+        let options = options(&arguments, imported).map_err(BuildError::new)?;
+        let files = Files::open(dir, options).map_err(|error| {
+            BuildError::new(format!("failed to read the positions in {}: {error}", dir.display()))
         })?;
-        let damaged = files.positions().damaged();
-        let own = || {
+        let corrupt_count = files.positions().corrupt_lines();
+        let own_corruption = || {
             format!(
-                "{damaged} positions in {} are corrupt; older values are used, so lines may be sent again",
-                folder.display()
+                "{corrupt_count} positions in {} are corrupt; older values are used, so lines may be sent again",
+                dir.display()
             )
         };
-        let damage = (damaged > 0).then(own).or(of_others);
-        damage.iter().for_each(|damage| tracing::warn!(component_id = setup.id(), "{damage}"));
+        let corruption = (corrupt_count > 0).then(own_corruption).or(imported_corruption);
+        corruption.iter().for_each(|corruption| tracing::warn!(component_id = setup.id(), "{corruption}"));
         let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
-        let mut reading = Self {
+        let mut tailer = Self {
             files,
             arguments,
             next,
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
             id: setup.id().into(),
-            folder: folder.to_owned(),
-            told: Told::default(),
+            dir: dir.to_owned(),
+            failure_log: FailureLog::default(),
             health: setup.health().clone(),
-            troubles: HashMap::new(),
+            read_problems: HashMap::new(),
             text_problems: HashMap::new(),
-            wrong: BTreeSet::new(),
-            damage: damage.map(|damage| (damage, Instant::now() + DAMAGE_SHOWN)),
-            has_cut: false,
-            matched: Instant::now(),
-            reported: None,
+            target_errors: BTreeSet::new(),
+            corruption: corruption.map(|corruption| (corruption, Instant::now() + CORRUPTION_REPORT_TIME)),
+            has_logged_split: false,
+            last_match: Instant::now(),
+            last_report: None,
         };
-        reading.find();
-        Ok(reading)
+        tailer.discover();
+        Ok(tailer)
     }
 
     fn update(&mut self, arguments: Arguments, setup: &Setup) {
         let next = Fanout::new(arguments.forward_to.clone(), setup);
-        let before = Before::read(setup.data_path(), &arguments.legacy_positions_file);
-        let options = before.and_then(|before| options(&arguments, before));
+        let imported = ImportedPositions::read(setup.data_path(), &arguments.legacy_positions_file);
+        let options = imported.and_then(|imported| options(&arguments, imported));
         match (next.map_err(|error| error.to_string()), options) {
             (Ok(next), Ok(options)) => {
                 self.next = next;
                 self.files.set_options(options, Instant::now());
                 self.arguments = arguments;
-                self.find();
+                self.discover();
             }
             (Err(error), _) | (_, Err(error)) => {
-                self.health.refused(error);
+                self.health.reject_update(error);
             }
         }
     }
 
     /// Resolves the targets to the set of files to follow.
-    fn find(&mut self) {
-        self.matched = Instant::now();
-        self.reported = None;
-        let told = std::mem::take(&mut self.wrong);
-        self.files.follow_each(self.matched, |want| {
+    fn discover(&mut self) {
+        self.last_match = Instant::now();
+        self.last_report = None;
+        let previous_errors = std::mem::take(&mut self.target_errors);
+        self.files.follow_each(self.last_match, |add_file| {
             for Target(labels) in &self.arguments.targets {
-                self.wrong.extend(paths(labels, &self.arguments, want));
+                self.target_errors.extend(paths(labels, &self.arguments, add_file));
             }
         });
-        self.wrong.difference(&told).for_each(|wrong| tracing::warn!(component_id = &*self.id, "{wrong}"));
+        self.target_errors
+            .difference(&previous_errors)
+            .for_each(|target_errors| tracing::warn!(component_id = &*self.id, "{target_errors}"));
     }
 
-    fn round(&mut self) -> Duration {
+    fn poll_round(&mut self) -> Duration {
         if self.arguments.file_match.enabled
-            && self.matched.elapsed() >= self.arguments.file_match.sync_period
+            && self.last_match.elapsed() >= self.arguments.file_match.sync_period
         {
-            self.find();
+            self.discover();
         }
-        let pause = self.files.round(Instant::now(), &self.next, &mut self.metrics);
-        if self.reported.is_none_or(|reported| reported.elapsed() >= REPORT) {
+        let delay = self.files.poll_round(Instant::now(), &self.next, &mut self.metrics);
+        if self.last_report.is_none_or(|last_report| last_report.elapsed() >= REPORT_INTERVAL) {
             self.report();
         }
-        pause
+        delay
     }
 
     /// Updates health and metrics, and logs new problems.
     fn report(&mut self) {
-        self.reported = Some(Instant::now());
+        self.last_report = Some(Instant::now());
         let (mut active, mut faults, mut missing) = (0, Vec::new(), Vec::new());
-        let (mut troubles, mut text_problems) = (HashMap::new(), HashMap::new());
+        let (mut read_problems, mut text_problems) = (HashMap::new(), HashMap::new());
         for file in self.files.states() {
             active += i64::from(file.offset.is_some());
             if let Some(problem) = file.text_problem {
@@ -219,53 +222,53 @@ impl Reading {
                 }
                 text_problems.insert(file.path.into(), problem);
             }
-            let Some(trouble) = file.trouble else {
+            let Some(read_problem) = file.error else {
                 missing.extend(file.offset.is_none().then(|| file.path.to_owned()));
                 continue;
             };
-            let text = format!("{}: {}", file.path, trouble.text);
-            if self.troubles.get(file.path) != Some(trouble) {
+            let text = format!("{}: {}", file.path, read_problem.text);
+            if self.read_problems.get(file.path) != Some(read_problem) {
                 tracing::warn!(component_id = &*self.id, cause = %text, "cannot read a log file");
             }
-            troubles.insert(file.path.into(), trouble.clone());
-            if trouble.is_fault {
+            read_problems.insert(file.path.into(), read_problem.clone());
+            if read_problem.is_fault {
                 faults.push(text);
             }
         }
-        (self.troubles, self.text_problems) = (troubles, text_problems);
-        faults.extend(self.wrong.iter().cloned());
-        let unsaved = self.files.unsaved().map(|error| {
+        (self.read_problems, self.text_problems) = (read_problems, text_problems);
+        faults.extend(self.target_errors.iter().cloned());
+        let save_error = self.files.save_error().map(|error| {
             format!(
                 "failed to save positions in {}: {error}; lines will be sent again after a restart; make \
                  sure the collector's user owns the directory",
-                self.folder.display()
+                self.dir.display()
             )
         });
-        self.told.tell(&self.id, unsaved.as_deref().unwrap_or_default());
-        faults.extend(unsaved);
+        self.failure_log.update(&self.id, save_error.as_deref().unwrap_or_default());
+        faults.extend(save_error);
         self.metrics.active.set(active);
-        self.count_cut_lines();
-        self.damage.take_if(|(_, until)| *until < Instant::now());
+        self.count_split_lines();
+        self.corruption.take_if(|(_, deadline)| *deadline < Instant::now());
         // Unlike the other text problems, this one prevents all lines of a file from being sent.
         let unsplit =
             self.text_problems.iter().filter(|(_, problem)| **problem == TextProblem::CarriageReturns);
         let unsplit = unsplit.min_by_key(|(path, _)| *path);
         let unsplit = unsplit.map(|(path, problem)| format!("{path}: {}", problem.description()));
-        match (&faults[..], self.damage.as_ref().map(|(damage, _)| damage).or(unsplit.as_ref())) {
-            ([], None) => self.health.healthy(format!("reading {active} files{}", without(&missing))),
-            ([], Some(flaw)) => self.health.flawed(flaw),
+        match (&faults[..], self.corruption.as_ref().map(|(corruption, _)| corruption).or(unsplit.as_ref())) {
+            ([], None) => self.health.healthy(format!("reading {active} files{}", missing_suffix(&missing))),
+            ([], Some(warning)) => self.health.degraded(warning),
             ([first, others @ ..], _) => {
-                let more =
+                let suffix =
                     if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };
-                self.health.unhealthy(format!("{first}{more}"));
+                self.health.unhealthy(format!("{first}{suffix}"));
             }
         }
     }
 
-    fn count_cut_lines(&mut self) {
-        let cut = self.files.take_cut();
-        self.metrics.cut.inc_by(cut);
-        if cut > 0 && !std::mem::replace(&mut self.has_cut, true) {
+    fn count_split_lines(&mut self) {
+        let split_count = self.files.take_split_lines();
+        self.metrics.split_lines.inc_by(split_count);
+        if split_count > 0 && !std::mem::replace(&mut self.has_logged_split, true) {
             tracing::warn!(
                 component_id = &*self.id,
                 "lines longer than 1 MiB are split; see collector_source_file_cut_lines_total"
@@ -279,7 +282,7 @@ impl Reading {
             labels: file.labels.to_string(),
             is_running: file.offset.is_some(),
             read_offset: file.offset.unwrap_or_default(),
-            error: file.trouble.map(|trouble| trouble.text.clone()).unwrap_or_default(),
+            error: file.error.map(|read_problem| read_problem.text.clone()).unwrap_or_default(),
         };
         let mut targets_info: Vec<_> = self.files.states().map(info).collect();
         targets_info.sort_by(|a, b| a.path.cmp(&b.path));
@@ -288,33 +291,35 @@ impl Reading {
 
     /// Waits until the forwarded lines are durable, so that they are not read again.
     async fn stop(mut self) {
-        let until = Instant::now() + SETTLE;
-        self.next.each((), |queue| queue.flush());
-        while !self.files.settle() && Instant::now() < until {
+        let deadline = Instant::now() + ACK_TIMEOUT;
+        self.next.for_each_queue((), |queue| queue.flush());
+        while !self.files.save_acknowledged() && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 }
 
-/// Calls `want` with each file of a target and its labels. Returns error messages.
-fn paths(target: &Labels, arguments: &Arguments, want: &mut dyn FnMut(&str, &Labels)) -> Vec<String> {
+/// Calls `add_file` with each file of a target and its labels. Returns error messages.
+fn paths(target: &Labels, arguments: &Arguments, add_file: &mut dyn FnMut(&str, &Labels)) -> Vec<String> {
     let path = target.get("__path__").unwrap_or_default();
     if path.is_empty() {
         return vec![format!("target {target} has no __path__")];
     }
-    let mut own = target.to_builder();
-    own.retain(|name, _| !name.starts_with("__"));
-    let own = own.build();
+    let mut labels = target.to_builder();
+    labels.retain(|name, _| !name.starts_with("__"));
+    let labels = labels.build();
     if !arguments.file_match.enabled {
-        want(path, &own);
+        add_file(path, &labels);
         let is_pattern = path.contains('*') && !Path::new(path).exists();
-        let remark =
+        let hint =
             "looks like a glob pattern but is treated as a file name; set file_match { enabled = true }";
-        return is_pattern.then(|| format!("{path} {remark}")).into_iter().collect();
+        return is_pattern.then(|| format!("{path} {hint}")).into_iter().collect();
     }
-    let except = target.get("__path_exclude__").unwrap_or_default();
-    match Search::new(path, except, arguments.file_match.ignore_older_than) {
-        Ok(search) => search.each(&mut |path| path.to_str().into_iter().for_each(|path| want(path, &own))),
+    let exclude = target.get("__path_exclude__").unwrap_or_default();
+    match Search::new(path, exclude, arguments.file_match.ignore_older_than) {
+        Ok(search) => {
+            search.for_each(&mut |path| path.to_str().into_iter().for_each(|path| add_file(path, &labels)))
+        }
         Err(error) => vec![error],
     }
 }
@@ -327,31 +332,34 @@ fn max_files() -> usize {
 }
 
 /// Builds the tailing options. Imported positions apply to files without a saved position.
-fn options(arguments: &Arguments, before: Before) -> Result<Options, String> {
-    let otherwise = match arguments.on_positions_file_error {
+fn options(arguments: &Arguments, imported: ImportedPositions) -> Result<Options, String> {
+    let fallback = match arguments.on_positions_file_error {
         PositionError::RestartFromBeginning => tail::Start::At(0),
         PositionError::RestartFromEnd => tail::Start::End,
         PositionError::Skip => tail::Start::Never,
     };
     let decompression = arguments.decompression.as_ref();
     Ok(Options {
-        about: |labels| crate::labels::text(labels.iter()),
+        format_key: |labels| crate::labels::text(labels.iter()),
         encoding: arguments.encoding()?,
         format: arguments.format(),
         initial_delay: decompression.map(|decompression| decompression.initial_delay).unwrap_or_default(),
         from_end: arguments.tail_from_end,
-        min_pause: arguments.file_watch.min_poll_frequency.min(arguments.file_watch.max_poll_frequency),
-        max_pause: arguments.file_watch.max_poll_frequency,
+        min_poll_interval: arguments
+            .file_watch
+            .min_poll_frequency
+            .min(arguments.file_watch.max_poll_frequency),
+        max_poll_interval: arguments.file_watch.max_poll_frequency,
         max_files: max_files(),
-        before: Arc::new(move |path, labels| {
-            Some(before.get(path, labels)?.map_or(otherwise, tail::Start::At))
+        legacy_positions: Arc::new(move |path, labels| {
+            Some(imported.get(path, labels)?.map_or(fallback, tail::Start::At))
         }),
         ..Options::default()
     })
 }
 
 /// Formats the health suffix for missing files. They are not errors, because they may appear later.
-fn without(missing: &[String]) -> String {
+fn missing_suffix(missing: &[String]) -> String {
     match missing {
         [] => String::new(),
         [one] => format!("; {one} does not exist yet"),

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 const SIGNATURE: &[u8] = b"LPKSHHRH";
 /// The part of the header that all versions of systemd write.
-const HEADER: usize = 208;
+const HEADER_LEN: usize = 208;
 /// Flags that a reader must support: xz, LZ4, keyed hashes, zstd and the compact layout.
 const KNOWN_FLAGS: u64 = 0x1f;
 const COMPACT: u64 = 0x10;
@@ -41,7 +41,7 @@ const XZ_MEMORY: u32 = 128 << 10;
 /// Most objects are shorter than this, and need only one read.
 const FIRST_READ: usize = 512;
 /// The number of entry offsets that are read at a time.
-const OFFSETS: u64 = 512;
+const OFFSETS_PER_READ: u64 = 512;
 /// Entries share most of their fields. The cache holds this many, each of at most [`FIRST_READ`] bytes.
 const CACHED_FIELDS: usize = 512;
 
@@ -61,7 +61,7 @@ pub(super) struct Header {
 
 /// The metadata of an entry, which identifies it across files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stamp {
+pub(super) struct EntryId {
     pub seqnum: u64,
     /// Microseconds since the epoch.
     pub realtime: u64,
@@ -71,7 +71,7 @@ pub(super) struct Stamp {
     hash: u64,
 }
 
-impl Stamp {
+impl EntryId {
     /// Whether this entry was written before `other`. Within a boot, this does not depend on the wall clock.
     pub fn is_before(&self, other: &Self) -> bool {
         if self.boot_id == other.boot_id {
@@ -84,7 +84,7 @@ impl Stamp {
 
 /// An entry whose fields have not been read yet.
 pub(super) struct Record {
-    pub stamp: Stamp,
+    pub entry_id: EntryId,
     object: Vec<u8>,
 }
 
@@ -128,7 +128,7 @@ impl JournalFile {
     /// journal, and `Unsupported` if it has a newer format.
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
-        let mut bytes = [0; HEADER];
+        let mut bytes = [0; HEADER_LEN];
         file.read_exact_at(&mut bytes, 0)?;
         if !bytes.starts_with(SIGNATURE) {
             return Err(corrupt("the signature is missing"));
@@ -182,7 +182,7 @@ impl JournalFile {
             let items = size.checked_sub(ARRAY_HEADER as u64).filter(|_| is_valid);
             let capacity = items.ok_or_else(|| corrupt("an entry array is invalid"))? / width;
             if index < capacity {
-                let mut bytes = vec![0; ((capacity - index).min(OFFSETS) * width) as usize];
+                let mut bytes = vec![0; ((capacity - index).min(OFFSETS_PER_READ) * width) as usize];
                 let start = array.saturating_add(ARRAY_HEADER as u64 + index * width);
                 self.file.read_exact_at(&mut bytes, start)?;
                 return Ok(bytes.chunks(width as usize).map(number).collect());
@@ -194,12 +194,12 @@ impl JournalFile {
 
     /// The index of the first entry for which `is_wanted` holds, assuming that it holds for all later ones.
     /// An unreadable entry counts as wanted, so that corruption hides no other entries.
-    pub fn partition_point(&mut self, is_wanted: impl Fn(&Stamp) -> bool) -> u64 {
+    pub fn partition_point(&mut self, is_wanted: impl Fn(&EntryId) -> bool) -> u64 {
         let (mut low, mut high) = (0, self.header.entries);
         while low < high {
             let middle = low + (high - low) / 2;
             let record = self.offset(middle).ok().flatten().and_then(|offset| self.record(offset).ok());
-            if record.is_none_or(|record| is_wanted(&record.stamp)) {
+            if record.is_none_or(|record| is_wanted(&record.entry_id)) {
                 high = middle;
             } else {
                 low = middle + 1;
@@ -211,14 +211,14 @@ impl JournalFile {
     /// Reads the entry at `offset`.
     pub fn record(&self, offset: u64) -> io::Result<Record> {
         let object = self.object(offset, ENTRY, ENTRY_HEADER, MAX_ITEMS)?;
-        let stamp = Stamp {
+        let entry_id = EntryId {
             seqnum: number(&object[16..24]),
             realtime: number(&object[24..32]),
             monotonic: number(&object[32..40]),
             boot_id: id(&object[40..]),
             hash: number(&object[56..64]),
         };
-        Ok(Record { stamp, object })
+        Ok(Record { entry_id, object })
     }
 
     /// Reads the fields of an entry. Like `journalctl`, it skips those that cannot be read.

@@ -17,12 +17,12 @@ use prometheus::IntCounterVec;
 use syntax::Block;
 use tokio::sync::mpsc;
 
-use super::remote::{Batch, Cursor, Log, Remote, Wanted};
+use super::remote::{Batch, Cursor, Log, LogTarget, Remote};
 use crate::LogsReceiver;
 use reader::{Matches, Reader};
 
 /// The number of batches to read ahead.
-const AHEAD: usize = 2;
+const READ_AHEAD_BATCHES: usize = 2;
 
 /// Reads entries from the systemd journal.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -75,12 +75,12 @@ pub struct Journal {
     id: String,
     errors: IntCounterVec,
     /// Files that could not be read in the last scan.
-    left_out: Arc<Mutex<Vec<String>>>,
+    skipped_files: Arc<Mutex<Vec<String>>>,
 }
 
 impl Remote for Journal {
     const NAME: &'static str = "loki.source.journal";
-    const LINES: &'static str = "loki_source_journal_target_lines_total";
+    const LINES_METRIC: &'static str = "loki_source_journal_target_lines_total";
     type Arguments = Arguments;
     type Log = JournalLog;
 
@@ -93,11 +93,11 @@ impl Remote for Journal {
         Ok(Self {
             id: setup.id().to_owned(),
             errors: errors.map_err(BuildError::new)?,
-            left_out: Arc::default(),
+            skipped_files: Arc::default(),
         })
     }
 
-    fn is_same(before: &Arguments, now: &Arguments) -> bool {
+    fn can_reuse_followers(before: &Arguments, now: &Arguments) -> bool {
         Arguments { forward_to: before.forward_to.clone(), ..now.clone() } == *before
     }
 
@@ -109,23 +109,23 @@ impl Remote for Journal {
         &mut self,
         arguments: &Arguments,
         _: &mut Vec<String>,
-    ) -> Result<Vec<Wanted<JournalLog>>, String> {
+    ) -> Result<Vec<LogTarget<JournalLog>>, String> {
         let reader = Reader::new(arguments, self)?;
         let streams = vec![reader.labels().clone()];
-        Ok(vec![Wanted { key: self.id.clone(), streams, log: JournalLog(Arc::new(reader)) }])
+        Ok(vec![LogTarget { key: self.id.clone(), streams, log: JournalLog(Arc::new(reader)) }])
     }
 
-    fn troubles(&self) -> Vec<String> {
-        self.left_out.lock().clone()
+    fn problems(&self) -> Vec<String> {
+        self.skipped_files.lock().clone()
     }
 
-    fn legacy(arguments: &Arguments) -> &str {
+    fn legacy_positions_file(arguments: &Arguments) -> &str {
         arguments.legacy_position.as_ref().map_or("", |legacy| &legacy.file)
     }
 
-    fn before(arguments: &Arguments, key: &str, noted: &HashMap<String, String>) -> Option<Cursor> {
-        let legacy = arguments.legacy_position.as_ref().and_then(|legacy| noted.get(&legacy.name));
-        noted.get(key).or(legacy).map(|cursor| Cursor::marked(cursor))
+    fn import_cursor(arguments: &Arguments, key: &str, imported: &HashMap<String, String>) -> Option<Cursor> {
+        let legacy = arguments.legacy_position.as_ref().and_then(|legacy| imported.get(&legacy.name));
+        imported.get(key).or(legacy).map(|cursor| Cursor::from_token(cursor))
     }
 }
 
@@ -137,7 +137,7 @@ impl Log for JournalLog {
     type Open = mpsc::Receiver<Result<Batch, String>>;
 
     async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, String> {
-        let (batches, open) = mpsc::channel(AHEAD);
+        let (batches, open) = mpsc::channel(READ_AHEAD_BATCHES);
         let (reader, from) = (self.0.clone(), from.clone());
         // A dedicated thread, because it polls for new entries for the component's lifetime.
         let thread = std::thread::Builder::new().name("journal".to_owned());

@@ -12,18 +12,18 @@ use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 use tokio::sync::mpsc::Sender;
 
-use super::format::{Fields, JournalFile, Record, Stamp};
+use super::format::{EntryId, Fields, JournalFile, Record};
 use super::position::Position;
 use super::scan::{Scan, Scanner, problem};
 use super::{Arguments, Journal};
-use crate::labels::ruled;
+use crate::labels::apply_relabel_rules;
 use crate::source::remote::{Batch, Cursor, Line};
 
 /// journald's volatile and persistent directories.
-const FOLDERS: [&str; 2] = ["/run/log/journal", "/var/log/journal"];
+const DIRS: [&str; 2] = ["/run/log/journal", "/var/log/journal"];
 /// A batch is forwarded when it reaches this many lines or bytes.
-const LINES: usize = 1000;
-const BYTES: usize = 256 << 10;
+const BATCH_LINES: usize = 1000;
+const BATCH_BYTES: usize = 256 << 10;
 /// How often the files are checked for new entries.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -50,9 +50,11 @@ impl Matches {
         Ok(matches)
     }
 
-    fn fit(&self, entry: &Fields) -> bool {
+    fn accepts(&self, entry: &Fields) -> bool {
         let has = |field: &str, wanted: &[Vec<u8>]| {
-            entry.iter().any(|(name, value)| name == field && wanted.iter().any(|known| known == value))
+            entry
+                .iter()
+                .any(|(name, value)| name == field && wanted.iter().any(|candidate| candidate == value))
         };
         self.0.iter().all(|(field, values)| has(field, values))
     }
@@ -60,32 +62,32 @@ impl Matches {
 
 /// The settings for reading a journal.
 pub(super) struct Reader {
-    pub folders: Vec<PathBuf>,
+    pub dirs: Vec<PathBuf>,
     matches: Matches,
     max_age: Duration,
     as_json: bool,
     labels: Labels,
     rules: Option<RelabelRules>,
     errors: IntCounterVec,
-    left_out: Arc<Mutex<Vec<String>>>,
+    skipped_files: Arc<Mutex<Vec<String>>>,
 }
 
 impl Reader {
-    pub fn new(arguments: &Arguments, of: &Journal) -> Result<Self, String> {
+    pub fn new(arguments: &Arguments, journal: &Journal) -> Result<Self, String> {
         let labels = arguments.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let folders = match arguments.path.as_str() {
-            "" => FOLDERS.map(PathBuf::from).into(),
+        let dirs = match arguments.path.as_str() {
+            "" => DIRS.map(PathBuf::from).into(),
             path => vec![PathBuf::from(path)],
         };
         Ok(Self {
-            folders,
+            dirs,
             matches: Matches::new(&arguments.matches)?,
             max_age: arguments.max_age,
             as_json: arguments.format_as_json,
-            labels: labels.chain([("job", &*of.id)]).collect(),
+            labels: labels.chain([("job", &*journal.id)]).collect(),
             rules: arguments.relabel_rules.clone(),
-            errors: of.errors.clone(),
-            left_out: of.left_out.clone(),
+            errors: journal.errors.clone(),
+            skipped_files: journal.skipped_files.clone(),
         })
     }
 
@@ -96,7 +98,7 @@ impl Reader {
 
     /// Reads until the receiver is closed.
     pub fn read(&self, from: &Cursor, batches: &Sender<Result<Batch, String>>) -> Result<(), String> {
-        self.left_out.lock().clear();
+        self.skipped_files.lock().clear();
         let max_age = u64::try_from(self.max_age.as_micros()).unwrap_or(u64::MAX);
         let mut pending = Pending {
             reader: self,
@@ -110,7 +112,7 @@ impl Reader {
         };
         let mut scanner = Scanner::default();
         while !batches.is_closed() {
-            let scan = scanner.scan(&self.folders, &mut pending.position, now())?;
+            let scan = scanner.scan(&self.dirs, &mut pending.position, now())?;
             if !self.merge(scan, &mut pending) || !pending.send() {
                 break;
             }
@@ -124,20 +126,20 @@ impl Reader {
         let mut sources = Vec::new();
         for (path, file) in unread {
             let index = pending.position.get(&file.header).unwrap_or_default();
-            let is_volatile = matches!(&self.folders[..], [volatile, _] if path.starts_with(volatile));
+            let is_volatile = matches!(&self.dirs[..], [volatile, _] if path.starts_with(volatile));
             let mut source = Source { path, file, index, is_volatile };
             let record = source.next(pending, &mut problems);
             sources.extend(record.map(|record| (record, source)));
         }
-        self.left_out.lock().clone_from(&problems);
+        self.skipped_files.lock().clone_from(&problems);
         // Entries of different boots have no total order, so this cannot be a heap.
         while let Some(earliest) = (0..sources.len())
-            .reduce(|a, b| if sources[b].0.stamp.is_before(&sources[a].0.stamp) { b } else { a })
+            .reduce(|a, b| if sources[b].0.entry_id.is_before(&sources[a].0.entry_id) { b } else { a })
         {
             let (record, source) = &mut sources[earliest];
             source.advance(pending);
-            if !pending.is_duplicate(&record.stamp, source.is_volatile)
-                && !pending.add(&record.stamp, &source.file.fields(record))
+            if !pending.is_duplicate(&record.entry_id, source.is_volatile)
+                && !pending.add(&record.entry_id, &source.file.fields(record))
             {
                 return false;
             }
@@ -146,7 +148,7 @@ impl Reader {
                 None => drop(sources.remove(earliest)),
             }
         }
-        *self.left_out.lock() = problems;
+        *self.skipped_files.lock() = problems;
         true
     }
 
@@ -171,7 +173,7 @@ impl Reader {
         if text.is_empty() {
             return Err("no_message");
         }
-        let labels = ruled(labels, self.rules.as_ref()).map(|labels| labels.build());
+        let labels = apply_relabel_rules(labels, self.rules.as_ref()).map(|labels| labels.build());
         labels.filter(|labels| !labels.is_empty()).map(|labels| (text, labels)).ok_or("empty_labels")
     }
 }
@@ -218,7 +220,7 @@ struct Pending<'a> {
     position: Position,
     /// The position has changed since the last batch.
     has_advanced: bool,
-    previous: Option<Stamp>,
+    previous: Option<EntryId>,
     /// The boot and the monotonic times of the entries that were read from volatile files.
     volatile: Option<([u8; 16], RangeInclusive<u64>)>,
 }
@@ -226,7 +228,7 @@ struct Pending<'a> {
 impl Pending<'_> {
     /// Whether an entry has been read from another file. journald copies the volatile files to the
     /// persistent directory when that becomes available.
-    fn is_duplicate(&mut self, stamp: &Stamp, is_volatile: bool) -> bool {
+    fn is_duplicate(&mut self, stamp: &EntryId, is_volatile: bool) -> bool {
         let read = self.volatile.as_ref().filter(|(boot_id, _)| *boot_id == stamp.boot_id);
         if is_volatile {
             let first = read.map_or(stamp.monotonic, |(_, times)| *times.start());
@@ -238,11 +240,11 @@ impl Pending<'_> {
     }
 
     /// Adds an entry to the batch. Returns false if the receiver is gone.
-    fn add(&mut self, stamp: &Stamp, entry: &Fields) -> bool {
+    fn add(&mut self, stamp: &EntryId, entry: &Fields) -> bool {
         if entry.is_incomplete {
             self.reader.errors.with_label_values(&["unreadable"]).inc();
         }
-        if self.reader.matches.fit(entry) {
+        if self.reader.matches.accepts(entry) {
             match self.reader.line(entry) {
                 Ok((text, labels)) => {
                     let time = i64::try_from(stamp.realtime.saturating_mul(1000)).unwrap_or(i64::MAX);
@@ -253,7 +255,7 @@ impl Pending<'_> {
                 Err(reason) => self.reader.errors.with_label_values(&[reason]).inc(),
             }
         }
-        let is_full = self.batch.lines.len() >= LINES || self.bytes >= BYTES;
+        let is_full = self.batch.lines.len() >= BATCH_LINES || self.bytes >= BATCH_BYTES;
         !is_full || self.send()
     }
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::format::{Header, JournalFile};
 use super::position::{Position, key};
 
-const RIGHTS: &str = "is not readable; add the collector's user to the systemd-journal group";
+const PERMISSION_HINT: &str = "is not readable; add the collector's user to the systemd-journal group";
 
 /// The result of a scan.
 #[derive(Default)]
@@ -123,7 +123,7 @@ pub(super) fn problem(path: &Path, error: &io::Error) -> Option<String> {
     let cause = match error.kind() {
         // journald has just removed the file, or has not written it yet.
         ErrorKind::NotFound | ErrorKind::UnexpectedEof => return None,
-        ErrorKind::PermissionDenied => RIGHTS.to_owned(),
+        ErrorKind::PermissionDenied => PERMISSION_HINT.to_owned(),
         ErrorKind::Unsupported => "has a newer format; upgrade the collector".to_owned(),
         _ if is_corrupt && is_unclean(path) => return None,
         _ if is_corrupt => format!("is corrupt ({error}): move it out of its directory"),

@@ -13,21 +13,23 @@ use super::*;
 const BEFORE: &[u8] = include_bytes!("test-1.gz");
 const AFTER: &[u8] = include_bytes!("test-2.gz");
 
-fn write(folder: &Path, packed: &[u8]) {
+fn write(dir: &Path, compressed: &[u8]) {
     let mut journal = Vec::new();
-    flate2::read::GzDecoder::new(packed).read_to_end(&mut journal).unwrap();
-    std::fs::write(folder.join("system.journal"), journal).unwrap();
+    flate2::read::GzDecoder::new(compressed).read_to_end(&mut journal).unwrap();
+    std::fs::write(dir.join("system.journal"), journal).unwrap();
 }
 
-fn log(folder: &Path, more: &str) -> JournalLog {
-    source(folder, more).1
+fn log(dir: &Path, extra_arguments: &str) -> JournalLog {
+    source(dir, extra_arguments).1
 }
 
-fn source(folder: &Path, more: &str) -> (Journal, JournalLog) {
-    let text =
-        format!("forward_to = []\nmax_age = \"1000000h\"\npath = {:?}\n{more}", folder.to_str().unwrap());
+fn source(dir: &Path, extra_arguments: &str) -> (Journal, JournalLog) {
+    let text = format!(
+        "forward_to = []\nmax_age = \"1000000h\"\npath = {:?}\n{extra_arguments}",
+        dir.to_str().unwrap()
+    );
     let arguments: Arguments = syntax::decode_str(&text, &syntax::Scope::new()).unwrap();
-    let setup = Setup::detached("j", folder, Services::default());
+    let setup = Setup::detached("j", dir, Services::default());
     let mut journal = Journal::new(&arguments, &setup).unwrap();
     let log = journal.logs(&arguments, &mut Vec::new()).unwrap().remove(0).log;
     (journal, log)
@@ -41,19 +43,19 @@ async fn read(log: &mut JournalLog, from: &Cursor, count: usize) -> (Vec<String>
         let batch =
             timeout(Duration::from_secs(20), JournalLog::read(&mut open)).await.unwrap().unwrap().unwrap();
         lines.extend(batch.lines.iter().map(|line| format!("{} {}", batch.streams[line.stream], line.text)));
-        mark = Cursor::marked(&batch.mark.unwrap());
+        mark = Cursor::from_token(&batch.mark.unwrap());
     }
     (lines, mark)
 }
 
 #[tokio::test]
 async fn entries_arrive_once_across_growth_and_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    write(folder.path(), BEFORE);
-    let mut all = log(folder.path(), "");
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path(), BEFORE);
+    let mut all = log(dir.path(), "");
     let (lines, mark) = read(&mut all, &Cursor::default(), 40).await;
     assert_eq!((lines.len(), lines[3].as_str()), (40, r#"{job="j"} line 3."#));
-    write(folder.path(), AFTER);
+    write(dir.path(), AFTER);
     let (lines, _) = read(&mut all, &mark, 22).await;
     assert_eq!(
         (lines.len(), lines[0].as_str(), lines[20].as_str()),
@@ -64,10 +66,10 @@ async fn entries_arrive_once_across_growth_and_restart() {
 
 #[tokio::test]
 async fn matches_filter_entries_and_json_includes_fields() {
-    let folder = tempfile::tempdir().unwrap();
-    write(folder.path(), BEFORE);
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path(), BEFORE);
     let matches = "matches = \"_SYSTEMD_UNIT=web.service PRIORITY=1 PRIORITY=3\"\nformat_as_json = true";
-    let (lines, _) = read(&mut log(folder.path(), matches), &Cursor::default(), 10).await;
+    let (lines, _) = read(&mut log(dir.path(), matches), &Cursor::default(), 10).await;
     assert_eq!(lines.len(), 10);
     let text = lines[1].split_once("} ").unwrap().1;
     let entry: serde_json::Value = serde_json::from_str(text).unwrap();
@@ -76,22 +78,22 @@ async fn matches_filter_entries_and_json_includes_fields() {
 
 #[tokio::test]
 async fn newer_format_file_is_reported_and_others_are_read() {
-    let folder = tempfile::tempdir().unwrap();
-    write(folder.path(), BEFORE);
-    let mut newer = std::fs::read(folder.path().join("system.journal")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path(), BEFORE);
+    let mut newer = std::fs::read(dir.path().join("system.journal")).unwrap();
     newer[13] = 0x10;
-    std::fs::write(folder.path().join("user.journal"), newer).unwrap();
-    let (journal, mut all) = source(folder.path(), "");
+    std::fs::write(dir.path().join("user.journal"), newer).unwrap();
+    let (journal, mut all) = source(dir.path(), "");
     assert_eq!(read(&mut all, &Cursor::default(), 40).await.0.len(), 40);
-    let [trouble] = &journal.troubles()[..] else { panic!("expected one skipped file") };
-    assert!(trouble.contains("user.journal has a newer format"), "{trouble}");
+    let [problem] = &journal.problems()[..] else { panic!("expected one skipped file") };
+    assert!(problem.contains("user.journal has a newer format"), "{problem}");
 }
 
 #[tokio::test]
 async fn errors_include_a_remedy() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut none = log(folder.path(), "");
-    let mut open = none.open(&Cursor::default()).await.unwrap().unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let mut empty_log = log(dir.path(), "");
+    let mut open = empty_log.open(&Cursor::default()).await.unwrap().unwrap();
     let error = JournalLog::read(&mut open).await.unwrap_err();
     assert!(error.contains("no journal found") && error.contains("mounted"), "{error}");
     assert!(Matches::new("_PID").unwrap_err().contains("_SYSTEMD_UNIT=ssh.service"));
@@ -101,26 +103,26 @@ async fn errors_include_a_remedy() {
 async fn corrupt_file_does_not_block_other_files() {
     /// The offset of that journal's last entry.
     const LAST: usize = 3_745_392;
-    let folder = tempfile::tempdir().unwrap();
-    write(folder.path(), BEFORE);
-    let mut damaged = std::fs::read(folder.path().join("system.journal")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path(), BEFORE);
+    let mut damaged = std::fs::read(dir.path().join("system.journal")).unwrap();
     damaged[24] ^= 1; // another file's ID
     damaged[LAST..].fill(0);
-    std::fs::write(folder.path().join("system@1-2.journal~"), damaged).unwrap();
-    assert_eq!(read(&mut log(folder.path(), ""), &Cursor::default(), 40).await.0.len(), 40);
+    std::fs::write(dir.path().join("system@1-2.journal~"), damaged).unwrap();
+    assert_eq!(read(&mut log(dir.path(), ""), &Cursor::default(), 40).await.0.len(), 40);
 }
 
 #[tokio::test]
 async fn entries_arrive_once_when_files_are_replaced() {
-    let (folder, aside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    write(folder.path(), BEFORE);
-    write(aside.path(), AFTER);
-    let mut open = log(folder.path(), "").open(&Cursor::default()).await.unwrap().unwrap();
+    let (dir, staging) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    write(dir.path(), BEFORE);
+    write(staging.path(), AFTER);
+    let mut open = log(dir.path(), "").open(&Cursor::default()).await.unwrap().unwrap();
     let mut next = async || {
         timeout(Duration::from_secs(20), JournalLog::read(&mut open)).await.unwrap().unwrap().unwrap().lines
     };
     assert_eq!(next().await.len(), 40);
-    std::fs::rename(aside.path().join("system.journal"), folder.path().join("system.journal")).unwrap();
+    std::fs::rename(staging.path().join("system.journal"), dir.path().join("system.journal")).unwrap();
     let lines = next().await;
     assert_eq!((lines.len(), lines[0].text.as_str()), (22, "line 40."));
 }
@@ -131,7 +133,7 @@ async fn messages(open: &mut <JournalLog as Log>::Open, count: usize) -> (Vec<St
     while messages.len() < count {
         let batch = timeout(Duration::from_secs(20), JournalLog::read(open)).await.unwrap().unwrap().unwrap();
         messages.extend(batch.lines.into_iter().map(|line| line.text));
-        mark = Cursor::marked(&batch.mark.unwrap());
+        mark = Cursor::from_token(&batch.mark.unwrap());
     }
     (messages, mark)
 }
@@ -187,7 +189,7 @@ async fn a_position_that_names_one_entry_resumes_after_it() {
         let time = earlier.entries[seqnum as usize - 1].0;
         let stored = format!("SJ1:04{id}{}{}{}", hex(0), hex(seqnum), hex(time));
         for mark in [stored, format!("s={id};i={seqnum:x};b={id};m=1;t={time:x};x=0")] {
-            let mut open = open(directory.path(), &Cursor::marked(&mark)).await;
+            let mut open = open(directory.path(), &Cursor::from_token(&mark)).await;
             assert_eq!(messages(&mut open, 2).await.0, expected, "{mark}");
         }
     }
@@ -210,7 +212,7 @@ async fn entries_are_not_repeated_when_the_volatile_journal_is_flushed() {
     let mut file = Fixture::new(1);
     file.add(0, "a").add(0, "b").write(volatile.path(), "system.journal");
     let (_, mut log) = source(volatile.path(), "");
-    Arc::get_mut(&mut log.0).unwrap().folders.push(persistent.path().to_owned());
+    Arc::get_mut(&mut log.0).unwrap().dirs.push(persistent.path().to_owned());
     let mut open = log.open(&Cursor::default()).await.unwrap().unwrap();
     assert_eq!(messages(&mut open, 2).await.0, ["a", "b"]);
     file.id = 2;

@@ -51,7 +51,7 @@ impl Cursor {
 
     /// Creates a cursor from a server's position token.
     #[must_use]
-    pub fn marked(mark: &str) -> Self {
+    pub fn from_token(mark: &str) -> Self {
         Self { mark: mark.into(), ..Self::default() }
     }
 
@@ -82,44 +82,44 @@ fn hash(line: &Line) -> u64 {
 
 /// Skips already forwarded lines after a log is reopened.
 #[derive(Debug)]
-pub(crate) struct Skipping {
+pub(crate) struct DuplicateFilter {
     /// The number of lines expected to repeat.
-    known: usize,
+    expected: usize,
     last: u64,
     /// The buffered lines, or `None` once skipping has finished.
-    held: Option<Vec<Line>>,
+    buffered: Option<Vec<Line>>,
 }
 
-impl Skipping {
+impl DuplicateFilter {
     pub fn new(cursor: &Cursor) -> Self {
-        let known = if cursor.mark.is_empty() { cursor.lines.iter().sum::<u32>() as usize } else { 0 };
-        Self { known, last: cursor.last, held: (known > 0).then(Vec::new) }
+        let expected = if cursor.mark.is_empty() { cursor.lines.iter().sum::<u32>() as usize } else { 0 };
+        Self { expected, last: cursor.last, buffered: (expected > 0).then(Vec::new) }
     }
 
     /// Whether buffered lines are still waiting to be classified as duplicate or new.
-    pub fn is_open(&self) -> bool {
-        self.held.as_ref().is_some_and(|held| !held.is_empty())
+    pub fn is_buffering(&self) -> bool {
+        self.buffered.as_ref().is_some_and(|buffered| !buffered.is_empty())
     }
 
     /// Adds lines, and returns those known to be new.
-    pub fn take(&mut self, lines: Vec<Line>) -> Vec<Line> {
-        let Some(held) = &mut self.held else { return lines };
-        held.extend(lines);
-        if held.len() < self.known {
+    pub fn push(&mut self, lines: Vec<Line>) -> Vec<Line> {
+        let Some(buffered) = &mut self.buffered else { return lines };
+        buffered.extend(lines);
+        if buffered.len() < self.expected {
             return Vec::new();
         }
-        self.give_up()
+        self.finish()
     }
 
     /// Stops waiting for known lines, and returns the held lines that follow the last known one. Fewer known
     /// lines than expected arrive if the server has dropped the earlier ones, such as those of an older run
     /// of a container.
-    pub fn give_up(&mut self) -> Vec<Line> {
-        let mut held = self.held.take().unwrap_or_default();
-        if let Some(last) = held.iter().take(self.known).rposition(|line| hash(line) == self.last) {
-            held.drain(..=last);
+    pub fn finish(&mut self) -> Vec<Line> {
+        let mut buffered = self.buffered.take().unwrap_or_default();
+        if let Some(last) = buffered.iter().take(self.expected).rposition(|line| hash(line) == self.last) {
+            buffered.drain(..=last);
         }
-        held
+        buffered
     }
 }
 
@@ -136,22 +136,22 @@ mod tests {
     fn truncated_log_is_forwarded_in_full() {
         let mut cursor = Cursor::default();
         [line(1, "a"), line(2, "b")].iter().for_each(|line| cursor.add(line));
-        let mut skipping = Skipping::new(&cursor);
-        assert_eq!(skipping.take(vec![line(3, "c")]), []);
-        assert_eq!(skipping.give_up(), [line(3, "c")]);
-        let mut skipping = Skipping::new(&cursor);
-        assert_eq!(skipping.take(vec![line(3, "c"), line(4, "d"), line(5, "e")]).len(), 3);
+        let mut duplicates = DuplicateFilter::new(&cursor);
+        assert_eq!(duplicates.push(vec![line(3, "c")]), []);
+        assert_eq!(duplicates.finish(), [line(3, "c")]);
+        let mut duplicates = DuplicateFilter::new(&cursor);
+        assert_eq!(duplicates.push(vec![line(3, "c"), line(4, "d"), line(5, "e")]).len(), 3);
     }
 
     #[test]
     fn duplicates_are_skipped_when_server_dropped_earlier_lines() {
         let mut cursor = Cursor::default();
         [line(1, "run 0"), line(2, "run 1")].iter().for_each(|line| cursor.add(line));
-        let mut skipping = Skipping::new(&cursor);
-        assert_eq!(skipping.take(vec![line(2, "run 1")]), []);
-        assert_eq!(skipping.give_up(), []);
-        let mut skipping = Skipping::new(&cursor);
-        assert_eq!(skipping.take(vec![line(2, "run 1"), line(3, "run 2")]), [line(3, "run 2")]);
+        let mut duplicates = DuplicateFilter::new(&cursor);
+        assert_eq!(duplicates.push(vec![line(2, "run 1")]), []);
+        assert_eq!(duplicates.finish(), []);
+        let mut duplicates = DuplicateFilter::new(&cursor);
+        assert_eq!(duplicates.push(vec![line(2, "run 1"), line(3, "run 2")]), [line(3, "run 2")]);
     }
 
     proptest! {
@@ -168,11 +168,11 @@ mod tests {
             let mut cursor = Cursor::default();
             all[..cut].iter().for_each(|line| cursor.add(line));
             let cursor = Cursor::parse(&cursor.text()).unwrap();
-            let again: Vec<Line> = all.iter().filter(|line| line.time >= cursor.since() * NANOS).cloned().collect();
-            let mut skipping = Skipping::new(&cursor);
-            let mut came: Vec<Line> = again.chunks(piece).flat_map(|lines| skipping.take(lines.to_vec())).collect();
-            came.extend(skipping.give_up());
-            prop_assert_eq!(came, all[cut..].iter().filter(|line| line.time >= cursor.since() * NANOS).cloned().collect::<Vec<_>>());
+            let replayed: Vec<Line> = all.iter().filter(|line| line.time >= cursor.since() * NANOS).cloned().collect();
+            let mut duplicates = DuplicateFilter::new(&cursor);
+            let mut received: Vec<Line> = replayed.chunks(piece).flat_map(|lines| duplicates.push(lines.to_vec())).collect();
+            received.extend(duplicates.finish());
+            prop_assert_eq!(received, all[cut..].iter().filter(|line| line.time >= cursor.since() * NANOS).cloned().collect::<Vec<_>>());
         }
     }
 }

@@ -4,26 +4,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Labels;
-use model::flow::{Downstream as _, Room};
+use model::flow::{Capacity, Downstream as _};
 use parking_lot::Mutex;
 use tail::Ledger;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cursor::{Cursor, Skipping};
-use super::share::Consent;
+use super::cursor::{Cursor, DuplicateFilter};
+use super::ownership::ForwardPermit;
 use super::watchdog::Watchdog;
 use super::{Batch, Log, Shared};
 
 /// The interval between capacity checks under backpressure.
-const FULL: Duration = Duration::from_millis(50);
+const BACKPRESSURE_RETRY: Duration = Duration::from_millis(50);
 /// How long to wait for repeated lines, which normally arrive immediately.
-const QUIET: Duration = Duration::from_secs(2);
+const DUPLICATE_WAIT: Duration = Duration::from_secs(2);
 /// Attempts to read the last lines of a log that is no longer wanted.
-const FAREWELL: u32 = 4;
+const DRAIN_ATTEMPTS: u32 = 4;
 /// The initial and maximum retry backoff.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
 /// Follows one log.
 pub(super) struct Follower<L> {
@@ -34,21 +34,21 @@ pub(super) struct Follower<L> {
     pub ledger: Arc<Ledger<Cursor>>,
     pub error: Arc<Mutex<String>>,
     /// Whether the log is no longer wanted. Every update, even to the same value, ends a retry backoff.
-    pub is_left: watch::Receiver<bool>,
+    pub is_removed: watch::Receiver<bool>,
     /// In a cluster, the permission to forward lines.
-    pub consent: Option<Consent>,
+    pub permit: Option<ForwardPermit>,
     /// The previous follower's task.
-    pub last: Option<JoinHandle<()>>,
+    pub previous_task: Option<JoinHandle<()>>,
 }
 
 /// Why reading stopped.
-enum End {
+enum ReadEnd {
     /// The log has ended, at least for now.
-    Over,
+    Finished,
     /// The connection broke, or lines were lost downstream.
-    Again(String),
+    Retry(String),
     /// The log is no longer wanted.
-    Left,
+    Removed,
 }
 
 impl<L: Log> Follower<L> {
@@ -59,48 +59,48 @@ impl<L: Log> Follower<L> {
     }
 
     async fn follow(&mut self) {
-        if let Some(last) = self.last.take() {
-            let _ = last.await; // it was aborted
+        if let Some(previous_task) = self.previous_task.take() {
+            let _ = previous_task.await; // it was aborted
         }
         let mut cursor = self.ledger.end();
-        let (mut pause, mut farewell) = (PAUSES.0, FAREWELL);
+        let (mut backoff, mut attempts_left) = (BACKOFF_RANGE.0, DRAIN_ATTEMPTS);
         let mut watchdog = Watchdog::default();
         loop {
             let end = match self.log.open(&cursor).await {
                 Ok(Some(open)) => {
                     let opened = Instant::now();
                     let end = self.read(open, &mut cursor, &mut watchdog).await;
-                    if opened.elapsed() > PAUSES.1 {
-                        pause = PAUSES.0;
+                    if opened.elapsed() > BACKOFF_RANGE.1 {
+                        backoff = BACKOFF_RANGE.0;
                     }
                     end
                 }
                 Ok(None) => return,
-                Err(error) => End::Again(error),
+                Err(error) => ReadEnd::Retry(error),
             };
             match end {
-                End::Left => return,
-                End::Over => {
+                ReadEnd::Removed => return,
+                ReadEnd::Finished => {
                     self.error.lock().clear();
-                    let goes_on = tokio::select! {
-                        goes_on = self.log.goes_on() => goes_on,
-                        () = left(&mut self.is_left) => false,
+                    let has_more = tokio::select! {
+                        has_more = self.log.wait_for_more() => has_more,
+                        () = wait_for_removal(&mut self.is_removed) => false,
                     };
-                    if !goes_on {
+                    if !has_more {
                         return;
                     }
                 }
-                End::Again(error) => {
+                ReadEnd::Retry(error) => {
                     *self.error.lock() = error;
-                    if *self.is_left.borrow() {
-                        farewell -= 1;
-                        if farewell == 0 {
+                    if *self.is_removed.borrow() {
+                        attempts_left -= 1;
+                        if attempts_left == 0 {
                             return;
                         }
                     }
-                    pause = tokio::select! {
-                        () = sleep(pause) => (pause * 2).min(PAUSES.1),
-                        Ok(()) = self.is_left.changed() => PAUSES.0,
+                    backoff = tokio::select! {
+                        () = sleep(backoff) => (backoff * 2).min(BACKOFF_RANGE.1),
+                        Ok(()) = self.is_removed.changed() => BACKOFF_RANGE.0,
                     };
                 }
             }
@@ -108,76 +108,77 @@ impl<L: Log> Follower<L> {
         }
     }
 
-    async fn read(&mut self, mut open: L::Open, cursor: &mut Cursor, watchdog: &mut Watchdog) -> End {
+    async fn read(&mut self, mut open: L::Open, cursor: &mut Cursor, watchdog: &mut Watchdog) -> ReadEnd {
         watchdog.opened(cursor);
-        let mut skipping = Skipping::new(cursor);
-        let mut has_left = false;
+        let mut duplicates = DuplicateFilter::new(cursor);
+        let mut was_removed = false;
         loop {
-            while self.shared.next().room(()) != Room::Free || self.ledger.is_paused() {
-                sleep(FULL).await;
+            while self.shared.next().capacity(()) != Capacity::Available || self.ledger.is_paused() {
+                sleep(BACKPRESSURE_RETRY).await;
             }
             let has_error = !watchdog.is_failing() && !self.error.lock().is_empty();
-            let patience = if skipping.is_open() || has_error { QUIET } else { watchdog.timeout() };
+            let read_timeout =
+                if duplicates.is_buffering() || has_error { DUPLICATE_WAIT } else { watchdog.timeout() };
             let read = tokio::select! {
-                read = timeout(patience, L::read(&mut open)) => Some(read),
-                () = left(&mut self.is_left), if !has_left => None,
+                read = timeout(read_timeout, L::read(&mut open)) => Some(read),
+                () = wait_for_removal(&mut self.is_removed), if !was_removed => None,
             };
             let Some(read) = read else {
-                has_left = true;
+                was_removed = true;
                 // Read the last lines of a terminated container even if it is no longer a target.
-                if self.log.is_over().await { continue } else { return End::Left }
+                if self.log.is_finished().await { continue } else { return ReadEnd::Removed }
             };
-            let (batch, is_over) = match read {
-                Err(_) if !skipping.is_open() && !has_error => {
+            let (batch, is_finished) = match read {
+                Err(_) if !duplicates.is_buffering() && !has_error => {
                     let Err(error) = watchdog.check(&mut self.log, L::received(&open)).await else {
                         continue;
                     };
                     let labels = self.streams.first().map(Labels::to_string);
                     tracing::info!(labels, "reopening stalled log stream");
-                    return End::Again(error);
+                    return ReadEnd::Retry(error);
                 }
-                Err(_) if !skipping.is_open() => {
+                Err(_) if !duplicates.is_buffering() => {
                     self.error.lock().clear(); // the stream is healthy but idle
                     continue;
                 }
-                Err(_) => (skipping.give_up().into(), false),
+                Err(_) => (duplicates.finish().into(), false),
                 Ok(Ok(Some(batch))) => {
                     watchdog.received(batch.lines.len());
-                    (Batch { lines: skipping.take(batch.lines), ..batch }, false)
+                    (Batch { lines: duplicates.push(batch.lines), ..batch }, false)
                 }
-                Ok(Ok(None)) => (skipping.give_up().into(), true),
-                Ok(Err(error)) => return End::Again(error),
+                Ok(Ok(None)) => (duplicates.finish().into(), true),
+                Ok(Err(error)) => return ReadEnd::Retry(error),
             };
-            if !batch.lines.is_empty() && !self.may_hand_on().await {
-                return End::Left;
+            if !batch.lines.is_empty() && !self.wait_for_permit().await {
+                return ReadEnd::Removed;
             }
             self.error.lock().clear();
-            self.hand_on(&batch, cursor);
-            if is_over {
-                return End::Over;
+            self.forward(&batch, cursor);
+            if is_finished {
+                return ReadEnd::Finished;
             }
-            if let Some(safe) = self.ledger.take_lost() {
-                *cursor = safe;
-                return End::Again("lines were lost downstream".to_owned());
+            if let Some(acknowledged) = self.ledger.take_lost() {
+                *cursor = acknowledged;
+                return ReadEnd::Retry("lines were lost downstream".to_owned());
             }
         }
     }
 
     /// Waits until this node may forward lines. If it has lost the lease, another node resumes from the last
     /// durable position and this task is aborted.
-    async fn may_hand_on(&mut self) -> bool {
-        while self.consent.as_ref().is_some_and(|consent| !consent.is_given()) {
-            if *self.is_left.borrow() {
+    async fn wait_for_permit(&mut self) -> bool {
+        while self.permit.as_ref().is_some_and(|permit| !permit.is_granted()) {
+            if *self.is_removed.borrow() {
                 // No other node will read a log that has ended and is no longer discovered.
-                self.consent = None;
-                return self.log.is_over().await;
+                self.permit = None;
+                return self.log.is_finished().await;
             }
-            sleep(FULL).await;
+            sleep(BACKPRESSURE_RETRY).await;
         }
         true
     }
 
-    fn hand_on(&self, batch: &Batch, cursor: &mut Cursor) {
+    fn forward(&self, batch: &Batch, cursor: &mut Cursor) {
         if batch.lines.is_empty() && batch.mark.is_none() {
             return;
         }
@@ -189,14 +190,14 @@ impl<L: Log> Follower<L> {
         let receipt = self.ledger.receipt(cursor.clone());
         batch.send(&self.shared.next(), &self.streams, &receipt);
         self.shared.lines.inc_by(batch.lines.len() as u64);
-        receipt.settle();
+        receipt.acknowledge();
     }
 }
 
 /// Waits until the log is no longer wanted.
-async fn left(is_left: &mut watch::Receiver<bool>) {
+async fn wait_for_removal(is_removed: &mut watch::Receiver<bool>) {
     // A dropped sender also means that the log is no longer wanted.
-    let _ = is_left.wait_for(|left| *left).await;
+    let _ = is_removed.wait_for(|wait_for_removal| *wait_for_removal).await;
 }
 
 #[cfg(test)]
@@ -237,15 +238,15 @@ mod tests {
         Line { time: number * 1_000_000_000, text: number.to_string(), stream: 0 }
     }
 
-    /// The cursor after the lines up to and including `last`.
-    fn after(last: i64) -> Cursor {
+    /// The cursor after the lines up to and including `last_line`.
+    fn after(last_line: i64) -> Cursor {
         let mut cursor = Cursor::default();
-        (0..=last).for_each(|number| cursor.add(&line(number)));
+        (0..=last_line).for_each(|number| cursor.add(&line(number)));
         cursor
     }
 
     /// Passes each line and its receipt to the test.
-    struct Queue(mpsc::UnboundedSender<(String, Receipt)>, Arc<Mutex<Room>>);
+    struct Queue(mpsc::UnboundedSender<(String, Receipt)>, Arc<Mutex<Capacity>>);
 
     impl Consume<Logs> for Queue {
         fn consume(&self, lines: Lines<'_>) {
@@ -261,19 +262,19 @@ mod tests {
 
     struct Fixture {
         lines: mpsc::UnboundedReceiver<(String, Receipt)>,
-        room: Arc<Mutex<Room>>,
+        capacity: Arc<Mutex<Capacity>>,
         ledger: Arc<Ledger<Cursor>>,
-        _is_left: watch::Sender<bool>,
+        _is_removed: watch::Sender<bool>,
     }
 
     impl Fixture {
         fn start() -> Self {
             let (sender, lines) = mpsc::unbounded_channel();
-            let (to, room) = (LogsReceiver::new("to"), Arc::new(Mutex::new(Room::Free)));
-            to.fill(Queue(sender, room.clone()));
+            let (receiver, capacity) = (LogsReceiver::new("to"), Arc::new(Mutex::new(Capacity::Available)));
+            receiver.fill(Queue(sender, capacity.clone()));
             let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
-            let next = ArcSwap::from_pointee(Fanout::new(vec![to], &setup).unwrap());
-            let (ledger, (leave, is_left)) =
+            let next = ArcSwap::from_pointee(Fanout::new(vec![receiver], &setup).unwrap());
+            let (ledger, (remove, is_removed)) =
                 (Arc::new(Ledger::new(Cursor::default())), watch::channel(false));
             let follower = Follower {
                 log: Numbers,
@@ -281,12 +282,12 @@ mod tests {
                 shared: Arc::new(Shared { next, lines: IntCounter::new("a", "a").unwrap() }),
                 ledger: ledger.clone(),
                 error: Arc::default(),
-                is_left,
-                consent: None,
-                last: None,
+                is_removed,
+                permit: None,
+                previous_task: None,
             };
             tokio::spawn(follower.run());
-            Self { lines, room, ledger, _is_left: leave }
+            Self { lines, capacity, ledger, _is_removed: remove }
         }
 
         async fn expect(&mut self, line: &str) -> Receipt {
@@ -298,22 +299,24 @@ mod tests {
         /// How many lines arrive in a minute of virtual time.
         async fn lines_in_a_minute(&mut self) -> usize {
             sleep(Duration::from_secs(60)).await;
-            std::iter::from_fn(|| self.lines.try_recv().ok()).map(|(_, receipt)| receipt.settle()).count()
+            std::iter::from_fn(|| self.lines.try_recv().ok())
+                .map(|(_, receipt)| receipt.acknowledge())
+                .count()
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn position_covers_only_acked_lines_and_lost_ones_are_reread() {
         let mut fixture = Fixture::start();
-        fixture.expect("0").await.settle();
-        fixture.expect("1").await.settle();
+        fixture.expect("0").await.acknowledge();
+        fixture.expect("1").await.acknowledge();
         let pending = fixture.expect("2").await;
-        fixture.expect("3").await.settle();
-        assert_eq!(fixture.ledger.safe(), after(1));
+        fixture.expect("3").await.acknowledge();
+        assert_eq!(fixture.ledger.acknowledged(), after(1));
         drop(pending);
-        fixture.expect("4").await.settle();
-        fixture.expect("2").await.settle();
-        assert_eq!(fixture.ledger.safe(), after(2));
+        fixture.expect("4").await.acknowledge();
+        fixture.expect("2").await.acknowledge();
+        assert_eq!(fixture.ledger.acknowledged(), after(2));
     }
 
     #[tokio::test(start_paused = true)]
@@ -321,12 +324,12 @@ mod tests {
         let mut fixture = Fixture::start();
         let first = fixture.expect("0").await;
         // The read that is in progress completes.
-        *fixture.room.lock() = Room::Full;
+        *fixture.capacity.lock() = Capacity::Full;
         assert_eq!(fixture.lines_in_a_minute().await, 1);
         let pauses: Vec<_> = first.pause_sources().collect();
-        *fixture.room.lock() = Room::Free;
+        *fixture.capacity.lock() = Capacity::Available;
         assert_eq!(fixture.lines_in_a_minute().await, 0);
         drop(pauses);
-        fixture.expect("2").await.settle();
+        fixture.expect("2").await.acknowledge();
     }
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use cluster::{ClaimEvent, HANDOVER_TIMEOUT, StopEvent};
 use component::{
-    BuildError, Component, Context, Event, Fanout, NoExports, Permission, RunError, Setup, Stability, Told,
+    BuildError, Component, Context, Event, FailureLog, Fanout, NoExports, Permission, RunError, Setup,
+    Stability,
 };
 use model::Labels;
 use model::flow::Downstream as _;
@@ -19,24 +20,24 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::follower::Follower;
-use super::share::Share;
-use super::{Cursor, Log as _, Remote, Shared, Wanted};
+use super::ownership::LogOwnership;
+use super::{Cursor, Log as _, LogTarget, Remote, Shared};
 use crate::source::file::cursors;
 
 /// How often positions are saved.
-const SAVE: Duration = Duration::from_millis(250);
+const SAVE_INTERVAL: Duration = Duration::from_millis(250);
 /// How often unused positions are cleaned up.
-const CLEAN: Duration = Duration::from_secs(3600);
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
 /// The number of unused positions to keep. A stopped container needs its position when it restarts.
 const MAX_IDLE: usize = 10_000;
 /// How long shutdown waits for in-flight lines to become durable.
-const SETTLE: Duration = Duration::from_secs(1);
+const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The same before a handover, where the next owner would read these lines again. It covers the default
 /// `max_wait_time` of `stage.multiline` plus the time to reach the disk.
-const SETTLE_FOR_HANDOVER: Duration = Duration::from_secs(5);
+const HANDOVER_ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The component for a [`Remote`].
-pub struct Following<R: Remote> {
+pub struct RemoteSource<R: Remote> {
     remote: R,
     arguments: R::Arguments,
     shared: Arc<Shared>,
@@ -44,21 +45,21 @@ pub struct Following<R: Remote> {
     /// The position slots by log key.
     slots: HashMap<Box<str>, Slot>,
     /// Positions imported from other programs.
-    noted: HashMap<String, String>,
-    share: Share,
+    imported: HashMap<String, String>,
+    ownership: LogOwnership,
     /// All discovered logs, including those that other nodes follow.
-    wanted: HashMap<String, Wanted<R::Log>>,
-    running: HashMap<String, Running>,
+    discovered: HashMap<String, LogTarget<R::Log>>,
+    running: HashMap<String, FollowedLog>,
     /// Logs that are no longer wanted but have unread or in-flight lines.
-    leaving: HashMap<String, Running>,
+    draining: HashMap<String, FollowedLog>,
     /// The errors of invalid targets.
-    refused: Vec<String>,
-    told: Told,
-    cleaned: Instant,
+    target_errors: Vec<String>,
+    failure_log: FailureLog,
+    last_cleanup: Instant,
 }
 
 /// A followed log. It stays after the log has ended for good, so that it is not restarted.
-struct Running {
+struct FollowedLog {
     task: Option<JoinHandle<()>>,
     slot: Slot,
     ledger: Arc<Ledger<Cursor>>,
@@ -66,29 +67,29 @@ struct Running {
     /// See [`super::Log::revision`].
     revision: String,
     error: Arc<Mutex<String>>,
-    leave: watch::Sender<bool>,
+    remove: watch::Sender<bool>,
 }
 
-impl Running {
+impl FollowedLog {
     fn is_finished(&self) -> bool {
         self.task.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
     /// Aborts the task and returns it to be awaited.
-    fn end(&mut self) -> Option<JoinHandle<()>> {
+    fn abort(&mut self) -> Option<JoinHandle<()>> {
         self.task.take().inspect(JoinHandle::abort)
     }
 }
 
-impl Drop for Running {
+impl Drop for FollowedLog {
     fn drop(&mut self) {
-        self.end();
+        self.abort();
     }
 }
 
 /// Waits until all forwarded lines are durable, or until the deadline.
-async fn settled(ledger: &Ledger<Cursor>, until: Instant) {
-    while !ledger.is_settled() && Instant::now() < until {
+async fn wait_for_acks(ledger: &Ledger<Cursor>, deadline: Instant) {
+    while !ledger.is_acknowledged() && Instant::now() < deadline {
         sleep(Duration::from_millis(10)).await;
     }
 }
@@ -111,7 +112,7 @@ struct TargetInfo {
     read_offset: String,
 }
 
-impl<R: Remote> Component for Following<R> {
+impl<R: Remote> Component for RemoteSource<R> {
     const NAME: &'static str = R::NAME;
     const STABILITY: Stability = R::STABILITY;
     type Arguments = R::Arguments;
@@ -125,33 +126,35 @@ impl<R: Remote> Component for Following<R> {
         let mut remote = R::new(&arguments, setup)?;
         remote.logs(&arguments, &mut Vec::new()).map_err(BuildError::new)?;
         let next = Fanout::new(R::outputs(&arguments), setup).map_err(BuildError::new)?;
-        let lines =
-            setup.metrics().counter(R::LINES, "Total number of successful entries sent via the component.");
+        let lines = setup
+            .metrics()
+            .counter(R::LINES_METRIC, "Total number of successful entries sent via the component.");
         let positions = Positions::open(setup.data_path()).map_err(|error| {
             BuildError::new(format!(
                 "failed to read the positions in {}: {error}",
                 setup.data_path().display()
             ))
         })?;
-        let following = Self {
+        let source = Self {
             remote,
-            noted: cursors(setup.data_path(), R::legacy(&arguments)).map_err(BuildError::new)?,
+            imported: cursors(setup.data_path(), R::legacy_positions_file(&arguments))
+                .map_err(BuildError::new)?,
             arguments,
             shared: Arc::new(Shared {
                 next: ArcSwap::from_pointee(next),
                 lines: lines.map_err(BuildError::new)?,
             }),
-            slots: positions.iter().map(|(slot, entry)| (entry.about.as_ref().into(), slot)).collect(),
+            slots: positions.iter().map(|(slot, entry)| (entry.key.as_ref().into(), slot)).collect(),
             positions,
-            share: Share::new(setup),
-            wanted: HashMap::new(),
+            ownership: LogOwnership::new(setup),
+            discovered: HashMap::new(),
             running: HashMap::new(),
-            leaving: HashMap::new(),
-            refused: Vec::new(),
-            told: Told::default(),
-            cleaned: Instant::now(),
+            draining: HashMap::new(),
+            target_errors: Vec::new(),
+            failure_log: FailureLog::default(),
+            last_cleanup: Instant::now(),
         };
-        Ok((following, NoExports {}))
+        Ok((source, NoExports {}))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
@@ -164,9 +167,9 @@ impl<R: Remote> Component for Following<R> {
                     Event::Debug(reply) => reply.send(&self.info()),
                     Event::Stop(_) => break,
                 },
-                event = self.share.next_event() => self.claim(event),
+                event = self.ownership.next_event() => self.claim(event),
                 () = self.remote.changed() => self.follow(true, context.setup()),
-                () = sleep(SAVE) => self.save(context.setup()),
+                () = sleep(SAVE_INTERVAL) => self.save(context.setup()),
             }
         }
         self.stop(context.setup()).await;
@@ -174,7 +177,7 @@ impl<R: Remote> Component for Following<R> {
     }
 }
 
-impl<R: Remote> Following<R> {
+impl<R: Remote> RemoteSource<R> {
     fn update(&mut self, arguments: R::Arguments, setup: &Setup) {
         // The same check as in `build`, before anything changes.
         let logs = self.remote.logs(&arguments, &mut Vec::new());
@@ -182,42 +185,47 @@ impl<R: Remote> Following<R> {
         {
             Ok(next) => {
                 self.shared.next.store(Arc::new(next));
-                let is_same = R::is_same(&self.arguments, &arguments);
+                let can_reuse = R::can_reuse_followers(&self.arguments, &arguments);
                 self.arguments = arguments;
-                self.follow(is_same, setup);
+                self.follow(can_reuse, setup);
             }
-            Err(error) => setup.health().refused(error),
+            Err(error) => setup.health().reject_update(error),
         }
     }
 
-    /// Starts and stops followers to match the wanted logs. If `is_same` is set, existing followers keep
+    /// Starts and stops followers to match the wanted logs. If `can_reuse` is set, existing followers keep
     /// running.
-    fn follow(&mut self, is_same: bool, setup: &Setup) {
-        self.refused.clear();
-        let wanted = match self.remote.logs(&self.arguments, &mut self.refused) {
-            Ok(wanted) => wanted,
+    fn follow(&mut self, can_reuse: bool, setup: &Setup) {
+        self.target_errors.clear();
+        let discovered = match self.remote.logs(&self.arguments, &mut self.target_errors) {
+            Ok(discovered) => discovered,
             Err(error) => return setup.health().unhealthy(error),
         };
-        self.share.set(R::is_shared(&self.arguments), wanted.iter().map(|wanted| wanted.key.as_str()));
-        self.wanted = wanted.into_iter().map(|wanted| (wanted.key.clone(), wanted)).collect();
-        let mut before = std::mem::take(&mut self.running);
-        let mine: Vec<String> = self.wanted.keys().filter(|key| self.share.is_mine(key)).cloned().collect();
-        for key in mine {
-            match before.remove(&key) {
-                Some(mut running) if is_same && running.streams == self.wanted[&key].streams => {
-                    let revision = self.wanted[&key].log.revision();
+        self.ownership.set(
+            R::is_clustered(&self.arguments),
+            discovered.iter().map(|discovered| discovered.key.as_str()),
+        );
+        self.discovered =
+            discovered.into_iter().map(|discovered| (discovered.key.clone(), discovered)).collect();
+        let mut previous = std::mem::take(&mut self.running);
+        let owned: Vec<String> =
+            self.discovered.keys().filter(|key| self.ownership.is_owned(key)).cloned().collect();
+        for key in owned {
+            match previous.remove(&key) {
+                Some(mut running) if can_reuse && running.streams == self.discovered[&key].streams => {
+                    let revision = self.discovered[&key].log.revision();
                     if running.revision != revision {
                         revision.clone_into(&mut running.revision);
-                        running.leave.send_replace(false);
+                        running.remove.send_replace(false);
                     }
                     self.running.insert(key, running);
                 }
                 last => self.start(key, last),
             }
         }
-        for (key, running) in before {
-            running.leave.send_replace(true);
-            self.leaving.insert(key, running);
+        for (key, running) in previous {
+            running.remove.send_replace(true);
+            self.draining.insert(key, running);
         }
     }
 
@@ -225,9 +233,9 @@ impl<R: Remote> Following<R> {
     fn claim(&mut self, event: ClaimEvent) {
         match event {
             ClaimEvent::Start(start) => {
-                let Some(key) = self.share.take(&start) else { return };
-                if let Some(cursor) = self.share.cursor(&start, self.stored(&key)) {
-                    self.leaving.remove(&key); // its position is older
+                let Some(key) = self.ownership.acquire(&start) else { return };
+                if let Some(cursor) = self.ownership.cursor(&start, self.stored(&key)) {
+                    self.draining.remove(&key); // its position is older
                     self.set(&key, &cursor);
                 }
                 let last = self.running.remove(&key);
@@ -239,12 +247,12 @@ impl<R: Remote> Following<R> {
 
     /// Stops following a log, and hands its position to the next owner if there is one.
     fn release(&mut self, stop: StopEvent) {
-        let Some(key) = self.share.give(&stop) else { return };
+        let Some(key) = self.ownership.release(&stop) else { return };
         // A log that is no longer discovered here may still be discovered by the next owner.
         let running = self
             .running
             .remove(&key)
-            .or_else(|| stop.handover.as_ref().and_then(|_| self.leaving.remove(&key)));
+            .or_else(|| stop.handover.as_ref().and_then(|_| self.draining.remove(&key)));
         let Some(mut running) = running else {
             if let (Some(handover), Some(cursor)) = (stop.handover, self.stored(&key)) {
                 handover.with_state(cursor.text().into());
@@ -252,23 +260,23 @@ impl<R: Remote> Following<R> {
             return;
         };
         // An undiscovered log may be reading its last lines, which the next owner cannot request any more.
-        let is_draining = *running.leave.borrow();
-        let task = if is_draining { running.task.take() } else { running.end() };
+        let is_draining = *running.remove.borrow();
+        let task = if is_draining { running.task.take() } else { running.abort() };
         let ledger = running.ledger.clone();
         if let Some(handover) = stop.handover {
-            let until = Instant::now() + SETTLE_FOR_HANDOVER.min(HANDOVER_TIMEOUT.mul_f64(0.8));
+            let deadline = Instant::now() + HANDOVER_ACK_TIMEOUT.min(HANDOVER_TIMEOUT.mul_f64(0.8));
             tokio::spawn(async move {
                 if let Some(mut task) = task
-                    && timeout(SETTLE, &mut task).await.is_err()
+                    && timeout(ACK_TIMEOUT, &mut task).await.is_err()
                 {
                     task.abort();
                     let _ = task.await; // it was aborted
                 }
-                settled(&ledger, until).await;
-                handover.with_state(ledger.safe().text().into());
+                wait_for_acks(&ledger, deadline).await;
+                handover.with_state(ledger.acknowledged().text().into());
             });
         }
-        self.leaving.insert(key, running);
+        self.draining.insert(key, running);
     }
 
     /// The stored position of a log.
@@ -293,42 +301,43 @@ impl<R: Remote> Following<R> {
 
     /// Starts following a log from its last position. `last` is the follower to replace, for example after a
     /// label change.
-    fn start(&mut self, key: String, last: Option<Running>) {
-        let Some(Wanted { streams, log, .. }) = self.wanted.get(&key) else { return };
+    fn start(&mut self, key: String, last: Option<FollowedLog>) {
+        let Some(LogTarget { streams, log, .. }) = self.discovered.get(&key) else { return };
         let (streams, revision, log) = (streams.clone(), log.revision().to_owned(), log.clone());
-        let mut last = last.or_else(|| self.leaving.remove(&key));
-        let known = self.stored(&key);
-        let cursor = known.or_else(|| R::before(&self.arguments, &key, &self.noted)).unwrap_or_default();
+        let mut last = last.or_else(|| self.draining.remove(&key));
+        let stored = self.stored(&key);
+        let cursor =
+            stored.or_else(|| R::import_cursor(&self.arguments, &key, &self.imported)).unwrap_or_default();
         let slot = self.set(&key, &cursor);
         // Reuse the ledger, so that in-flight lines are not forwarded twice.
         let ledger = last.as_ref().map(|last| last.ledger.clone());
         let ledger = ledger.unwrap_or_else(|| Arc::new(Ledger::new(cursor)));
-        let (error, leave) = (Arc::default(), watch::Sender::new(false));
+        let (error, remove) = (Arc::default(), watch::Sender::new(false));
         let follower = Follower {
             log,
             streams: streams.clone(),
             shared: self.shared.clone(),
             ledger: ledger.clone(),
             error: Arc::clone(&error),
-            is_left: leave.subscribe(),
-            consent: self.share.consent(&key),
-            last: last.as_mut().and_then(Running::end),
+            is_removed: remove.subscribe(),
+            permit: self.ownership.permit(&key),
+            previous_task: last.as_mut().and_then(FollowedLog::abort),
         };
         let task = Some(component::spawn(follower.run()));
-        self.running.insert(key, Running { task, slot, ledger, streams, revision, error, leave });
+        self.running.insert(key, FollowedLog { task, slot, ledger, streams, revision, error, remove });
     }
 
     /// Saves positions and updates health.
     fn save(&mut self, setup: &Setup) {
-        for running in self.leaving.values().chain(self.running.values()) {
-            self.positions.set(running.slot, &running.ledger.safe().text());
+        for running in self.draining.values().chain(self.running.values()) {
+            self.positions.set(running.slot, &running.ledger.acknowledged().text());
         }
-        self.leaving.retain(|_, running| !running.is_finished() || !running.ledger.is_settled());
-        if self.cleaned.elapsed() >= CLEAN {
-            self.cleaned = Instant::now();
+        self.draining.retain(|_, running| !running.is_finished() || !running.ledger.is_acknowledged());
+        if self.last_cleanup.elapsed() >= CLEANUP_INTERVAL {
+            self.last_cleanup = Instant::now();
             self.clean();
         }
-        let mut errors = self.refused.clone();
+        let mut errors = self.target_errors.clone();
         for (key, running) in &self.running {
             let error = running.error.lock();
             if !error.is_empty() {
@@ -343,25 +352,25 @@ impl<R: Remote> Following<R> {
                 setup.data_path().display()
             ));
         }
-        let troubles = self.remote.troubles();
-        let told = errors.iter().chain(&troubles).take(3).cloned().collect::<Vec<_>>().join("; ");
-        self.told.tell(setup.id(), &told);
-        if told.is_empty() {
+        let problems = self.remote.problems();
+        let summary = errors.iter().chain(&problems).take(3).cloned().collect::<Vec<_>>().join("; ");
+        self.failure_log.update(setup.id(), &summary);
+        if summary.is_empty() {
             setup.health().healthy(format!("following {} logs", self.running.len()));
         } else if errors.is_empty() {
-            setup.health().flawed(format!("{} files are skipped: {told}", troubles.len()));
+            setup.health().degraded(format!("{} files are skipped: {summary}", problems.len()));
         } else {
             setup.health().unhealthy(format!(
-                "failed to read {} of {} logs: {told}",
+                "failed to read {} of {} logs: {summary}",
                 errors.len(),
-                self.running.len() + self.refused.len()
+                self.running.len() + self.target_errors.len()
             ));
         }
     }
 
     /// Removes the oldest unused positions.
     fn clean(&mut self) {
-        let is_used = |key: &str| self.running.contains_key(key) || self.leaving.contains_key(key);
+        let is_used = |key: &str| self.running.contains_key(key) || self.draining.contains_key(key);
         let mut idle: Vec<Slot> =
             self.slots.iter().filter(|(key, _)| !is_used(key)).map(|(_, slot)| *slot).collect();
         idle.sort_unstable();
@@ -371,12 +380,12 @@ impl<R: Remote> Following<R> {
     }
 
     fn info(&self) -> DebugInfo {
-        let info = |(key, running): (&String, &Running)| TargetInfo {
+        let info = |(key, running): (&String, &FollowedLog)| TargetInfo {
             id: key.clone(),
             labels: running.streams.first().map(Labels::to_string).unwrap_or_default(),
             is_running: !running.is_finished(),
             last_error: running.error.lock().clone(),
-            read_offset: running.ledger.safe().since().to_string(),
+            read_offset: running.ledger.acknowledged().since().to_string(),
         };
         let mut targets_info: Vec<TargetInfo> = self.running.iter().map(info).collect();
         targets_info.sort_by(|a, b| a.id.cmp(&b.id));
@@ -385,15 +394,19 @@ impl<R: Remote> Following<R> {
 
     /// Stops all followers, and waits until the forwarded lines are durable.
     async fn stop(mut self, setup: &Setup) {
-        let tasks: Vec<_> =
-            self.running.values_mut().chain(self.leaving.values_mut()).filter_map(Running::end).collect();
+        let tasks: Vec<_> = self
+            .running
+            .values_mut()
+            .chain(self.draining.values_mut())
+            .filter_map(FollowedLog::abort)
+            .collect();
         for task in tasks {
             let _ = task.await; // it was aborted
         }
-        self.shared.next().each((), |queue| queue.flush());
-        let until = Instant::now() + SETTLE;
-        for running in self.running.values().chain(self.leaving.values()) {
-            settled(&running.ledger, until).await;
+        self.shared.next().for_each_queue((), |queue| queue.flush());
+        let deadline = Instant::now() + ACK_TIMEOUT;
+        for running in self.running.values().chain(self.draining.values()) {
+            wait_for_acks(&running.ledger, deadline).await;
         }
         self.save(setup);
     }

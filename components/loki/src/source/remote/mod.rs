@@ -4,7 +4,7 @@
 mod cursor;
 mod follower;
 mod following;
-mod share;
+mod ownership;
 #[cfg(test)]
 mod tests;
 mod watchdog;
@@ -23,7 +23,7 @@ use syntax::Block;
 
 use crate::LogsReceiver;
 pub use cursor::Cursor;
-pub use following::Following;
+pub use following::RemoteSource;
 
 /// A line of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ impl Batch {
 
     /// Returns the index of a stream, and adds the stream if it is new.
     pub fn stream(&mut self, labels: Labels) -> usize {
-        self.streams.iter().rposition(|known| *known == labels).unwrap_or_else(|| {
+        self.streams.iter().rposition(|existing| *existing == labels).unwrap_or_else(|| {
             self.streams.push(labels);
             self.streams.len() - 1
         })
@@ -108,18 +108,18 @@ pub trait Log: Clone + Send + Sync + Sized + 'static {
     }
 
     /// After the log has ended, waits until there may be more lines. Returns false if there never will be.
-    fn goes_on(&mut self) -> impl Future<Output = bool> + Send {
+    fn wait_for_more(&mut self) -> impl Future<Output = bool> + Send {
         ready(true)
     }
 
     /// Whether the log has ended for good.
-    fn is_over(&mut self) -> impl Future<Output = bool> + Send {
+    fn is_finished(&mut self) -> impl Future<Output = bool> + Send {
         ready(false)
     }
 }
 
 /// A log to follow.
-pub struct Wanted<L> {
+pub struct LogTarget<L> {
     /// The key of its position. It matches Alloy's key, so that Alloy's positions can be imported.
     pub key: String,
     /// The labels of its streams.
@@ -135,7 +135,7 @@ pub trait Remote: Sized + Send + 'static {
     /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
     /// The metric that counts the lines.
-    const LINES: &'static str;
+    const LINES_METRIC: &'static str;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
     /// The type of its logs.
@@ -147,7 +147,7 @@ pub trait Remote: Sized + Send + 'static {
     }
 
     /// Whether the logs are shared with the other nodes of the cluster.
-    fn is_shared(_arguments: &Self::Arguments) -> bool {
+    fn is_clustered(_arguments: &Self::Arguments) -> bool {
         false
     }
 
@@ -160,19 +160,19 @@ pub trait Remote: Sized + Send + 'static {
     /// The arguments are invalid.
     fn new(arguments: &Self::Arguments, setup: &Setup) -> Result<Self, BuildError>;
 
-    /// Returns the logs to follow, and adds the errors of invalid targets to `refused`.
+    /// Returns the logs to follow, and adds the errors of invalid targets to `target_errors`.
     ///
     /// # Errors
     /// The arguments are invalid.
     fn logs(
         &mut self,
         arguments: &Self::Arguments,
-        refused: &mut Vec<String>,
-    ) -> Result<Vec<Wanted<Self::Log>>, String>;
+        target_errors: &mut Vec<String>,
+    ) -> Result<Vec<LogTarget<Self::Log>>, String>;
 
     /// Whether running followers can continue with the new arguments. The set of logs and their labels are
     /// compared separately.
-    fn is_same(before: &Self::Arguments, now: &Self::Arguments) -> bool;
+    fn can_reuse_followers(previous: &Self::Arguments, now: &Self::Arguments) -> bool;
 
     /// Waits until the set of logs may have changed without new arguments. Cancel-safe.
     fn changed(&mut self) -> impl Future<Output = ()> + Send {
@@ -180,19 +180,23 @@ pub trait Remote: Sized + Send + 'static {
     }
 
     /// Returns errors that affect only parts of a log.
-    fn troubles(&self) -> Vec<String> {
+    fn problems(&self) -> Vec<String> {
         Vec::new()
     }
 
     /// The Promtail positions file to import if Alloy's does not exist.
-    fn legacy(_arguments: &Self::Arguments) -> &str {
+    fn legacy_positions_file(_arguments: &Self::Arguments) -> &str {
         ""
     }
 
     /// Converts an imported position to a cursor. Most Alloy sources store the last line's timestamp in
     /// microseconds.
-    fn before(_arguments: &Self::Arguments, key: &str, noted: &HashMap<String, String>) -> Option<Cursor> {
-        noted.get(key)?.parse().ok().map(|micros: i64| Cursor::at(micros / 1_000_000))
+    fn import_cursor(
+        _arguments: &Self::Arguments,
+        key: &str,
+        imported: &HashMap<String, String>,
+    ) -> Option<Cursor> {
+        imported.get(key)?.parse().ok().map(|micros: i64| Cursor::at(micros / 1_000_000))
     }
 }
 

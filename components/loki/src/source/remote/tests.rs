@@ -22,7 +22,7 @@ struct Server {
     /// The time of the newest record, if that is not a whole line.
     partial: Option<i64>,
     /// Streams deliver nothing at all.
-    is_mute: bool,
+    is_silent: bool,
     /// Checks get no response.
     is_hung: bool,
     opened: usize,
@@ -31,15 +31,16 @@ struct Server {
 
 /// Each stream delivers the lines that exist when it is opened, and then stalls.
 #[derive(Clone, Default)]
-struct Stalling(Arc<Mutex<Server>>);
+struct StallingLog(Arc<Mutex<Server>>);
 
-impl Log for Stalling {
+impl Log for StallingLog {
     type Open = (Vec<Line>, Option<i64>);
 
     async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, String> {
         let mut server = self.0.lock();
         server.opened += 1;
-        let lines = server.lines.iter().filter(|line| !server.is_mute && line.time >= from.since() * SECOND);
+        let lines =
+            server.lines.iter().filter(|line| !server.is_silent && line.time >= from.since() * SECOND);
         Ok(Some((lines.cloned().collect(), None)))
     }
 
@@ -63,43 +64,43 @@ impl Log for Stalling {
     }
 }
 
-fn follower<L>(log: L, lines: &CollectedLines, is_left: &watch::Sender<bool>) -> Follower<L> {
-    let to = LogsReceiver::new("to");
-    to.fill(lines.clone());
+fn follower<L>(log: L, lines: &CollectedLines, is_removed: &watch::Sender<bool>) -> Follower<L> {
+    let receiver = LogsReceiver::new("to");
+    receiver.fill(lines.clone());
     let setup = Setup::detached("source", Path::new("/nowhere"), Services::default());
-    let next = ArcSwap::from_pointee(Fanout::new(vec![to], &setup).unwrap());
+    let next = ArcSwap::from_pointee(Fanout::new(vec![receiver], &setup).unwrap());
     Follower {
         log,
         streams: vec![[("job", "a")].into_iter().collect()],
         shared: Arc::new(Shared { next, lines: IntCounter::new("a", "a").unwrap() }),
         ledger: Arc::new(Ledger::new(Cursor::default())),
         error: Arc::default(),
-        is_left: is_left.subscribe(),
-        consent: None,
-        last: None,
+        is_removed: is_removed.subscribe(),
+        permit: None,
+        previous_task: None,
     }
 }
 
-struct Followed {
-    log: Stalling,
+struct Fixture {
+    log: StallingLog,
     lines: CollectedLines,
     error: Arc<Mutex<String>>,
     _wanted: watch::Sender<bool>,
 }
 
-impl Followed {
+impl Fixture {
     /// Follows a log with two lines, and waits for them.
     async fn start() -> Self {
         let (lines, wanted) = (CollectedLines::default(), watch::Sender::new(false));
-        let follower = follower(Stalling::default(), &lines, &wanted);
-        let followed =
+        let follower = follower(StallingLog::default(), &lines, &wanted);
+        let fixture =
             Self { log: follower.log.clone(), lines, error: follower.error.clone(), _wanted: wanted };
-        followed.write();
-        followed.write();
+        fixture.write();
+        fixture.write();
         tokio::spawn(follower.run());
         sleep(Duration::from_secs(1)).await;
-        assert_eq!(followed.lines.len(), 2);
-        followed
+        assert_eq!(fixture.lines.len(), 2);
+        fixture
     }
 
     fn write(&self) {
@@ -118,56 +119,56 @@ impl Followed {
 
 #[tokio::test(start_paused = true)]
 async fn a_stalled_stream_is_reopened_without_loss_or_duplicates() {
-    let followed = Followed::start().await;
+    let fixture = Fixture::start().await;
     for _ in 0..3 {
-        followed.write();
+        fixture.write();
         sleep(Duration::from_secs(60)).await;
     }
-    assert_eq!((followed.texts(), followed.log.0.lock().opened), ("01234".to_owned(), 4));
-    assert_eq!(*followed.error.lock(), "");
+    assert_eq!((fixture.texts(), fixture.log.0.lock().opened), ("01234".to_owned(), 4));
+    assert_eq!(*fixture.error.lock(), "");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_quiet_stream_stays_open_and_is_checked_with_backoff() {
-    let followed = Followed::start().await;
+    let fixture = Fixture::start().await;
     sleep(Duration::from_secs(1200)).await;
-    let server = followed.log.0.lock();
+    let server = fixture.log.0.lock();
     assert_eq!(server.opened, 1);
     assert!((5..20).contains(&server.checks), "{} checks", server.checks);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_unfinished_line_reopens_the_stream_only_once() {
-    let followed = Followed::start().await;
-    followed.log.0.lock().partial = Some(200 * SECOND);
+    let fixture = Fixture::start().await;
+    fixture.log.0.lock().partial = Some(200 * SECOND);
     sleep(Duration::from_secs(1200)).await;
-    assert_eq!((followed.texts(), followed.log.0.lock().opened), ("01".to_owned(), 2));
+    assert_eq!((fixture.texts(), fixture.log.0.lock().opened), ("01".to_owned(), 2));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_does_not_recover_is_reported_until_it_does() {
     for (is_hung, message) in [(false, "delivers no lines"), (true, "did not respond")] {
-        let followed = Followed::start().await;
-        followed.write();
-        followed.log.0.lock().is_mute = true;
-        followed.log.0.lock().is_hung = is_hung;
+        let fixture = Fixture::start().await;
+        fixture.write();
+        fixture.log.0.lock().is_silent = true;
+        fixture.log.0.lock().is_hung = is_hung;
         sleep(Duration::from_secs(60)).await;
         for _ in 0..100 {
             sleep(Duration::from_secs(1)).await;
-            assert!(followed.error.lock().contains(message), "{message}");
+            assert!(fixture.error.lock().contains(message), "{message}");
         }
-        followed.log.0.lock().is_mute = false;
-        followed.log.0.lock().is_hung = false;
+        fixture.log.0.lock().is_silent = false;
+        fixture.log.0.lock().is_hung = false;
         sleep(Duration::from_secs(60)).await;
-        assert_eq!((followed.texts(), followed.error.lock().clone()), ("012".to_owned(), String::new()));
+        assert_eq!((fixture.texts(), fixture.error.lock().clone()), ("012".to_owned(), String::new()));
     }
 }
 
 /// A container that has not started for as long as the flag is false, and then has one line.
 #[derive(Clone, Default)]
-struct Waiting(Arc<Mutex<bool>>);
+struct WaitingLog(Arc<Mutex<bool>>);
 
-impl Log for Waiting {
+impl Log for WaitingLog {
     type Open = Option<Line>;
 
     async fn open(&mut self, _: &Cursor) -> Result<Option<Self::Open>, String> {
@@ -183,7 +184,7 @@ impl Log for Waiting {
 
 #[tokio::test(start_paused = true)]
 async fn discovery_update_ends_backoff_of_a_waiting_container() {
-    let (log, lines, wanted) = (Waiting::default(), CollectedLines::default(), watch::Sender::new(false));
+    let (log, lines, wanted) = (WaitingLog::default(), CollectedLines::default(), watch::Sender::new(false));
     tokio::spawn(follower(log.clone(), &lines, &wanted).run());
     // The next retry is due at 61 s.
     sleep(Duration::from_secs(40)).await;

@@ -141,7 +141,7 @@ impl Listener {
     }
 
     /// The delimiter of messages without a length prefix.
-    pub fn end(&self) -> u8 {
+    pub fn delimiter(&self) -> u8 {
         let options = self.raw_format_options.as_ref();
         if options.is_some_and(|options| options.use_null_terminator_delimiter) { 0 } else { b'\n' }
     }

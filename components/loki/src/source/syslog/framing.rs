@@ -5,34 +5,35 @@ use bytes::{Buf as _, Bytes, BytesMut};
 /// Longer messages are split.
 pub(super) const MAX_MESSAGE: usize = 1 << 20;
 
-/// Removes the next message from the buffer, or returns `None` if it is incomplete. `end` is the delimiter of
+/// Removes the next message from the buffer, or returns `None` if it is incomplete. `delimiter` is the delimiter of
 /// messages without a length prefix.
-pub(super) fn next(come: &mut BytesMut, end: u8, is_raw: bool) -> Option<Bytes> {
-    while come.first().is_some_and(|byte| byte.is_ascii_whitespace() || *byte == 0) {
-        come.advance(1); // left over from the last delimiter
+pub(super) fn next(buffer: &mut BytesMut, delimiter: u8, is_raw: bool) -> Option<Bytes> {
+    while buffer.first().is_some_and(|byte| byte.is_ascii_whitespace() || *byte == 0) {
+        buffer.advance(1); // left over from the last delimiter
     }
-    if let Some((header, length)) = counted(come, is_raw) {
+    if let Some((header, length)) = length_prefix(buffer, is_raw) {
         let length = length.min(MAX_MESSAGE);
-        if come.len() < header + length {
+        if buffer.len() < header + length {
             return None;
         }
-        come.advance(header);
-        return Some(come.split_to(length).freeze());
+        buffer.advance(header);
+        return Some(buffer.split_to(length).freeze());
     }
-    let line = memchr::memchr(end, come).or_else(|| (come.len() >= MAX_MESSAGE).then_some(MAX_MESSAGE))?;
-    Some(come.split_to(line).freeze())
+    let line =
+        memchr::memchr(delimiter, buffer).or_else(|| (buffer.len() >= MAX_MESSAGE).then_some(MAX_MESSAGE))?;
+    Some(buffer.split_to(line).freeze())
 }
 
 /// Splits a datagram into messages. It should hold one, but some senders include several lines, each with its
 /// own priority.
 pub(super) fn messages(datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let begins = |at: &usize| {
+    let starts_message = |at: &usize| {
         let digits = datagram[at + 1..].iter().skip(1).take_while(|byte| byte.is_ascii_digit()).count();
         datagram[at + 1..].first() == Some(&b'<')
             && (1..4).contains(&digits)
             && datagram.get(at + 2 + digits) == Some(&b'>')
     };
-    let ends = memchr::memchr_iter(b'\n', datagram).filter(begins).chain([datagram.len()]);
+    let ends = memchr::memchr_iter(b'\n', datagram).filter(starts_message).chain([datagram.len()]);
     let mut start = 0;
     ends.map(move |end| {
         let message = &datagram[start..end];
@@ -43,13 +44,13 @@ pub(super) fn messages(datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 /// Parses a length prefix, and returns its size and value. Unless the format is raw, a priority must follow,
 /// because some devices start messages with other numbers.
-fn counted(come: &[u8], is_raw: bool) -> Option<(usize, usize)> {
-    let digits = come.iter().take(9).take_while(|byte| byte.is_ascii_digit()).count();
+fn length_prefix(buffer: &[u8], is_raw: bool) -> Option<(usize, usize)> {
+    let digits = buffer.iter().take(9).take_while(|byte| byte.is_ascii_digit()).count();
     let next: &[u8] = if is_raw { b" " } else { b" <" };
-    if digits == 0 || !come[digits..].starts_with(next) {
+    if digits == 0 || !buffer[digits..].starts_with(next) {
         return None;
     }
-    let length = std::str::from_utf8(&come[..digits]).ok()?.parse().ok()?;
+    let length = std::str::from_utf8(&buffer[..digits]).ok()?.parse().ok()?;
     Some((digits + 1, length))
 }
 
@@ -60,10 +61,10 @@ mod tests {
 
     #[test]
     fn octet_counted_and_delimited_framing_can_be_mixed() {
-        let mut come = BytesMut::from("7 <13>a\nb<13>c d\r\n\0<1>e\n5 <2>f9 <3>");
-        let messages: Vec<Bytes> = std::iter::from_fn(|| next(&mut come, b'\n', false)).collect();
+        let mut buffer = BytesMut::from("7 <13>a\nb<13>c d\r\n\0<1>e\n5 <2>f9 <3>");
+        let messages: Vec<Bytes> = std::iter::from_fn(|| next(&mut buffer, b'\n', false)).collect();
         assert_eq!(messages, ["<13>a\nb", "<13>c d\r", "<1>e", "<2>f9"].map(Bytes::from));
-        assert_eq!(come, " <3>".trim());
+        assert_eq!(buffer, " <3>".trim());
         assert_eq!(
             next(&mut BytesMut::from(&vec![b'x'; MAX_MESSAGE + 1][..]), b'\n', false).unwrap().len(),
             MAX_MESSAGE
@@ -87,10 +88,10 @@ mod tests {
             let stream: String = texts.iter().map(|text| {
                 if counts { format!("{} {text}", text.len()) } else { format!("{text}\n") }
             }).collect();
-            let (mut come, mut messages) = (BytesMut::new(), Vec::new());
+            let (mut buffer, mut messages) = (BytesMut::new(), Vec::new());
             for piece in stream.as_bytes().chunks(size) {
-                come.extend_from_slice(piece);
-                messages.extend(std::iter::from_fn(|| next(&mut come, b'\n', false)));
+                buffer.extend_from_slice(piece);
+                messages.extend(std::iter::from_fn(|| next(&mut buffer, b'\n', false)));
             }
             prop_assert_eq!(messages, texts.into_iter().map(Bytes::from).collect::<Vec<_>>());
         }

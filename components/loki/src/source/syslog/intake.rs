@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use component::{Fanout, RelabelRules};
 use futures_util::future::join_all;
 use hickory_resolver::TokioResolver;
-use model::flow::{Downstream as _, Room};
+use model::flow::{Capacity, Downstream as _};
 use model::logs::Logs;
 use model::{Labels, Receipt, Throttle};
 use parking_lot::Mutex;
@@ -20,16 +20,16 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::arguments::{Format, Listener};
 use super::message::Message;
-use crate::labels::ruled;
+use crate::labels::apply_relabel_rules;
 use crate::source::remote::{Batch, Line};
 
 /// The interval between capacity checks under backpressure.
-const FULL: Duration = Duration::from_millis(50);
+const BACKPRESSURE_RETRY: Duration = Duration::from_millis(50);
 /// The timeout of a reverse DNS lookup, and how long its result is cached.
-const LOOKUP: Duration = Duration::from_millis(500);
-const REMEMBERED: Duration = Duration::from_secs(600);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
+const HOSTNAME_TTL: Duration = Duration::from_secs(600);
 /// The capacity of the host name cache.
-const SENDERS: usize = 1000;
+const MAX_CACHED_HOSTNAMES: usize = 1000;
 /// Lines at which a batch is forwarded. Finding the stream of a line takes time in proportion to the batch.
 const BATCH_LINES: usize = 1000;
 /// Bytes of the labels that the structured data of one message may become. Each label repeats the ID of its
@@ -37,7 +37,7 @@ const BATCH_LINES: usize = 1000;
 const MAX_DATA_LABEL_BYTES: usize = 64 << 10;
 
 /// The labels that identify a sender.
-pub(super) type Sender = Vec<(&'static str, String)>;
+pub(super) type SenderLabels = Vec<(&'static str, String)>;
 
 /// What all listeners of a component share.
 pub(super) struct Intake {
@@ -56,19 +56,22 @@ pub(super) struct Intake {
 
 impl Intake {
     /// Whether the pipeline has capacity.
-    pub fn has_room(&self) -> bool {
-        self.outputs.load().room(()) == Room::Free
+    pub fn has_capacity(&self) -> bool {
+        self.outputs.load().capacity(()) == Capacity::Available
     }
 
     /// Waits until the pipeline has capacity and no stage pauses the connection.
-    pub async fn room(&self, throttle: &Throttle) {
-        while !self.has_room() || throttle.is_paused() {
-            sleep(FULL).await;
+    pub async fn wait_for_capacity(&self, throttle: &Throttle) {
+        while !self.has_capacity() || throttle.is_paused() {
+            sleep(BACKPRESSURE_RETRY).await;
         }
     }
 
     /// The labels of senders.
-    pub async fn senders(self: &Arc<Self>, from: impl Iterator<Item = IpAddr>) -> HashMap<IpAddr, Sender> {
+    pub async fn senders(
+        self: &Arc<Self>,
+        from: impl Iterator<Item = IpAddr>,
+    ) -> HashMap<IpAddr, SenderLabels> {
         let from: BTreeSet<IpAddr> = from.collect();
         join_all(from.into_iter().map(async |from| (from, self.sender(from).await)))
             .await
@@ -77,7 +80,7 @@ impl Intake {
     }
 
     /// The labels of a sender's connection.
-    pub async fn sender(self: &Arc<Self>, from: IpAddr) -> Sender {
+    pub async fn sender(self: &Arc<Self>, from: IpAddr) -> SenderLabels {
         if self.rules.load().is_none() {
             return Vec::new(); // only rules can use them
         }
@@ -90,16 +93,16 @@ impl Intake {
     /// Returns the reverse DNS name of an address, or an empty string. An expired cache entry is returned and
     /// refreshed in the background.
     async fn name(self: &Arc<Self>, from: IpAddr) -> String {
-        let known = self.names.lock().get_mut(&from).map(|(since, name)| {
-            let is_old = since.elapsed() >= REMEMBERED;
-            if is_old {
+        let cached = self.names.lock().get_mut(&from).map(|(since, name)| {
+            let is_expired = since.elapsed() >= HOSTNAME_TTL;
+            if is_expired {
                 *since = Instant::now();
             }
-            (is_old, name.clone())
+            (is_expired, name.clone())
         });
-        match known {
-            Some((is_old, name)) => {
-                if is_old {
+        match cached {
+            Some((is_expired, name)) => {
+                if is_expired {
                     let intake = self.clone();
                     drop(tokio::spawn(async move { intake.look_up(from).await }));
                 }
@@ -113,13 +116,13 @@ impl Intake {
         let resolver = self.resolver.get_or_init(async || TokioResolver::builder_tokio().ok()?.build().ok());
         let mut name = String::new();
         if let Some(resolver) = resolver.await
-            && let Ok(Ok(found)) = timeout(LOOKUP, resolver.reverse_lookup(from)).await
+            && let Ok(Ok(response)) = timeout(LOOKUP_TIMEOUT, resolver.reverse_lookup(from)).await
         {
-            let names = found.answers().iter().map(|record| record.data.to_string());
+            let names = response.answers().iter().map(|record| record.data.to_string());
             name = names.collect::<Vec<_>>().join(",");
         }
         let mut names = self.names.lock();
-        if names.len() >= SENDERS {
+        if names.len() >= MAX_CACHED_HOSTNAMES {
             let oldest = names.iter().min_by_key(|(_, (since, _))| *since).map(|(from, _)| *from);
             oldest.map(|oldest| names.remove(&oldest));
         }
@@ -135,7 +138,7 @@ impl Intake {
         let now = crate::now() + batch.lines.len() as i64;
         let message = match listener.syslog_format {
             Format::Raw => Message::raw(whole),
-            _ => Message::read(whole, now),
+            _ => Message::parse(whole, now),
         };
         if !message.has_priority && listener.syslog_format != Format::Raw {
             self.errors.inc();
@@ -147,7 +150,7 @@ impl Intake {
             }
         }
         let Some(labels) = self.labels(listener, sender, &message) else { return };
-        let line = if listener.use_rfc5424_message && message.is_newer { whole } else { message.text };
+        let line = if listener.use_rfc5424_message && message.is_rfc5424 { whole } else { message.text };
         let time = message.time.filter(|_| listener.use_incoming_timestamp).unwrap_or(now);
         let stream = batch.stream(labels);
         batch.lines.push(Line { time, text: line.to_owned(), stream });
@@ -159,10 +162,10 @@ impl Intake {
         sender: &[(&str, String)],
         message: &Message<'_>,
     ) -> Option<Labels> {
-        let own = listener.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let static_labels = listener.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let rules = self.rules.load();
-        let Some(rules) = &**rules else { return Some(own.collect()) };
-        let mut labels = own.collect::<Labels>().to_builder();
+        let Some(rules) = &**rules else { return Some(static_labels.collect()) };
+        let mut labels = static_labels.collect::<Labels>().to_builder();
         for (name, value) in sender {
             labels.set(name, value);
         }
@@ -190,20 +193,20 @@ impl Intake {
                 labels.set(&name, value);
             }
         }
-        ruled(labels, Some(rules)).map(|labels| labels.build())
+        apply_relabel_rules(labels, Some(rules)).map(|labels| labels.build())
     }
 
     /// Forwards a batch. Syslog has no acknowledgements, so lost lines cannot be resent.
-    pub fn hand_on(&self, batch: &Batch, throttle: Option<&Throttle>) {
+    pub fn forward(&self, batch: &Batch, throttle: Option<&Throttle>) {
         let receipt = throttle.map(|throttle| Receipt::new(drop).throttled_by(throttle)).unwrap_or_default();
         batch.send(&self.outputs.load(), &[], &receipt);
         self.entries.inc_by(batch.lines.len() as u64);
     }
 
     /// Forwards and empties the batch if it is full.
-    pub fn hand_on_full(&self, batch: &mut Batch, throttle: Option<&Throttle>) {
+    pub fn forward_if_full(&self, batch: &mut Batch, throttle: Option<&Throttle>) {
         if batch.lines.len() >= BATCH_LINES {
-            self.hand_on(&std::mem::take(batch), throttle);
+            self.forward(&std::mem::take(batch), throttle);
         }
     }
 }

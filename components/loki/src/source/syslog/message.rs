@@ -26,7 +26,7 @@ pub(super) struct Message<'a> {
     /// Whether the message has the required priority.
     pub has_priority: bool,
     /// Whether the format is RFC 5424.
-    pub is_newer: bool,
+    pub is_rfc5424: bool,
     pub severity: &'a str,
     pub facility: &'a str,
     /// Nanoseconds since the epoch.
@@ -45,17 +45,17 @@ pub(super) struct Message<'a> {
 
 impl<'a> Message<'a> {
     /// Parses a message. `now` determines the year of timestamps that have none.
-    pub fn read(text: &'a str, now: i64) -> Self {
+    pub fn parse(text: &'a str, now: i64) -> Self {
         let mut message = Self::raw(text);
         let rest = message.text;
         if let Some((version, header)) = rest.split_once(' ')
             && message.has_priority
             && version.parse().is_ok_and(|version: u16| (1..1000).contains(&version))
-            && message.read_header(header).is_some()
+            && message.parse_rfc5424(header).is_some()
         {
             return message;
         }
-        message.read_older(rest, now);
+        message.parse_rfc3164(rest, now);
         message
     }
 
@@ -76,7 +76,7 @@ impl<'a> Message<'a> {
     }
 
     /// Parses an RFC 5424 message from the timestamp on. Returns `None` for other formats.
-    fn read_header(&mut self, text: &'a str) -> Option<()> {
+    fn parse_rfc5424(&mut self, text: &'a str) -> Option<()> {
         let mut words = text.splitn(6, ' ');
         let mut word = || words.next().map(|word| if word == "-" { "" } else { word });
         let time = word()?;
@@ -84,25 +84,25 @@ impl<'a> Message<'a> {
         if !time.is_empty() {
             self.time = Some(rfc3339(time)?);
         }
-        let (data, text) = elements(words.next()?)?;
+        let (data, text) = parse_structured_data(words.next()?)?;
         (self.host, self.app, self.process, self.id, self.data) = (host, app, process, id, data);
-        self.is_newer = true;
+        self.is_rfc5424 = true;
         self.text = text.strip_prefix('\u{feff}').unwrap_or(text);
         Some(())
     }
 
     /// Parses RFC 3164 and Cisco's variant: `17: 000123: host: *Apr 11 10:02:08.123 UTC: %SYS-5-X: text`.
-    fn read_older(&mut self, text: &'a str, now: i64) {
-        let (counter, rest) = numbered(text);
-        let (sequence, rest) = numbered(rest);
-        let timed = |rest: &'a str| stamp(rest.trim_start_matches(['*', '.']), now);
+    fn parse_rfc3164(&mut self, text: &'a str, now: i64) {
+        let (counter, rest) = split_number(text);
+        let (sequence, rest) = split_number(rest);
+        let timed = |rest: &'a str| split_timestamp(rest.trim_start_matches(['*', '.']), now);
         let named = || {
             let (host, rest) = rest.split_once(": ")?;
             (!host.contains(' ')).then_some((host, timed(rest)?))
         };
         let (host, (time, rest)) = match timed(rest).map(|timed| ("", timed)).or_else(named) {
             Some(found) => found,
-            None if counter.is_empty() => return self.read_tag(text),
+            None if counter.is_empty() => return self.parse_tag(text),
             None => {
                 // Devices without a clock send their uptime.
                 self.counter = counter;
@@ -123,15 +123,15 @@ impl<'a> Message<'a> {
             match rest.strip_prefix(": ") {
                 // Firewalls send a separate colon after the host, and no tag.
                 Some(rest) => self.text = rest,
-                None => self.read_tag(rest),
+                None => self.parse_tag(rest),
             }
         } else {
-            self.read_tag(rest);
+            self.parse_tag(rest);
         }
     }
 
     /// `app[123]: text`
-    fn read_tag(&mut self, text: &'a str) {
+    fn parse_tag(&mut self, text: &'a str) {
         self.text = text;
         let Some((tag, rest)) = text.split_once(": ") else { return };
         let (app, process) = match tag.split_once('[') {
@@ -158,7 +158,7 @@ fn is_uptime(text: &str) -> bool {
 }
 
 /// Splits off a leading number followed by a colon.
-fn numbered(text: &str) -> (&str, &str) {
+fn split_number(text: &str) -> (&str, &str) {
     match text.split_once(": ") {
         Some((number, rest)) if !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()) => {
             (number, rest)
@@ -168,7 +168,7 @@ fn numbered(text: &str) -> (&str, &str) {
 }
 
 /// Splits off a timestamp and the space after it: `Apr 11 10:02:08` with an optional fraction, or RFC 3339.
-fn stamp(text: &str, now: i64) -> Option<(i64, &str)> {
+fn split_timestamp(text: &str, now: i64) -> Option<(i64, &str)> {
     if let Some((time, rest)) = text.split_once(' ')
         && let Some(time) = rfc3339(time)
     {
@@ -203,10 +203,10 @@ fn stamp(text: &str, now: i64) -> Option<(i64, &str)> {
 type Elements<'a> = Vec<(&'a str, &'a str, Cow<'a, str>)>;
 
 /// Parses structured data (`-` if absent), and returns it with the remaining text.
-fn elements(mut text: &str) -> Option<(Elements<'_>, &str)> {
-    let mut elements = Vec::new();
+fn parse_structured_data(mut text: &str) -> Option<(Elements<'_>, &str)> {
+    let mut parameters = Vec::new();
     if let Some(rest) = text.strip_prefix('-') {
-        return (rest.is_empty() || rest.starts_with(' ')).then(|| (elements, rest.get(1..).unwrap_or("")));
+        return (rest.is_empty() || rest.starts_with(' ')).then(|| (parameters, rest.get(1..).unwrap_or("")));
     }
     while let Some(rest) = text.strip_prefix('[') {
         let end = rest.find([' ', ']'])?;
@@ -214,17 +214,17 @@ fn elements(mut text: &str) -> Option<(Elements<'_>, &str)> {
         text = &rest[end..];
         while let Some(rest) = text.strip_prefix(' ') {
             let (name, value) = rest.split_once("=\"")?;
-            let (value, rest) = value_of(value)?;
-            elements.push((id, name, value));
+            let (value, rest) = parse_param_value(value)?;
+            parameters.push((id, name, value));
             text = rest;
         }
         text = text.strip_prefix(']')?;
     }
-    (text.is_empty() || text.starts_with(' ')).then(|| (elements, text.get(1..).unwrap_or("")))
+    (text.is_empty() || text.starts_with(' ')).then(|| (parameters, text.get(1..).unwrap_or("")))
 }
 
 /// Parses a value up to its closing quote. Only `"`, `\` and `]` are escaped (RFC 5424, section 6.3.3).
-fn value_of(text: &str) -> Option<(Cow<'_, str>, &str)> {
+fn parse_param_value(text: &str) -> Option<(Cow<'_, str>, &str)> {
     let mut is_escaped = false;
     let end = text.bytes().position(|byte| {
         let ends = byte == b'"' && !is_escaped;
@@ -264,7 +264,7 @@ mod tests {
     fn messages_of_rfc_5424_are_read() {
         let text = "<165>1 2003-10-11T22:14:15.003Z mymachine.example.com evntslog 12 ID47 \
                     [exampleSDID@32473 iut=\"3\" eventSource=\"a\\\"]b\\c\"][x@1] \u{feff}An application event";
-        let message = Message::read(text, NOW);
+        let message = Message::parse(text, NOW);
         assert_eq!(
             (message.severity, message.facility, message.time),
             ("notice", "local4", Some(1_065_910_455_003_000_000))
@@ -277,7 +277,7 @@ mod tests {
             message.data.iter().map(|(id, name, value)| format!("{id} {name} {value}")).collect();
         assert_eq!(data, ["exampleSDID@32473 iut 3", "exampleSDID@32473 eventSource a\"]b\\c"]);
         assert_eq!(message.text, "An application event");
-        let message = Message::read("<0>1 - - - - - -", NOW);
+        let message = Message::parse("<0>1 - - - - - -", NOW);
         assert_eq!(
             (message.severity, message.facility, message.text, message.time),
             ("emergency", "kern", "", None)
@@ -286,35 +286,35 @@ mod tests {
 
     #[test]
     fn messages_of_rfc_3164_are_read_with_the_nearest_year() {
-        let message = Message::read("<34>Dec 11 22:14:15 mymachine su[7]: 'su root' failed", NOW);
+        let message = Message::parse("<34>Dec 11 22:14:15 mymachine su[7]: 'su root' failed", NOW);
         assert_eq!(
             (message.host, message.app, message.process, message.text),
             ("mymachine", "su", "7", "'su root' failed")
         );
         assert_eq!(message.time, Some(1_765_491_255 * SECOND));
-        let message = Message::read("<13>Jan  1 00:00:00 host Message", NOW);
+        let message = Message::parse("<13>Jan  1 00:00:00 host Message", NOW);
         assert_eq!((message.host, message.app, message.text), ("host", "", "Message"));
         assert_eq!(message.time, Some(1_767_225_600 * SECOND));
-        let message = Message::read("<13>2026-01-02T03:04:05+01:00 host app: text", NOW);
+        let message = Message::parse("<13>2026-01-02T03:04:05+01:00 host app: text", NOW);
         assert_eq!((message.host, message.app, message.text), ("host", "app", "text"));
     }
 
     #[test]
     fn cisco_messages_are_parsed() {
         let text = "<189>269614: 000123: core1: *Apr 11 10:02:08.123 UTC: %LINK-3-UPDOWN: Interface down";
-        let message = Message::read(text, NOW);
+        let message = Message::parse(text, NOW);
         assert_eq!((message.counter, message.sequence, message.host), ("269614", "000123", "core1"));
         assert_eq!(
             (message.text, message.time.unwrap() % SECOND),
             ("%LINK-3-UPDOWN: Interface down", 123_000_000)
         );
-        assert_eq!(Message::read("<189>17: Apr 11 10:02:08: %SYS-5-X: y", NOW).text, "%SYS-5-X: y");
+        assert_eq!(Message::parse("<189>17: Apr 11 10:02:08: %SYS-5-X: y", NOW).text, "%SYS-5-X: y");
         for (text, host, counter, seconds) in [
             ("<166>Dec 22 2026 17:58:20 asa1 : %ASA-6-302014: x", "asa1", "", Some(1_797_962_300)),
             ("<189>86: *Dec 22 2026 17:58:20: %ASA-6-302014: x", "", "86", Some(1_797_962_300)),
             ("<189>82: 00:20:10: %ASA-6-302014: x", "", "82", None),
         ] {
-            let message = Message::read(text, NOW);
+            let message = Message::parse(text, NOW);
             assert_eq!(
                 (message.host, message.counter, message.text),
                 (host, counter, "%ASA-6-302014: x"),
@@ -322,23 +322,23 @@ mod tests {
             );
             assert_eq!(message.time.map(|time| time / SECOND), seconds, "{text}");
         }
-        let message = Message::read("<13>Dec 22 17:59:00 myapp[12]: hello", NOW);
+        let message = Message::parse("<13>Dec 22 17:59:00 myapp[12]: hello", NOW);
         assert_eq!((message.host, message.app, message.process, message.text), ("", "myapp", "12", "hello"));
     }
 
     #[test]
     fn unrecognized_input_becomes_message_text() {
         for text in ["hello", "http://x", "<999>a", "<13>no time: here", "<13>1 x", "<", ""] {
-            let message = Message::read(text, NOW);
+            let message = Message::parse(text, NOW);
             assert!(text.ends_with(message.text) && message.time.is_none(), "{text}: {message:?}");
         }
-        assert_eq!(Message::read("<13>CEF:0|a|b", NOW).text, "CEF:0|a|b");
+        assert_eq!(Message::parse("<13>CEF:0|a|b", NOW).text, "CEF:0|a|b");
     }
 
     proptest! {
         #[test]
         fn arbitrary_text_does_not_panic(text in "(<[0-9]{1,3}>)?(1 |Apr 1|[0-9: ]{0,5})?.*") {
-            let message = Message::read(&text, NOW);
+            let message = Message::parse(&text, NOW);
             prop_assert!(text.ends_with(message.text));
         }
     }

@@ -3,7 +3,7 @@
 mod arguments;
 mod framing;
 mod intake;
-mod listening;
+mod listener;
 mod message;
 
 use std::sync::Arc;
@@ -18,18 +18,18 @@ use tokio::time::{Duration, interval};
 pub use arguments::Arguments;
 use arguments::Protocol;
 use intake::Intake;
-use listening::Listening;
+use listener::RunningListener;
 
 /// How often health is updated.
-const LOOK: Duration = Duration::from_secs(1);
+const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The component's state.
 pub struct Syslog {
     arguments: Arguments,
     intake: Arc<Intake>,
-    listening: Vec<Listening>,
+    listening: Vec<RunningListener>,
     /// Why the last arguments were rejected.
-    refused: Option<String>,
+    update_error: Option<String>,
 }
 
 /// The component's debug information.
@@ -97,33 +97,33 @@ impl Component for Syslog {
             resolver: Default::default(),
             names: Default::default(),
         });
-        let start = |listener| Listening::start(listener, &intake).map_err(BuildError::new);
+        let start = |listener| RunningListener::start(listener, &intake).map_err(BuildError::new);
         let listening = arguments.listener.iter().map(start).collect::<Result<_, _>>()?;
-        Ok((Self { arguments, intake, listening, refused: None }, NoExports {}))
+        Ok((Self { arguments, intake, listening, update_error: None }, NoExports {}))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
-        let mut looks = interval(LOOK);
+        let mut health_ticks = interval(HEALTH_INTERVAL);
         loop {
             tokio::select! {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
                         let updated = self.update(arguments, context.setup()).await;
-                        self.refused = updated.err().map(|error| {
-                            context.health().refused(error);
+                        self.update_error = updated.err().map(|error| {
+                            context.health().reject_update(error);
                             context.health().get().message
                         });
                     }
                     Event::Debug(reply) => reply.send(&self.info()),
                     Event::Stop(_) => break,
                 },
-                _ = looks.tick() => self.report(context.setup()),
+                _ = health_ticks.tick() => self.report(context.setup()),
             }
         }
         for listening in self.listening {
-            listening.end().await;
+            listening.stop().await;
         }
-        self.intake.outputs.load().each((), |queue| queue.flush());
+        self.intake.outputs.load().for_each_queue((), |queue| queue.flush());
         Ok(())
     }
 }
@@ -148,16 +148,16 @@ impl Syslog {
 
     /// Starts and stops listeners. Unchanged listeners keep their connections.
     async fn listen(&mut self, arguments: &Arguments) -> Result<(), String> {
-        let (stay, go): (Vec<_>, Vec<_>) = std::mem::take(&mut self.listening)
+        let (unchanged, removed): (Vec<_>, Vec<_>) = std::mem::take(&mut self.listening)
             .into_iter()
             .partition(|listening| arguments.listener.contains(&listening.listener));
-        self.listening = stay;
-        for listening in go {
-            listening.end().await;
+        self.listening = unchanged;
+        for listening in removed {
+            listening.stop().await;
         }
         for listener in &arguments.listener {
             if !self.listening.iter().any(|listening| listening.listener == *listener) {
-                self.listening.push(Listening::start(listener, &self.intake)?);
+                self.listening.push(RunningListener::start(listener, &self.intake)?);
             }
         }
         Ok(())
@@ -166,9 +166,9 @@ impl Syslog {
     fn report(&self, setup: &Setup) {
         let addresses: Vec<String> =
             self.listening.iter().map(|listening| listening.address.to_string()).collect();
-        match &self.refused {
+        match &self.update_error {
             Some(error) => setup.health().unhealthy(error.clone()),
-            None if !self.intake.has_room() => {
+            None if !self.intake.has_capacity() => {
                 setup.health().unhealthy(
                     "a downstream component is full: datagrams are dropped and connections are paused",
                 );
@@ -178,7 +178,7 @@ impl Syslog {
     }
 
     fn info(&self) -> DebugInfo {
-        let info = |listening: &Listening| ListenerInfo {
+        let info = |listening: &RunningListener| ListenerInfo {
             ready: true,
             listen_address: listening.address.to_string(),
         };

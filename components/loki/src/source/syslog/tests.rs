@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use component::{Services, Transformer};
-use model::flow::Room;
+use component::{Services, TransformComponent};
+use model::flow::Capacity;
 use syntax::{Scope, ToValue as _};
 use testkit::{CollectedLines, Line};
 use tokio::io::AsyncWriteExt as _;
@@ -12,24 +12,24 @@ use tokio::net::{TcpStream, UdpSocket};
 use super::*;
 use crate::LogsReceiver;
 
-struct Stage {
+struct Fixture {
     syslog: Syslog,
     lines: CollectedLines,
     setup: Setup,
 }
 
-fn arguments(lines: &CollectedLines, more: &str) -> Arguments {
-    let to = LogsReceiver::new("to");
-    to.fill(lines.clone());
-    let scope = Scope::new().with("to", vec![to.to_value()].to_value());
-    syntax::decode_str(&format!("forward_to = to\n{more}"), &scope).unwrap()
+fn arguments(lines: &CollectedLines, extra_arguments: &str) -> Arguments {
+    let receiver = LogsReceiver::new("to");
+    receiver.fill(lines.clone());
+    let scope = Scope::new().with("to", vec![receiver.to_value()].to_value());
+    syntax::decode_str(&format!("forward_to = to\n{extra_arguments}"), &scope).unwrap()
 }
 
-impl Stage {
-    fn new(more: &str) -> Self {
+impl Fixture {
+    fn new(extra_arguments: &str) -> Self {
         let lines = CollectedLines::default();
         let setup = Setup::detached("loki.source.syslog.x", Path::new("/nowhere"), Services::default());
-        let (syslog, _) = Syslog::build(arguments(&lines, more), &setup).unwrap();
+        let (syslog, _) = Syslog::build(arguments(&lines, extra_arguments), &setup).unwrap();
         Self { syslog, lines, setup }
     }
 
@@ -44,37 +44,38 @@ impl Stage {
     }
 }
 
-const BOTH: &str = "listener {\naddress = \"127.0.0.1:0\"\nlabels = {a = \"b\"}\nuse_incoming_timestamp = true\n}\n\
+const TCP_AND_UDP: &str = "listener {\naddress = \"127.0.0.1:0\"\nlabels = {a = \"b\"}\nuse_incoming_timestamp = true\n}\n\
                     listener {\naddress = \"127.0.0.1:0\"\nprotocol = \"udp\"\n}";
 
 #[tokio::test]
 async fn messages_arrive_over_tcp_and_udp() {
-    let mut stage = Stage::new(BOTH);
-    let [tcp, udp] = [0, 1].map(|place: usize| stage.syslog.listening[place].address);
+    let mut fixture = Fixture::new(TCP_AND_UDP);
+    let [tcp, udp] = [0, 1].map(|index: usize| fixture.syslog.listening[index].address);
     let mut stream = TcpStream::connect(tcp).await.unwrap();
     stream
         .write_all(b"<13>1 2026-01-02T03:04:05Z h app - - - one\n28 <13>Jan  1 00:00:00 h x: two\n")
         .await
         .unwrap();
-    let lines = stage.lines(2).await;
+    let lines = fixture.lines(2).await;
     assert_eq!(
         (&*lines[0].text, &*lines[0].labels, lines[0].time),
         ("one", r#"{a="b"}"#, 1_767_323_045_000_000_000)
     );
     UdpSocket::bind("127.0.0.1:0").await.unwrap().send_to(b"<13>1 - - - - - - three\n", udp).await.unwrap();
-    assert_eq!(stage.lines(1).await[0].text, "three");
+    assert_eq!(fixture.lines(1).await[0].text, "three");
     // The connection survives an update, and a listener that fails to bind leaves the old ones running.
-    let with_third = format!("{BOTH}\nlistener {{\naddress = \"203.0.113.1:5\"\n}}");
-    let error = stage.syslog.update(arguments(&stage.lines, &with_third), &stage.setup).await.unwrap_err();
+    let with_third = format!("{TCP_AND_UDP}\nlistener {{\naddress = \"203.0.113.1:5\"\n}}");
+    let error =
+        fixture.syslog.update(arguments(&fixture.lines, &with_third), &fixture.setup).await.unwrap_err();
     assert!(error.contains("failed to listen on 203.0.113.1:5"), "{error}");
     stream.write_all(b"<13>1 - - - - - - four").await.unwrap();
     stream.shutdown().await.unwrap();
-    assert_eq!(stage.lines(1).await[0].text, "four");
+    assert_eq!(fixture.lines(1).await[0].text, "four");
 }
 
 #[tokio::test]
 async fn relabel_rules_see_message_and_sender_labels() {
-    let mut stage = Stage::new("listener {\naddress = \"127.0.0.1:0\"\nlabel_structured_data = true\n}");
+    let mut fixture = Fixture::new("listener {\naddress = \"127.0.0.1:0\"\nlabel_structured_data = true\n}");
     let rule = |source: &str, target: &str| component::RuleBlock {
         source_labels: vec![source.to_owned()],
         target_label: target.to_owned(),
@@ -86,72 +87,73 @@ async fn relabel_rules_see_message_and_sender_labels() {
         rule("__syslog_message_sd_x_1_y", "y"),
     ];
     let rules = component::RelabelRules(Arc::new(component::RuleBlock::compile(&rules).unwrap()));
-    let new = Arguments { relabel_rules: Some(rules), ..stage.syslog.arguments.clone() };
-    stage.syslog.update(new, &stage.setup).await.unwrap();
-    let mut stream = TcpStream::connect(stage.syslog.listening[0].address).await.unwrap();
+    let new = Arguments { relabel_rules: Some(rules), ..fixture.syslog.arguments.clone() };
+    fixture.syslog.update(new, &fixture.setup).await.unwrap();
+    let mut stream = TcpStream::connect(fixture.syslog.listening[0].address).await.unwrap();
     stream
         .write_all(b"<11>1 - - - - - [x@1 y=\"z\"] text\n<11>1 - - - - - -\n<11>1 - - - - - - last\n")
         .await
         .unwrap();
-    let lines = stage.lines(2).await;
+    let lines = fixture.lines(2).await;
     assert_eq!(lines[0].labels, r#"{from="127.0.0.1", level="error", y="z"}"#);
-    assert_eq!((lines.len(), stage.syslog.intake.empty.get()), (2, 1));
+    assert_eq!((lines.len(), fixture.syslog.intake.empty.get()), (2, 1));
 }
 
-impl Stage {
+impl Fixture {
     /// Puts a `loki.process` with these stages between the listeners and the lines.
-    fn process(&self, stages: &str) -> Transformer<stages::Process> {
+    fn process(&self, stages: &str) -> TransformComponent<stages::Process> {
         let scope = Scope::new().with("to", self.syslog.arguments.forward_to.to_value());
         let arguments = syntax::decode_str(&format!("forward_to = to\n{stages}"), &scope).unwrap();
-        let (process, exports) = Transformer::<stages::Process>::build(arguments, &self.setup).unwrap();
+        let (process, exports) =
+            TransformComponent::<stages::Process>::build(arguments, &self.setup).unwrap();
         let outputs = Fanout::new(vec![exports.receiver], &self.setup).unwrap();
         self.syslog.intake.outputs.store(Arc::new(outputs));
         process
     }
 
     async fn metric(&self, line: &str) {
-        testkit::until(line, || self.setup.metrics().text().lines().any(|known| known == line)).await;
+        testkit::until(line, || self.setup.metrics().text().lines().any(|candidate| candidate == line)).await;
     }
 }
 
 #[tokio::test]
 async fn datagrams_above_a_rate_limit_are_delayed_not_dropped() {
-    let stage = Stage::new(BOTH);
-    let _process = stage.process("stage.limit {\nrate = 0.001\nburst = 2\n}");
+    let fixture = Fixture::new(TCP_AND_UDP);
+    let _process = fixture.process("stage.limit {\nrate = 0.001\nburst = 2\n}");
     let sender = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     for sent in 1..=10 {
-        sender.send_to(b"<13>1 - - - - - - x", stage.syslog.listening[1].address).await.unwrap();
-        stage.metric(&format!("loki_source_syslog_entries_total {sent}")).await;
+        sender.send_to(b"<13>1 - - - - - - x", fixture.syslog.listening[1].address).await.unwrap();
+        fixture.metric(&format!("loki_source_syslog_entries_total {sent}")).await;
     }
-    assert_eq!(stage.lines.len(), 2);
-    stage.syslog.intake.outputs.load().each((), |queue| queue.flush());
-    assert_eq!(stage.lines.len(), 10, "a stopping source flushes the delayed lines");
+    assert_eq!(fixture.lines.len(), 2);
+    fixture.syslog.intake.outputs.load().for_each_queue((), |queue| queue.flush());
+    assert_eq!(fixture.lines.len(), 10, "a stopping source flushes the delayed lines");
 }
 
 #[tokio::test]
 async fn backpressure_drops_datagrams_and_pauses_connections() {
-    let stage = Stage::new(BOTH);
-    let [tcp, udp] = [0, 1].map(|place: usize| stage.syslog.listening[place].address);
-    stage.lines.queue().set_room(Room::Full);
+    let fixture = Fixture::new(TCP_AND_UDP);
+    let [tcp, udp] = [0, 1].map(|index: usize| fixture.syslog.listening[index].address);
+    fixture.lines.queue().set_capacity(Capacity::Full);
     let mut stream = TcpStream::connect(tcp).await.unwrap();
     stream.write_all(b"<13>1 - - - - - - waits\n").await.unwrap();
     UdpSocket::bind("127.0.0.1:0").await.unwrap().send_to(b"<13>1 - - - - - - x", udp).await.unwrap();
-    stage.metric("collector_source_syslog_dropped_datagrams_total 1").await;
-    stage.lines.queue().set_room(Room::Free);
-    assert_eq!(stage.lines(1).await[0].text, "waits");
+    fixture.metric("collector_source_syslog_dropped_datagrams_total 1").await;
+    fixture.lines.queue().set_capacity(Capacity::Available);
+    assert_eq!(fixture.lines(1).await[0].text, "waits");
 }
 
 #[tokio::test]
 async fn oversized_messages_and_structured_data_are_counted() {
-    let stage = Stage::new("listener {\naddress = \"127.0.0.1:0\"\nlabel_structured_data = true\n}");
+    let fixture = Fixture::new("listener {\naddress = \"127.0.0.1:0\"\nlabel_structured_data = true\n}");
     let rules = component::RelabelRules(Arc::new(component::RuleBlock::compile(&[]).unwrap()));
-    stage.syslog.intake.rules.store(Arc::new(Some(rules)));
-    let mut stream = TcpStream::connect(stage.syslog.listening[0].address).await.unwrap();
+    fixture.syslog.intake.rules.store(Arc::new(Some(rules)));
+    let mut stream = TcpStream::connect(fixture.syslog.listening[0].address).await.unwrap();
     let parameters: String = (0..100).map(|number| format!(" p{number}=\"v\"")).collect();
     let message = format!("<13>1 - - - - - [{}{parameters}] text\n", "i".repeat(10_000));
     stream.write_all(message.as_bytes()).await.unwrap();
-    assert_eq!(stage.lines(1).await[0].text, "text");
-    stage.metric("collector_source_syslog_limit_reached_total{limit=\"structured_data\"} 1").await;
+    assert_eq!(fixture.lines(1).await[0].text, "text");
+    fixture.metric("collector_source_syslog_limit_reached_total{limit=\"structured_data\"} 1").await;
     stream.write_all(&vec![b'x'; framing::MAX_MESSAGE + 1]).await.unwrap();
-    stage.metric("collector_source_syslog_limit_reached_total{limit=\"message_size\"} 1").await;
+    fixture.metric("collector_source_syslog_limit_reached_total{limit=\"message_size\"} 1").await;
 }

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::signature::{RSA_PKCS1_2048_8192_SHA512, RsaKeyPair, UnparsedPublicKey};
 use serde_json::json;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
 use super::*;
 
@@ -12,8 +12,8 @@ const KEY_FILE: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/clients/net/src/auth/google/test_key.pem");
 
 /// Sends two requests with these arguments. Returns the token URL and the form that the server received.
-async fn asked(arguments: &str) -> (String, Vec<(String, String)>) {
-    let server = Server::start(|_| answer(200, r#"{"access_token":"t","expires_in":60}"#)).await;
+async fn request_token(arguments: &str) -> (String, Vec<(String, String)>) {
+    let server = Server::start(|_| build_response(200, r#"{"access_token":"t","expires_in":60}"#)).await;
     let url = server.url("/token");
     let source = format!("client_id = \"shop\"\ntoken_url = {url:?}\n{arguments}");
     let config = OAuth2::client(&syntax::decode_str(&source, &syntax::Scope::new()).unwrap()).unwrap();
@@ -21,15 +21,15 @@ async fn asked(arguments: &str) -> (String, Vec<(String, String)>) {
     for _ in 0..2 {
         client.send(http::Request::get(server.url("/")).body(Default::default()).unwrap()).await.unwrap();
     }
-    let asked = server.take();
-    assert_eq!(asked.len(), 3, "a token with a lifetime below expiry_buffer must also be cached");
-    assert_eq!(asked[2].headers()["authorization"], "Bearer t");
-    (url, url::form_urlencoded::parse(asked[0].body()).into_owned().collect())
+    let requests = server.take();
+    assert_eq!(requests.len(), 3, "a token with a lifetime below expiry_buffer must also be cached");
+    assert_eq!(requests[2].headers()["authorization"], "Bearer t");
+    (url, url::form_urlencoded::parse(requests[0].body()).into_owned().collect())
 }
 
 #[tokio::test]
 async fn jwt_assertion_is_signed_and_exchanged_for_token() {
-    let (url, form) = asked(&format!(
+    let (url, form) = request_token(&format!(
         "grant_type = {JWT_BEARER:?}\nclient_certificate_key_file = {KEY_FILE:?}\nclient_certificate_key_id = \"k\"\n\
          signature_algorithm = \"RS512\"\nscopes = [\"a\", \"b\"]\nclaims = {{sub = \"other\", more = {{list = [1, true]}}}}"
     ))
@@ -60,7 +60,8 @@ async fn jwt_assertion_is_signed_and_exchanged_for_token() {
 #[tokio::test]
 async fn endpoint_params_allow_multiple_values_and_override_grant() {
     let (_, form) =
-        asked("client_secret = \"s\"\nendpoint_params = {grant_type = [\"x\"], to = [\"a\", \"b\"]}").await;
+        request_token("client_secret = \"s\"\nendpoint_params = {grant_type = [\"x\"], to = [\"a\", \"b\"]}")
+            .await;
     let form: Vec<String> = form.iter().map(|(name, value)| format!("{name}={value}")).collect();
     assert_eq!(form, ["grant_type=x", "to=a", "to=b"]);
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use otlp::make::Histogram;
+use otlp::encode::Histogram;
 use syntax::Block;
 
 use crate::Output;
@@ -179,7 +179,7 @@ impl HistogramConfig {
         buckets.iter().map(|bound| bound.as_secs_f64() * unit).collect()
     }
 
-    pub(super) fn new_one(&self, bounds: &[f64]) -> Histogram {
+    pub(super) fn new_histogram(&self, bounds: &[f64]) -> Histogram {
         match &self.exponential {
             Some(exponential) => Histogram::exponential(exponential.max_size),
             None => Histogram::explicit(bounds),

@@ -72,27 +72,27 @@ async fn api() -> Result<(Client, String), String> {
 }
 
 /// Returns the addresses of the service's instances.
-pub(super) async fn discover(config: CloudMap, known: Api) -> Result<Vec<String>, String> {
-    let failed = |error: &dyn std::fmt::Display| {
+pub(super) async fn discover(config: CloudMap, cached_api: Api) -> Result<Vec<String>, String> {
+    let describe_error = |error: &dyn std::fmt::Display| {
         format!("Cloud Map: {}.{}: {error}", config.service_name, config.namespace)
     };
-    let (client, url) = known.get_or_try_init(api).await.map_err(|error| failed(&error))?;
-    let mut question = json!({
+    let (client, url) = cached_api.get_or_try_init(api).await.map_err(|error| describe_error(&error))?;
+    let mut query = json!({
         "NamespaceName": config.namespace,
         "ServiceName": config.service_name,
         "HealthStatus": config.health_status.as_str(),
         "MaxResults": MAX_RESULTS,
     });
     if !config.owner_account.is_empty() {
-        question["OwnerAccount"] = json!(config.owner_account);
+        query["OwnerAccount"] = json!(config.owner_account);
     }
     let request = Request::post(url)
         .header(header::CONTENT_TYPE, "application/x-amz-json-1.1")
         .header("x-amz-target", "Route53AutoNaming_v20170314.DiscoverInstances")
-        .body(question.to_string().into())
-        .map_err(|error| failed(&error))?;
-    let answer = client.ask(request, config.timeout).await.map_err(|error| failed(&error))?;
-    let answer: Value = serde_json::from_slice(&answer.body).map_err(|error| failed(&error))?;
+        .body(query.to_string().into())
+        .map_err(|error| describe_error(&error))?;
+    let response = client.fetch(request, config.timeout).await.map_err(|error| describe_error(&error))?;
+    let response: Value = serde_json::from_slice(&response.body).map_err(|error| describe_error(&error))?;
     let address = |instance: &Value| {
         let attribute = |name: &str| instance["Attributes"][name].as_str();
         let port = config.port.or_else(|| attribute("AWS_INSTANCE_PORT")?.parse().ok()).unwrap_or(4317);
@@ -100,5 +100,5 @@ pub(super) async fn discover(config: CloudMap, known: Api) -> Result<Vec<String>
         let host = host.or_else(|| attribute("AWS_INSTANCE_IPV6").map(|host| format!("[{host}]")))?;
         Some(format!("{host}:{port}"))
     };
-    Ok(answer["Instances"].as_array().into_iter().flatten().filter_map(address).collect())
+    Ok(response["Instances"].as_array().into_iter().flatten().filter_map(address).collect())
 }

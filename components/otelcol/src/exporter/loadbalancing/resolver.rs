@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kubernetes::object::Endpoints;
-use kubernetes::{Access, Query, Surroundings, View, Watched as _, Watches};
+use kubernetes::{Access, AnyView as _, HostEnvironment, Query, View, Watches};
 use prometheus::{GaugeVec, IntCounterVec};
 use syntax::Block;
 use tokio::task::JoinHandle;
@@ -73,13 +73,13 @@ pub struct Kubernetes {
 
 impl ResolverConfig {
     pub(super) fn check(&self) -> Result<(), String> {
-        let given = [
+        let configured = [
             self.listed.is_some(),
             self.dns.is_some(),
             self.kubernetes.is_some(),
             self.aws_cloud_map.is_some(),
         ];
-        match given.into_iter().filter(|given| *given).count() {
+        match configured.into_iter().filter(|configured| *configured).count() {
             1 => {}
             0 => {
                 return Err("resolver: a `static`, `dns`, `kubernetes` or `aws_cloud_map` block is required"
@@ -113,35 +113,35 @@ impl ResolverConfig {
 
 /// Discovers the backends.
 pub(super) struct Resolver {
-    how: How,
+    kind: ResolverKind,
     addresses: Vec<String>,
-    trouble: Option<String>,
-    counted: Counted,
+    last_error: Option<String>,
+    metrics: ResolverMetrics,
 }
 
 /// Resolver metrics, labelled by resolver type (`metadata.yaml` in OpenTelemetry's `loadbalancingexporter`).
 #[derive(Clone)]
-pub(super) struct Counted {
-    receivers: GaugeVec,
-    changes: IntCounterVec,
-    looks: IntCounterVec,
+pub(super) struct ResolverMetrics {
+    backends: GaugeVec,
+    updates: IntCounterVec,
+    resolutions: IntCounterVec,
 }
 
-impl Counted {
+impl ResolverMetrics {
     pub fn new(metrics: &self_metrics::Metrics) -> Result<Self, self_metrics::Error> {
-        let name = |end: &str| format!("otelcol_loadbalancer_num_{end}");
+        let name = |suffix: &str| format!("otelcol_loadbalancer_num_{suffix}");
         Ok(Self {
-            receivers: metrics.gauges(
+            backends: metrics.gauges(
                 &name("backends"),
                 "Number of backends currently in use.",
                 &["resolver"],
             )?,
-            changes: metrics.counters(
+            updates: metrics.counters(
                 &name("backend_updates_total"),
                 "Total number of updates to the list of backends.",
                 &["resolver"],
             )?,
-            looks: metrics.counters(
+            resolutions: metrics.counters(
                 &name("resolutions_total"),
                 "Total number of backend resolutions.",
                 &["resolver", "success"],
@@ -152,22 +152,22 @@ impl Counted {
 
 /// Polling state: the time of the last query and the query in flight.
 #[derive(Default)]
-struct Asking(Option<Instant>, Option<JoinHandle<Found>>);
+struct Poller(Option<Instant>, Option<JoinHandle<Resolution>>);
 
-impl Asking {
+impl Poller {
     /// Waits for the result of the next query. Cancel-safe.
-    async fn next<F>(&mut self, interval: Duration, ask: impl FnOnce() -> F) -> Found
+    async fn next<F>(&mut self, interval: Duration, query: impl FnOnce() -> F) -> Resolution
     where
-        F: Future<Output = Found> + Send + 'static,
+        F: Future<Output = Resolution> + Send + 'static,
     {
-        if let Self(Some(asked), None) = self {
-            tokio::time::sleep_until((*asked + interval).into()).await;
+        if let Self(Some(last_query), None) = self {
+            tokio::time::sleep_until((*last_query + interval).into()).await;
         }
         // The query runs in its own task because the caller drops this future to handle other events.
-        let task = self.1.get_or_insert_with(|| tokio::spawn(ask()));
-        let found = task.await.unwrap_or_else(|error| Err(error.to_string()));
+        let task = self.1.get_or_insert_with(|| tokio::spawn(query()));
+        let resolved = task.await.unwrap_or_else(|error| Err(error.to_string()));
         *self = Self(Some(Instant::now()), None);
-        found
+        resolved
     }
 }
 
@@ -178,45 +178,45 @@ fn or_default(time: &mut Duration, seconds: u64) {
     }
 }
 
-type Found = Result<Vec<String>, String>;
+type Resolution = Result<Vec<String>, String>;
 
-enum How {
+enum ResolverKind {
     /// The flag records whether the list has been returned.
-    Listed(Static, bool),
-    Dns(Dns, Asking),
-    CloudMap(CloudMap, cloud_map::Api, Asking),
+    Static(Static, bool),
+    Dns(Dns, Poller),
+    CloudMap(CloudMap, cloud_map::Api, Poller),
     Kubernetes(Kubernetes, Option<View<Endpoints>>),
-    Nothing,
+    Unconfigured,
 }
 
 impl Resolver {
-    pub fn new(config: &ResolverConfig, counted: Counted) -> Self {
-        let how = match config.clone() {
-            ResolverConfig { listed: Some(listed), .. } => How::Listed(listed, false),
+    pub fn new(config: &ResolverConfig, metrics: ResolverMetrics) -> Self {
+        let kind = match config.clone() {
+            ResolverConfig { listed: Some(listed), .. } => ResolverKind::Static(listed, false),
             ResolverConfig { dns: Some(mut dns), .. } => {
                 or_default(&mut dns.interval, 5);
                 or_default(&mut dns.timeout, 1);
-                How::Dns(dns, Asking::default())
+                ResolverKind::Dns(dns, Poller::default())
             }
             ResolverConfig { aws_cloud_map: Some(mut map), .. } => {
                 or_default(&mut map.interval, 30);
                 or_default(&mut map.timeout, 5);
-                How::CloudMap(map, cloud_map::Api::default(), Asking::default())
+                ResolverKind::CloudMap(map, cloud_map::Api::default(), Poller::default())
             }
-            ResolverConfig { kubernetes: Some(kubernetes), .. } => How::Kubernetes(kubernetes, None),
-            _ => How::Nothing,
+            ResolverConfig { kubernetes: Some(kubernetes), .. } => ResolverKind::Kubernetes(kubernetes, None),
+            _ => ResolverKind::Unconfigured,
         };
-        counted.receivers.reset();
-        Self { how, addresses: Vec::new(), trouble: None, counted }
+        metrics.backends.reset();
+        Self { kind, addresses: Vec::new(), last_error: None, metrics }
     }
 
     /// Returns the value of the `resolver` metric label.
     const fn name(&self) -> &'static str {
-        match self.how {
-            How::Listed(..) | How::Nothing => "static",
-            How::Dns(..) => "dns",
-            How::CloudMap(..) => "aws",
-            How::Kubernetes(..) => "k8s",
+        match self.kind {
+            ResolverKind::Static(..) | ResolverKind::Unconfigured => "static",
+            ResolverKind::Dns(..) => "dns",
+            ResolverKind::CloudMap(..) => "aws",
+            ResolverKind::Kubernetes(..) => "k8s",
         }
     }
 
@@ -226,71 +226,74 @@ impl Resolver {
     }
 
     /// Returns the reason why the last resolution found no backends.
-    pub fn trouble(&self) -> Option<String> {
-        self.trouble.clone()
+    pub fn last_error(&self) -> Option<String> {
+        self.last_error.clone()
     }
 
     /// Waits until the set of backends changes. Cancel-safe.
     pub async fn changed(&mut self) {
         loop {
-            let found = match &mut self.how {
-                How::Listed(listed, told) if !*told => {
-                    *told = true;
+            let resolved = match &mut self.kind {
+                ResolverKind::Static(listed, is_returned) if !*is_returned => {
+                    *is_returned = true;
                     Ok(listed.hostnames.clone())
                 }
-                How::Dns(dns, asking) => asking.next(dns.interval, || lookup(dns.clone())).await,
-                How::CloudMap(map, api, asking) => {
-                    asking.next(map.interval, || cloud_map::discover(map.clone(), api.clone())).await
+                ResolverKind::Dns(dns, poller) => poller.next(dns.interval, || lookup(dns.clone())).await,
+                ResolverKind::CloudMap(map, api, poller) => {
+                    poller.next(map.interval, || cloud_map::discover(map.clone(), api.clone())).await
                 }
-                How::Kubernetes(kubernetes, view) => match view {
+                ResolverKind::Kubernetes(kubernetes, view) => match view {
                     Some(view) => {
                         view.changed().await;
                         endpoints(kubernetes, view)
                     }
                     None => match watch(kubernetes) {
-                        Ok(begun) => endpoints(kubernetes, view.insert(begun)),
+                        Ok(new_view) => endpoints(kubernetes, view.insert(new_view)),
                         Err(error) => {
-                            self.trouble = Some(error);
+                            self.last_error = Some(error);
                             std::future::pending().await
                         }
                     },
                 },
-                How::Listed(..) | How::Nothing => std::future::pending().await,
+                ResolverKind::Static(..) | ResolverKind::Unconfigured => std::future::pending().await,
             };
             let name = self.name();
-            self.counted.looks.with_label_values(&[name, if found.is_ok() { "true" } else { "false" }]).inc();
+            self.metrics
+                .resolutions
+                .with_label_values(&[name, if resolved.is_ok() { "true" } else { "false" }])
+                .inc();
             // A failed or empty resolution keeps the previous backends.
-            match found {
-                Ok(mut found) if !found.is_empty() => {
-                    self.trouble = None;
-                    found.sort();
-                    found.dedup();
-                    if found != self.addresses {
-                        self.counted.receivers.with_label_values(&[name]).set(found.len() as f64);
-                        self.counted.changes.with_label_values(&[name]).inc();
-                        self.addresses = found;
+            match resolved {
+                Ok(mut resolved) if !resolved.is_empty() => {
+                    self.last_error = None;
+                    resolved.sort();
+                    resolved.dedup();
+                    if resolved != self.addresses {
+                        self.metrics.backends.with_label_values(&[name]).set(resolved.len() as f64);
+                        self.metrics.updates.with_label_values(&[name]).inc();
+                        self.addresses = resolved;
                         return;
                     }
                 }
-                Ok(_) => self.trouble = Some("no backends found".to_owned()),
-                Err(error) => self.trouble = Some(error),
+                Ok(_) => self.last_error = Some("no backends found".to_owned()),
+                Err(error) => self.last_error = Some(error),
             }
         }
     }
 }
 
-async fn lookup(dns: Dns) -> Found {
+async fn lookup(dns: Dns) -> Resolution {
     let port = dns.port.parse().unwrap_or(4317_u16);
-    let asked = tokio::time::timeout(dns.timeout, tokio::net::lookup_host((&*dns.hostname, port))).await;
-    let answer = asked.map_err(|_| format!("{}: DNS lookup timed out", dns.hostname))?;
-    let addresses = answer.map_err(|error| format!("{}: {error}", dns.hostname))?;
+    let result = tokio::time::timeout(dns.timeout, tokio::net::lookup_host((&*dns.hostname, port))).await;
+    let response = result.map_err(|_| format!("{}: DNS lookup timed out", dns.hostname))?;
+    let addresses = response.map_err(|error| format!("{}: {error}", dns.hostname))?;
     Ok(addresses.map(|address| address.to_string()).collect())
 }
 
 fn watch(kubernetes: &Kubernetes) -> Result<View<Endpoints>, String> {
     let (name, namespace) = kubernetes.service.split_once('.').unwrap_or((&kubernetes.service, ""));
     let namespace = match namespace.split('.').next().unwrap_or_default() {
-        "" => Surroundings::of_process().namespace()?,
+        "" => HostEnvironment::from_process().namespace()?,
         namespace => namespace.to_owned(),
     };
     let query = Query { namespace, labels: String::new(), fields: format!("metadata.name={name}") };
@@ -298,11 +301,11 @@ fn watch(kubernetes: &Kubernetes) -> Result<View<Endpoints>, String> {
 }
 
 fn endpoints(kubernetes: &Kubernetes, view: &mut View<Endpoints>) -> Result<Vec<String>, String> {
-    let news = view.news();
-    if let Some(failure) = news.failure() {
+    let updates = view.take_status();
+    if let Some(failure) = updates.failure() {
         return Err(failure);
     }
-    let mut found = Vec::new();
+    let mut resolved = Vec::new();
     for service in view.objects().values() {
         let (name, namespace) = (&service.metadata.name, &service.metadata.namespace);
         for address in service.subsets.iter().flat_map(|subset| &subset.addresses) {
@@ -312,8 +315,8 @@ fn endpoints(kubernetes: &Kubernetes, view: &mut View<Endpoints>) -> Result<Vec<
                 (false, _) if address.ip.contains(':') => format!("[{}]", address.ip),
                 (false, _) => address.ip.to_string(),
             };
-            found.extend(kubernetes.ports.iter().map(|port| format!("{host}:{port}")));
+            resolved.extend(kubernetes.ports.iter().map(|port| format!("{host}:{port}")));
         }
     }
-    Ok(found)
+    Ok(resolved)
 }

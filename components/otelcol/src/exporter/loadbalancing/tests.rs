@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use syntax::Scope;
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 
 use super::*;
 
@@ -19,7 +19,7 @@ async fn static_and_dns_resolvers_find_backends() {
         ("dns {\nhostname = \"127.0.0.1\"\nport = \"5000\"\n}", &["127.0.0.1:5000"]),
     ] {
         let metrics = self_metrics::Metrics::detached();
-        let mut resolver = Resolver::new(&resolver(source).unwrap(), Counted::new(&metrics).unwrap());
+        let mut resolver = Resolver::new(&resolver(source).unwrap(), ResolverMetrics::new(&metrics).unwrap());
         resolver.changed().await;
         assert_eq!(resolver.addresses(), expected);
         let kind = source.split(' ').next().unwrap();
@@ -40,7 +40,7 @@ async fn cloud_map_resolver_queries_service_instances() {
         {"Attributes": {"AWS_INSTANCE_IPV6": "2001:db8::1"}},
         {"Attributes": {"AWS_INSTANCE_CNAME": "other.example"}},
     ]});
-    let server = Server::start(move |_| answer(200, instances.to_string())).await;
+    let server = Server::start(move |_| build_response(200, instances.to_string())).await;
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let api = cloud_map::Api::new((client, server.url("/")).into());
     for (port, expected) in
@@ -52,21 +52,21 @@ async fn cloud_map_resolver_queries_service_instances() {
         let config = resolver(&source).unwrap().aws_cloud_map.unwrap();
         assert_eq!(cloud_map::discover(config, api.clone()).await.unwrap(), expected);
     }
-    let asked: serde_json::Value = serde_json::from_slice(server.take()[0].body()).unwrap();
+    let request: serde_json::Value = serde_json::from_slice(server.take()[0].body()).unwrap();
     assert_eq!(
-        asked,
+        request,
         json!({"NamespaceName": "n", "ServiceName": "s", "HealthStatus": "HEALTHY", "MaxResults": 1000})
     );
 }
 
 #[test]
 fn exactly_one_valid_resolver_is_required() {
-    for wrong in [
+    for invalid in [
         "",
         "static { hostnames = [] }",
         "static { hostnames = [\"a\"] }\ndns { hostname = \"a\" }",
         "dns {\nhostname = \"a\"\nport = \"x\"\n}",
     ] {
-        assert!(resolver(wrong).unwrap_err().starts_with("resolver"), "{wrong}");
+        assert!(resolver(invalid).unwrap_err().starts_with("resolver"), "{invalid}");
     }
 }

@@ -6,32 +6,32 @@ use otlp::Message;
 use proto::wire::signed;
 
 /// The default threshold of the zero bucket (Prometheus' `defaultZeroThreshold` for OTLP).
-const ZERO: f64 = 1e-128;
+const DEFAULT_ZERO_THRESHOLD: f64 = 1e-128;
 /// Gaps of fewer buckets than this are filled with empty buckets, because a new span would be larger.
 const GAP: i64 = 3;
 
 /// Converts an `ExponentialHistogramDataPoint`. Returns `None` if its buckets are wider than Prometheus
 /// supports.
-pub(super) fn of_scale(point: &Message<'_>) -> Option<Histogram> {
+pub(super) fn from_exponential(point: &Message<'_>) -> Option<Histogram> {
     let scale = signed(point.number(6)) as i32;
-    let (least, most) = (*EXPONENTIAL_SCHEMAS.start(), *EXPONENTIAL_SCHEMAS.end());
-    if scale < least {
+    let (min_schema, max_schema) = (*EXPONENTIAL_SCHEMAS.start(), *EXPONENTIAL_SCHEMAS.end());
+    if scale < min_schema {
         return None;
     }
-    let narrower = (scale - most).max(0);
+    let scale_reduction = (scale - max_schema).max(0);
     let side = |field| {
         let bytes = point.bytes(field);
         let buckets = Message::new(&bytes);
         // Index 0 is the first bucket above 1 in OpenTelemetry, but the bucket that ends at 1 in Prometheus.
         let first = signed(buckets.number(1));
-        let index = |at: usize| ((first + at as i64) >> narrower.min(63)) + 1;
+        let index = |at: usize| ((first + at as i64) >> scale_reduction.min(63)) + 1;
         sparse(buckets.varints(2).into_iter().enumerate().map(|(at, count)| (index(at), count)))
     };
     let ((positive_spans, positive), (negative_spans, negative)) = (side(8), side(9));
     let threshold = point.double(14).filter(|threshold| *threshold > 0.0);
     Some(Histogram {
-        schema: scale.min(most),
-        zero_threshold: threshold.unwrap_or(ZERO),
+        schema: scale.min(max_schema),
+        zero_threshold: threshold.unwrap_or(DEFAULT_ZERO_THRESHOLD),
         sum: point.double(5).unwrap_or(0.0),
         counts: Counts::Integer { count: point.number(4), zero_count: point.number(7), positive, negative },
         positive_spans,
@@ -42,8 +42,8 @@ pub(super) fn of_scale(point: &Message<'_>) -> Option<Histogram> {
 }
 
 /// Converts a `HistogramDataPoint`. Returns `None` if the numbers of bounds and counts do not match.
-pub(super) fn of_bounds(point: &Message<'_>) -> Option<Histogram> {
-    let (bounds, counts) = (point.doubles(7), point.longs(6));
+pub(super) fn from_explicit(point: &Message<'_>) -> Option<Histogram> {
+    let (bounds, counts) = (point.doubles(7), point.fixed64s(6));
     if bounds.len() + 1 != counts.len() {
         return None;
     }
@@ -70,24 +70,24 @@ fn sparse(buckets: impl Iterator<Item = (i64, u64)>) -> (Box<[Span]>, Box<[i64]>
             _ => merged.push((index, count as i64)),
         }
     }
-    let (mut spans, mut differences) = (Vec::<Span>::new(), Vec::new());
-    let (mut next, mut before) = (0, 0);
+    let (mut spans, mut deltas) = (Vec::<Span>::new(), Vec::new());
+    let (mut next, mut previous) = (0, 0);
     for (index, count) in merged {
         let gap = index - next;
         match spans.last_mut() {
             Some(span) if gap < GAP => {
                 for _ in 0..gap {
-                    differences.push(-before);
-                    before = 0;
+                    deltas.push(-previous);
+                    previous = 0;
                 }
                 span.length += gap as u32 + 1;
             }
             _ => spans.push(Span { offset: gap as i32, length: 1 }),
         }
-        differences.push(count - before);
-        (next, before) = (index + 1, count);
+        deltas.push(count - previous);
+        (next, previous) = (index + 1, count);
     }
-    (spans.into(), differences.into())
+    (spans.into(), deltas.into())
 }
 
 #[cfg(test)]
@@ -96,9 +96,9 @@ mod tests {
 
     #[test]
     fn sparse_encoding_omits_large_gaps() {
-        let (spans, differences) = sparse([(1, 2), (1, 1), (2, 5), (4, 1), (9, 7), (10, 0)].into_iter());
+        let (spans, deltas) = sparse([(1, 2), (1, 1), (2, 5), (4, 1), (9, 7), (10, 0)].into_iter());
         let spans: Vec<(i32, u32)> = spans.iter().map(|span| (span.offset, span.length)).collect();
         assert_eq!(spans, [(1, 4), (4, 1)]);
-        assert_eq!(*differences, [3, 2, -5, 1, 6]);
+        assert_eq!(*deltas, [3, 2, -5, 1, 6]);
     }
 }

@@ -22,11 +22,11 @@ use syntax::Block;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
 use rows::{Resource, Rows};
-use series::Chunks;
+use series::ChunkCache;
 
 /// The interval between `target_info` samples. A shorter one would produce duplicate timestamps with many
 /// senders. A longer one could make the series stale (Prometheus looks back 5 minutes).
-const INFO_EVERY: Duration = Duration::from_secs(30);
+const TARGET_INFO_INTERVAL: Duration = Duration::from_secs(30);
 
 const UNSUPPORTED: &str = "dropping data points that Prometheus cannot represent: deltas (convert them first with \
      otelcol.processor.deltatocumulative) or histograms with very wide buckets";
@@ -71,9 +71,9 @@ pub struct Arguments {
 /// The `otelcol.exporter.prometheus` component.
 pub struct Prometheus {
     arguments: Arguments,
-    chunks: Chunks,
+    chunks: ChunkCache,
     /// When `target_info` was last emitted, by resource hash.
-    told: Mutex<HashMap<u64, Instant>>,
+    target_info_sent: Mutex<HashMap<u64, Instant>>,
     dropped: IntCounter,
     health: HealthCell,
     /// The value of `dropped` at the previous tick.
@@ -94,8 +94,8 @@ impl Bridge for Prometheus {
         let dropped = dropped.map_err(BuildError::new)?;
         Ok(Self {
             arguments: arguments.clone(),
-            chunks: Chunks::default(),
-            told: Mutex::default(),
+            chunks: ChunkCache::default(),
+            target_info_sent: Mutex::default(),
             dropped,
             health: setup.health().clone(),
             last_dropped: AtomicU64::new(0),
@@ -110,7 +110,7 @@ impl Bridge for Prometheus {
         Exports { input }
     }
 
-    fn becomes(kind: Kind) -> Option<()> {
+    fn output_kind(kind: Kind) -> Option<()> {
         (kind == Kind::Metrics).then_some(())
     }
 
@@ -120,7 +120,7 @@ impl Bridge for Prometheus {
                 next.consume(batch);
             }
         }
-        Otlp::settle(telemetry);
+        Otlp::acknowledge(telemetry);
     }
 
     fn tick(&self) {
@@ -129,31 +129,36 @@ impl Bridge for Prometheus {
             self.health.healthy("converting");
         }
         self.chunks.sweep(self.arguments.gc_frequency);
-        self.told.lock().retain(|_, at| at.elapsed() < self.arguments.gc_frequency.max(INFO_EVERY));
+        self.target_info_sent
+            .lock()
+            .retain(|_, at| at.elapsed() < self.arguments.gc_frequency.max(TARGET_INFO_INTERVAL));
     }
 }
 
 impl Prometheus {
     /// Converts the metrics of one resource to a batch of samples.
     fn batch(&self, group: &Group<'_>) -> Option<Batch> {
-        let resource = Resource::new(group.about(), &self.arguments);
+        let resource = Resource::new(group.header(), &self.arguments);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64);
         let mut rows = Rows::new(&self.arguments, &resource, now);
-        if self.arguments.include_target_info && resource.is_described() && self.is_due(resource.hash) {
+        if self.arguments.include_target_info
+            && resource.has_attributes()
+            && self.is_target_info_due(resource.hash)
+        {
             rows.target_info();
         }
         group.scopes().for_each(|scope| rows.scope(&scope));
         if rows.dropped > 0 {
             self.dropped.inc_by(rows.dropped);
-            self.health.flawed(UNSUPPORTED);
+            self.health.degraded(UNSUPPORTED);
         }
-        let rows = rows.found;
+        let rows = rows.rows;
         if rows.is_empty() {
             return None;
         }
-        let layout = Arc::new(Layout::new(self.chunks.of(&rows)));
+        let layout = Arc::new(Layout::new(self.chunks.for_rows(&rows)));
         let values: Vec<f64> =
-            rows.iter().map(|row| if row.is_gone { STALE_NAN } else { row.value }).collect();
+            rows.iter().map(|row| if row.is_stale { STALE_NAN } else { row.value }).collect();
         let timestamp = rows.last().map_or(now, |row| row.time);
         let mut batch = Batch::new(resource.hash, layout, timestamp, values);
         if rows.iter().any(|row| row.time != timestamp) {
@@ -162,7 +167,7 @@ impl Prometheus {
         let (mut histograms, mut exemplars, mut created) = (Vec::new(), Vec::new(), Vec::new());
         for (at, row) in rows.into_iter().enumerate() {
             let at = at as u32;
-            histograms.extend(row.histogram.filter(|_| !row.is_gone).map(|histogram| (at, *histogram)));
+            histograms.extend(row.histogram.filter(|_| !row.is_stale).map(|histogram| (at, *histogram)));
             exemplars.extend(row.exemplars.into_iter().map(|exemplar| (at, exemplar)));
             created.extend(row.created.map(|created| (at, created)));
         }
@@ -173,13 +178,14 @@ impl Prometheus {
         }))
     }
 
-    fn is_due(&self, resource: u64) -> bool {
-        let mut told = self.told.lock();
-        let is_due = told.get(&resource).is_none_or(|at| at.elapsed() >= INFO_EVERY);
-        if is_due {
-            told.insert(resource, Instant::now());
+    fn is_target_info_due(&self, resource: u64) -> bool {
+        let mut target_info_sent = self.target_info_sent.lock();
+        let is_target_info_due =
+            target_info_sent.get(&resource).is_none_or(|at| at.elapsed() >= TARGET_INFO_INTERVAL);
+        if is_target_info_due {
+            target_info_sent.insert(resource, Instant::now());
         }
-        is_due
+        is_target_info_due
     }
 }
 

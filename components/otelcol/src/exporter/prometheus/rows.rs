@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use model::{Exemplar, Histogram, Labels, LabelsBuilder, Metadata, MetricType};
-use otlp::{Group, Message, Points, Raw, Shape, Value};
+use otlp::{FieldValue, Group, Message, MetricKind, Points, Value};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Arguments, histogram};
@@ -21,7 +21,7 @@ const CUMULATIVE: u64 = 2;
 pub(super) struct Row<'a> {
     /// A hash that identifies the series across requests.
     pub identity: u64,
-    of: Rc<Family<'a>>,
+    family: Rc<Family<'a>>,
     attributes: Message<'a>,
     attributes_field: u32,
     extra: Option<(&'static str, f64)>,
@@ -31,7 +31,7 @@ pub(super) struct Row<'a> {
     pub time: i64,
     pub value: f64,
     /// Whether the sample is a staleness marker.
-    pub is_gone: bool,
+    pub is_stale: bool,
     pub histogram: Option<Box<Histogram>>,
     pub exemplars: Vec<Exemplar>,
     pub created: Option<i64>,
@@ -47,12 +47,12 @@ impl Row<'_> {
     /// The labels of the series.
     pub fn labels(&self) -> Labels {
         let mut labels = LabelsBuilder::default();
-        labels.set("__name__", &format!("{}{}", self.of.name, self.suffix));
+        labels.set("__name__", &format!("{}{}", self.family.name, self.suffix));
         for (key, value) in self.attributes.attributes(self.attributes_field) {
             labels.set(&names::label(&key), &value.to_text());
         }
         // Resource labels take precedence, as in Alloy.
-        for (name, value) in self.of.labels.iter().filter(|(_, value)| !value.is_empty()) {
+        for (name, value) in self.family.labels.iter().filter(|(_, value)| !value.is_empty()) {
             labels.set(name, value);
         }
         if let Some((name, value)) = self.extra {
@@ -78,14 +78,14 @@ pub(super) struct Resource<'a> {
 }
 
 impl<'a> Resource<'a> {
-    pub fn new(about: Message<'a>, arguments: &Arguments) -> Self {
-        let attributes = about.attributes(1);
+    pub fn new(header: Message<'a>, arguments: &Arguments) -> Self {
+        let attributes = header.attributes(1);
         let text = |key: &str| {
             let value = attributes.iter().find(|(other, _)| other == key).map(|(_, value)| value.to_text());
             value.unwrap_or_default().into_owned()
         };
-        let (name, space) = (text("service.name"), text("service.namespace"));
-        let job = if space.is_empty() || name.is_empty() { name } else { format!("{space}/{name}") };
+        let (name, namespace) = (text("service.name"), text("service.namespace"));
+        let job = if namespace.is_empty() || name.is_empty() { name } else { format!("{namespace}/{name}") };
         let instance = text("service.instance.id");
         let mut labels = vec![("job".into(), job.clone()), ("instance".into(), instance.clone())];
         if arguments.resource_to_telemetry_conversion {
@@ -94,11 +94,11 @@ impl<'a> Resource<'a> {
             };
             labels.extend(attributes.iter().map(label));
         }
-        Self { hash: attributes_hash(&about, 1) as u64, job, instance, attributes, labels }
+        Self { hash: attributes_hash(&header, 1) as u64, job, instance, attributes, labels }
     }
 
     /// Returns whether the resource has any attributes.
-    pub fn is_described(&self) -> bool {
+    pub fn has_attributes(&self) -> bool {
         !self.attributes.is_empty()
     }
 }
@@ -108,7 +108,7 @@ pub(super) struct Rows<'a, 'r> {
     arguments: &'r Arguments,
     resource: &'r Resource<'a>,
     now: i64,
-    pub found: Vec<Row<'a>>,
+    pub rows: Vec<Row<'a>>,
     /// The number of data points that could not be converted.
     pub dropped: u64,
 }
@@ -118,15 +118,17 @@ const IDENTIFYING: [&str; 3] = ["service.name", "service.namespace", "service.in
 
 impl<'a, 'r> Rows<'a, 'r> {
     pub fn new(arguments: &'r Arguments, resource: &'r Resource<'a>, now: i64) -> Self {
-        Self { arguments, resource, now, found: Vec::new(), dropped: 0 }
+        Self { arguments, resource, now, rows: Vec::new(), dropped: 0 }
     }
 
     /// Adds the `target_info` row.
     pub fn target_info(&mut self) {
         let Resource { job, instance, attributes, hash, .. } = self.resource;
         let mut labels = vec![("job".into(), job.clone()), ("instance".into(), instance.clone())];
-        let keeps = self.arguments.keep_identifying_resource_attributes;
-        for (key, value) in attributes.iter().filter(|(key, _)| keeps || !IDENTIFYING.contains(&&**key)) {
+        let keep_identifying = self.arguments.keep_identifying_resource_attributes;
+        for (key, value) in
+            attributes.iter().filter(|(key, _)| keep_identifying || !IDENTIFYING.contains(&&**key))
+        {
             labels.push((names::label(key).into(), value.to_text().into_owned()));
         }
         self.info("target_info", "Target metadata", labels, *hash);
@@ -134,9 +136,9 @@ impl<'a, 'r> Rows<'a, 'r> {
 
     fn info(&mut self, name: &'static str, help: &str, labels: Vec<(Cow<'a, str>, String)>, identity: u64) {
         let metadata = self.metadata(name, MetricType::Gauge, help, "");
-        let of = Rc::new(Family { name: name.to_owned(), labels: Rc::new(labels) });
+        let family = Rc::new(Family { name: name.to_owned(), labels: Rc::new(labels) });
         let identity = xxh3_64_with_seed(name.as_bytes(), identity);
-        self.found.push(Row { time: self.now, value: 1.0, metadata, ..Row::new(identity, of) });
+        self.rows.push(Row { time: self.now, value: 1.0, metadata, ..Row::new(identity, family) });
     }
 
     fn metadata(&self, family: &str, kind: MetricType, help: &str, unit: &str) -> Option<Arc<Metadata>> {
@@ -146,14 +148,14 @@ impl<'a, 'r> Rows<'a, 'r> {
 
     /// Adds the rows of a scope.
     pub fn scope(&mut self, scope: &Group<'a>) {
-        let about = scope.about();
-        let (name, version) = (about.text(1).into_owned(), about.text(2).into_owned());
+        let header = scope.header();
+        let (name, version) = (header.text(1).into_owned(), header.text(2).into_owned());
         let hash = xxh3_64_with_seed(format!("{name}\0{version}").as_bytes(), self.resource.hash);
-        let own = [("otel_scope_name".into(), name), ("otel_scope_version".into(), version)];
+        let scope_labels = [("otel_scope_name".into(), name), ("otel_scope_version".into(), version)];
         if self.arguments.include_scope_info {
             let mut labels = self.resource.labels[..2].to_vec();
-            labels.extend(own.clone());
-            let attributes = about.attributes(3);
+            labels.extend(scope_labels.clone());
+            let attributes = header.attributes(3);
             labels.extend(
                 attributes
                     .iter()
@@ -163,29 +165,29 @@ impl<'a, 'r> Rows<'a, 'r> {
         }
         let mut labels = self.resource.labels.clone();
         if self.arguments.include_scope_labels {
-            labels.splice(2..2, own);
+            labels.splice(2..2, scope_labels);
         }
         let labels = Rc::new(labels);
         scope.items().for_each(|metric| self.metric(&metric, &labels, hash));
     }
 
     fn metric(&mut self, metric: &Message<'a>, labels: &Rc<Vec<(Cow<'a, str>, String)>>, scope: u64) {
-        let Some(points) = Points::of(metric.content()) else { return };
-        let is_counter = points.shape == Shape::Sum && points.is_monotonic;
-        let adds_up =
-            points.temporality == CUMULATIVE || matches!(points.shape, Shape::Gauge | Shape::Summary);
-        if !adds_up {
+        let Some(points) = Points::from_metric(metric.content()) else { return };
+        let is_counter = points.shape == MetricKind::Sum && points.is_monotonic;
+        let is_supported = points.temporality == CUMULATIVE
+            || matches!(points.shape, MetricKind::Gauge | MetricKind::Summary);
+        if !is_supported {
             self.dropped += points.iter().count() as u64;
             return;
         }
-        let (own, unit) = (metric.text(1), metric.text(3));
+        let (original, unit) = (metric.text(1), metric.text(3));
         let suffixes = self.arguments.add_metric_suffixes;
-        let name = names::metric(&own, &unit, points.shape, points.is_monotonic, suffixes);
+        let name = names::metric(&original, &unit, points.shape, points.is_monotonic, suffixes);
         let kind = match points.shape {
-            Shape::Sum if is_counter => MetricType::Counter,
-            Shape::Gauge | Shape::Sum => MetricType::Gauge,
-            Shape::Histogram | Shape::Exponential => MetricType::Histogram,
-            Shape::Summary => MetricType::Summary,
+            MetricKind::Sum if is_counter => MetricType::Counter,
+            MetricKind::Gauge | MetricKind::Sum => MetricType::Gauge,
+            MetricKind::Histogram | MetricKind::Exponential => MetricType::Histogram,
+            MetricKind::Summary => MetricType::Summary,
         };
         let metadata = self.metadata(&name, kind, &metric.text(2), &unit);
         let identity = xxh3_64_with_seed(name.as_bytes(), scope);
@@ -197,43 +199,45 @@ impl<'a, 'r> Rows<'a, 'r> {
     }
 
     fn point(&mut self, point: &Point<'a>, is_counter: bool) {
-        let starts = self.arguments.start_timestamp_zero_ingestion;
-        let from = self.found.len();
+        let with_start_times = self.arguments.start_timestamp_zero_ingestion;
+        let from = self.rows.len();
         match point.shape {
-            Shape::Gauge | Shape::Sum => {
+            MetricKind::Gauge | MetricKind::Sum => {
                 let exemplars = if is_counter { exemplars(&point.message, 5) } else { Vec::new() };
-                self.found.push(Row { exemplars, ..point.row("", None, point.number()) });
+                self.rows.push(Row { exemplars, ..point.row("", None, point.number()) });
             }
-            Shape::Summary => {
-                self.found.push(point.row("_sum", None, point.message.double(5).unwrap_or(0.0)));
-                self.found.push(point.row("_count", None, point.message.number(4) as f64));
-                point.message.each(&mut |number, value| {
-                    if let (6, Raw::Bytes(Cow::Borrowed(content))) = (number, value) {
+            MetricKind::Summary => {
+                self.rows.push(point.row("_sum", None, point.message.double(5).unwrap_or(0.0)));
+                self.rows.push(point.row("_count", None, point.message.number(4) as f64));
+                point.message.for_each_field(&mut |number, value| {
+                    if let (6, FieldValue::Bytes(Cow::Borrowed(content))) = (number, value) {
                         let value_at_quantile = Message::new(content);
                         let quantile = Some(("quantile", value_at_quantile.double(1).unwrap_or(0.0)));
-                        self.found.push(point.row("", quantile, value_at_quantile.double(2).unwrap_or(0.0)));
+                        self.rows.push(point.row("", quantile, value_at_quantile.double(2).unwrap_or(0.0)));
                     }
                     true
                 });
             }
-            Shape::Histogram if !self.arguments.convert_classic_histograms_to_nhcb => self.buckets(point),
-            Shape::Histogram | Shape::Exponential => {
-                let (made, field) = match point.shape {
-                    Shape::Histogram => (histogram::of_bounds(&point.message), 8),
-                    _ => (histogram::of_scale(&point.message), 11),
+            MetricKind::Histogram if !self.arguments.convert_classic_histograms_to_nhcb => {
+                self.buckets(point)
+            }
+            MetricKind::Histogram | MetricKind::Exponential => {
+                let (converted, field) = match point.shape {
+                    MetricKind::Histogram => (histogram::from_explicit(&point.message), 8),
+                    _ => (histogram::from_exponential(&point.message), 11),
                 };
-                let Some(histogram) = made else {
+                let Some(histogram) = converted else {
                     self.dropped += 1;
                     return;
                 };
                 let exemplars = exemplars(&point.message, field);
                 let row = point.row("", None, histogram.sum);
-                self.found.push(Row { histogram: Some(Box::new(histogram)), exemplars, ..row });
+                self.rows.push(Row { histogram: Some(Box::new(histogram)), exemplars, ..row });
             }
         }
-        if starts && (is_counter || !matches!(point.shape, Shape::Gauge | Shape::Sum)) {
+        if with_start_times && (is_counter || !matches!(point.shape, MetricKind::Gauge | MetricKind::Sum)) {
             let created = Some(point.message.number(2) / 1_000_000).filter(|at| *at > 0).map(|at| at as i64);
-            self.found[from..].iter_mut().for_each(|row| row.created = created);
+            self.rows[from..].iter_mut().for_each(|row| row.created = created);
         }
     }
 
@@ -241,28 +245,28 @@ impl<'a, 'r> Rows<'a, 'r> {
     fn buckets(&mut self, point: &Point<'a>) {
         let count = point.message.number(4) as f64;
         if let Some(sum) = point.message.double(5) {
-            self.found.push(point.row("_sum", None, sum));
+            self.rows.push(point.row("_sum", None, sum));
         }
-        self.found.push(point.row("_count", None, count));
-        let (bounds, counts) = (point.message.doubles(7), point.message.longs(6));
-        let mut left = exemplars(&point.message, 8);
+        self.rows.push(point.row("_count", None, count));
+        let (bounds, counts) = (point.message.doubles(7), point.message.fixed64s(6));
+        let mut remaining = exemplars(&point.message, 8);
         let mut total = 0.0;
         let buckets = bounds.into_iter().zip(counts).chain([(f64::INFINITY, 0)]);
         for (bound, in_bucket) in buckets {
             total += in_bucket as f64;
             let value = if bound.is_infinite() { count } else { total };
             let exemplars =
-                left.extract_if(.., |exemplar| exemplar.value <= bound || bound.is_infinite()).collect();
-            self.found.push(Row { exemplars, ..point.row("_bucket", Some(("le", bound)), value) });
+                remaining.extract_if(.., |exemplar| exemplar.value <= bound || bound.is_infinite()).collect();
+            self.rows.push(Row { exemplars, ..point.row("_bucket", Some(("le", bound)), value) });
         }
     }
 }
 
 impl<'a> Row<'a> {
-    fn new(identity: u64, of: Rc<Family<'a>>) -> Self {
+    fn new(identity: u64, family: Rc<Family<'a>>) -> Self {
         Self {
             identity,
-            of,
+            family,
             attributes: Message::default(),
             attributes_field: 0,
             extra: None,
@@ -270,7 +274,7 @@ impl<'a> Row<'a> {
             metadata: None,
             time: 0,
             value: 0.0,
-            is_gone: false,
+            is_stale: false,
             histogram: None,
             exemplars: Vec::new(),
             created: None,
@@ -281,31 +285,34 @@ impl<'a> Row<'a> {
 /// A data point.
 struct Point<'a> {
     message: Message<'a>,
-    shape: Shape,
+    shape: MetricKind,
     family: Rc<Family<'a>>,
     metadata: Option<Arc<Metadata>>,
     identity: u64,
     time: i64,
-    is_gone: bool,
+    is_stale: bool,
 }
 
 impl<'a> Point<'a> {
     fn new(
         message: Message<'a>,
-        shape: Shape,
+        shape: MetricKind,
         family: &Rc<Family<'a>>,
         seed: u64,
         metadata: Option<Arc<Metadata>>,
     ) -> Self {
         let (attributes, mut identity) = (shape.attributes(), seed);
-        message.each(&mut |number, value| {
-            if let (true, Raw::Bytes(content)) = (number == attributes, value) {
+        message.for_each_field(&mut |number, value| {
+            if let (true, FieldValue::Bytes(content)) = (number == attributes, value) {
                 identity = xxh3_64_with_seed(content, identity);
             }
             true
         });
-        let flags =
-            message.number(if matches!(shape, Shape::Histogram | Shape::Exponential) { 10 } else { 8 });
+        let flags = message.number(if matches!(shape, MetricKind::Histogram | MetricKind::Exponential) {
+            10
+        } else {
+            8
+        });
         let time = (message.number(3) / 1_000_000) as i64;
         Self {
             message,
@@ -314,14 +321,14 @@ impl<'a> Point<'a> {
             metadata,
             identity,
             time,
-            is_gone: flags & NO_VALUE != 0,
+            is_stale: flags & NO_VALUE != 0,
         }
     }
 
     /// The value of a `NumberDataPoint`.
     fn number(&self) -> f64 {
         match (self.message.double(4), self.message.get(6)) {
-            (None, Some(Raw::Fixed64(bits))) => bits as i64 as f64,
+            (None, Some(FieldValue::Fixed64(bits))) => bits as i64 as f64,
             (value, _) => value.unwrap_or(0.0),
         }
     }
@@ -339,7 +346,7 @@ impl<'a> Point<'a> {
             metadata: self.metadata.clone(),
             time: self.time,
             value,
-            is_gone: self.is_gone,
+            is_stale: self.is_stale,
             ..Row::new(identity, self.family.clone())
         }
     }
@@ -347,22 +354,23 @@ impl<'a> Point<'a> {
 
 /// Converts the exemplars in the given field of a point.
 fn exemplars(point: &Message<'_>, field: u32) -> Vec<Exemplar> {
-    let mut found = Vec::new();
-    point.each(&mut |number, value| {
-        if let (true, Raw::Bytes(content)) = (number == field, value) {
+    let mut converted = Vec::new();
+    point.for_each_field(&mut |number, value| {
+        if let (true, FieldValue::Bytes(content)) = (number == field, value) {
             let exemplar = Message::new(content);
             let ids = [("span_id", exemplar.bytes(4)), ("trace_id", exemplar.bytes(5))];
             let ids = ids.iter().map(|(name, id)| (*name, otlp::id(id)));
             let ids: Vec<(&str, String)> = ids.filter(|(_, id)| !id.is_empty()).collect();
-            let whole =
-                || if let Some(Raw::Fixed64(bits)) = exemplar.get(6) { bits as i64 as f64 } else { 0.0 };
-            found.push(Exemplar {
+            let int_value = || {
+                if let Some(FieldValue::Fixed64(bits)) = exemplar.get(6) { bits as i64 as f64 } else { 0.0 }
+            };
+            converted.push(Exemplar {
                 labels: ids.iter().map(|(name, id)| (*name, id.as_str())).collect(),
-                value: exemplar.double(3).unwrap_or_else(whole),
+                value: exemplar.double(3).unwrap_or_else(int_value),
                 timestamp: Some((exemplar.number(2) / 1_000_000) as i64).filter(|at| *at > 0),
             });
         }
         true
     });
-    found
+    converted
 }

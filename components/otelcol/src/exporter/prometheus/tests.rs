@@ -4,13 +4,13 @@ use std::path::Path;
 
 use component::Services;
 use otlp::from_json;
-use testkit::Collected;
+use testkit::MockQueue;
 
 use super::*;
 
 /// Converts a request and returns one line per sample.
 fn samples(arguments: &str, json: &str) -> Vec<String> {
-    let collected = Collected::default();
+    let collected = MockQueue::default();
     let to = MetricsReceiver::new("to");
     to.fill(collected.clone());
     let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
@@ -21,7 +21,7 @@ fn samples(arguments: &str, json: &str) -> Vec<String> {
     let bytes = from_json(Kind::Metrics, json.as_bytes()).unwrap();
     // The second pass uses the cached series.
     for _ in 0..2 {
-        bridge.convert(Telemetry::received(Kind::Metrics, bytes.clone().into()).unwrap(), &next);
+        bridge.convert(Telemetry::validate(Kind::Metrics, bytes.clone().into()).unwrap(), &next);
     }
     let line = |batch: &Batch| -> Vec<String> {
         let histogram = |row| {
@@ -59,17 +59,17 @@ fn request(metric: &str) -> String {
 fn counter_has_unit_suffix_job_and_scope_labels() {
     let metric = r#"{"name":"sent","unit":"By","sum":{"aggregationTemporality":2,"isMonotonic":true,"dataPoints":[
         {"asInt":"7","timeUnixNano":"5000000","attributes":[{"key":"http.method","value":{"stringValue":"GET"}}]}]}}"#;
-    let found = samples("", &request(metric));
-    assert!(found[0].starts_with(r#"{__name__="target_info", host_name="a", job="shop"} 1 "#), "{found:?}");
+    let actual = samples("", &request(metric));
+    assert!(actual[0].starts_with(r#"{__name__="target_info", host_name="a", job="shop"} 1 "#), "{actual:?}");
     let expected = r#"{__name__="sent_bytes_total", http_method="GET", job="shop", otel_scope_name="lib", otel_scope_version="1"} 7 5"#;
-    assert_eq!(found[1..], [expected]);
+    assert_eq!(actual[1..], [expected]);
     let plain = "include_target_info = false\ninclude_scope_labels = false\nadd_metric_suffixes = false\nresource_to_telemetry_conversion = true";
     let expected =
         r#"{__name__="sent", host_name="a", http_method="GET", job="shop", service_name="shop"} 7 5"#;
     assert_eq!(samples(plain, &request(metric)), [expected]);
 }
 
-const QUIET: &str = "include_target_info = false\ninclude_scope_labels = false";
+const NO_INFO_LABELS: &str = "include_target_info = false\ninclude_scope_labels = false";
 
 #[test]
 fn explicit_histogram_has_cumulative_buckets() {
@@ -82,8 +82,9 @@ fn explicit_histogram_has_cumulative_buckets() {
         r#"{__name__="d_seconds_bucket", job="shop", le="1"} 3 5"#,
         r#"{__name__="d_seconds_bucket", job="shop", le="+Inf"} 6 5"#,
     ];
-    assert_eq!(samples(QUIET, &request(metric)), expected);
-    let native = samples(&format!("{QUIET}\nconvert_classic_histograms_to_nhcb = true"), &request(metric));
+    assert_eq!(samples(NO_INFO_LABELS, &request(metric)), expected);
+    let native =
+        samples(&format!("{NO_INFO_LABELS}\nconvert_classic_histograms_to_nhcb = true"), &request(metric));
     assert!(native.len() == 1 && native[0].contains("custom_values: [0.5, 1.0]"), "{native:?}");
 }
 
@@ -91,15 +92,18 @@ fn explicit_histogram_has_cumulative_buckets() {
 fn exponential_histogram_becomes_native_histogram() {
     let metric = r#"{"name":"e","exponentialHistogram":{"aggregationTemporality":2,"dataPoints":[
         {"count":"5","sum":3,"scale":9,"zeroCount":"1","positive":{"offset":-1,"bucketCounts":["1","2","1"]},"timeUnixNano":"1000000"}]}}"#;
-    let found = samples(QUIET, &request(metric));
+    let actual = samples(NO_INFO_LABELS, &request(metric));
     let expected = "counts: Integer { count: 5, zero_count: 1, positive: [1, 2], negative: [] }, \
         positive_spans: [Span { offset: 0, length: 2 }]";
-    assert!(found[0].contains("schema: 8") && found[0].contains(expected), "{found:?}");
+    assert!(actual[0].contains("schema: 8") && actual[0].contains(expected), "{actual:?}");
 }
 
 #[test]
 fn deltas_are_dropped_and_no_value_flag_marks_staleness() {
     let delta = r#"{"name":"d","sum":{"aggregationTemporality":1,"dataPoints":[{"asInt":1}]}}"#;
-    let gone = r#"{"name":"g","gauge":{"dataPoints":[{"flags":1,"timeUnixNano":"1000000"}]}}"#;
-    assert_eq!(samples(QUIET, &request(&format!("{delta},{gone}"))), [r#"{__name__="g", job="shop"} NaN 1"#]);
+    let stale = r#"{"name":"g","gauge":{"dataPoints":[{"flags":1,"timeUnixNano":"1000000"}]}}"#;
+    assert_eq!(
+        samples(NO_INFO_LABELS, &request(&format!("{delta},{stale}"))),
+        [r#"{__name__="g", job="shop"} NaN 1"#]
+    );
 }

@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use otlp::{Entry, Kind, Level, Message, Shape, Value};
+use otlp::{Entry, Kind, Level, Message, MetricKind, Value};
 use xxhash_rust::xxh64::xxh64;
 
 syntax::text_enum! {
@@ -36,7 +36,7 @@ impl RoutingKey {
     }
 
     /// Returns the key of an entry at that level.
-    pub(super) fn of<'a>(self, entry: &Entry<'a>) -> Cow<'a, [u8]> {
+    pub(super) fn key_for<'a>(self, entry: &Entry<'a>) -> Cow<'a, [u8]> {
         let service = || entry.resource.attribute(1, "service.name").unwrap_or_default();
         let text = match (self, entry.kind) {
             (Self::TraceId, Kind::Traces) | (Self::Metric, Kind::Metrics) => return entry.item.bytes(1),
@@ -46,7 +46,7 @@ impl RoutingKey {
                 trace => otlp::id(&trace),
             },
             (Self::Resource, _) => format!("resource/{:x}", fnv(&[&digest(&entry.resource, 1)])),
-            (Self::StreamId, Kind::Metrics) => format!("stream/{:x}", stream(entry)),
+            (Self::StreamId, Kind::Metrics) => format!("stream/{:x}", stream_hash(entry)),
             (_, Kind::Traces) => format!("service.name={}|", service().to_text()),
             _ => service().as_text().unwrap_or_default().to_owned(),
         };
@@ -55,15 +55,15 @@ impl RoutingKey {
 }
 
 /// Hashes the identity of a data point's series.
-fn stream(entry: &Entry<'_>) -> u64 {
+fn stream_hash(entry: &Entry<'_>) -> u64 {
     let temporality = entry.data.number(2) as u8;
     // The type as numbered by `pmetric.MetricType`, the monotonic flag and the temporality.
-    let form = match entry.shape {
-        Shape::Gauge => [1, 0, 0],
-        Shape::Sum => [2, u8::from(entry.data.number(3) != 0), temporality],
-        Shape::Histogram => [3, 1, temporality],
-        Shape::Exponential => [4, 1, temporality],
-        Shape::Summary => [5, 0, 0],
+    let type_bytes = match entry.shape {
+        MetricKind::Gauge => [1, 0, 0],
+        MetricKind::Sum => [2, u8::from(entry.data.number(3) != 0), temporality],
+        MetricKind::Histogram => [3, 1, temporality],
+        MetricKind::Exponential => [4, 1, temporality],
+        MetricKind::Summary => [5, 0, 0],
     };
     fnv(&[
         &digest(&entry.resource, 1),
@@ -72,7 +72,7 @@ fn stream(entry: &Entry<'_>) -> u64 {
         &digest(&entry.scope, 3),
         &entry.metric.bytes(1),
         &entry.metric.bytes(3),
-        &form,
+        &type_bytes,
         &digest(&entry.item, entry.attributes()),
     ])
 }
@@ -84,9 +84,9 @@ fn fnv(parts: &[&[u8]]) -> u64 {
 }
 
 /// Hashes attributes independently of their order.
-fn digest(of: &Message<'_>, field: u32) -> [u8; 16] {
+fn digest(message: &Message<'_>, field: u32) -> [u8; 16] {
     let mut bytes = Vec::new();
-    write_map(of.attributes(field), &mut bytes);
+    write_map(message.attributes(field), &mut bytes);
     if bytes.is_empty() {
         return [0; 16];
     }

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use model::flow::{Consume, NoQueue, QueueControl, Room, Signal as _};
+use model::flow::{Capacity, Consume, NoQueue, QueueControl, Signal as _};
 use otlp::{Kind, Otlp, Telemetry};
 
 pub use key::RoutingKey;
 use ring::Ring;
 
-type Way = Arc<dyn Consume<Otlp>>;
+type BackendInput = Arc<dyn Consume<Otlp>>;
 
 /// Returns the name of the endpoint that sends one signal to one backend.
 pub fn endpoint_name(kind: Kind, address: &str) -> String {
@@ -27,35 +27,36 @@ pub struct Router(ArcSwap<State>);
 #[derive(Default)]
 struct State {
     key: Option<RoutingKey>,
-    ways: BTreeMap<(Arc<str>, Kind), Way>,
+    inputs: BTreeMap<(Arc<str>, Kind), BackendInput>,
     ring: Ring,
 }
 
 impl Router {
     /// Replaces the backends and their consumers, which are looked up by endpoint name. The swap is atomic
     /// because a partially filled ring would split traces across backends.
-    pub fn set(&self, key: RoutingKey, addresses: &[String], ways: &[(&str, Way)]) {
-        let ways: BTreeMap<&str, &Way> = ways.iter().map(|(name, way)| (*name, way)).collect();
+    pub fn set(&self, key: RoutingKey, addresses: &[String], inputs: &[(&str, BackendInput)]) {
+        let inputs: BTreeMap<&str, &BackendInput> =
+            inputs.iter().map(|(name, input)| (*name, input)).collect();
         let pairs = addresses.iter().flat_map(|address| Kind::ALL.map(|kind| (address.as_str(), kind)));
-        let found = |(address, kind): (&str, Kind)| {
-            Some(((Arc::from(address), kind), Arc::clone(ways.get(&*endpoint_name(kind, address))?)))
+        let lookup = |(address, kind): (&str, Kind)| {
+            Some(((Arc::from(address), kind), Arc::clone(inputs.get(&*endpoint_name(kind, address))?)))
         };
-        let ways: BTreeMap<(Arc<str>, Kind), Way> = pairs.filter_map(found).collect();
+        let inputs: BTreeMap<(Arc<str>, Kind), BackendInput> = pairs.filter_map(lookup).collect();
         let ring =
-            Ring::new(ways.keys().filter(|(_, kind)| *kind == Kind::Traces).map(|(address, _)| address));
-        self.0.store(Arc::new(State { key: Some(key), ways, ring }));
+            Ring::new(inputs.keys().filter(|(_, kind)| *kind == Kind::Traces).map(|(address, _)| address));
+        self.0.store(Arc::new(State { key: Some(key), inputs, ring }));
     }
 
     /// Returns whether `address` is a current backend.
-    pub fn has(&self, address: &str) -> bool {
-        self.0.load().ways.keys().any(|(other, _)| **other == *address)
+    pub fn contains(&self, address: &str) -> bool {
+        self.0.load().inputs.keys().any(|(other, _)| **other == *address)
     }
 
     /// Returns whether there is at least one backend and every backend's queue has capacity.
-    pub fn has_room_everywhere(&self, kind: Kind) -> bool {
-        let mut has_room = true;
-        self.queues(kind, &mut |queue| has_room &= queue.room() == Room::Free);
-        has_room
+    pub fn all_have_capacity(&self, kind: Kind) -> bool {
+        let mut has_capacity = true;
+        self.queues(kind, &mut |queue| has_capacity &= queue.capacity() == Capacity::Available);
+        has_capacity
     }
 }
 
@@ -64,7 +65,7 @@ fn split(telemetry: Telemetry, key: RoutingKey, ring: &Ring) -> Vec<(Arc<str>, T
     let level = key.level(telemetry.kind());
     let mut owners: Vec<&Arc<str>> = Vec::new();
     let telemetry = telemetry.rewrite(level, &mut |entry| {
-        owners.extend(ring.of(&key.of(entry)));
+        owners.extend(ring.backend_for(&key.key_for(entry)));
         true
     });
     let all: BTreeSet<&Arc<str>> = owners.iter().copied().collect();
@@ -80,17 +81,19 @@ fn split(telemetry: Telemetry, key: RoutingKey, ring: &Ring) -> Vec<(Arc<str>, T
         ((*owner).clone(), share)
     };
     let shares = all.iter().map(share).collect();
-    Otlp::settle(telemetry); // The shares now carry its parts.
+    Otlp::acknowledge(telemetry); // The shares now carry its parts.
     shares
 }
 
 impl Consume<Otlp> for Router {
     fn consume(&self, telemetry: Telemetry) {
         let (state, kind) = (self.0.load(), telemetry.kind());
-        let Some(key) = state.key.filter(|_| !state.ring.is_empty()) else { return Otlp::lose(telemetry) };
+        let Some(key) = state.key.filter(|_| !state.ring.is_empty()) else {
+            return Otlp::discard_as_lost(telemetry);
+        };
         for (address, share) in split(telemetry, key, &state.ring) {
-            if let Some(way) = state.ways.get(&(address, kind)) {
-                way.consume(share);
+            if let Some(input) = state.inputs.get(&(address, kind)) {
+                input.consume(share);
             }
         }
     }
@@ -98,10 +101,10 @@ impl Consume<Otlp> for Router {
     fn queues(&self, kind: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
         let state = self.0.load();
         if state.ring.is_empty() {
-            visit(&NoQueue(Room::Blocked));
+            visit(&NoQueue(Capacity::Blocked));
         }
-        let ways = state.ways.iter().filter(|((_, other), _)| *other == kind);
-        ways.for_each(|(_, way)| way.queues(kind, visit));
+        let inputs = state.inputs.iter().filter(|((_, other), _)| *other == kind);
+        inputs.for_each(|(_, input)| input.queues(kind, visit));
     }
 }
 

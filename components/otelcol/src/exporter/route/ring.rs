@@ -11,7 +11,7 @@ const POSITIONS: u32 = 131_071;
 /// The number of points on the ring per backend.
 const POINTS: u32 = 200;
 /// The number of consecutive positions probed on a collision. If all are occupied, the point is skipped.
-const TRIES: u32 = 10;
+const MAX_PROBES: u32 = 10;
 
 /// Backends, sorted by position.
 #[derive(Debug, Default)]
@@ -28,9 +28,9 @@ impl Ring {
         }
         points.sort_unstable();
         let mut positions = BTreeMap::new();
-        for (wanted, _, address) in points {
-            let mut near = (wanted..wanted + TRIES).map(|position| position % POSITIONS);
-            if let Some(free) = near.find(|position| !positions.contains_key(position)) {
+        for (preferred, _, address) in points {
+            let mut candidates = (preferred..preferred + MAX_PROBES).map(|position| position % POSITIONS);
+            if let Some(free) = candidates.find(|position| !positions.contains_key(position)) {
                 positions.insert(free, address.clone());
             }
         }
@@ -42,7 +42,7 @@ impl Ring {
     }
 
     /// Returns the first backend at or after the key's position, wrapping around.
-    pub fn of(&self, key: &[u8]) -> Option<&Arc<str>> {
+    pub fn backend_for(&self, key: &[u8]) -> Option<&Arc<str>> {
         let position = crc32fast::hash(key) % POSITIONS;
         let at = self.0.partition_point(|(other, _)| *other < position);
         self.0.get(at).or_else(|| self.0.first()).map(|(_, address)| address)

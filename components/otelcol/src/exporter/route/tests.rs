@@ -19,7 +19,7 @@ fn request(kind: Kind) -> Telemetry {
             pair("list", json!({"arrayValue": {"values": [{"boolValue": true}, {"boolValue": false}, {}]}})),
             pair("map", json!({"kvlistValue": {"values": [pair("b", json!({"bytesValue": "AQI="}))]}})),
         ]);
-        let (about, trace) = (json!({"attributes": attributes}), format!("{:032x}", number * 7919));
+        let (resource_json, trace) = (json!({"attributes": attributes}), format!("{:032x}", number * 7919));
         let scope = json!({"name": "scope", "version": "1"});
         let point = json!({"startTimeUnixNano": number, "attributes": [pair("k", json!({"intValue": 1}))]});
         let shape = ["gauge", "sum", "histogram", "exponentialHistogram", "summary"][number as usize % 5];
@@ -31,32 +31,36 @@ fn request(kind: Kind) -> Telemetry {
                 ("scopeMetrics", "metrics", json!({"name": format!("m{number}"), "unit": "s", shape: data}))
             }
         };
-        json!({"resource": about, scopes: [{"scope": scope, items: [item]}]})
+        json!({"resource": resource_json, scopes: [{"scope": scope, items: [item]}]})
     };
     let name = ["resourceSpans", "resourceMetrics", "resourceLogs"][kind as usize];
     let json = json!({name: (1..=ITEMS).map(resource).collect::<Vec<_>>()}).to_string();
-    Telemetry::received(kind, otlp::from_json(kind, json.as_bytes()).unwrap().into()).unwrap()
+    Telemetry::validate(kind, otlp::from_json(kind, json.as_bytes()).unwrap().into()).unwrap()
 }
 
-/// Routes the request over `receivers` backends and returns one letter per item, which identifies its
+/// Routes the request over `backends` backends and returns one letter per item, which identifies its
 /// backend.
-fn owners(key: RoutingKey, kind: Kind, receivers: u8) -> String {
-    let addresses: Vec<String> = (0..receivers).map(|at| format!("127.0.0.{}:14317", at + 1)).collect();
-    let ends: Vec<CollectedTelemetry> = addresses.iter().map(|_| CollectedTelemetry::default()).collect();
-    let named = addresses.iter().zip(&ends);
-    let named: Vec<(String, Way)> = named
-        .flat_map(|(address, end)| {
-            Kind::ALL.map(|kind| (endpoint_name(kind, address), Arc::new(end.clone()) as Way))
+fn owners(key: RoutingKey, kind: Kind, backends: u8) -> String {
+    let addresses: Vec<String> = (0..backends).map(|at| format!("127.0.0.{}:14317", at + 1)).collect();
+    let sinks: Vec<CollectedTelemetry> = addresses.iter().map(|_| CollectedTelemetry::default()).collect();
+    let named = addresses.iter().zip(&sinks);
+    let named: Vec<(String, BackendInput)> = named
+        .flat_map(|(address, sink)| {
+            Kind::ALL.map(|kind| (endpoint_name(kind, address), Arc::new(sink.clone()) as BackendInput))
         })
         .collect();
     let router = Router::default();
-    assert!(!router.has_room_everywhere(kind));
-    router.set(key, &addresses, &named.iter().map(|(name, way)| (&**name, way.clone())).collect::<Vec<_>>());
+    assert!(!router.all_have_capacity(kind));
+    router.set(
+        key,
+        &addresses,
+        &named.iter().map(|(name, input)| (&**name, input.clone())).collect::<Vec<_>>(),
+    );
     router.consume(request(kind));
     let mut owners = vec!['-'; ITEMS as usize];
-    for (letter, end) in ('a'..).zip(&ends) {
-        for telemetry in end.take() {
-            Otlp::settle(telemetry.rewrite(otlp::Level::Item, &mut |entry| {
+    for (letter, sink) in ('a'..).zip(&sinks) {
+        for telemetry in sink.take() {
+            Otlp::acknowledge(telemetry.rewrite(otlp::Level::Item, &mut |entry| {
                 let number = entry.item.number([7, 2, 1][kind as usize]) as usize;
                 assert_eq!(
                     std::mem::replace(&mut owners[number - 1], letter),
@@ -91,7 +95,7 @@ fn routing_matches_opentelemetry_collector() {
 
 #[test]
 fn adding_a_backend_moves_only_its_traces() {
-    let [few, more] = [3, 4].map(|receivers| owners(RoutingKey::TraceId, Kind::Traces, receivers));
+    let [few, more] = [3, 4].map(|backends| owners(RoutingKey::TraceId, Kind::Traces, backends));
     assert!(more.contains('d'), "{more}");
     assert!(few.chars().zip(more.chars()).all(|(one, other)| one == other || other == 'd'), "{few} {more}");
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubernetes::{Access, Query, Surroundings};
+use kubernetes::{Access, HostEnvironment, Query};
 use syntax::Block;
 
 use super::super::select::pattern;
@@ -173,7 +173,7 @@ pub struct Excluded {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if let Some(unknown) = self.extract.metadata.iter().find(|name| !METADATA.contains(&name.as_str())) {
-            let nearest = syntax::nearest(METADATA.iter().map(|known| (unknown.as_str(), *known)));
+            let nearest = syntax::nearest(METADATA.iter().map(|supported| (unknown.as_str(), *supported)));
             let all = || format!("expected one of {}", METADATA.join(", "));
             return Err(format!("unknown metadata {unknown:?}; {}", nearest.unwrap_or_else(all)));
         }
@@ -201,7 +201,7 @@ impl Arguments {
     pub(super) fn access(&self) -> Access {
         match self.auth_type {
             AuthType::ServiceAccount => Access::Pod,
-            AuthType::KubeConfig => Access::usual(&Surroundings::of_process()),
+            AuthType::KubeConfig => Access::detect(&HostEnvironment::from_process()),
         }
     }
 }

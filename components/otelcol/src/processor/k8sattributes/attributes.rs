@@ -7,7 +7,7 @@ use model::labels::Pairs;
 use regex::Regex;
 
 use super::arguments::{Extract, Field};
-use super::related::Related;
+use super::related::RelatedViews;
 use crate::processor::select::pattern;
 
 /// The allowed values of `extract > metadata`.
@@ -45,30 +45,30 @@ pub(super) const METADATA: &[&str] = &[
     "service.version",
 ];
 /// Attributes of list type. They are set to a list with one string.
-pub(super) const LISTS: [&str; 2] = ["container.image.repo_digests", "container.image.tags"];
+pub(super) const LIST_ATTRIBUTES: [&str; 2] = ["container.image.repo_digests", "container.image.tags"];
 const OTEL_ANNOTATION: &str = "resource.opentelemetry.io/";
 
 /// Attribute keys and values.
-pub(super) type Found = Vec<(String, String)>;
+pub(super) type AttributeList = Vec<(String, String)>;
 
 /// The compiled `extract` block.
 pub(super) struct Rules {
-    wanted: Vec<String>,
-    labels: Vec<Taken>,
-    annotations: Vec<Taken>,
+    enabled: Vec<String>,
+    labels: Vec<CopyRule>,
+    annotations: Vec<CopyRule>,
     has_otel_annotations: bool,
     deployment_from_name: bool,
 }
 
 /// A rule that copies labels or annotations to attributes.
-struct Taken {
+struct CopyRule {
     from: String,
     key: Result<String, Regex>,
     /// The attribute name, or empty for the default name.
     attribute: String,
 }
 
-impl Taken {
+impl CopyRule {
     fn new(field: &Field) -> Result<Self, String> {
         let key = match field.key_regex.is_empty() {
             true => Ok(field.key.clone()),
@@ -77,30 +77,31 @@ impl Taken {
         Ok(Self { from: field.from.clone(), key, attribute: field.tag_name.clone() })
     }
 
-    fn take_from(&self, meta: &Meta, is_label: bool, found: &mut Found) {
+    fn copy_from(&self, meta: &Meta, is_label: bool, attributes: &mut AttributeList) {
         match is_label {
-            true => self.take(&meta.labels, "labels", found),
-            false => self.take(&meta.annotations, "annotations", found),
+            true => self.copy(&meta.labels, "labels", attributes),
+            false => self.copy(&meta.annotations, "annotations", attributes),
         }
     }
 
-    /// Copies the matching pairs to `found`. `what` is `labels` or `annotations`.
-    fn take(&self, pairs: &Pairs, what: &str, found: &mut Found) {
+    /// Copies the matching pairs to `attributes`. `section` is `labels` or `annotations`.
+    fn copy(&self, pairs: &Pairs, section: &str, attributes: &mut AttributeList) {
         // Workload attributes were specified later and use the singular form.
-        let is_old = ["pod", "namespace", "node"].contains(&&*self.from);
-        let what = if is_old { what } else { what.trim_end_matches('s') };
-        let usual = |key: &str| format!("k8s.{}.{what}.{key}", self.from);
+        let uses_plural = ["pod", "namespace", "node"].contains(&&*self.from);
+        let section = if uses_plural { section } else { section.trim_end_matches('s') };
+        let default_name = |key: &str| format!("k8s.{}.{section}.{key}", self.from);
         match &self.key {
             Ok(key) => {
-                let name = if self.attribute.is_empty() { usual(key) } else { self.attribute.clone() };
-                found.extend(pairs.get(key).map(|value| (name, value.to_owned())));
+                let name = if self.attribute.is_empty() { default_name(key) } else { self.attribute.clone() };
+                attributes.extend(pairs.get(key).map(|value| (name, value.to_owned())));
             }
-            Err(fits) => {
+            Err(key_pattern) => {
                 for (key, value) in pairs.iter() {
-                    let Some(groups) = fits.captures(key) else { continue };
+                    let Some(groups) = key_pattern.captures(key) else { continue };
                     let mut name = String::new();
                     groups.expand(&self.attribute, &mut name);
-                    found.push((if name.is_empty() { usual(key) } else { name }, value.to_owned()));
+                    attributes
+                        .push((if name.is_empty() { default_name(key) } else { name }, value.to_owned()));
                 }
             }
         }
@@ -109,43 +110,44 @@ impl Taken {
 
 impl Rules {
     pub fn new(extract: &Extract) -> Result<Self, String> {
-        let taken = |fields: &[Field]| fields.iter().map(Taken::new).collect::<Result<_, _>>();
+        let compile_rules = |fields: &[Field]| fields.iter().map(CopyRule::new).collect::<Result<_, _>>();
         Ok(Self {
-            wanted: extract.metadata.clone(),
-            labels: taken(&extract.label)?,
-            annotations: taken(&extract.annotation)?,
+            enabled: extract.metadata.clone(),
+            labels: compile_rules(&extract.label)?,
+            annotations: compile_rules(&extract.annotation)?,
             has_otel_annotations: extract.otel_annotations,
             deployment_from_name: extract.deployment_name_from_replicaset,
         })
     }
 
-    fn wants(&self, name: &str) -> bool {
-        self.wanted.iter().any(|wanted| wanted == name)
+    fn is_enabled(&self, name: &str) -> bool {
+        self.enabled.iter().any(|enabled| enabled == name)
     }
 
     /// Returns the kinds of objects, other than pods, that must be watched.
     pub fn kinds(&self) -> Vec<&'static str> {
-        let of_fields =
-            |kind: &str| self.labels.iter().chain(&self.annotations).any(|taken| taken.from == kind);
+        let has_rule_for = |kind: &str| {
+            self.labels.iter().chain(&self.annotations).any(|copy_rules| copy_rules.from == kind)
+        };
         let needs = |kind: &&str| match *kind {
-            "namespace" => of_fields(kind) || self.wants("k8s.cluster.uid"),
-            "node" => of_fields(kind) || self.wants("k8s.node.uid"),
+            "namespace" => has_rule_for(kind) || self.is_enabled("k8s.cluster.uid"),
+            "node" => has_rule_for(kind) || self.is_enabled("k8s.node.uid"),
             "replicaset" => {
-                of_fields(kind)
-                    || self.wants("k8s.deployment.uid")
-                    || self.wants("k8s.deployment.name") && !self.deployment_from_name
+                has_rule_for(kind)
+                    || self.is_enabled("k8s.deployment.uid")
+                    || self.is_enabled("k8s.deployment.name") && !self.deployment_from_name
             }
-            "job" => of_fields(kind) || self.wants("k8s.cronjob.uid"),
-            _ => of_fields(kind),
+            "job" => has_rule_for(kind) || self.is_enabled("k8s.cronjob.uid"),
+            _ => has_rule_for(kind),
         };
         super::related::KINDS.iter().copied().filter(needs).collect()
     }
 
     /// Returns the attributes of a pod.
-    pub fn of_pod(&self, pod: &Pod, related: &Related) -> Found {
+    pub fn pod_attributes(&self, pod: &Pod, related: &RelatedViews) -> AttributeList {
         let meta = &pod.metadata;
-        let mut found = Found::new();
-        for name in &self.wanted {
+        let mut attributes = AttributeList::new();
+        for name in &self.enabled {
             let value = match &**name {
                 "k8s.pod.name" => meta.name.to_string(),
                 "k8s.pod.uid" => meta.uid.to_string(),
@@ -154,9 +156,9 @@ impl Rules {
                 "k8s.pod.start_time" => meta.created.to_string(),
                 "k8s.namespace.name" => meta.namespace.to_string(),
                 "k8s.node.name" => pod.spec.node_name.to_string(),
-                "k8s.node.uid" => related.with("node", &pod.spec.node_name, |node| node.uid.to_string()),
+                "k8s.node.uid" => related.map_meta("node", &pod.spec.node_name, |node| node.uid.to_string()),
                 "k8s.cluster.uid" => {
-                    related.with("namespace", "kube-system", |system| system.uid.to_string())
+                    related.map_meta("namespace", "kube-system", |system| system.uid.to_string())
                 }
                 "service.name" => self.service(pod, related),
                 "service.namespace" => meta.namespace.to_string(),
@@ -168,24 +170,26 @@ impl Rules {
                     .as_ref()
                     .map_or_else(String::new, |owner| self.owner(name, meta, owner, related)),
             };
-            found.extend((!value.is_empty()).then(|| (name.clone(), value)));
+            attributes.extend((!value.is_empty()).then(|| (name.clone(), value)));
         }
-        self.labels(pod, related, &mut found);
+        self.labels(pod, related, &mut attributes);
         if self.has_otel_annotations {
             for (key, value) in meta.annotations.iter() {
-                found.extend(
+                attributes.extend(
                     key.strip_prefix(OTEL_ANNOTATION).map(|name| (name.to_owned(), value.to_owned())),
                 );
             }
         }
-        found
+        attributes
     }
 
     /// Returns an attribute of the pod's controller, or of that controller's owner.
-    fn owner(&self, name: &str, pod: &Meta, owner: &Controller, related: &Related) -> String {
-        let above_it = key(&pod.namespace, &owner.name);
-        let above = |kind: &str, of: fn(&Controller) -> String| {
-            related.with(kind, &above_it, |object| object.controller.as_deref().map(of).unwrap_or_default())
+    fn owner(&self, name: &str, pod: &Meta, owner: &Controller, related: &RelatedViews) -> String {
+        let owner_key = key(&pod.namespace, &owner.name);
+        let parent = |kind: &str, select: fn(&Controller) -> String| {
+            related.map_meta(kind, &owner_key, |object| {
+                object.controller.as_deref().map(select).unwrap_or_default()
+            })
         };
         match (name, &*owner.kind) {
             ("k8s.replicaset.name", "ReplicaSet")
@@ -200,35 +204,35 @@ impl Rules {
                 deployment(&owner.name).to_owned()
             }
             ("k8s.deployment.name", "ReplicaSet") => {
-                above("replicaset", |deployment| deployment.name.to_string())
+                parent("replicaset", |deployment| deployment.name.to_string())
             }
             ("k8s.deployment.uid", "ReplicaSet") => {
-                above("replicaset", |deployment| deployment.uid.to_string())
+                parent("replicaset", |deployment| deployment.uid.to_string())
             }
             ("k8s.cronjob.name", "Job") => cron_job(&owner.name).to_owned(),
-            ("k8s.cronjob.uid", "Job") => above("job", |cron_job| cron_job.uid.to_string()),
+            ("k8s.cronjob.uid", "Job") => parent("job", |cron_job| cron_job.uid.to_string()),
             _ => String::new(),
         }
     }
 
     /// Returns the pod's `service.name`.
-    fn service(&self, pod: &Pod, related: &Related) -> String {
+    fn service(&self, pod: &Pod, related: &RelatedViews) -> String {
         let labels = &pod.metadata.labels;
         let label = labels.get("app.kubernetes.io/instance").or_else(|| labels.get("app.kubernetes.io/name"));
         let owner = || {
             let owner = pod.metadata.controller.as_deref()?;
-            let above = ["k8s.deployment.name", "k8s.cronjob.name"]
+            let parent = ["k8s.deployment.name", "k8s.cronjob.name"]
                 .map(|name| self.owner(name, &pod.metadata, owner, related));
-            Some(above.into_iter().find(|name| !name.is_empty()).unwrap_or_else(|| owner.name.to_string()))
+            Some(parent.into_iter().find(|name| !name.is_empty()).unwrap_or_else(|| owner.name.to_string()))
         };
         label.map(str::to_owned).or_else(owner).unwrap_or_else(|| pod.metadata.name.to_string())
     }
 
     /// Adds the labels and annotations of the pod and its related objects.
-    fn labels(&self, pod: &Pod, related: &Related, found: &mut Found) {
+    fn labels(&self, pod: &Pod, related: &RelatedViews, attributes: &mut AttributeList) {
         let meta = &pod.metadata;
-        for (taken, is_label) in self.taken().filter(|(taken, _)| taken.from == "pod") {
-            taken.take_from(meta, is_label, found);
+        for (copy_rules, is_label) in self.copy_rules().filter(|(copy_rules, _)| copy_rules.from == "pod") {
+            copy_rules.copy_from(meta, is_label, attributes);
         }
         let owner = |kind: &str| {
             let owner = meta.controller.as_deref().filter(|owner| owner.kind.eq_ignore_ascii_case(kind));
@@ -240,66 +244,81 @@ impl Rules {
             "deployment" => self.deployment(meta, related),
             kind => owner(kind),
         };
-        self.related_labels(&name, related, found);
+        self.related_labels(&name, related, attributes);
     }
 
     /// Returns the attributes for telemetry whose pod was not found, based on the attributes that it already
     /// has.
-    pub fn without_pod(&self, known: &dyn Fn(&str) -> String, related: &Related) -> Found {
-        let mut found = Found::new();
-        self.related_labels(&|kind| known(&format!("k8s.{kind}.name")), related, &mut found);
-        for (name, kind, of) in [
-            ("k8s.node.uid", "node", known("k8s.node.name")),
+    pub fn without_pod(&self, existing: &dyn Fn(&str) -> String, related: &RelatedViews) -> AttributeList {
+        let mut attributes = AttributeList::new();
+        self.related_labels(&|kind| existing(&format!("k8s.{kind}.name")), related, &mut attributes);
+        for (name, kind, select) in [
+            ("k8s.node.uid", "node", existing("k8s.node.name")),
             ("k8s.cluster.uid", "namespace", "kube-system".to_owned()),
         ] {
-            if self.wants(name) {
-                found.push((name.to_owned(), related.with(kind, &of, |object| object.uid.to_string())));
+            if self.is_enabled(name) {
+                attributes.push((
+                    name.to_owned(),
+                    related.map_meta(kind, &select, |object| object.uid.to_string()),
+                ));
             }
         }
-        found
+        attributes
     }
 
     /// Adds the labels and annotations of the namespace, node and workload. `name` maps a kind to the
     /// object's name.
-    fn related_labels(&self, name: &dyn Fn(&str) -> String, related: &Related, found: &mut Found) {
+    fn related_labels(
+        &self,
+        name: &dyn Fn(&str) -> String,
+        related: &RelatedViews,
+        attributes: &mut AttributeList,
+    ) {
         let namespace = name("namespace");
-        for (taken, is_label) in self.taken().filter(|(taken, _)| taken.from != "pod") {
-            let key = match &*taken.from {
-                "namespace" | "node" => name(&taken.from).into(),
+        for (copy_rules, is_label) in self.copy_rules().filter(|(copy_rules, _)| copy_rules.from != "pod") {
+            let key = match &*copy_rules.from {
+                "namespace" | "node" => name(&copy_rules.from).into(),
                 kind => key(&namespace, &name(kind)),
             };
-            related.see(&taken.from, &key, &mut |meta| taken.take_from(meta, is_label, found));
+            related.visit_meta(&copy_rules.from, &key, &mut |meta| {
+                copy_rules.copy_from(meta, is_label, attributes)
+            });
         }
     }
 
     /// Iterates over the label and annotation rules. The flag is `true` for labels.
-    fn taken(&self) -> impl Iterator<Item = (&Taken, bool)> {
-        let annotations = self.annotations.iter().map(|taken| (taken, false));
-        self.labels.iter().map(|taken| (taken, true)).chain(annotations)
+    fn copy_rules(&self) -> impl Iterator<Item = (&CopyRule, bool)> {
+        let annotations = self.annotations.iter().map(|copy_rules| (copy_rules, false));
+        self.labels.iter().map(|copy_rules| (copy_rules, true)).chain(annotations)
     }
 
-    fn deployment(&self, pod: &Meta, related: &Related) -> String {
+    fn deployment(&self, pod: &Meta, related: &RelatedViews) -> String {
         let owner = pod.controller.as_deref();
         owner.map(|owner| self.owner("k8s.deployment.name", pod, owner, related)).unwrap_or_default()
     }
 
-    /// Adds the container attributes. `known` looks up an existing attribute of the telemetry.
-    pub fn of_container(&self, pod: &Pod, known: &dyn Fn(&str) -> String, found: &mut Found) {
+    /// Adds the container attributes. `existing` looks up an existing attribute of the telemetry.
+    pub fn add_container_attributes(
+        &self,
+        pod: &Pod,
+        existing: &dyn Fn(&str) -> String,
+        attributes: &mut AttributeList,
+    ) {
         let containers = || pod.spec.containers.iter().chain(&pod.spec.init_containers);
         let statuses = || pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses);
-        let (name, id) = (known("k8s.container.name"), known("container.id"));
+        let (name, id) = (existing("k8s.container.name"), existing("container.id"));
         let name = match (&*name, &*id, &*pod.spec.containers) {
             ("", "", [only]) => only.name.to_string(),
             ("", "", _) => return,
             ("", id, _) => {
-                let of_id = statuses().find(|status| short_id(&status.id) == id);
-                of_id.map(|status| status.name.to_string()).unwrap_or_default()
+                let matching = statuses().find(|status| short_id(&status.id) == id);
+                matching.map(|status| status.name.to_string()).unwrap_or_default()
             }
             _ => name,
         };
         let Some(container) = containers().find(|container| *container.name == *name) else { return };
-        for wanted in &self.wanted {
-            let value = match &**wanted {
+        for enabled in &self.enabled {
+            let value = match &**enabled {
                 "k8s.container.name" => name.clone(),
                 "container.image.name" => image(container).0.to_owned(),
                 "container.image.tag" | "container.image.tags" => image(container).1.to_owned(),
@@ -315,7 +334,7 @@ impl Rules {
                 }
                 _ => continue,
             };
-            found.extend((!value.is_empty()).then(|| (wanted.clone(), value)));
+            attributes.extend((!value.is_empty()).then(|| (enabled.clone(), value)));
         }
     }
 }
@@ -347,7 +366,7 @@ fn cron_job(job: &str) -> &str {
 fn image(container: &Container) -> (&str, &str) {
     let name = container.image.split_once('@').map_or(&*container.image, |(name, _)| name);
     match name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')) {
-        Some(found) => found,
+        Some(attributes) => attributes,
         None if name.len() < container.image.len() => (name, ""),
         None => (name, "latest"),
     }

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use component::{BuildError, Fanout, Permission, Place, Setup, Transform};
+use component::{BuildError, Fanout, Permission, PermissionScope, Setup, Transform};
 use kubernetes::object::{Object as _, Pod};
-use kubernetes::{Access, News, View, Watched as _, Watches};
-use model::flow::{Consume as _, Room};
+use kubernetes::{Access, AnyView as _, View, WatchStatus, Watches};
+use model::flow::{Capacity, Consume as _};
 use otlp::{Entry, Level, Otlp, Telemetry, Value};
 use parking_lot::RwLock;
 use prometheus::IntCounter;
@@ -23,30 +23,30 @@ use super::select::pattern;
 use crate::{Consumer, Exports};
 pub use arguments::Arguments;
 use attributes::Rules;
-use pods::{Finding, Pods};
-use related::Related;
+use pods::{PodIndex, PodMatcher};
+use related::RelatedViews;
 
 /// How long the initial listing may take before the component reports itself unhealthy.
-const PATIENCE: Duration = Duration::from_secs(30);
+const INITIAL_LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The `otelcol.processor.k8sattributes` component.
 pub struct K8sAttributes {
     arguments: Arguments,
     access: Access,
     rules: Rules,
-    finding: Finding,
+    matcher: PodMatcher,
     views: RwLock<Option<Views>>,
     /// The pod index, or `None` until all pods are listed.
-    known: ArcSwap<Option<Pods>>,
-    began: Instant,
+    index: ArcSwap<Option<PodIndex>>,
+    started: Instant,
     health: component::HealthCell,
     /// Counters of successful and failed pod lookups.
-    found: [IntCounter; 2],
+    lookups: [IntCounter; 2],
 }
 
 struct Views {
     pods: View<Pod>,
-    related: Related,
+    related: RelatedViews,
 }
 
 impl Transform for K8sAttributes {
@@ -58,7 +58,7 @@ impl Transform for K8sAttributes {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        Self::with(arguments, arguments.access(), setup)
+        Self::with_access(arguments, arguments.access(), setup)
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -76,25 +76,29 @@ impl Transform for K8sAttributes {
             None => related::KINDS.to_vec(),
         };
         let namespace = arguments.map_or("", |arguments| &arguments.filter.namespace);
-        let place = |is_in_one: bool| match namespace {
-            namespace if is_in_one && !namespace.is_empty() => Place::Namespace(namespace.to_owned()),
-            _ => Place::Everywhere,
+        let scope = |is_namespaced: bool| match namespace {
+            namespace if is_namespaced && !namespace.is_empty() => {
+                PermissionScope::Namespace(namespace.to_owned())
+            }
+            _ => PermissionScope::Cluster,
         };
         let related =
             kinds.into_iter().map(|kind| (related::resource(kind), !["namespace", "node"].contains(&kind)));
         let all = std::iter::once((Pod::RESOURCE, true)).chain(related);
-        all.map(|(resource, is_in_one)| Permission::watch(resource.group, resource.plural, place(is_in_one)))
-            .collect()
+        all.map(|(resource, is_namespaced)| {
+            Permission::watch(resource.group, resource.plural, scope(is_namespaced))
+        })
+        .collect()
     }
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
-        let known = self.known.load();
+        let index = self.index.load();
         let views = self.views.read();
         let telemetry = telemetry.rewrite(Level::Resource, &mut |entry| {
             if self.arguments.passthrough {
-                add(entry, "k8s.pod.ip", pods::sender(entry).as_deref().unwrap_or_default());
-            } else if let (Some(pods), Some(views)) = (&**known, &*views) {
-                self.describe(entry, pods, views);
+                add(entry, "k8s.pod.ip", pods::sender_ip(entry).as_deref().unwrap_or_default());
+            } else if let (Some(pods), Some(views)) = (&**index, &*views) {
+                self.add_attributes(entry, pods, views);
             }
             true
         });
@@ -108,32 +112,36 @@ impl Transform for K8sAttributes {
             return;
         }
         let mut views = self.views.write();
-        let Views { pods, related } = views.get_or_insert_with(|| self.begin());
-        let mut news = vec![pods.news()];
-        news.extend(related.news());
-        self.report(&news);
-        let is_complete = pods.is_complete() && (related.is_complete() || self.is_late());
-        let has_news = news.iter().any(|news| news.events != kubernetes::Events::default());
-        if is_complete && (has_news || self.known.load().is_none()) {
-            let before = Arc::into_inner(self.known.swap(Arc::new(None))).flatten().unwrap_or_default();
+        let Views { pods, related } = views.get_or_insert_with(|| self.start_watches());
+        let mut updates = vec![pods.take_status()];
+        updates.extend(related.take_updates());
+        self.report_health(&updates);
+        let is_complete = pods.is_complete() && (related.is_complete() || self.has_timed_out());
+        let has_changes = updates.iter().any(|updates| updates.events != kubernetes::EventCounts::default());
+        if is_complete && (has_changes || self.index.load().is_none()) {
+            let before = Arc::into_inner(self.index.swap(Arc::new(None))).flatten().unwrap_or_default();
             let attribute = |pod: &Pod, name: &str| {
-                let found = self.rules.of_pod(pod, related);
-                found.into_iter().find(|(found, _)| found == name).map(|(_, value)| value).unwrap_or_default()
+                let lookups = self.rules.pod_attributes(pod, related);
+                lookups
+                    .into_iter()
+                    .find(|(lookups, _)| lookups == name)
+                    .map(|(_, value)| value)
+                    .unwrap_or_default()
             };
-            let now = self.finding.look(&pods.objects(), before, &attribute);
-            self.known.store(Arc::new(Some(now)));
+            let now = self.matcher.build_index(&pods.objects(), before, &attribute);
+            self.index.store(Arc::new(Some(now)));
         }
     }
 
     /// Applies backpressure until the pods are listed, because earlier telemetry would lack the attributes.
-    fn room(&self) -> Room {
-        let is_ready = self.arguments.passthrough || self.known.load().is_some() || self.is_late();
-        if is_ready { Room::Free } else { Room::Blocked }
+    fn capacity(&self) -> Capacity {
+        let is_ready = self.arguments.passthrough || self.index.load().is_some() || self.has_timed_out();
+        if is_ready { Capacity::Available } else { Capacity::Blocked }
     }
 }
 
 impl K8sAttributes {
-    fn with(arguments: &Arguments, access: Access, setup: &Setup) -> Result<Self, BuildError> {
+    fn with_access(arguments: &Arguments, access: Access, setup: &Setup) -> Result<Self, BuildError> {
         let excluded = arguments.exclude.pod.iter().map(|excluded| pattern(&excluded.name));
         // The name matches the OpenTelemetry Collector's (`processor/k8sattributesprocessor/metadata.yaml`).
         let counters = setup.metrics().counters(
@@ -146,36 +154,36 @@ impl K8sAttributes {
             arguments: arguments.clone(),
             access,
             rules: Rules::new(&arguments.extract).map_err(BuildError::new)?,
-            finding: Finding {
+            matcher: PodMatcher {
                 associations: arguments.pod_association.clone(),
                 excluded: excluded.collect::<Result<_, _>>().map_err(BuildError::new)?,
                 grace: arguments.pod_delete_grace_period,
             },
             views: RwLock::default(),
-            known: ArcSwap::default(),
-            began: Instant::now(),
+            index: ArcSwap::default(),
+            started: Instant::now(),
             health: setup.health().clone(),
-            found: ["success", "error"].map(|status| counters.with_label_values(&[status])),
+            lookups: ["success", "error"].map(|status| counters.with_label_values(&[status])),
         })
     }
 
-    fn begin(&self) -> Views {
+    fn start_watches(&self) -> Views {
         let query = self.arguments.filter.query().unwrap_or_default(); // Already validated.
-        let related = Related::new(&self.rules.kinds(), &self.access, &query.namespace);
+        let related = RelatedViews::new(&self.rules.kinds(), &self.access, &query.namespace);
         Views { pods: Watches::shared().view(&self.access, query), related }
     }
 
-    fn is_late(&self) -> bool {
-        self.began.elapsed() > self.arguments.wait_for_metadata_timeout
+    fn has_timed_out(&self) -> bool {
+        self.started.elapsed() > self.arguments.wait_for_metadata_timeout
     }
 
-    fn report(&self, news: &[News]) {
-        let failures: Vec<String> = news.iter().filter_map(News::failure).collect();
+    fn report_health(&self, updates: &[WatchStatus]) {
+        let failures: Vec<String> = updates.iter().filter_map(WatchStatus::failure).collect();
         if !failures.is_empty() {
             self.health.unhealthy(failures.join("; "));
-        } else if news.iter().all(|news| news.is_complete) {
+        } else if updates.iter().all(|updates| updates.is_complete) {
             self.health.healthy(Self::ACTIVITY);
-        } else if self.began.elapsed() > PATIENCE {
+        } else if self.started.elapsed() > INITIAL_LIST_TIMEOUT {
             self.health.unhealthy(
                 "the initial listing from the Kubernetes API server is incomplete; forwarding telemetry \
                  without the missing metadata",
@@ -183,28 +191,28 @@ impl K8sAttributes {
         }
     }
 
-    fn describe(&self, entry: &mut Entry<'_>, pods: &Pods, views: &Views) {
-        let pod = self.finding.find(pods, entry);
-        self.found[usize::from(pod.is_none())].inc();
-        let known = |name: &str| entry.resource.attribute(1, name).unwrap_or_default().to_text().into_owned();
-        let found = match pod {
+    fn add_attributes(&self, entry: &mut Entry<'_>, pods: &PodIndex, views: &Views) {
+        let pod = self.matcher.find(pods, entry);
+        self.lookups[usize::from(pod.is_none())].inc();
+        let index = |name: &str| entry.resource.attribute(1, name).unwrap_or_default().to_text().into_owned();
+        let lookups = match pod {
             Some(pod) => {
-                let mut found = self.rules.of_pod(&pod, &views.related);
-                self.rules.of_container(&pod, &known, &mut found);
-                found
+                let mut lookups = self.rules.pod_attributes(&pod, &views.related);
+                self.rules.add_container_attributes(&pod, &index, &mut lookups);
+                lookups
             }
-            None => self.rules.without_pod(&known, &views.related),
+            None => self.rules.without_pod(&index, &views.related),
         };
-        found.iter().for_each(|(name, value)| add(entry, name, value));
+        lookups.iter().for_each(|(name, value)| add(entry, name, value));
     }
 }
 
 /// Sets a resource attribute, unless it already has a non-empty value.
 fn add(entry: &mut Entry<'_>, name: &str, value: &str) {
-    let is_there = entry.resource.attribute(1, name).is_some_and(|known| !known.to_text().is_empty());
-    if !is_there && !value.is_empty() {
+    let is_set = entry.resource.attribute(1, name).is_some_and(|existing| !existing.to_text().is_empty());
+    if !is_set && !value.is_empty() {
         let value: Value<'_> = value.into();
-        let is_list = attributes::LISTS.contains(&name);
+        let is_list = attributes::LIST_ATTRIBUTES.contains(&name);
         entry.resource.set_attribute(1, name, &if is_list { Value::List(vec![value]) } else { value });
     }
 }

@@ -15,50 +15,51 @@ use super::attributes::short_id;
 
 /// An index of pods by their identifying values, with one map per association rule.
 #[derive(Default)]
-pub(super) struct Pods {
-    found: Vec<HashMap<String, Arc<Pod>>>,
+pub(super) struct PodIndex {
+    by_key: Vec<HashMap<String, Arc<Pod>>>,
     /// The pods that existed when the index was built, by UID.
     all: HashMap<Box<str>, Arc<Pod>>,
     /// Deleted pods within their grace period, with the time when the deletion was noticed.
-    gone: Vec<(Instant, Arc<Pod>)>,
+    deleted: Vec<(Instant, Arc<Pod>)>,
 }
 
 /// The rules for matching telemetry to pods.
-pub(super) struct Finding {
+pub(super) struct PodMatcher {
     pub associations: Vec<Association>,
     pub excluded: Vec<Regex>,
     pub grace: Duration,
 }
 
-impl Finding {
+impl PodMatcher {
     /// Builds the index from the current pods and the previous index.
-    pub fn look(
+    pub fn build_index(
         &self,
         objects: &Objects<Pod>,
-        before: Pods,
+        previous: PodIndex,
         attribute: &dyn Fn(&Pod, &str) -> String,
-    ) -> Pods {
+    ) -> PodIndex {
         let now = Instant::now();
         let all: HashMap<Box<str>, Arc<Pod>> =
             objects.values().map(|pod| (pod.metadata.uid.clone(), pod)).collect();
-        let mut gone = before.gone;
-        gone.extend(
-            before.all.into_iter().filter(|(uid, _)| !all.contains_key(uid)).map(|(_, pod)| (now, pod)),
+        let mut deleted = previous.deleted;
+        deleted.extend(
+            previous.all.into_iter().filter(|(uid, _)| !all.contains_key(uid)).map(|(_, pod)| (now, pod)),
         );
-        gone.retain(|(since, _)| now - *since < self.grace);
-        let mut pods = Pods { found: vec![HashMap::new(); self.associations.len().max(1)], all, gone };
+        deleted.retain(|(since, _)| now - *since < self.grace);
+        let mut pods =
+            PodIndex { by_key: vec![HashMap::new(); self.associations.len().max(1)], all, deleted };
         // Later insertions win: existing pods take precedence over deleted ones, and newer over older.
         let mut order: Vec<&Arc<Pod>> = pods.all.values().collect();
         order.sort_by(|one, other| one.metadata.created.cmp(&other.metadata.created));
-        for pod in pods.gone.iter().map(|(_, pod)| pod).chain(order) {
+        for pod in pods.deleted.iter().map(|(_, pod)| pod).chain(order) {
             if self.is_excluded(pod) {
                 continue;
             }
             if self.associations.is_empty() {
-                pods.found[0].extend(address(pod).map(|address| (address, pod.clone())));
+                pods.by_key[0].extend(address(pod).map(|address| (address, pod.clone())));
             }
-            for (association, found) in self.associations.iter().zip(&mut pods.found) {
-                found.extend(keys(association, pod, attribute).into_iter().map(|key| (key, pod.clone())));
+            for (association, by_key) in self.associations.iter().zip(&mut pods.by_key) {
+                by_key.extend(keys(association, pod, attribute).into_iter().map(|key| (key, pod.clone())));
             }
         }
         pods
@@ -66,19 +67,22 @@ impl Finding {
 
     fn is_excluded(&self, pod: &Pod) -> bool {
         let ignores = pod.metadata.annotations.get("opentelemetry.io/k8s-processor/ignore");
-        ignores.is_some_and(|says| says.trim().eq_ignore_ascii_case("true"))
+        ignores.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
             || self.excluded.iter().any(|name| name.is_match(&pod.metadata.name))
     }
 
     /// Returns the pod that an entry comes from.
-    pub fn find(&self, pods: &Pods, entry: &Entry<'_>) -> Option<Arc<Pod>> {
+    pub fn find(&self, pods: &PodIndex, entry: &Entry<'_>) -> Option<Arc<Pod>> {
         if self.associations.is_empty() {
-            return pods.found.first()?.get(&sender(entry)?).cloned();
+            return pods.by_key.first()?.get(&sender_ip(entry)?).cloned();
         }
-        self.associations.iter().zip(&pods.found).find_map(|(association, found)| {
-            let key =
-                association.source.iter().map(|source| said(entry, source)).collect::<Option<Vec<_>>>()?;
-            found.get(&key.join("\0")).cloned()
+        self.associations.iter().zip(&pods.by_key).find_map(|(association, by_key)| {
+            let key = association
+                .source
+                .iter()
+                .map(|source| source_value(entry, source))
+                .collect::<Option<Vec<_>>>()?;
+            by_key.get(&key.join("\0")).cloned()
         })
     }
 }
@@ -114,7 +118,7 @@ fn keys(association: &Association, pod: &Pod, attribute: &dyn Fn(&Pod, &str) -> 
 }
 
 /// Returns the entry's value for an association source.
-fn said(entry: &Entry<'_>, source: &Source) -> Option<String> {
+fn source_value(entry: &Entry<'_>, source: &Source) -> Option<String> {
     match &*source.from {
         "connection" => peer(entry),
         _ => text(entry, &source.name),
@@ -136,7 +140,7 @@ fn peer(entry: &Entry<'_>) -> Option<String> {
 }
 
 /// Returns the IP address of the sending pod, from the resource attributes or the connection.
-pub(super) fn sender(entry: &Entry<'_>) -> Option<String> {
+pub(super) fn sender_ip(entry: &Entry<'_>) -> Option<String> {
     let host = || text(entry, "host.name").filter(|host| host.parse::<IpAddr>().is_ok());
     text(entry, "k8s.pod.ip").or_else(|| text(entry, "ip")).or_else(|| peer(entry)).or_else(host)
 }

@@ -6,7 +6,7 @@ use kubernetes::object::{
     DaemonSetMeta, DeploymentMeta, JobMeta, Meta, Namespace, NodeMeta, Object, ReplicaSetMeta, Resource,
     StatefulSetMeta,
 };
-use kubernetes::{Access, News, Query, View, Watched, Watches};
+use kubernetes::{Access, AnyView, Query, View, WatchStatus, Watches};
 
 /// The kinds that can be watched.
 pub(super) const KINDS: [&str; 7] =
@@ -14,19 +14,19 @@ pub(super) const KINDS: [&str; 7] =
 
 /// Views by kind.
 #[derive(Default)]
-pub(super) struct Related(BTreeMap<&'static str, Box<dyn Find>>);
+pub(super) struct RelatedViews(BTreeMap<&'static str, Box<dyn MetaView>>);
 
 /// A view with its object type erased.
-trait Find: Send + Sync {
-    fn find(&self, key: &str, see: &mut dyn FnMut(&Meta));
+trait MetaView: Send + Sync {
+    fn find(&self, key: &str, visit: &mut dyn FnMut(&Meta));
     fn is_complete(&self) -> bool;
-    fn news(&mut self) -> News;
+    fn take_updates(&mut self) -> WatchStatus;
 }
 
-impl<O: Object> Find for View<O> {
-    fn find(&self, key: &str, see: &mut dyn FnMut(&Meta)) {
+impl<O: Object> MetaView for View<O> {
+    fn find(&self, key: &str, visit: &mut dyn FnMut(&Meta)) {
         if let Some(object) = self.objects().get(key) {
-            see(object.meta());
+            visit(object.meta());
         }
     }
 
@@ -34,8 +34,8 @@ impl<O: Object> Find for View<O> {
         View::is_complete(self)
     }
 
-    fn news(&mut self) -> News {
-        Watched::news(self)
+    fn take_updates(&mut self) -> WatchStatus {
+        AnyView::take_status(self)
     }
 }
 
@@ -52,14 +52,14 @@ pub(super) fn resource(kind: &str) -> Resource {
     }
 }
 
-impl Related {
+impl RelatedViews {
     /// Starts watching `kinds`. If `namespace` is not empty, namespaced kinds are restricted to it.
     pub fn new(kinds: &[&'static str], access: &Access, namespace: &str) -> Self {
-        fn view<O: Object>(access: &Access, namespace: &str) -> Box<dyn Find> {
+        fn view<O: Object>(access: &Access, namespace: &str) -> Box<dyn MetaView> {
             let query = Query { namespace: namespace.to_owned(), ..Query::default() };
             Box::new(Watches::shared().view::<O>(access, query))
         }
-        let begin = |kind: &&'static str| {
+        let start_watch = |kind: &&'static str| {
             let view = match *kind {
                 "namespace" => view::<Namespace>(access, ""),
                 "node" => view::<NodeMeta>(access, ""),
@@ -71,20 +71,20 @@ impl Related {
             };
             (*kind, view)
         };
-        Self(kinds.iter().map(begin).collect())
+        Self(kinds.iter().map(start_watch).collect())
     }
 
-    /// Applies `of` to an object's metadata. Returns the default value if the object is unknown.
-    pub fn with<T: Default>(&self, kind: &str, key: &str, of: impl Fn(&Meta) -> T) -> T {
-        let mut found = T::default();
-        self.see(kind, key, &mut |meta| found = of(meta));
-        found
+    /// Applies `select` to an object's metadata. Returns the default value if the object is unknown.
+    pub fn map_meta<T: Default>(&self, kind: &str, key: &str, select: impl Fn(&Meta) -> T) -> T {
+        let mut result = T::default();
+        self.visit_meta(kind, key, &mut |meta| result = select(meta));
+        result
     }
 
-    /// Calls `see` with an object's metadata, if the object is known.
-    pub fn see(&self, kind: &str, key: &str, see: &mut dyn FnMut(&Meta)) {
+    /// Calls `visit_meta` with an object's metadata, if the object is known.
+    pub fn visit_meta(&self, kind: &str, key: &str, visit_meta: &mut dyn FnMut(&Meta)) {
         if let Some(view) = self.0.get(kind) {
-            view.find(key, see);
+            view.find(key, visit_meta);
         }
     }
 
@@ -92,7 +92,7 @@ impl Related {
         self.0.values().all(|view| view.is_complete())
     }
 
-    pub fn news(&mut self) -> Vec<News> {
-        self.0.values_mut().map(|view| view.news()).collect()
+    pub fn take_updates(&mut self) -> Vec<WatchStatus> {
+        self.0.values_mut().map(|view| view.take_updates()).collect()
     }
 }

@@ -13,14 +13,14 @@ use testkit::{CollectedTelemetry, until};
 
 use super::*;
 
-struct Stage {
+struct Harness {
     component: K8sAttributes,
     next: Fanout<Otlp>,
     collected: CollectedTelemetry,
     _to: Consumer,
 }
 
-impl Stage {
+impl Harness {
     async fn new(server: &ApiServer, settings: &str) -> Self {
         let source = format!("{settings}\noutput {{}}");
         let arguments: Arguments = syntax::decode_str(&source, &Scope::new()).unwrap();
@@ -28,27 +28,27 @@ impl Stage {
             Setup::detached("otelcol.processor.k8sattributes.x", Path::new("/nowhere"), Services::default());
         let url = syntax::decode_str::<Url>(&format!("url = {:?}", server.url()), &Scope::new()).unwrap().url;
         let access = Access::Server { url, client: Box::new(HttpClientConfig::default()) };
-        let component = K8sAttributes::with(&arguments, access, &setup).unwrap();
+        let component = K8sAttributes::with_access(&arguments, access, &setup).unwrap();
         let to = Receiver::new("to");
         let collected = CollectedTelemetry::default();
         to.fill(collected.clone());
         let next = Fanout::new(vec![to.only(Kind::Traces)], &setup).unwrap();
-        let stage = Self { component, next, collected, _to: to };
+        let harness = Self { component, next, collected, _to: to };
         assert_eq!(
-            stage.component.room(),
-            Room::Blocked,
+            harness.component.capacity(),
+            Capacity::Blocked,
             "backpressure must apply until the pods are listed"
         );
         until("the pods", || {
-            stage.component.release(false, &stage.next);
-            stage.component.room() == Room::Free
+            harness.component.release(false, &harness.next);
+            harness.component.capacity() == Capacity::Available
         })
         .await;
-        stage
+        harness
     }
 
     /// Processes telemetry with these attributes and returns the resulting resource attributes.
-    fn pass(&self, attributes: &[(&str, &str)], peer: &str) -> Value {
+    fn process(&self, attributes: &[(&str, &str)], peer: &str) -> Value {
         let attributes: Vec<Value> = attributes
             .iter()
             .map(|(key, value)| json!({"key": key, "value": {"stringValue": value}}))
@@ -57,9 +57,9 @@ impl Stage {
         let bytes = otlp::from_json(Kind::Traces, request.to_string().as_bytes()).unwrap();
         let origin = Origin { peer: peer.parse::<IpAddr>().ok(), ..Origin::default() };
         let part = Part { bytes: bytes.into(), items: 1, origin: Some(Arc::new(origin)), ..Part::default() };
-        self.component.apply(Telemetry::of(Kind::Traces, part), &self.next);
-        let passed = self.collected.take().remove(0);
-        let resource = passed.resources().next().unwrap().about();
+        self.component.apply(Telemetry::from_part(Kind::Traces, part), &self.next);
+        let forwarded = self.collected.take().remove(0);
+        let resource = forwarded.resources().next().unwrap().header();
         resource.attributes(1).iter().map(|(key, value)| (key.to_string(), json!(value.to_text()))).collect()
     }
 }
@@ -88,27 +88,27 @@ fn pod(name: &str, ip: &str) -> Value {
 async fn adds_attributes_of_matching_pod() {
     let server = ApiServer::start().await;
     server.apply(pod("web-1", "10.0.0.1"));
-    let stage = Stage::new(&server, "").await;
+    let harness = Harness::new(&server, "").await;
     let expected = json!({
         "k8s.pod.name": "web-1", "k8s.pod.uid": "uid-web-1", "k8s.namespace.name": "shop", "k8s.node.name": "n1",
         "k8s.deployment.name": "web", "k8s.pod.start_time": "2026-01-01T00:00:00Z",
         "container.image.name": "registry:5000/shop/web", "container.image.tag": "1.2",
     });
-    assert_eq!(stage.pass(&[], "10.0.0.1"), expected);
-    assert_eq!(stage.pass(&[], "10.0.0.9"), json!({}));
+    assert_eq!(harness.process(&[], "10.0.0.1"), expected);
+    assert_eq!(harness.process(&[], "10.0.0.9"), json!({}));
     assert_eq!(
-        stage.pass(&[("k8s.pod.ip", "10.0.0.1"), ("k8s.node.name", "mine")], "10.0.0.9")["k8s.node.name"],
+        harness.process(&[("k8s.pod.ip", "10.0.0.1"), ("k8s.node.name", "mine")], "10.0.0.9")["k8s.node.name"],
         "mine"
     );
     // A deleted pod is still matched during the grace period, next to a new pod.
     server.delete("pods", "shop", "web-1");
     server.apply(pod("web-2", "10.0.0.2"));
     until("the change", || {
-        stage.component.release(false, &stage.next);
-        stage.pass(&[], "10.0.0.2")["k8s.pod.name"] == "web-2"
+        harness.component.release(false, &harness.next);
+        harness.process(&[], "10.0.0.2")["k8s.pod.name"] == "web-2"
     })
     .await;
-    assert_eq!(stage.pass(&[], "10.0.0.1")["k8s.pod.name"], "web-1");
+    assert_eq!(harness.process(&[], "10.0.0.1")["k8s.pod.name"], "web-1");
 }
 
 #[tokio::test]
@@ -130,19 +130,19 @@ async fn copies_labels_annotations_and_owner_metadata() {
                                    name = "k8s.pod.uid" } }
         pod_association { source { from = "resource_attribute"
                                    name = "container.id" } }"#;
-    let stage = Stage::new(&server, settings).await;
+    let harness = Harness::new(&server, settings).await;
     let mut expected = json!({
         "container.id": "c1", "service.name": "web", "service.instance.id": "shop.web-1.app", "k8s.replicaset.uid": "rs",
         "k8s.pod.labels.tier": "front", "app.kubernetes.io.name": "web", "k8s.namespace.labels.env": "prod", "team": "blue",
     });
-    assert_eq!(stage.pass(&[("container.id", "c1")], "10.0.0.1"), expected);
+    assert_eq!(harness.process(&[("container.id", "c1")], "10.0.0.1"), expected);
     expected.as_object_mut().unwrap().remove("container.id");
     expected["k8s.pod.uid"] = json!("uid-web-1");
-    assert_eq!(stage.pass(&[("k8s.pod.uid", "uid-web-1")], ""), expected);
-    assert_eq!(stage.pass(&[], "10.0.0.1"), json!({}), "no association rule matches by IP address");
+    assert_eq!(harness.process(&[("k8s.pod.uid", "uid-web-1")], ""), expected);
+    assert_eq!(harness.process(&[], "10.0.0.1"), json!({}), "no association rule matches by IP address");
     let expected = json!({"k8s.namespace.name": "shop", "k8s.namespace.labels.env": "prod"});
     assert_eq!(
-        stage.pass(&[("k8s.namespace.name", "shop")], ""),
+        harness.process(&[("k8s.namespace.name", "shop")], ""),
         expected,
         "namespace labels must be added without a matching pod"
     );

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use syntax::Block;
 
-use super::others::{Attributes, Others};
+use super::unsupported::{Attributes, Others};
 use crate::Output;
 use crate::output::DebugMetrics;
 
@@ -142,10 +142,10 @@ pub struct System {
 
 impl System {
     fn validate(&self) -> Result<(), String> {
-        let known = ["os", "dns", "cname", "lookup"];
-        match self.hostname_sources.iter().find(|source| !known.contains(&source.as_str())) {
+        let valid = ["os", "dns", "cname", "lookup"];
+        match self.hostname_sources.iter().find(|source| !valid.contains(&source.as_str())) {
             Some(unknown) => {
-                Err(format!("invalid hostname source {unknown:?}; expected one of {}", known.join(", ")))
+                Err(format!("invalid hostname source {unknown:?}; expected one of {}", valid.join(", ")))
             }
             None => Ok(()),
         }

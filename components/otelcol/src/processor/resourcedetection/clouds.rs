@@ -9,23 +9,23 @@ use net::{Client, ClientOptions, HttpClientConfig, read_body};
 use otlp::Value;
 use serde_json::Value as Json;
 
-use super::Found;
+use super::DetectedAttributes;
 use super::arguments::{Azure, Ec2, Gcp};
 use crate::processor::select::pattern;
 
 /// The timeout is short because the metadata address does not respond outside the cloud.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The response size limit. Typical responses have a few kilobytes.
-pub(super) const MAX_ANSWER: usize = 1 << 20;
+pub(super) const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// A client for a metadata service.
-pub(super) struct Metadata {
+pub(super) struct MetadataClient {
     client: Client,
     /// The base URL, such as `http://169.254.169.254`.
     base: String,
 }
 
-impl Metadata {
+impl MetadataClient {
     pub fn new(base: &str) -> Result<Self, String> {
         // No proxy is configured, because link-local addresses must be reached directly.
         let http = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
@@ -34,7 +34,7 @@ impl Metadata {
         Ok(Self { client, base: base.to_owned() })
     }
 
-    pub async fn ask(
+    pub async fn fetch(
         &self,
         method: Method,
         path: &str,
@@ -46,20 +46,21 @@ impl Metadata {
         *request.uri_mut() = url.parse().map_err(|error| format!("{url}: {error}"))?;
         let value = HeaderValue::from_str(header.1).map_err(|error| error.to_string())?;
         *request.headers_mut() = HeaderMap::from_iter([(HeaderName::from_static(header.0), value)]);
-        let answer = self.client.send(request).await.map_err(|error| error.to_string())?;
-        if answer.status() != StatusCode::OK {
-            return Err(format!("{url}: status {}", answer.status()));
+        let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+        if response.status() != StatusCode::OK {
+            return Err(format!("{url}: status {}", response.status()));
         }
-        let body = read_body(answer, MAX_ANSWER).await.map_err(|error| format!("{url}: {error}"))?;
+        let body =
+            read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| format!("{url}: {error}"))?;
         Ok(String::from_utf8_lossy(&body).into_owned())
     }
 
     /// <https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/instance-identity-documents.html>
-    pub async fn ec2(&self, settings: &Ec2) -> Result<Found, String> {
+    pub async fn ec2(&self, settings: &Ec2) -> Result<DetectedAttributes, String> {
         let ttl = ("x-aws-ec2-metadata-token-ttl-seconds", "60");
-        let token = self.ask(Method::PUT, "/latest/api/token", ttl).await?;
+        let token = self.fetch(Method::PUT, "/latest/api/token", ttl).await?;
         let token = ("x-aws-ec2-metadata-token", &*token);
-        let get = async |path: &str| self.ask(Method::GET, path, token).await;
+        let get = async |path: &str| self.fetch(Method::GET, path, token).await;
         let document = json(&get("/latest/dynamic/instance-identity/document").await?)?;
         let host = get("/latest/meta-data/hostname").await.unwrap_or_default();
         let names = [
@@ -73,21 +74,21 @@ impl Metadata {
             ("host.type", text(&document, "instanceType")),
             ("host.name", &host),
         ];
-        let mut found = told(&names, |name| settings.resource_attributes.is_enabled(name));
+        let mut detected = enabled_attributes(&names, |name| settings.resource_attributes.is_enabled(name));
         if !settings.tags.is_empty() {
             let tags = get("/latest/meta-data/tags/instance").await.unwrap_or_default();
-            for tag in tags.lines().filter(|tag| fits(&settings.tags, tag)) {
+            for tag in tags.lines().filter(|tag| matches_any(&settings.tags, tag)) {
                 let value = get(&format!("/latest/meta-data/tags/instance/{tag}")).await.unwrap_or_default();
-                found.push((format!("ec2.tag.{tag}"), value.into()));
+                detected.push((format!("ec2.tag.{tag}"), value.into()));
             }
         }
-        Ok(found)
+        Ok(detected)
     }
 
     /// <https://cloud.google.com/compute/docs/metadata/predefined-metadata-keys>
-    pub async fn gcp(&self, settings: &Gcp) -> Result<Found, String> {
+    pub async fn gcp(&self, settings: &Gcp) -> Result<DetectedAttributes, String> {
         let path = "/computeMetadata/v1/?recursive=true";
-        let all = json(&self.ask(Method::GET, path, ("metadata-flavor", "Google")).await?)?;
+        let all = json(&self.fetch(Method::GET, path, ("metadata-flavor", "Google")).await?)?;
         let (instance, project) = (&all["instance"], &all["project"]);
         let last = |name: &str| text(instance, name).rsplit('/').next().unwrap_or_default().to_owned();
         let (zone, kind) = (last("zone"), last("machineType"));
@@ -118,17 +119,17 @@ impl Metadata {
             ("gcp.gce.instance.group_manager.zone", group_zone),
             ("gcp.gce.instance.group_manager.region", group_region),
         ];
-        Ok(told(&names, |name| settings.resource_attributes.is_enabled(name)))
+        Ok(enabled_attributes(&names, |name| settings.resource_attributes.is_enabled(name)))
     }
 
     /// <https://learn.microsoft.com/en-us/azure/virtual-machines/instance-metadata-service>
     pub async fn azure_machine(&self) -> Result<Json, String> {
         let path = "/metadata/instance/compute?api-version=2020-09-01&format=json";
-        json(&self.ask(Method::GET, path, ("metadata", "true")).await?)
+        json(&self.fetch(Method::GET, path, ("metadata", "true")).await?)
     }
 
     /// Detects the attributes of an Azure virtual machine.
-    pub async fn azure(&self, settings: &Azure) -> Result<Found, String> {
+    pub async fn azure(&self, settings: &Azure) -> Result<DetectedAttributes, String> {
         let machine = self.azure_machine().await?;
         // In a scale set, the VM name (`set_0`) differs from the hostname (`set000000`).
         let host = Some(text(&machine["osProfile"], "computerName")).filter(|host| !host.is_empty());
@@ -146,14 +147,14 @@ impl Metadata {
             ("azure.vm.scaleset.name", text(&machine, "vmScaleSetName")),
             ("azure.resourcegroup.name", text(&machine, "resourceGroupName")),
         ];
-        let mut found = told(&names, |name| settings.resource_attributes.is_enabled(name));
+        let mut detected = enabled_attributes(&names, |name| settings.resource_attributes.is_enabled(name));
         for tag in machine["tagsList"].as_array().into_iter().flatten() {
-            if fits(&settings.tags, text(tag, "name")) {
-                found
+            if matches_any(&settings.tags, text(tag, "name")) {
+                detected
                     .push((format!("azure.tag.{}", text(tag, "name")), text(tag, "value").to_owned().into()));
             }
         }
-        Ok(found)
+        Ok(detected)
     }
 }
 
@@ -167,11 +168,15 @@ pub(super) fn text<'a>(object: &'a Json, name: &str) -> &'a str {
 }
 
 /// Returns the attributes that are enabled and have a value.
-pub(super) fn told(names: &[(&str, &str)], wants: impl Fn(&str) -> bool) -> Found {
-    let told = names.iter().filter(|(name, value)| wants(name) && !value.is_empty() && *value != "null");
-    told.map(|(name, value)| ((*name).to_owned(), Value::from((*value).to_owned()))).collect()
+pub(super) fn enabled_attributes(
+    names: &[(&str, &str)],
+    is_enabled: impl Fn(&str) -> bool,
+) -> DetectedAttributes {
+    let enabled =
+        names.iter().filter(|(name, value)| is_enabled(name) && !value.is_empty() && *value != "null");
+    enabled.map(|(name, value)| ((*name).to_owned(), Value::from((*value).to_owned()))).collect()
 }
 
-fn fits(patterns: &[String], tag: &str) -> bool {
+fn matches_any(patterns: &[String], tag: &str) -> bool {
     patterns.iter().any(|text| pattern(text).is_ok_and(|pattern| pattern.is_match(tag)))
 }

@@ -11,9 +11,9 @@ use net::{HttpClientConfig, read_body};
 use otlp::Value;
 use serde_json::Value as Json;
 
-use super::Found;
+use super::DetectedAttributes;
 use super::arguments::{Ec2, Platform};
-use super::clouds::{MAX_ANSWER, Metadata, json, text, told};
+use super::clouds::{MAX_RESPONSE_BYTES, MetadataClient, enabled_attributes, json, text};
 
 /// A substring of the version of every EKS API server, as in `v1.33.5-eks-113cf36`.
 const EKS: &str = "-eks-";
@@ -24,26 +24,26 @@ const ACCEPT: (&str, &str) = ("accept", "application/json");
 impl Platform {
     /// Returns whether an attribute is enabled. Unconfigured attributes are enabled if they are in
     /// `by_default`.
-    fn tells(&self, name: &str, by_default: &[&str]) -> bool {
+    fn is_enabled(&self, name: &str, by_default: &[&str]) -> bool {
         self.resource_attributes.is_enabled(name).unwrap_or_else(|| by_default.contains(&name))
     }
 }
 
 /// The attributes that are enabled by default on EKS and AKS.
-const OF_CLUSTER: [&str; 2] = ["cloud.provider", "cloud.platform"];
+const CLUSTER_DEFAULTS: [&str; 2] = ["cloud.provider", "cloud.platform"];
 
 /// Detects the attributes of the Docker host.
-pub(super) async fn docker(host: &str, settings: &Platform) -> Result<Found, String> {
+pub(super) async fn docker(host: &str, settings: &Platform) -> Result<DetectedAttributes, String> {
     let info = Engine::new(host, &HttpClientConfig::default())?.info().await?;
     let names = [("host.name", &*info.name), ("os.type", &*info.os_type)];
-    Ok(told(&names, |name| settings.tells(name, &["host.name", "os.type"])))
+    Ok(enabled_attributes(&names, |name| settings.is_enabled(name, &["host.name", "os.type"])))
 }
 
 /// <https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-metadata-endpoint-v4-response.html>
-pub(super) async fn ecs(endpoint: &str, settings: &Platform) -> Result<Found, String> {
-    let metadata = Metadata::new(endpoint)?;
-    let task = json(&metadata.ask(Method::GET, "/task", ACCEPT).await?)?;
-    let own = json(&metadata.ask(Method::GET, "", ACCEPT).await?)?;
+pub(super) async fn ecs(endpoint: &str, settings: &Platform) -> Result<DetectedAttributes, String> {
+    let metadata = MetadataClient::new(endpoint)?;
+    let task = json(&metadata.fetch(Method::GET, "/task", ACCEPT).await?)?;
+    let own_container = json(&metadata.fetch(Method::GET, "", ACCEPT).await?)?;
     // The format is arn:aws:ecs:REGION:ACCOUNT:task/CLUSTER/ID. Older ARNs omit the cluster.
     let arn = text(&task, "TaskARN");
     let mut parts = arn.split(':').skip(3);
@@ -65,23 +65,29 @@ pub(super) async fn ecs(endpoint: &str, settings: &Platform) -> Result<Found, St
         ("aws.ecs.task.revision", text(&task, "Revision")),
         ("aws.ecs.launchtype", &text(&task, "LaunchType").to_lowercase()),
     ];
-    let wants = |name: &str| settings.resource_attributes.is_enabled(name) != Some(false);
-    let mut found = told(&names, wants);
-    found.extend(logs(&task, text(&own, "DockerId"), account).into_iter().filter(|(name, _)| wants(name)));
-    Ok(found)
+    let is_enabled = |name: &str| settings.resource_attributes.is_enabled(name) != Some(false);
+    let mut detected = enabled_attributes(&names, is_enabled);
+    detected.extend(
+        logs(&task, text(&own_container, "DockerId"), account)
+            .into_iter()
+            .filter(|(name, _)| is_enabled(name)),
+    );
+    Ok(detected)
 }
 
 /// Returns the CloudWatch log groups and streams of the task's other containers.
-fn logs(task: &Json, own: &str, account: &str) -> Found {
+fn logs(task: &Json, own_container: &str, account: &str) -> DetectedAttributes {
     let mut lists: [(&str, Vec<Value<'static>>); 4] =
         ["aws.log.group.names", "aws.log.group.arns", "aws.log.stream.names", "aws.log.stream.arns"]
             .map(|name| (name, Vec::new()));
     for container in task["Containers"].as_array().into_iter().flatten() {
         let options = &container["LogOptions"];
         let group = text(options, "awslogs-group");
-        let is = |name, value| text(container, name) == value;
-        let logs = is("Type", "NORMAL") && is("KnownStatus", "RUNNING") && is("LogDriver", "awslogs");
-        if !logs || is("DockerId", own) || group.is_empty() {
+        let field_equals = |name, value| text(container, name) == value;
+        let logs = field_equals("Type", "NORMAL")
+            && field_equals("KnownStatus", "RUNNING")
+            && field_equals("LogDriver", "awslogs");
+        if !logs || field_equals("DockerId", own_container) || group.is_empty() {
             continue;
         }
         let stream = text(options, "awslogs-stream");
@@ -90,41 +96,46 @@ fn logs(task: &Json, own: &str, account: &str) -> Found {
         let texts = [group.to_owned(), arn, stream.to_owned(), stream_arn];
         lists.iter_mut().zip(texts).for_each(|((_, list), text)| list.push(text.into()));
     }
-    let found = lists.into_iter().filter(|(_, list)| !list.is_empty());
-    found.map(|(name, list)| (name.to_owned(), Value::List(list))).collect()
+    let detected = lists.into_iter().filter(|(_, list)| !list.is_empty());
+    detected.map(|(name, list)| (name.to_owned(), Value::List(list))).collect()
 }
 
 /// Detects an EKS cluster by the version of its API server.
-pub(super) async fn eks(api: &Arc<Api>, machine: &str, settings: &Platform) -> Result<Found, String> {
-    let answer = api.get(&["version"], &[], ACCEPT.1).await.map_err(|refusal| refusal.to_string())?;
-    let answer = read_body(answer, MAX_ANSWER).await.map_err(|error| error.to_string())?;
-    if !text(&json(&String::from_utf8_lossy(&answer))?, "gitVersion").contains(EKS) {
-        return Ok(Found::new());
+pub(super) async fn eks(
+    api: &Arc<Api>,
+    machine: &str,
+    settings: &Platform,
+) -> Result<DetectedAttributes, String> {
+    let response = api.get(&["version"], &[], ACCEPT.1).await.map_err(|rejection| rejection.to_string())?;
+    let response = read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| error.to_string())?;
+    if !text(&json(&String::from_utf8_lossy(&response))?, "gitVersion").contains(EKS) {
+        return Ok(DetectedAttributes::new());
     }
-    let wants = |name: &str| settings.tells(name, &OF_CLUSTER);
-    let mut found = told(&[("cloud.provider", "aws"), ("cloud.platform", "aws_eks")], wants);
+    let is_enabled = |name: &str| settings.is_enabled(name, &CLUSTER_DEFAULTS);
+    let mut detected =
+        enabled_attributes(&[("cloud.provider", "aws"), ("cloud.platform", "aws_eks")], is_enabled);
     if settings.resource_attributes == Default::default() {
-        return Ok(found);
+        return Ok(detected);
     }
     let all = Ec2 { tags: vec![format!("^{EKS_TAG}$")], ..Ec2::default() };
-    for (name, value) in Metadata::new(machine)?.ec2(&all).await? {
+    for (name, value) in MetadataClient::new(machine)?.ec2(&all).await? {
         let name = if name.ends_with(EKS_TAG) { "k8s.cluster.name".to_owned() } else { name };
-        if wants(&name) && !OF_CLUSTER.contains(&&*name) {
-            found.push((name, value));
+        if is_enabled(&name) && !CLUSTER_DEFAULTS.contains(&&*name) {
+            detected.push((name, value));
         }
     }
-    Ok(found)
+    Ok(detected)
 }
 
 /// Detects an AKS cluster, that is, Kubernetes on an Azure virtual machine.
-pub(super) async fn aks(machine: &str, settings: &Platform) -> Result<Found, String> {
-    let machine = Metadata::new(machine)?.azure_machine().await?;
+pub(super) async fn aks(machine: &str, settings: &Platform) -> Result<DetectedAttributes, String> {
+    let machine = MetadataClient::new(machine)?.azure_machine().await?;
     let names = [
         ("cloud.provider", "azure"),
         ("cloud.platform", "azure.aks"),
         ("k8s.cluster.name", aks_name(&machine)),
     ];
-    Ok(told(&names, |name| settings.tells(name, &OF_CLUSTER)))
+    Ok(enabled_attributes(&names, |name| settings.is_enabled(name, &CLUSTER_DEFAULTS)))
 }
 
 /// Extracts the cluster name from the default resource group name `MC_GROUP_CLUSTER_LOCATION`. A custom group
@@ -132,7 +143,7 @@ pub(super) async fn aks(machine: &str, settings: &Platform) -> Result<Found, Str
 fn aks_name(machine: &Json) -> &str {
     let group = text(machine, "resourceGroupName");
     match group.split('_').collect::<Vec<_>>()[..] {
-        [mark, _, cluster, _] if mark.eq_ignore_ascii_case("mc") => cluster,
+        [prefix, _, cluster, _] if prefix.eq_ignore_ascii_case("mc") => cluster,
         _ => group,
     }
 }

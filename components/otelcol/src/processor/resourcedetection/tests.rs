@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use super::*;
 
 /// Returns the response of the AWS, Google or Azure service, if the request has the required header.
-fn answer(path: &str, has: impl Fn(&str) -> bool) -> Option<String> {
+fn mock_response(path: &str, has: impl Fn(&str) -> bool) -> Option<String> {
     Some(match path {
         "/latest/api/token" if has("x-aws-ec2-metadata-token-ttl-seconds") => "t".to_owned(),
         "/latest/dynamic/instance-identity/document" if has("x-aws-ec2-metadata-token") => {
@@ -46,36 +46,36 @@ fn answer(path: &str, has: impl Fn(&str) -> bool) -> Option<String> {
     })
 }
 
-fn shown(found: &Found) -> String {
+fn render(detected: &DetectedAttributes) -> String {
     let pairs: Vec<String> =
-        found.iter().map(|(name, value)| format!("{name}={}", value.to_text())).collect();
+        detected.iter().map(|(name, value)| format!("{name}={}", value.to_text())).collect();
     pairs.join(" ")
 }
 
 #[tokio::test]
 async fn container_platform_detectors_return_attributes() {
-    let url = cloud().await;
+    let url = start_mock_cloud().await;
     let host = url.replace("http", "tcp");
     let api = Api::new(
         Access::Server { url: url.parse().unwrap(), client: Box::default() },
-        Surroundings::of_process(),
+        HostEnvironment::from_process(),
     );
     let source = "eks { resource_attributes {\nhost.type { enabled = true }\ncloud.provider { enabled = false }\n} }\noutput {}";
     let settings: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
-    let few = &settings.aks;
-    assert_eq!(shown(&platforms::docker(&host, few).await.unwrap()), "host.name=moby os.type=linux");
+    let defaults = &settings.aks;
+    assert_eq!(render(&platforms::docker(&host, defaults).await.unwrap()), "host.name=moby os.type=linux");
     assert_eq!(
-        shown(&platforms::aks(&url, few).await.unwrap()),
+        render(&platforms::aks(&url, defaults).await.unwrap()),
         "cloud.provider=azure cloud.platform=azure.aks"
     );
     assert_eq!(
-        shown(&platforms::eks(&api, &url, few).await.unwrap()),
+        render(&platforms::eks(&api, &url, defaults).await.unwrap()),
         "cloud.provider=aws cloud.platform=aws_eks"
     );
-    let more = platforms::eks(&api, &url, &settings.eks).await.unwrap();
-    assert_eq!(shown(&more), "cloud.platform=aws_eks host.type=t3");
+    let customized = platforms::eks(&api, &url, &settings.eks).await.unwrap();
+    assert_eq!(render(&customized), "cloud.platform=aws_eks host.type=t3");
     assert_eq!(
-        shown(&platforms::ecs(&url, few).await.unwrap()),
+        render(&platforms::ecs(&url, defaults).await.unwrap()),
         "cloud.provider=aws cloud.platform=aws_ecs cloud.region=eu-1 cloud.account.id=7 aws.ecs.cluster.arn=arn:aws:ecs:eu-1:7:cluster/shop \
          aws.ecs.task.arn=arn:aws:ecs:eu-1:7:task/shop/t1 aws.ecs.task.id=t1 aws.ecs.task.family=web aws.ecs.task.revision=5 \
          aws.ecs.launchtype=fargate aws.log.group.names=[\"g\"] aws.log.group.arns=[\"arn:aws:logs:eu-1:7:log-group:g\"] \
@@ -83,15 +83,16 @@ async fn container_platform_detectors_return_attributes() {
     );
 }
 
-async fn cloud() -> String {
+async fn start_mock_cloud() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
             let service = service_fn(async |request: http::Request<hyper::body::Incoming>| {
-                let found = answer(request.uri().path(), |name| request.headers().contains_key(name));
-                let status = if found.is_some() { 200 } else { 404 };
-                let body = Full::new(Bytes::from(found.unwrap_or_default()));
+                let detected =
+                    mock_response(request.uri().path(), |name| request.headers().contains_key(name));
+                let status = if detected.is_some() { 200 } else { 404 };
+                let body = Full::new(Bytes::from(detected.unwrap_or_default()));
                 Ok::<_, Infallible>(Response::builder().status(status).body(body).unwrap())
             });
             tokio::spawn(
@@ -104,7 +105,7 @@ async fn cloud() -> String {
 
 #[tokio::test]
 async fn cloud_detectors_return_attributes() {
-    let url = cloud().await;
+    let url = start_mock_cloud().await;
     for (detector, expected) in [
         (
             "ec2",
@@ -122,8 +123,8 @@ async fn cloud_detectors_return_attributes() {
         let tags = "ec2 { tags = [\"^te\"] }\nazure { tags = [\".*\"] }";
         let source = format!("detectors = [{detector:?}]\n{tags}\noutput {{}}");
         let arguments: Arguments = syntax::decode_str(&source, &Scope::new()).unwrap();
-        let found = detect(&arguments, &url, &url, &HealthCell::default()).await;
-        assert_eq!(shown(&found), expected);
+        let detected = detect(&arguments, &url, &url, &HealthCell::default()).await;
+        assert_eq!(render(&detected), expected);
     }
 }
 
@@ -132,7 +133,7 @@ async fn unreachable_metadata_service_degrades_health() {
     let source = "detectors = [\"ec2\", \"system\"]\noutput {}";
     let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
     let health = HealthCell::default();
-    let found = detect(&arguments, "http://127.0.0.1:1", "http://127.0.0.1:1", &health).await;
-    assert!(found.iter().any(|(name, _)| name == "host.name"));
-    assert!(health.get().is_flawed && health.get().message.contains("ec2: "), "{}", health.get().message);
+    let detected = detect(&arguments, "http://127.0.0.1:1", "http://127.0.0.1:1", &health).await;
+    assert!(detected.iter().any(|(name, _)| name == "host.name"));
+    assert!(health.get().is_degraded && health.get().message.contains("ec2: "), "{}", health.get().message);
 }

@@ -10,16 +10,16 @@ use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Setup, Transform};
 use hashbrown::{HashMap, HashSet};
-use model::flow::{Consume as _, Downstream as _, Room, Signal as _};
+use model::flow::{Capacity, Consume as _, Downstream as _, Signal as _};
 use otlp::{Kind, Message, Otlp, Part, Telemetry};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
 use proto::write;
 
-use super::statements::Failures;
+use super::statements::StatementFailures;
 use crate::{Consumer, Exports, flush};
 pub use arguments::Arguments;
-use policy::{Asked, Says, Trace};
+use policy::{CompiledPolicy, Decision, Trace};
 
 /// Fields of `Span`.
 const TRACE: u32 = 1;
@@ -32,8 +32,8 @@ type Id = Box<[u8]>;
 /// The `otelcol.processor.tail_sampling` component.
 pub struct TailSampling {
     arguments: Arguments,
-    policies: Vec<(String, Asked)>,
-    failures: Failures,
+    policies: Vec<(String, CompiledPolicy)>,
+    failures: StatementFailures,
     state: Mutex<State>,
     metrics: Metrics,
     component_id: Box<str>,
@@ -43,19 +43,19 @@ pub struct TailSampling {
 
 #[derive(Default)]
 struct State {
-    waiting: HashMap<Id, Waiting>,
+    buffered: HashMap<Id, BufferedTrace>,
     /// Buffered traces in arrival order. May still contain traces that have been decided.
     order: VecDeque<(Id, Instant)>,
     /// Traces whose root span has arrived, in order of that arrival.
     rooted: VecDeque<(Id, Instant)>,
     bytes: usize,
     /// The decision caches: dropped traces at index 0, kept traces at index 1.
-    decided: [Remembered; 2],
+    decided: [TraceIdCache; 2],
 }
 
 /// A buffered trace, encoded as an export request. Spans are copied so that a trace does not keep whole
 /// incoming requests in memory.
-struct Waiting {
+struct BufferedTrace {
     request: Vec<u8>,
     spans: usize,
     since: Instant,
@@ -63,12 +63,12 @@ struct Waiting {
 
 /// A bounded set of trace IDs that evicts the oldest first.
 #[derive(Default)]
-struct Remembered {
+struct TraceIdCache {
     ids: HashSet<Id>,
     order: VecDeque<Id>,
 }
 
-impl Remembered {
+impl TraceIdCache {
     fn add(&mut self, id: Id, max: usize) {
         if self.ids.insert(id.clone()) {
             self.order.push_back(id);
@@ -80,7 +80,7 @@ impl Remembered {
 }
 
 struct Metrics {
-    waiting: IntGauge,
+    buffered: IntGauge,
     new: IntCounter,
     early: IntCounter,
     /// Counters of dropped and kept traces.
@@ -96,7 +96,7 @@ impl Metrics {
         let help = "Global count of traces that were sampled or not";
         let decided = metrics.counters(&name("global_count_traces_sampled_total"), help, &["sampled"])?;
         Ok(Self {
-            waiting: metrics.gauge(
+            buffered: metrics.gauge(
                 &name("sampling_traces_on_memory"),
                 "Number of traces waiting for a sampling decision",
             )?,
@@ -127,7 +127,7 @@ impl Transform for TailSampling {
         Ok(Self {
             policies: policy::compile(&arguments.policy).map_err(BuildError::new)?,
             arguments: arguments.clone(),
-            failures: Failures::new(setup)?,
+            failures: StatementFailures::new(setup)?,
             state: Mutex::default(),
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
             component_id: setup.id().into(),
@@ -157,9 +157,9 @@ impl Transform for TailSampling {
                 );
             });
         }
-        let late = self.take(&telemetry);
+        let late = self.buffer_spans(&telemetry);
         // Clients time out long before the decision, so they cannot wait for it.
-        Otlp::settle(telemetry);
+        Otlp::acknowledge(telemetry);
         if !late.is_empty() {
             next.consume(late);
         }
@@ -167,19 +167,20 @@ impl Transform for TailSampling {
 
     /// Decides the traces that are due. `all` is set when the component stops or its arguments change.
     fn release(&self, all: bool, next: &Fanout<Otlp>) {
-        let due = self.due(all);
+        let due_traces = self.take_due(all);
         let mut kept = Telemetry::empty(Kind::Traces);
         let is_dropped = all && self.arguments.drop_pending_traces_on_shutdown;
-        for (id, waiting) in due {
-            let part = Part { bytes: waiting.request.into(), items: waiting.spans, ..Part::default() };
-            let trace = Telemetry::of(Kind::Traces, part);
+        for (id, buffered_trace) in due_traces {
+            let part =
+                Part { bytes: buffered_trace.request.into(), items: buffered_trace.spans, ..Part::default() };
+            let trace = Telemetry::from_part(Kind::Traces, part);
             // Spans that arrived while their trace was being decided follow that earlier decision.
-            let before = self.state.lock().decision(&id);
-            let keeps = before.unwrap_or_else(|| !is_dropped && self.should_sample(&trace));
-            self.metrics.decided[usize::from(keeps)].inc();
-            let max = self.remembers(keeps);
-            self.state.lock().decided[usize::from(keeps)].add(id, max);
-            if keeps {
+            let previous = self.state.lock().decision(&id);
+            let keep = previous.unwrap_or_else(|| !is_dropped && self.should_sample(&trace));
+            self.metrics.decided[usize::from(keep)].inc();
+            let max = self.cache_size(keep);
+            self.state.lock().decided[usize::from(keep)].add(id, max);
+            if keep {
                 kept.append(trace);
             }
         }
@@ -188,20 +189,20 @@ impl Transform for TailSampling {
         }
     }
 
-    fn keeps(&self) -> bool {
-        !self.state.lock().waiting.is_empty()
+    fn has_buffered_data(&self) -> bool {
+        !self.state.lock().buffered.is_empty()
     }
 
-    fn room(&self) -> Room {
+    fn capacity(&self) -> Capacity {
         let is_full =
-            self.arguments.block_on_overflow && self.state.lock().waiting.len() >= self.arguments.num_traces;
-        if is_full { Room::Blocked } else { Room::Free }
+            self.arguments.block_on_overflow && self.state.lock().buffered.len() >= self.arguments.num_traces;
+        if is_full { Capacity::Blocked } else { Capacity::Available }
     }
 }
 
 impl TailSampling {
     /// Adds spans to their buffered traces. Returns the late spans of traces that were already sampled.
-    fn take(&self, telemetry: &Telemetry) -> Telemetry {
+    fn buffer_spans(&self, telemetry: &Telemetry) -> Telemetry {
         let (mut late, mut late_spans) = (Vec::new(), 0);
         let mut state = self.state.lock();
         for resource in telemetry.resources() {
@@ -218,7 +219,8 @@ impl TailSampling {
                     trace.2 |= span.bytes(PARENT).iter().all(|byte| *byte == 0);
                 }
                 for (id, (spans, count, has_root)) in traces {
-                    let frame = |out: &mut Vec<u8>| framed(&resource.about(), &scope.about(), &spans, out);
+                    let frame =
+                        |out: &mut Vec<u8>| write_spans(&resource.header(), &scope.header(), &spans, out);
                     if state.decided[1].ids.contains(&id) {
                         frame(&mut late);
                         late_spans += count;
@@ -228,84 +230,89 @@ impl TailSampling {
                 }
             }
         }
-        self.metrics.waiting.set(state.waiting.len() as i64);
-        super::super::connector::made(Kind::Traces, late, late_spans)
+        self.metrics.buffered.set(state.buffered.len() as i64);
+        super::super::connector::generated_telemetry(Kind::Traces, late, late_spans)
     }
 
     fn add(&self, state: &mut State, id: Id, spans: usize, has_root: bool, frame: &dyn Fn(&mut Vec<u8>)) {
         let now = Instant::now();
-        if !state.waiting.contains_key(&id) {
+        if !state.buffered.contains_key(&id) {
             self.metrics.new.inc();
             state.order.push_back((id.clone(), now));
         }
-        let waiting = state.waiting.entry(id.clone()).or_insert_with(|| Waiting {
+        let buffered_trace = state.buffered.entry(id.clone()).or_insert_with(|| BufferedTrace {
             request: Vec::new(),
             spans: 0,
             since: now,
         });
-        let before = waiting.request.len();
-        frame(&mut waiting.request);
-        waiting.spans += spans;
-        state.bytes += waiting.request.len() - before;
-        let largest = self.arguments.maximum_trace_size_bytes;
-        if largest > 0 && waiting.request.len() > largest {
-            state.bytes -= waiting.request.len();
-            state.waiting.remove(&id);
+        let previous = buffered_trace.request.len();
+        frame(&mut buffered_trace.request);
+        buffered_trace.spans += spans;
+        state.bytes += buffered_trace.request.len() - previous;
+        let max_bytes = self.arguments.maximum_trace_size_bytes;
+        if max_bytes > 0 && buffered_trace.request.len() > max_bytes {
+            state.bytes -= buffered_trace.request.len();
+            state.buffered.remove(&id);
             self.metrics.decided[0].inc();
-            state.decided[0].add(id, self.remembers(false));
+            state.decided[0].add(id, self.cache_size(false));
         } else if has_root && !self.arguments.decision_wait_after_root_received.is_zero() {
             state.rooted.push_back((id, now));
         }
     }
 
-    fn remembers(&self, kept: bool) -> usize {
+    fn cache_size(&self, kept: bool) -> usize {
         let cache = &self.arguments.decision_cache;
         let size = if kept { cache.sampled_cache_size } else { cache.non_sampled_cache_size };
         size.max(self.arguments.num_traces)
     }
 
     /// Removes and returns the traces that are due, and the oldest traces while a limit is exceeded.
-    fn due(&self, all: bool) -> Vec<(Id, Waiting)> {
+    fn take_due(&self, all: bool) -> Vec<(Id, BufferedTrace)> {
         let Arguments { decision_wait, decision_wait_after_root_received: after_root, num_traces, .. } =
             &self.arguments;
         let mut state = self.state.lock();
-        let mut due = Vec::new();
+        let mut take_due = Vec::new();
         while let Some((_, since)) = state.order.front() {
             let is_due = all || since.elapsed() >= *decision_wait;
-            let is_early = !is_due && (state.waiting.len() > *num_traces || state.bytes > MAX_BYTES);
+            let is_early = !is_due && (state.buffered.len() > *num_traces || state.bytes > MAX_BYTES);
             if !is_due && !is_early {
                 break;
             }
             self.metrics.early.inc_by(u64::from(is_early));
             let next = state.order.pop_front();
-            due.extend(next.and_then(|(id, since)| state.remove(id, since)));
+            take_due.extend(next.and_then(|(id, since)| state.remove(id, since)));
         }
         while state.rooted.front().is_some_and(|(_, since)| since.elapsed() >= *after_root) {
             let next = state.rooted.pop_front();
-            due.extend(next.and_then(|(id, _)| {
-                let since = state.waiting.get(&id)?.since;
+            take_due.extend(next.and_then(|(id, _)| {
+                let since = state.buffered.get(&id)?.since;
                 state.remove(id, since)
             }));
         }
-        self.metrics.waiting.set(state.waiting.len() as i64);
-        due
+        self.metrics.buffered.set(state.buffered.len() as i64);
+        take_due
     }
 
     /// Evaluates the policies and returns whether to keep the trace (`makeDecision` in
     /// `tailsamplingprocessor/processor.go`).
     fn should_sample(&self, trace: &Telemetry) -> bool {
-        let about = Trace { telemetry: trace, spans: trace.items(), bytes: trace.len() };
-        let mut best = Says::Nothing;
+        let view = Trace { telemetry: trace, spans: trace.items(), bytes: trace.len() };
+        let mut best = Decision::NoMatch;
         for (name, policy) in &self.policies {
-            let says = policy.ask(&about, &self.failures);
-            let wants = says == Says::Keep;
-            self.metrics.policies.with_label_values(&[&**name, if wants { "true" } else { "false" }]).inc();
-            best = best.max(says);
-            if says == Says::Drop || says == Says::Keep && self.arguments.sample_on_first_match {
+            let decision = policy.evaluate(&view, &self.failures);
+            let is_sampled = decision == Decision::Keep;
+            self.metrics
+                .policies
+                .with_label_values(&[&**name, if is_sampled { "true" } else { "false" }])
+                .inc();
+            best = best.max(decision);
+            if decision == Decision::Drop
+                || decision == Decision::Keep && self.arguments.sample_on_first_match
+            {
                 break;
             }
         }
-        best == Says::Keep
+        best == Decision::Keep
     }
 }
 
@@ -316,18 +323,18 @@ impl State {
     }
 
     /// Removes a buffered trace if it arrived at `since`. A newer trace with the same ID is left in place.
-    fn remove(&mut self, id: Id, since: Instant) -> Option<(Id, Waiting)> {
-        if self.waiting.get(&id)?.since != since {
+    fn remove(&mut self, id: Id, since: Instant) -> Option<(Id, BufferedTrace)> {
+        if self.buffered.get(&id)?.since != since {
             return None;
         }
-        let waiting = self.waiting.remove(&id)?;
-        self.bytes -= waiting.request.len();
-        Some((id, waiting))
+        let buffered = self.buffered.remove(&id)?;
+        self.bytes -= buffered.request.len();
+        Some((id, buffered))
     }
 }
 
 /// Writes spans with their resource and scope.
-fn framed(resource: &Message<'_>, scope: &Message<'_>, spans: &[u8], out: &mut Vec<u8>) {
+fn write_spans(resource: &Message<'_>, scope: &Message<'_>, spans: &[u8], out: &mut Vec<u8>) {
     write::message(1, out, |out| {
         write::message(1, out, |out| resource.write(out));
         write::message(2, out, |out| {

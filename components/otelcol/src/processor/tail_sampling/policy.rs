@@ -12,7 +12,7 @@ use super::arguments::{
     And, BooleanAttribute, Composite, Latency, NumericAttribute, Policy, Probabilistic, Shared, SpanCount,
 };
 use crate::processor::select::pattern;
-use crate::processor::statements::{ErrorMode, Failures};
+use crate::processor::statements::{ErrorMode, StatementFailures};
 
 /// Fields of `Span`.
 const TRACE: u32 = 1;
@@ -44,9 +44,9 @@ const TYPES: [&str; 16] = [
 
 /// The decision of one policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Says {
+pub(super) enum Decision {
     /// No match; other policies decide.
-    Nothing,
+    NoMatch,
     /// Sample the trace.
     Keep,
     /// Drop the trace, regardless of other policies.
@@ -61,25 +61,25 @@ pub(super) struct Trace<'a> {
 }
 
 impl Trace<'_> {
-    /// Returns whether `fits` is true for any pair of resource and span.
-    fn any(&self, fits: impl Fn(&Message<'_>, &Message<'_>) -> bool) -> bool {
+    /// Returns whether `predicate` is true for any pair of resource and span.
+    fn any(&self, predicate: impl Fn(&Message<'_>, &Message<'_>) -> bool) -> bool {
         self.telemetry.resources().any(|resource| {
-            let about = resource.about();
-            resource.scopes().any(|scope| scope.items().any(|span| fits(&about, &span)))
+            let resource_message = resource.header();
+            resource.scopes().any(|scope| scope.items().any(|span| predicate(&resource_message, &span)))
         })
     }
 
     /// Returns whether any span or resource has the attribute `key` with a matching value.
-    fn has(&self, key: &str, fits: impl Fn(&Value<'_>) -> bool) -> bool {
+    fn has(&self, key: &str, predicate: impl Fn(&Value<'_>) -> bool) -> bool {
         self.any(|resource, span| {
             let found = [resource.attribute(1, key), span.attribute(ATTRIBUTES, key)];
-            found.into_iter().flatten().any(|value| fits(&value))
+            found.into_iter().flatten().any(|value| predicate(&value))
         })
     }
 }
 
 /// A compiled policy.
-pub(super) enum Asked {
+pub(super) enum CompiledPolicy {
     Always,
     Latency(Latency),
     Numeric(NumericAttribute),
@@ -91,10 +91,10 @@ pub(super) enum Asked {
     },
     Boolean(BooleanAttribute),
     /// The highest hash that is sampled, and the hash state after the salt.
-    Share(u64, u64),
+    Probabilistic(u64, u64),
     Status(Vec<u64>),
-    Spans(Mutex<Bucket>),
-    Bytes(Mutex<Bucket>),
+    SpanRate(Mutex<TokenBucket>),
+    ByteRate(Mutex<TokenBucket>),
     Count(SpanCount),
     Conditions {
         span: Conditions,
@@ -105,72 +105,73 @@ pub(super) enum Asked {
         key: String,
         values: Vec<String>,
     },
-    And(Vec<Asked>),
-    Not(Box<Asked>),
-    Drop(Vec<Asked>),
+    And(Vec<CompiledPolicy>),
+    Not(Box<CompiledPolicy>),
+    Drop(Vec<CompiledPolicy>),
     Composite {
-        total: Mutex<Bucket>,
-        parts: Vec<(Asked, Mutex<Bucket>)>,
+        total: Mutex<TokenBucket>,
+        parts: Vec<(CompiledPolicy, Mutex<TokenBucket>)>,
     },
 }
 
 type Conditions = Vec<(String, ottl::Condition)>;
 
 /// A token bucket.
-pub(super) struct Bucket {
+pub(super) struct TokenBucket {
     rate: f64,
     burst: f64,
-    left: f64,
-    at: Instant,
+    tokens: f64,
+    refilled_at: Instant,
 }
 
-impl Bucket {
+impl TokenBucket {
     /// Creates a full bucket. A `burst` of 0 means twice the rate.
     fn new(rate: u64, burst: u64) -> Mutex<Self> {
         let burst = if burst == 0 { 2 * rate } else { burst } as f64;
-        Mutex::new(Self { rate: rate as f64, burst, left: burst, at: Instant::now() })
+        Mutex::new(Self { rate: rate as f64, burst, tokens: burst, refilled_at: Instant::now() })
     }
 
-    fn takes(&mut self, amount: usize) -> bool {
+    fn try_take(&mut self, amount: usize) -> bool {
         let now = Instant::now();
-        self.left = (self.left + (now - self.at).as_secs_f64() * self.rate).min(self.burst);
-        self.at = now;
-        let has_room = self.left >= amount as f64;
-        if has_room {
-            self.left -= amount as f64;
+        self.tokens = (self.tokens + (now - self.refilled_at).as_secs_f64() * self.rate).min(self.burst);
+        self.refilled_at = now;
+        let has_capacity = self.tokens >= amount as f64;
+        if has_capacity {
+            self.tokens -= amount as f64;
         }
-        has_room
+        has_capacity
     }
 }
 
 /// Compiles the policies and returns them with their names.
-pub(super) fn compile(policies: &[Policy]) -> Result<Vec<(String, Asked)>, String> {
+pub(super) fn compile(policies: &[Policy]) -> Result<Vec<(String, CompiledPolicy)>, String> {
     let compiled = |policy: &Policy| {
         let Policy { shared, and, not, drop, composite } = policy;
         let missing =
             || format!("policy {:?}: type {:?} requires a {} block", shared.name, shared.kind, shared.kind);
-        let asked = match &*shared.kind {
-            "and" => all(&and.as_ref().ok_or_else(missing)?.and_sub_policy).map(Asked::And),
-            "drop" => all(&drop.as_ref().ok_or_else(missing)?.drop_sub_policy).map(Asked::Drop),
-            "not" => {
-                simple(&not.as_ref().ok_or_else(missing)?.not_sub_policy).map(|one| Asked::Not(Box::new(one)))
+        let compiled_policy = match &*shared.kind {
+            "and" => compile_all(&and.as_ref().ok_or_else(missing)?.and_sub_policy).map(CompiledPolicy::And),
+            "drop" => {
+                compile_all(&drop.as_ref().ok_or_else(missing)?.drop_sub_policy).map(CompiledPolicy::Drop)
             }
-            "composite" => of_composite(composite.as_ref().ok_or_else(missing)?),
-            _ => simple(shared),
+            "not" => compile_simple(&not.as_ref().ok_or_else(missing)?.not_sub_policy)
+                .map(|policy| CompiledPolicy::Not(Box::new(policy))),
+            "composite" => compile_composite(composite.as_ref().ok_or_else(missing)?),
+            _ => compile_simple(shared),
         };
-        Ok((shared.name.clone(), asked?))
+        Ok((shared.name.clone(), compiled_policy?))
     };
     let mut compiled = policies.iter().map(compiled).collect::<Result<Vec<_>, String>>()?;
     // Drop policies go first, because `sample_on_first_match` can end the evaluation early.
-    compiled.sort_by_key(|(_, asked)| !matches!(asked, Asked::Drop(_))); // The sort is stable.
+    compiled.sort_by_key(|(_, compiled_policy)| !matches!(compiled_policy, CompiledPolicy::Drop(_))); // The sort is stable.
     Ok(compiled)
 }
 
-fn all(policies: &[Shared]) -> Result<Vec<Asked>, String> {
-    policies.iter().map(simple).collect()
+fn compile_all(policies: &[Shared]) -> Result<Vec<CompiledPolicy>, String> {
+    policies.iter().map(compile_simple).collect()
 }
 
-fn of_composite(composite: &Composite) -> Result<Asked, String> {
+fn compile_composite(composite: &Composite) -> Result<CompiledPolicy, String> {
     let Composite {
         max_total_spans_per_second: total,
         policy_order,
@@ -181,70 +182,78 @@ fn of_composite(composite: &Composite) -> Result<Asked, String> {
         let sub = subs.iter().find(|sub| sub.shared.name == *name);
         let sub =
             sub.ok_or_else(|| format!("policy_order names {name:?}, which is not a composite_sub_policy"))?;
-        let asked = match (&*sub.shared.kind, &sub.and) {
-            ("and", Some(And { and_sub_policy })) => all(and_sub_policy).map(Asked::And)?,
-            _ => simple(&sub.shared)?,
+        let compiled_policy = match (&*sub.shared.kind, &sub.and) {
+            ("and", Some(And { and_sub_policy })) => compile_all(and_sub_policy).map(CompiledPolicy::And)?,
+            _ => compile_simple(&sub.shared)?,
         };
         let share = rate_allocation.iter().find(|share| share.policy == *name).map(|share| share.percent);
         let rate = share.map_or(total / subs.len().max(1) as u64, |percent| total * percent / 100);
-        Ok((asked, Bucket::new(rate, rate)))
+        Ok((compiled_policy, TokenBucket::new(rate, rate)))
     };
     let parts = policy_order.iter().map(part).collect::<Result<_, String>>()?;
-    Ok(Asked::Composite { total: Bucket::new(*total, *total), parts })
+    Ok(CompiledPolicy::Composite { total: TokenBucket::new(*total, *total), parts })
 }
 
-fn simple(policy: &Shared) -> Result<Asked, String> {
+fn compile_simple(policy: &Shared) -> Result<CompiledPolicy, String> {
     let name = &policy.name;
     let missing = || format!("policy {name:?}: type {:?} requires a {} block", policy.kind, policy.kind);
     Ok(match &*policy.kind {
-        "always_sample" => Asked::Always,
-        "latency" => Asked::Latency(policy.latency.clone().ok_or_else(missing)?),
-        "numeric_attribute" => Asked::Numeric(policy.numeric_attribute.clone().ok_or_else(missing)?),
-        "boolean_attribute" => Asked::Boolean(policy.boolean_attribute.clone().ok_or_else(missing)?),
-        "span_count" => Asked::Count(policy.span_count.clone().ok_or_else(missing)?),
-        "probabilistic" => of_share(policy.probabilistic.as_ref().ok_or_else(missing)?),
+        "always_sample" => CompiledPolicy::Always,
+        "latency" => CompiledPolicy::Latency(policy.latency.clone().ok_or_else(missing)?),
+        "numeric_attribute" => CompiledPolicy::Numeric(policy.numeric_attribute.clone().ok_or_else(missing)?),
+        "boolean_attribute" => CompiledPolicy::Boolean(policy.boolean_attribute.clone().ok_or_else(missing)?),
+        "span_count" => CompiledPolicy::Count(policy.span_count.clone().ok_or_else(missing)?),
+        "probabilistic" => compile_probabilistic(policy.probabilistic.as_ref().ok_or_else(missing)?),
         "rate_limiting" => {
             let limit = policy.rate_limiting.as_ref().ok_or_else(missing)?;
-            Asked::Spans(Bucket::new(limit.spans_per_second, limit.burst_capacity))
+            CompiledPolicy::SpanRate(TokenBucket::new(limit.spans_per_second, limit.burst_capacity))
         }
         "bytes_limiting" => {
             let limit = policy.bytes_limiting.as_ref().ok_or_else(missing)?;
-            Asked::Bytes(Bucket::new(limit.bytes_per_second, limit.burst_capacity))
+            CompiledPolicy::ByteRate(TokenBucket::new(limit.bytes_per_second, limit.burst_capacity))
         }
         "status_code" => {
             let code = |code: &String| {
-                let known = ["UNSET", "OK", "ERROR"].iter().position(|known| known == code);
-                known.map(|code| code as u64).ok_or_else(|| {
+                let candidate = ["UNSET", "OK", "ERROR"].iter().position(|candidate| candidate == code);
+                candidate.map(|code| code as u64).ok_or_else(|| {
                     format!("policy {name:?}: status code {code:?} must be OK, ERROR or UNSET")
                 })
             };
             let codes = &policy.status_code.as_ref().ok_or_else(missing)?.status_codes;
-            Asked::Status(codes.iter().map(code).collect::<Result<_, _>>()?)
+            CompiledPolicy::Status(codes.iter().map(code).collect::<Result<_, _>>()?)
         }
         "string_attribute" => {
-            let wanted = policy.string_attribute.clone().ok_or_else(missing)?;
-            let patterns = if wanted.enabled_regex_matching { &wanted.values[..] } else { &[] };
+            let settings = policy.string_attribute.clone().ok_or_else(missing)?;
+            let patterns = if settings.enabled_regex_matching { &settings.values[..] } else { &[] };
             let patterns = patterns.iter().map(|text| pattern(text)).collect::<Result<_, _>>()?;
-            Asked::Text { key: wanted.key, values: wanted.values, patterns, inverted: wanted.invert_match }
+            CompiledPolicy::Text {
+                key: settings.key,
+                values: settings.values,
+                patterns,
+                inverted: settings.invert_match,
+            }
         }
         "ottl_condition" => {
-            let wanted = policy.ottl_condition.as_ref().ok_or_else(missing)?;
+            let settings = policy.ottl_condition.as_ref().ok_or_else(missing)?;
             let read = |texts: &[String], context| {
                 crate::processor::conditions(texts, context)
                     .map_err(|error| format!("policy {name:?}: {error}"))
             };
             let (span, event) =
-                (read(&wanted.span, Context::Span)?, read(&wanted.spanevent, Context::SpanEvent)?);
-            Asked::Conditions { span, event, mode: wanted.error_mode }
+                (read(&settings.span, Context::Span)?, read(&settings.spanevent, Context::SpanEvent)?);
+            CompiledPolicy::Conditions { span, event, mode: settings.error_mode }
         }
         "trace_state" => {
-            let wanted = policy.trace_state.clone().ok_or_else(missing)?;
-            Asked::State { key: wanted.key, values: wanted.values }
+            let settings = policy.trace_state.clone().ok_or_else(missing)?;
+            CompiledPolicy::State { key: settings.key, values: settings.values }
         }
         other => {
-            let nearest = syntax::nearest(TYPES.iter().map(|known| (other, *known)));
-            let all = || format!("expected one of {}", TYPES.join(", "));
-            return Err(format!("policy {name:?}: unknown type {other:?}; {}", nearest.unwrap_or_else(all)));
+            let nearest = syntax::nearest(TYPES.iter().map(|candidate| (other, *candidate)));
+            let compile_all = || format!("expected one of {}", TYPES.join(", "));
+            return Err(format!(
+                "policy {name:?}: unknown type {other:?}; {}",
+                nearest.unwrap_or_else(compile_all)
+            ));
         }
     })
 }
@@ -254,41 +263,40 @@ fn fnv(hash: u64, bytes: &[u8]) -> u64 {
     bytes.iter().fold(hash, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-fn of_share(wanted: &Probabilistic) -> Asked {
-    let salt = if wanted.hash_salt.is_empty() { "default-hash-seed" } else { &wanted.hash_salt };
-    let at_most = (wanted.sampling_percentage / 100.0 * u64::MAX as f64) as u64;
-    Asked::Share(at_most, fnv(0xcbf2_9ce4_8422_2325, salt.as_bytes()))
+fn compile_probabilistic(settings: &Probabilistic) -> CompiledPolicy {
+    let salt = if settings.hash_salt.is_empty() { "default-hash-seed" } else { &settings.hash_salt };
+    let max_hash = (settings.sampling_percentage / 100.0 * u64::MAX as f64) as u64;
+    CompiledPolicy::Probabilistic(max_hash, fnv(0xcbf2_9ce4_8422_2325, salt.as_bytes()))
 }
 
-impl Asked {
+impl CompiledPolicy {
     /// Evaluates the policy for a trace.
-    pub fn ask(&self, trace: &Trace<'_>, failures: &Failures) -> Says {
-        let keep = |wants: bool| if wants { Says::Keep } else { Says::Nothing };
+    pub fn evaluate(&self, trace: &Trace<'_>, failures: &StatementFailures) -> Decision {
+        let keep = |is_match: bool| if is_match { Decision::Keep } else { Decision::NoMatch };
         let inverted = |inverted: bool, has: bool| keep(has != inverted);
         match self {
-            Self::Always => Says::Keep,
-            Self::Latency(wanted) => keep(is_slow(trace, wanted)),
-            Self::Numeric(wanted) => {
+            Self::Always => Decision::Keep,
+            Self::Latency(settings) => keep(matches_latency(trace, settings)),
+            Self::Numeric(settings) => {
                 // As upstream, 0 means no bound.
-                let (least, most) = (wanted.min_value, wanted.max_value);
-                let is_within =
-                    |number: i64| (least == 0 || number >= least) && (most == 0 || number <= most);
-                let fits = |value: &Value<'_>| matches!(value, Value::Int(number) if is_within(*number));
-                inverted(wanted.invert_match, trace.has(&wanted.key, fits))
+                let (min, max) = (settings.min_value, settings.max_value);
+                let is_within = |number: i64| (min == 0 || number >= min) && (max == 0 || number <= max);
+                let predicate = |value: &Value<'_>| matches!(value, Value::Int(number) if is_within(*number));
+                inverted(settings.invert_match, trace.has(&settings.key, predicate))
             }
-            Self::Boolean(wanted) => inverted(
-                wanted.invert_match,
-                trace.has(&wanted.key, |value| *value == Value::Bool(wanted.value)),
+            Self::Boolean(settings) => inverted(
+                settings.invert_match,
+                trace.has(&settings.key, |value| *value == Value::Bool(settings.value)),
             ),
             Self::Text { key, values, patterns, inverted: is_inverted } => {
-                let fits = |value: &Value<'_>| {
+                let predicate = |value: &Value<'_>| {
                     let Some(text) = value.as_text().filter(|text| !text.is_empty()) else { return false };
                     patterns.iter().any(|pattern| pattern.is_match(text))
                         || patterns.is_empty() && values.iter().any(|value| value == text)
                 };
-                inverted(*is_inverted, trace.has(key, fits))
+                inverted(*is_inverted, trace.has(key, predicate))
             }
-            Self::Share(at_most, seed) => {
+            Self::Probabilistic(max_hash, seed) => {
                 let first = trace
                     .telemetry
                     .resources()
@@ -296,85 +304,87 @@ impl Asked {
                     .flat_map(|scope| scope.items())
                     .next();
                 let id = first.map(|span| span.bytes(TRACE).into_owned()).unwrap_or_default();
-                keep(*at_most > 0 && fnv(*seed, &id) <= *at_most)
+                keep(*max_hash > 0 && fnv(*seed, &id) <= *max_hash)
             }
             Self::Status(codes) => {
-                keep(trace.any(|_, span| codes.contains(&Message::of(span.bytes(STATUS)).number(3))))
+                keep(trace.any(|_, span| codes.contains(&Message::from_cow(span.bytes(STATUS)).number(3))))
             }
-            Self::Spans(bucket) => keep(bucket.lock().takes(trace.spans)),
-            Self::Bytes(bucket) => keep(bucket.lock().takes(trace.bytes)),
+            Self::SpanRate(bucket) => keep(bucket.lock().try_take(trace.spans)),
+            Self::ByteRate(bucket) => keep(bucket.lock().try_take(trace.bytes)),
             Self::Count(SpanCount { min_spans, max_spans }) => {
                 keep(trace.spans >= *min_spans && (*max_spans == 0 || trace.spans <= *max_spans))
             }
-            Self::Conditions { span, event, mode } => holds(trace, span, event, *mode, failures),
+            Self::Conditions { span, event, mode } => {
+                evaluate_conditions(trace, span, event, *mode, failures)
+            }
             Self::State { key, values } => keep(trace.any(|_, span| {
                 let state = span.text(STATE);
                 let found =
                     state.split(',').find_map(|member| member.trim().strip_prefix(&**key)?.strip_prefix('='));
-                found.is_some_and(|value| values.iter().any(|wanted| wanted == value))
+                found.is_some_and(|value| values.iter().any(|settings| settings == value))
             })),
-            Self::And(all) => keep(all.iter().all(|one| one.wants(trace, failures))),
-            Self::Not(one) => keep(!one.wants(trace, failures)),
-            Self::Drop(all) if all.iter().all(|one| one.wants(trace, failures)) => Says::Drop,
-            Self::Drop(_) => Says::Nothing,
+            Self::And(compile_all) => keep(compile_all.iter().all(|policy| policy.is_match(trace, failures))),
+            Self::Not(policy) => keep(!policy.is_match(trace, failures)),
+            Self::Drop(compile_all) if compile_all.iter().all(|policy| policy.is_match(trace, failures)) => {
+                Decision::Drop
+            }
+            Self::Drop(_) => Decision::NoMatch,
             Self::Composite { total, parts } => {
-                let wants = parts.iter().find(|(one, _)| one.wants(trace, failures));
-                keep(
-                    wants.is_some_and(|(_, own)| {
-                        own.lock().takes(trace.spans) && total.lock().takes(trace.spans)
-                    }),
-                )
+                let is_match = parts.iter().find(|(policy, _)| policy.is_match(trace, failures));
+                keep(is_match.is_some_and(|(_, bucket)| {
+                    bucket.lock().try_take(trace.spans) && total.lock().try_take(trace.spans)
+                }))
             }
         }
     }
 
-    fn wants(&self, trace: &Trace<'_>, failures: &Failures) -> bool {
-        self.ask(trace, failures) == Says::Keep
+    fn is_match(&self, trace: &Trace<'_>, failures: &StatementFailures) -> bool {
+        self.evaluate(trace, failures) == Decision::Keep
     }
 }
 
 /// Returns whether the time from the earliest span start to the latest span end is within the thresholds.
-fn is_slow(trace: &Trace<'_>, wanted: &Latency) -> bool {
+fn matches_latency(trace: &Trace<'_>, settings: &Latency) -> bool {
     let spans =
         trace.telemetry.resources().flat_map(|resource| resource.scopes()).flat_map(|scope| scope.items());
     let (mut start, mut end) = (u64::MAX, 0);
     for span in spans {
         (start, end) = (start.min(span.number(START)), end.max(span.number(END)));
     }
-    let took = end.saturating_sub(start) / 1_000_000;
-    match wanted.upper_threshold_ms {
-        0 => took >= wanted.threshold_ms,
-        upper => took > wanted.threshold_ms && took <= upper,
+    let duration_ms = end.saturating_sub(start) / 1_000_000;
+    match settings.upper_threshold_ms {
+        0 => duration_ms >= settings.threshold_ms,
+        upper => duration_ms > settings.threshold_ms && duration_ms <= upper,
     }
 }
 
-fn holds(
+fn evaluate_conditions(
     trace: &Trace<'_>,
     span: &Conditions,
     event: &Conditions,
     mode: ErrorMode,
-    failures: &Failures,
-) -> Says {
+    failures: &StatementFailures,
+) -> Decision {
     let (mut found, mut has_failed, mut scratch) = (false, false, Scratch::default());
-    let mut ask = |conditions: &Conditions, entry: &otlp::Entry<'_>, scratch: &Scratch| {
+    let mut evaluate = |conditions: &Conditions, entry: &otlp::Entry<'_>, scratch: &Scratch| {
         // Evaluation stops at the first match or the first propagated error.
         if !found && !has_failed {
-            let holds = crate::processor::any(conditions, entry, scratch, mode, failures);
-            (found, has_failed) = (holds == Some(true), holds.is_none());
+            let result = crate::processor::any_matches(conditions, entry, scratch, mode, failures);
+            (found, has_failed) = (result == Some(true), result.is_none());
         }
     };
     // `rewrite` is used only to visit the spans. The copy has no receipts, so it can be dropped.
     let _same = trace.telemetry.clone().rewrite(Level::Item, &mut |entry| {
         scratch.next();
-        ask(span, entry, &scratch);
+        evaluate(span, entry, &scratch);
         if !event.is_empty() {
-            entry.each_event(|entry, number| {
+            entry.retain_events(|entry, number| {
                 scratch.next_event(number);
-                ask(event, entry, &scratch);
+                evaluate(event, entry, &scratch);
                 true
             });
         }
         true
     });
-    if found { Says::Keep } else { Says::Nothing }
+    if found { Decision::Keep } else { Decision::NoMatch }
 }

@@ -9,14 +9,14 @@ use testkit::CollectedTelemetry;
 
 use super::*;
 
-struct Stage {
+struct Harness {
     sampling: TailSampling,
     next: Fanout<Otlp>,
     collected: CollectedTelemetry,
     _to: Consumer,
 }
 
-impl Stage {
+impl Harness {
     fn new(settings: &str) -> Self {
         let arguments: Arguments =
             syntax::decode_str(&format!("{settings}\noutput {{}}"), &Scope::new()).unwrap();
@@ -34,7 +34,7 @@ impl Stage {
             "resource": {"attributes": [{"key": "env", "value": {"stringValue": "prod"}}]}, "scopeSpans": [{"spans": spans}],
         }]});
         let bytes = otlp::from_json(Kind::Traces, request.to_string().as_bytes()).unwrap();
-        self.sampling.apply(Telemetry::received(Kind::Traces, bytes.into()).unwrap(), &self.next);
+        self.sampling.apply(Telemetry::validate(Kind::Traces, bytes.into()).unwrap(), &self.next);
     }
 
     /// Returns the trace number of each span that was kept.
@@ -51,12 +51,12 @@ impl Stage {
     }
 }
 
-fn span(trace: u8, millis: u64, more: Json) -> Json {
+fn span(trace: u8, millis: u64, extra: Json) -> Json {
     let mut span = json!({
         "traceId": format!("{trace:032x}"), "spanId": "0000000000000001", "parentSpanId": "0000000000000002",
         "startTimeUnixNano": "1000000000", "endTimeUnixNano": (1_000_000_000 + millis * 1_000_000).to_string(),
     });
-    span.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    span.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
     span
 }
 
@@ -75,36 +75,43 @@ fn policies_decide_for_whole_traces() {
     ];
     let inverted = "string_attribute {\nkey = \"path\"\nvalues = [\"^/h\"]\nenabled_regex_matching = true\ninvert_match = true\n}";
     let all = "policy {\nname = \"all\"\ntype = \"always_sample\"\n}";
-    let of = |kind: &str, block: &str| format!("policy {{\nname = \"p\"\ntype = \"{kind}\"\n{block}\n}}");
+    let policy_config =
+        |kind: &str, block: &str| format!("policy {{\nname = \"p\"\ntype = \"{kind}\"\n{block}\n}}");
     for (settings, expected) in [
         (all.to_owned(), vec![1, 1, 2, 3, 4]),
-        (of("latency", "latency { threshold_ms = 500 }"), vec![1, 1]),
-        (of("latency", "latency {\nthreshold_ms = 5\nupper_threshold_ms = 100\n}"), vec![2, 3, 4]),
+        (policy_config("latency", "latency { threshold_ms = 500 }"), vec![1, 1]),
+        (policy_config("latency", "latency {\nthreshold_ms = 5\nupper_threshold_ms = 100\n}"), vec![2, 3, 4]),
         (
-            of("numeric_attribute", "numeric_attribute {\nkey = \"n\"\nmin_value = 1\nmax_value = 9\n}"),
+            policy_config(
+                "numeric_attribute",
+                "numeric_attribute {\nkey = \"n\"\nmin_value = 1\nmax_value = 9\n}",
+            ),
             vec![1, 1],
         ),
-        (of("status_code", "status_code { status_codes = [\"ERROR\"] }"), vec![3]),
+        (policy_config("status_code", "status_code { status_codes = [\"ERROR\"] }"), vec![3]),
         (
-            of("string_attribute", "string_attribute {\nkey = \"env\"\nvalues = [\"prod\"]\n}"),
+            policy_config("string_attribute", "string_attribute {\nkey = \"env\"\nvalues = [\"prod\"]\n}"),
             vec![1, 1, 2, 3, 4],
         ),
-        (of("string_attribute", inverted), vec![1, 1, 3, 4]),
-        (format!("{all}\n{}", of("string_attribute", inverted)), vec![1, 1, 2, 3, 4]),
-        (of("boolean_attribute", "boolean_attribute {\nkey = \"debug\"\nvalue = true\n}"), vec![4]),
-        (of("span_count", "span_count { min_spans = 2 }"), vec![1, 1]),
-        (of("trace_state", "trace_state {\nkey = \"vip\"\nvalues = [\"yes\"]\n}"), vec![3]),
+        (policy_config("string_attribute", inverted), vec![1, 1, 3, 4]),
+        (format!("{all}\n{}", policy_config("string_attribute", inverted)), vec![1, 1, 2, 3, 4]),
         (
-            of(
+            policy_config("boolean_attribute", "boolean_attribute {\nkey = \"debug\"\nvalue = true\n}"),
+            vec![4],
+        ),
+        (policy_config("span_count", "span_count { min_spans = 2 }"), vec![1, 1]),
+        (policy_config("trace_state", "trace_state {\nkey = \"vip\"\nvalues = [\"yes\"]\n}"), vec![3]),
+        (
+            policy_config(
                 "ottl_condition",
                 "ottl_condition {\nerror_mode = \"ignore\"\nspan = [\"attributes[\\\"debug\\\"] == true\"]\n}",
             ),
             vec![4],
         ),
-        (of("probabilistic", "probabilistic { sampling_percentage = 100 }"), vec![1, 1, 2, 3, 4]),
-        (of("probabilistic", "probabilistic { sampling_percentage = 0 }"), vec![]),
+        (policy_config("probabilistic", "probabilistic { sampling_percentage = 100 }"), vec![1, 1, 2, 3, 4]),
+        (policy_config("probabilistic", "probabilistic { sampling_percentage = 0 }"), vec![]),
         (
-            of(
+            policy_config(
                 "not",
                 "not { not_sub_policy {\nname = \"x\"\ntype = \"span_count\"\nspan_count { min_spans = 2 }\n} }",
             ),
@@ -113,50 +120,58 @@ fn policies_decide_for_whole_traces() {
         (
             format!(
                 "{all}\n{}",
-                of(
+                policy_config(
                     "drop",
                     "drop { drop_sub_policy {\nname = \"x\"\ntype = \"span_count\"\nspan_count { min_spans = 2 }\n} }"
                 )
             ),
             vec![2, 3, 4],
         ),
-        (of("rate_limiting", "rate_limiting {\nspans_per_second = 1\nburst_capacity = 3\n}"), vec![1, 1, 2]),
+        (
+            policy_config("rate_limiting", "rate_limiting {\nspans_per_second = 1\nburst_capacity = 3\n}"),
+            vec![1, 1, 2],
+        ),
     ] {
-        let stage = Stage::new(&settings);
-        stage.send(&spans);
-        assert_eq!(stage.kept(), Vec::<u8>::new(), "no span must be forwarded before the decision");
-        stage.sampling.release(true, &stage.next);
-        let kept = stage.kept();
+        let harness = Harness::new(&settings);
+        harness.send(&spans);
+        assert_eq!(harness.kept(), Vec::<u8>::new(), "no span must be forwarded before the decision");
+        harness.sampling.release(true, &harness.next);
+        let kept = harness.kept();
         // Traces are decided in arbitrary order, so a rate limit may select different ones.
-        let is_right =
+        let is_expected =
             if settings.contains("rate_limiting") { (2..=3).contains(&kept.len()) } else { kept == expected };
-        assert!(is_right, "{settings}: {kept:?}");
+        assert!(is_expected, "{settings}: {kept:?}");
     }
 }
 
 #[test]
 fn late_span_follows_decision_for_its_trace() {
-    let stage = Stage::new("policy {\nname = \"p\"\ntype = \"span_count\"\nspan_count { min_spans = 2 }\n}");
-    stage.send(&[span(1, 1, json!({})), span(1, 2, json!({})), span(2, 1, json!({}))]);
-    stage.sampling.release(true, &stage.next);
-    assert_eq!(stage.kept(), [1, 1]);
-    stage.send(&[span(1, 3, json!({})), span(2, 3, json!({}))]);
-    assert_eq!(stage.kept(), [1]);
+    let harness =
+        Harness::new("policy {\nname = \"p\"\ntype = \"span_count\"\nspan_count { min_spans = 2 }\n}");
+    harness.send(&[span(1, 1, json!({})), span(1, 2, json!({})), span(2, 1, json!({}))]);
+    harness.sampling.release(true, &harness.next);
+    assert_eq!(harness.kept(), [1, 1]);
+    harness.send(&[span(1, 3, json!({})), span(2, 3, json!({}))]);
+    assert_eq!(harness.kept(), [1]);
 }
 
 #[test]
 fn limits_cause_early_decisions_and_drop_large_traces() {
     let all = "policy {\nname = \"all\"\ntype = \"always_sample\"\n}";
-    let stage = Stage::new(&format!("{all}\nnum_traces = 2\nmaximum_trace_size_bytes = 400"));
-    stage.send(&[span(1, 1, json!({})), span(2, 1, json!({})), span(3, 1, json!({"name": "x".repeat(500)}))]);
-    stage.sampling.release(false, &stage.next);
-    assert_eq!(stage.kept(), Vec::<u8>::new());
-    stage.send(&[span(4, 1, json!({}))]);
-    stage.sampling.release(false, &stage.next);
-    assert_eq!(stage.kept().len(), 1);
-    let stage = Stage::new(&format!("{all}\ndecision_wait_after_root_received = \"1ms\""));
-    stage.send(&[span(1, 1, json!({"parentSpanId": ""})), span(2, 1, json!({}))]);
+    let harness = Harness::new(&format!("{all}\nnum_traces = 2\nmaximum_trace_size_bytes = 400"));
+    harness.send(&[
+        span(1, 1, json!({})),
+        span(2, 1, json!({})),
+        span(3, 1, json!({"name": "x".repeat(500)})),
+    ]);
+    harness.sampling.release(false, &harness.next);
+    assert_eq!(harness.kept(), Vec::<u8>::new());
+    harness.send(&[span(4, 1, json!({}))]);
+    harness.sampling.release(false, &harness.next);
+    assert_eq!(harness.kept().len(), 1);
+    let harness = Harness::new(&format!("{all}\ndecision_wait_after_root_received = \"1ms\""));
+    harness.send(&[span(1, 1, json!({"parentSpanId": ""})), span(2, 1, json!({}))]);
     std::thread::sleep(Duration::from_millis(2));
-    stage.sampling.release(false, &stage.next);
-    assert_eq!(stage.kept(), [1]);
+    harness.sampling.release(false, &harness.next);
+    assert_eq!(harness.kept(), [1]);
 }

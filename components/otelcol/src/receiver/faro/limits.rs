@@ -9,7 +9,7 @@ use prometheus::{IntCounterVec, IntGauge};
 use syntax::Block;
 
 /// The rate limiter of an application is removed after this long without requests.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The maximum number of per-application limiters. Clients control the application names.
 const MAX_APPS: usize = 10_000;
 
@@ -42,36 +42,36 @@ pub struct RateLimiting {
 }
 
 /// The state of the rate limiters.
-pub(super) struct Limits {
-    all: Mutex<Option<Bucket>>,
-    apps: Mutex<HashMap<(String, String), Bucket>>,
+pub(super) struct RateLimiters {
+    global: Mutex<Option<TokenBucket>>,
+    apps: Mutex<HashMap<(String, String), TokenBucket>>,
     active: IntGauge,
     decisions: IntCounterVec,
 }
 
 #[derive(Clone, Copy)]
-struct Bucket {
-    left: f64,
-    at: Instant,
+struct TokenBucket {
+    tokens: f64,
+    refilled_at: Instant,
 }
 
-impl Bucket {
+impl TokenBucket {
     fn full(limit: &RateLimiting) -> Self {
-        Self { left: limit.burst_size, at: Instant::now() }
+        Self { tokens: limit.burst_size, refilled_at: Instant::now() }
     }
 
-    fn takes(&mut self, limit: &RateLimiting) -> bool {
+    fn try_take(&mut self, limit: &RateLimiting) -> bool {
         let now = Instant::now();
-        let more = now.saturating_duration_since(self.at).as_secs_f64() * limit.rate;
-        self.left = (self.left + more).min(limit.burst_size);
-        self.at = now;
-        let is_there = self.left >= 1.0;
-        self.left -= f64::from(u8::from(is_there));
-        is_there
+        let refill = now.saturating_duration_since(self.refilled_at).as_secs_f64() * limit.rate;
+        self.tokens = (self.tokens + refill).min(limit.burst_size);
+        self.refilled_at = now;
+        let has_token = self.tokens >= 1.0;
+        self.tokens -= f64::from(u8::from(has_token));
+        has_token
     }
 }
 
-impl Limits {
+impl RateLimiters {
     pub fn new(setup: &Setup) -> Result<Self, BuildError> {
         let metrics = setup.metrics();
         let active = metrics.gauge(
@@ -84,7 +84,7 @@ impl Limits {
             &["app", "env", "allowed"],
         );
         Ok(Self {
-            all: Mutex::default(),
+            global: Mutex::default(),
             apps: Mutex::default(),
             active: active.map_err(BuildError::new)?,
             decisions: decisions.map_err(BuildError::new)?,
@@ -92,13 +92,13 @@ impl Limits {
     }
 
     /// Returns whether the global limit admits one more request. Always `true` for other strategies.
-    pub fn takes(&self, limit: &RateLimiting) -> bool {
-        let counts = limit.enabled && limit.strategy == Strategy::Global;
-        !counts || self.all.lock().get_or_insert_with(|| Bucket::full(limit)).takes(limit)
+    pub fn admits(&self, limit: &RateLimiting) -> bool {
+        let applies = limit.enabled && limit.strategy == Strategy::Global;
+        !applies || self.global.lock().get_or_insert_with(|| TokenBucket::full(limit)).try_take(limit)
     }
 
     /// Returns whether the application's limit admits one more request. Always `true` for other strategies.
-    pub fn takes_of(&self, limit: &RateLimiting, app: &str, environment: &str) -> bool {
+    pub fn admits_app(&self, limit: &RateLimiting, app: &str, environment: &str) -> bool {
         if !limit.enabled || limit.strategy == Strategy::Global {
             return true;
         }
@@ -107,23 +107,25 @@ impl Limits {
         // Further applications share one bucket, so that arbitrary names cannot exhaust memory.
         let (app, environment) = if is_new && apps.len() >= MAX_APPS { ("", "") } else { (app, environment) };
         let bucket =
-            apps.entry((app.to_owned(), environment.to_owned())).or_insert_with(|| Bucket::full(limit));
-        let takes = bucket.takes(limit);
+            apps.entry((app.to_owned(), environment.to_owned())).or_insert_with(|| TokenBucket::full(limit));
+        let is_allowed = bucket.try_take(limit);
         self.active.set(apps.len() as i64);
-        self.decisions.with_label_values(&[app, environment, if takes { "true" } else { "false" }]).inc();
-        takes
+        self.decisions
+            .with_label_values(&[app, environment, if is_allowed { "true" } else { "false" }])
+            .inc();
+        is_allowed
     }
 
-    pub fn forget(&self) {
+    pub fn remove_idle(&self) {
         let mut apps = self.apps.lock();
         apps.retain(|(app, environment), bucket| {
-            let stays = bucket.at.elapsed() < FORGOTTEN_AFTER;
-            if !stays {
+            let keep = bucket.refilled_at.elapsed() < IDLE_TIMEOUT;
+            if !keep {
                 for allowed in ["true", "false"] {
                     let _ = self.decisions.remove_label_values(&[app, environment, allowed]); // May be absent
                 }
             }
-            stays
+            keep
         });
         self.active.set(apps.len() as i64);
     }

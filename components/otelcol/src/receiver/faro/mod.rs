@@ -15,19 +15,19 @@ use component::{BuildError, Receiver, Setup};
 use futures_util::future::BoxFuture;
 use hashbrown::HashMap;
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode, header};
-use model::flow::{Consume as _, QueueControl, Room};
+use model::flow::{Capacity, Consume as _, QueueControl};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 use net::server::{HttpServerConfig, Peer, ReadError, Reply, RequestBody};
-use net::{BodyEncoding, UnpackError};
+use net::{BodyEncoding, DecompressError};
 use otlp::{Kind, Origin, Otlp};
 use prometheus::IntCounter;
-use push_source::{Intake, Push, Refusal, text};
+use push_source::{Push, PushState, Rejection, text_response};
 use ring::digest::{SHA256, digest};
 use syntax::{Block, ByteSize, Secret};
 
-use self::limits::{Limits, RateLimiting};
-use self::payload::{MAX_ENTRIES, Pairs, Payload};
+use self::limits::{RateLimiters, RateLimiting};
+use self::payload::{LineFields, MAX_ENTRIES, Payload};
 use self::source_maps::{SourceMaps, SourceMapsConfig};
 use super::otlp::DebugInfo;
 use crate::expansion;
@@ -137,18 +137,18 @@ impl Arguments {
 /// The `faro.receiver` component.
 pub struct Faro {
     /// The current settings, replaced atomically on update.
-    current: ArcSwap<Current>,
-    counted: [IntCounter; 4],
-    limits: Limits,
+    settings: ArcSwap<Settings>,
+    ingested: [IntCounter; 4],
+    limits: RateLimiters,
     maps: SourceMaps,
 }
 
-struct Current {
+struct Settings {
     arguments: Arguments,
     cors: Cors,
 }
 
-impl From<&Arguments> for Current {
+impl From<&Arguments> for Settings {
     fn from(arguments: &Arguments) -> Self {
         Self { arguments: arguments.clone(), cors: arguments.cors() }
     }
@@ -162,17 +162,22 @@ impl Push for Faro {
     type Signal = Logs;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let counter = |what: &str| {
-            let name = format!("faro_receiver_{what}_total");
+        let counter = |item_type: &str| {
+            let name = format!("faro_receiver_{item_type}_total");
             setup
                 .metrics()
-                .counter(&name, &format!("Total number of ingested {what}"))
+                .counter(&name, &format!("Total number of ingested {item_type}"))
                 .map_err(BuildError::new)
         };
         Ok(Self {
-            current: ArcSwap::from_pointee(arguments.into()),
-            counted: [counter("logs")?, counter("exceptions")?, counter("measurements")?, counter("events")?],
-            limits: Limits::new(setup)?,
+            settings: ArcSwap::from_pointee(arguments.into()),
+            ingested: [
+                counter("logs")?,
+                counter("exceptions")?,
+                counter("measurements")?,
+                counter("events")?,
+            ],
+            limits: RateLimiters::new(setup)?,
             maps: SourceMaps::new(setup)?,
         })
     }
@@ -192,7 +197,7 @@ impl Push for Faro {
     }
 
     fn update(&self, arguments: &Arguments) {
-        self.current.store(Arc::new(arguments.into()));
+        self.settings.store(Arc::new(arguments.into()));
     }
 
     fn route(path: &str) -> &'static str {
@@ -203,13 +208,13 @@ impl Push for Faro {
         }
     }
 
-    fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(handle_request(intake, request))
     }
 
     fn tick(&self) {
-        self.limits.forget();
-        self.maps.forget(&self.current.load().arguments.sourcemaps);
+        self.limits.remove_idle();
+        self.maps.evict_expired(&self.settings.load().arguments.sourcemaps);
     }
 
     fn debug(&self, listening_on: String) -> DebugInfo {
@@ -217,120 +222,125 @@ impl Push for Faro {
     }
 }
 
-async fn handle_request(intake: Arc<Intake<Faro>>, request: Request<RequestBody>) -> Reply {
-    let current = intake.push.current.load_full();
+async fn handle_request(intake: Arc<PushState<Faro>>, request: Request<RequestBody>) -> Reply {
+    let settings = intake.push.settings.load_full();
     match request.uri().path() {
         "/-/ready" => return Response::new(Bytes::from_static(b"ready").into()),
         "/collect" => {}
-        _ => return text(StatusCode::NOT_FOUND, "the SDK's URL must end in /collect"),
+        _ => return text_response(StatusCode::NOT_FOUND, "the SDK's URL must end in /collect"),
     }
     if request.method() == Method::OPTIONS {
-        return current.cors.preflight(request.headers());
+        return settings.cors.preflight(request.headers());
     }
     let origin = request.headers().get(header::ORIGIN).cloned();
-    let mut reply = match take(&intake, &current, request).await {
-        Ok(()) => text(StatusCode::ACCEPTED, "ok"),
+    let mut reply = match accept_request(&intake, &settings, request).await {
+        Ok(()) => text_response(StatusCode::ACCEPTED, "ok"),
         Err(reply) => reply,
     };
     if let Some(origin) = origin {
-        current.cors.allow(&origin, reply.headers_mut());
+        settings.cors.allow(&origin, reply.headers_mut());
     }
     reply
 }
 
-async fn take(
-    intake: &Arc<Intake<Faro>>,
-    current: &Arc<Current>,
+async fn accept_request(
+    intake: &Arc<PushState<Faro>>,
+    settings: &Arc<Settings>,
     request: Request<RequestBody>,
 ) -> Result<(), Reply> {
-    let refused = |refusal: Refusal| refusal.reply();
-    let too_many = || text(StatusCode::TOO_MANY_REQUESTS, "Too Many Requests");
+    let to_reply = |rejection: Rejection| rejection.to_response();
+    let too_many = || text_response(StatusCode::TOO_MANY_REQUESTS, "Too Many Requests");
     let Server { api_key, rate_limiting, max_allowed_payload_size, include_metadata, .. } =
-        &current.arguments.server;
+        &settings.arguments.server;
     if request.method() != Method::POST {
-        return Err(refused(Refusal::Method));
+        return Err(to_reply(Rejection::Method));
     }
-    if !is_known(api_key, request.headers()) {
-        return Err(text(StatusCode::UNAUTHORIZED, "API key not provided or incorrect"));
+    if !is_authorized(api_key, request.headers()) {
+        return Err(text_response(StatusCode::UNAUTHORIZED, "API key not provided or incorrect"));
     }
-    if !intake.push.limits.takes(rate_limiting) {
+    if !intake.push.limits.admits(rate_limiting) {
         return Err(too_many());
     }
-    let output = &current.arguments.output;
-    ask_for_room(intake, output, true, true).map_err(refused)?; // Check before the body is read into memory.
+    let output = &settings.arguments.output;
+    check_capacity(intake, output, true, true).map_err(to_reply)?; // Check before the body is read into memory.
     let max = match max_allowed_payload_size.0 {
         0 => UNLIMITED,
         max => max as usize,
     };
     let peer = request.extensions().get::<Peer>().map(|peer| peer.0.ip());
-    let (parts, body) = intake.read(request, max).await.map_err(refused)?;
+    let (parts, body) = intake.read(request, max).await.map_err(to_reply)?;
     let headers = parts.headers;
     let origin = Origin {
         peer,
-        headers: if *include_metadata { kept(&headers) } else { Vec::new() },
+        headers: if *include_metadata { copy_headers(&headers) } else { Vec::new() },
         attributes: Vec::new(),
     };
     let size = if headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
     let read = intake.process(body, size, move |_, body| read(&headers, &body.bytes(), max));
-    let mut payload = read.await.map_err(refused)?;
+    let mut payload = read.await.map_err(to_reply)?;
     let app = &payload.meta.app;
-    if !intake.push.limits.takes_of(rate_limiting, &app.name, &app.environment) {
+    if !intake.push.limits.admits_app(rate_limiting, &app.name, &app.environment) {
         return Err(too_many());
     }
     let release = app.release.clone();
     let limit = max.max(DEFAULT_PAYLOAD_SIZE).saturating_mul(LINES_PER_PAYLOAD);
     let mut budget = limit;
     for exception in &mut payload.exceptions {
-        intake.push.maps.resolve(&current.arguments.sourcemaps, exception, &release, &mut budget).await;
+        intake.push.maps.resolve(&settings.arguments.sourcemaps, exception, &release, &mut budget).await;
     }
     if budget == 0 {
-        return Err(refused(expansion::exceeded(limit)));
+        return Err(to_reply(expansion::exceeded(limit)));
     }
-    let rendered = render(&current.arguments, &payload, limit).map_err(refused)?;
+    let rendered = render(&settings.arguments, &payload, limit).map_err(to_reply)?;
     let has_spans = payload.traces.as_ref().is_some_and(|traces| traces.items() > 0);
-    ask_for_room(intake, output, payload.counts() != [0; 4], has_spans).map_err(refused)?;
-    hand_on(intake, current, payload, rendered, origin);
+    check_capacity(intake, output, payload.counts() != [0; 4], has_spans).map_err(to_reply)?;
+    forward(intake, settings, payload, rendered, origin);
     Ok(())
 }
 
 /// Checks the combined capacity of the log queues, the trace queues, or both.
-fn ask_for_room(intake: &Intake<Faro>, output: &Output, lines: bool, spans: bool) -> Result<(), Refusal> {
-    let mut rooms = Vec::new();
-    let mut ask = |queue: &dyn QueueControl| rooms.push(queue.room());
+fn check_capacity(
+    intake: &PushState<Faro>,
+    output: &Output,
+    lines: bool,
+    spans: bool,
+) -> Result<(), Rejection> {
+    let mut capacities = Vec::new();
+    let mut collect_capacity = |queue: &dyn QueueControl| capacities.push(queue.capacity());
     if lines {
-        intake.next().queues((), &mut ask);
+        intake.downstream().queues((), &mut collect_capacity);
     }
     if spans {
-        output.traces.iter().for_each(|consumer| consumer.queues(Kind::Traces, &mut ask));
+        output.traces.iter().for_each(|consumer| consumer.queues(Kind::Traces, &mut collect_capacity));
     }
-    intake.admit(Room::of_all(rooms))
+    intake.admit(Capacity::combine_all(capacities))
 }
 
 /// Verifies the API key. Digests are compared so that timing reveals nothing about the key.
-fn is_known(key: &Secret, headers: &HeaderMap) -> bool {
-    let given = headers.get(API_KEY).map_or(&[][..], |given| given.as_bytes());
-    key.is_empty() || digest(&SHA256, given).as_ref() == digest(&SHA256, key.expose().as_bytes()).as_ref()
+fn is_authorized(key: &Secret, headers: &HeaderMap) -> bool {
+    let provided = headers.get(API_KEY).map_or(&[][..], |provided| provided.as_bytes());
+    key.is_empty() || digest(&SHA256, provided).as_ref() == digest(&SHA256, key.expose().as_bytes()).as_ref()
 }
 
-fn kept(headers: &HeaderMap) -> otlp::Named {
+fn copy_headers(headers: &HeaderMap) -> otlp::NameValuePairs {
     let text = |(name, value): (&HeaderName, &http::HeaderValue)| {
         Some((name.as_str().into(), value.to_str().ok()?.into()))
     };
     headers.iter().filter_map(text).collect()
 }
 
-fn read(headers: &HeaderMap, body: &[u8], max: usize) -> Result<Payload, Refusal> {
-    let encoding = BodyEncoding::of(headers)
-        .map_err(|other| Refusal::Unsupported(format!("unsupported Content-Encoding {other:?}")))?;
-    let body = encoding.unpack(body, max).map_err(|error| match error {
-        UnpackError::TooLarge(limit) => Refusal::Unread(ReadError::TooLarge { limit }),
-        other => Refusal::Malformed(other.to_string()),
+fn read(headers: &HeaderMap, body: &[u8], max: usize) -> Result<Payload, Rejection> {
+    let encoding = BodyEncoding::from_headers(headers)
+        .map_err(|other| Rejection::Unsupported(format!("unsupported Content-Encoding {other:?}")))?;
+    let body = encoding.decompress(body, max).map_err(|error| match error {
+        DecompressError::TooLarge(limit) => Rejection::BodyRead(ReadError::TooLarge { limit }),
+        other => Rejection::Malformed(other.to_string()),
     })?;
-    let payload = Payload::read(&body).map_err(|error| Refusal::Malformed(error.to_string()))?;
+    let payload = Payload::read(&body).map_err(|error| Rejection::Malformed(error.to_string()))?;
     if payload.counts().into_iter().any(|count| count > MAX_ENTRIES) {
         let text =
             format!("the request has more than {MAX_ENTRIES} entries of one kind; send fewer per request");
-        return Err(Refusal::ExpandsTooMuch(text));
+        return Err(Rejection::ExpandsTooMuch(text));
     }
     payload.traces.iter().try_for_each(expansion::check)?;
     Ok(payload)
@@ -344,11 +354,11 @@ struct Rendered {
 }
 
 /// Renders the lines of a request, each of which repeats `meta`. Fails as soon as they exceed `limit` bytes.
-fn render(arguments: &Arguments, payload: &Payload, limit: usize) -> Result<Rendered, Refusal> {
-    let (mut rendered, mut known, mut bytes) = (Rendered::default(), HashMap::new(), 0);
+fn render(arguments: &Arguments, payload: &Payload, limit: usize) -> Result<Rendered, Rejection> {
+    let (mut rendered, mut stream_ids, mut bytes) = (Rendered::default(), HashMap::new(), 0);
     for pairs in payload.lines() {
         let labels = labels(&arguments.extra_log_labels, &pairs);
-        let stream = *known.entry(labels).or_insert_with_key(|labels: &Labels| {
+        let stream = *stream_ids.entry(labels).or_insert_with_key(|labels: &Labels| {
             rendered.streams.push(labels.clone());
             rendered.streams.len() as u32 - 1
         });
@@ -362,8 +372,14 @@ fn render(arguments: &Arguments, payload: &Payload, limit: usize) -> Result<Rend
     Ok(rendered)
 }
 
-fn hand_on(intake: &Intake<Faro>, current: &Current, payload: Payload, rendered: Rendered, origin: Origin) {
-    for (counter, count) in intake.push.counted.iter().zip(payload.counts()) {
+fn forward(
+    intake: &PushState<Faro>,
+    settings: &Settings,
+    payload: Payload,
+    rendered: Rendered,
+    origin: Origin,
+) {
+    for (counter, count) in intake.push.ingested.iter().zip(payload.counts()) {
         counter.inc_by(count as u64);
     }
     let Rendered { lines, streams } = rendered;
@@ -375,7 +391,7 @@ fn hand_on(intake: &Intake<Faro>, current: &Current, payload: Payload, rendered:
         .collect();
     if !entries.is_empty() {
         let receipt = Receipt::default();
-        intake.next().consume(Lines {
+        intake.downstream().consume(Lines {
             entries: &entries,
             streams: &streams,
             metadata: &[],
@@ -383,20 +399,20 @@ fn hand_on(intake: &Intake<Faro>, current: &Current, payload: Payload, rendered:
         });
     }
     if let Some(traces) = payload.traces.filter(|traces| traces.items() > 0) {
-        let telemetry = traces.with(Some(Arc::new(origin)), &Receipt::default());
-        for consumer in &current.arguments.output.traces {
+        let telemetry = traces.with_origin_and_receipt(Some(Arc::new(origin)), &Receipt::default());
+        for consumer in &settings.arguments.output.traces {
             consumer.only(Kind::Traces).consume(telemetry.clone());
         }
     }
 }
 
 /// Builds the labels of a line. Labels with an empty configured value are filled from the line's fields.
-fn labels(configured: &BTreeMap<String, String>, pairs: &Pairs) -> Labels {
+fn labels(configured: &BTreeMap<String, String>, pairs: &LineFields) -> Labels {
     let value = |name: &str, value: &str| {
         if value.is_empty() { pairs.get(name).unwrap_or_default() } else { value.to_owned() }
     };
     let labels: Vec<(&str, String)> =
-        configured.iter().map(|(name, given)| (name.as_str(), value(name, given))).collect();
+        configured.iter().map(|(name, provided)| (name.as_str(), value(name, provided))).collect();
     labels.iter().map(|(name, value)| (*name, value.as_str())).collect()
 }
 

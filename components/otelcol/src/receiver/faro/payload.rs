@@ -35,13 +35,15 @@ pub(super) struct Payload {
 }
 
 /// Deserializes `null` as the default value.
-fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(from: D) -> Result<T, D::Error> {
-    Option::deserialize(from).map(Option::unwrap_or_default)
+fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 /// Decodes at most one entry more than [`MAX_ENTRIES`], which is enough to reject the request. An empty entry
 /// takes three bytes in JSON and hundreds in memory.
-fn entries<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Vec<T>, D::Error> {
+fn entries<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
     struct Entries<T>(PhantomData<T>);
 
     impl<'de, T: Deserialize<'de>> Visitor<'de> for Entries<T> {
@@ -66,16 +68,16 @@ fn entries<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Ve
         }
     }
 
-    from.deserialize_any(Entries(PhantomData))
+    deserializer.deserialize_any(Entries(PhantomData))
 }
 
-type Texts = BTreeMap<String, String>;
+type StringMap = BTreeMap<String, String>;
 
 /// Deserializes an export request in OTLP/JSON.
-fn traces<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Telemetry>, D::Error> {
-    let Some(json) = Option::<Value>::deserialize(from)? else { return Ok(None) };
+fn traces<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Telemetry>, D::Error> {
+    let Some(json) = Option::<Value>::deserialize(deserializer)? else { return Ok(None) };
     let request = otlp::from_json(Kind::Traces, json.to_string().as_bytes()).map_err(D::Error::custom)?;
-    Telemetry::received(Kind::Traces, request.into()).map(Some).map_err(D::Error::custom)
+    Telemetry::validate(Kind::Traces, request.into()).map(Some).map_err(D::Error::custom)
 }
 
 macro_rules! parts {
@@ -91,19 +93,19 @@ macro_rules! parts {
 
 parts! {
     Trace { trace_id: String, span_id: String }
-    Log { message: String, level: String, context: Texts, timestamp: Time, trace: Trace }
-    Exception { kind: String = "type", value: String, stacktrace: Option<Stack>, timestamp: Time, trace: Trace, context: Texts }
+    Log { message: String, level: String, context: StringMap, timestamp: Time, trace: Trace }
+    Exception { kind: String = "type", value: String, stacktrace: Option<Stack>, timestamp: Time, trace: Trace, context: StringMap }
     Stack { frames: Vec<Frame> }
     Frame { function: String, module: String, filename: String, lineno: u32, colno: u32 }
-    Measurement { kind: String = "type", values: BTreeMap<String, f64>, timestamp: Time, trace: Trace, context: Texts }
-    Event { name: String, domain: String, attributes: Texts, timestamp: Time, trace: Trace }
+    Measurement { kind: String = "type", values: BTreeMap<String, f64>, timestamp: Time, trace: Trace, context: StringMap }
+    Event { name: String, domain: String, attributes: StringMap, timestamp: Time, trace: Trace }
     Meta { sdk: Sdk, app: App, user: User, session: Session, page: Page, browser: Browser, view: View }
     Sdk { name: String, version: String, integrations: Vec<Integration> }
     Integration { name: String, version: String }
     App { name: String, namespace: String, release: String, version: String, environment: String }
-    User { email: String, id: String, username: String, attributes: Texts }
-    Session { id: String, attributes: Texts }
-    Page { id: String, url: String, attributes: Texts }
+    User { email: String, id: String, username: String, attributes: StringMap }
+    Session { id: String, attributes: StringMap }
+    Page { id: String, url: String, attributes: StringMap }
     Browser {
         name: String, version: String, os: String, mobile: bool, user_agent: String = "userAgent", language: String,
         viewport_width: String = "viewportWidth", viewport_height: String = "viewportHeight",
@@ -122,8 +124,8 @@ impl Default for Time {
 }
 
 impl<'de> Deserialize<'de> for Time {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let time: Timestamp = String::deserialize(from)?.parse().map_err(D::Error::custom)?;
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let time: Timestamp = String::deserialize(deserializer)?.parse().map_err(D::Error::custom)?;
         Ok(Self(time.to_string().replace('T', " ").replace('Z', " +0000 UTC")))
     }
 }
@@ -137,9 +139,9 @@ enum Field {
 
 /// The fields of a log line, in order.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pairs(Vec<(String, Field)>);
+pub(super) struct LineFields(Vec<(String, Field)>);
 
-impl Pairs {
+impl LineFields {
     /// Adds a field, unless its value is empty.
     fn set(&mut self, name: &str, value: &str) {
         if !value.is_empty() {
@@ -153,13 +155,13 @@ impl Pairs {
 
     /// Leaves one field per name, at its first position and with its last value.
     fn deduplicated(self) -> Self {
-        let mut known: HashMap<&str, usize> = HashMap::with_capacity(self.0.len());
+        let mut first_positions: HashMap<&str, usize> = HashMap::with_capacity(self.0.len());
         let mut positions = Vec::with_capacity(self.0.len());
         for (name, _) in &self.0 {
-            let next = known.len();
-            positions.push(*known.entry(name.as_str()).or_insert(next));
+            let next = first_positions.len();
+            positions.push(*first_positions.entry(name.as_str()).or_insert(next));
         }
-        drop(known);
+        drop(first_positions);
         let mut fields = Vec::with_capacity(self.0.len());
         for (field, position) in self.0.into_iter().zip(positions) {
             if position == fields.len() {
@@ -171,27 +173,27 @@ impl Pairs {
         Self(fields)
     }
 
-    fn all<'a>(&mut self, prefix: &str, fields: impl IntoIterator<Item = (&'a str, &'a str)>) {
+    fn set_all<'a>(&mut self, prefix: &str, fields: impl IntoIterator<Item = (&'a str, &'a str)>) {
         fields.into_iter().for_each(|(name, value)| self.set(&format!("{prefix}{name}"), value));
     }
 
-    fn map(&mut self, prefix: &str, texts: &Texts) {
-        self.all(prefix, texts.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    fn set_map(&mut self, prefix: &str, texts: &StringMap) {
+        self.set_all(prefix, texts.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     }
 
     fn trace(&mut self, trace: &Trace) {
-        self.all("", [("traceID", &*trace.trace_id), ("spanID", &*trace.span_id)]);
+        self.set_all("", [("traceID", &*trace.trace_id), ("spanID", &*trace.span_id)]);
     }
 
-    fn of(kind: &str, time: &Time) -> Self {
+    fn new(kind: &str, time: &Time) -> Self {
         let mut pairs = Self::default();
-        pairs.all("", [("timestamp", &*time.0), ("kind", kind)]);
+        pairs.set_all("", [("timestamp", &*time.0), ("kind", kind)]);
         pairs
     }
 
     /// Returns the value of a field as a string.
     pub fn get(&self, name: &str) -> Option<String> {
-        self.0.iter().find(|(known, _)| known == name).map(|(_, value)| match value {
+        self.0.iter().find(|(field_name, _)| field_name == name).map(|(_, value)| match value {
             Field::Text(text) => text.clone(),
             Field::Number(number) => number.to_string(),
         })
@@ -244,7 +246,7 @@ impl Payload {
     /// strings inside a surrogate pair.
     pub fn read(json: &[u8]) -> serde_json::Result<Self> {
         serde_json::from_slice(json).or_else(|_| {
-            let mut value: Value = serde_json::from_slice(&model::mended_json(json))?;
+            let mut value: Value = serde_json::from_slice(&model::repair_json(json))?;
             remove_nulls(&mut value);
             serde_json::from_value(value)
         })
@@ -256,7 +258,7 @@ impl Payload {
     }
 
     /// Returns one line per log, exception, measurement and event, each including the fields of `meta`.
-    pub fn lines(&self) -> impl Iterator<Item = Pairs> {
+    pub fn lines(&self) -> impl Iterator<Item = LineFields> {
         let meta = self.meta.pairs();
         let logs = self.logs.iter().map(Log::pairs);
         let exceptions = self.exceptions.iter().map(Exception::pairs);
@@ -270,17 +272,17 @@ impl Payload {
 }
 
 impl Log {
-    fn pairs(&self) -> Pairs {
-        let mut pairs = Pairs::of("log", &self.timestamp);
-        pairs.all("", [("message", &*self.message), ("level", &*self.level)]);
-        pairs.map("context_", &self.context);
+    fn pairs(&self) -> LineFields {
+        let mut pairs = LineFields::new("log", &self.timestamp);
+        pairs.set_all("", [("message", &*self.message), ("level", &*self.level)]);
+        pairs.set_map("context_", &self.context);
         pairs.trace(&self.trace);
         pairs
     }
 }
 
 impl Exception {
-    fn pairs(&self) -> Pairs {
+    fn pairs(&self) -> LineFields {
         let mut stack = format!("{}: {}", self.kind, self.value);
         for Frame { function, module, filename, lineno, colno } in
             self.stacktrace.iter().flat_map(|stack| &stack.frames)
@@ -289,26 +291,26 @@ impl Exception {
             stack.push_str(&format!("\n  at {function} ({module}{filename}:{lineno}:{colno})"));
         }
         let hash = xxh3_64(self.value.as_bytes()).to_string();
-        let mut pairs = Pairs::of("exception", &self.timestamp);
-        pairs.all(
+        let mut pairs = LineFields::new("exception", &self.timestamp);
+        pairs.set_all(
             "",
             [("type", &*self.kind), ("value", &*self.value), ("stacktrace", &*stack), ("hash", &*hash)],
         );
-        pairs.map("context_", &self.context);
+        pairs.set_map("context_", &self.context);
         pairs.trace(&self.trace);
         pairs
     }
 }
 
 impl Measurement {
-    fn pairs(&self) -> Pairs {
-        let mut pairs = Pairs::of("measurement", &self.timestamp);
+    fn pairs(&self) -> LineFields {
+        let mut pairs = LineFields::new("measurement", &self.timestamp);
         pairs.set("type", &self.kind);
         for (name, value) in &self.values {
             pairs.set(name, &format!("{value:.6}"));
         }
         pairs.trace(&self.trace);
-        pairs.map("context_", &self.context);
+        pairs.set_map("context_", &self.context);
         for (name, value) in &self.values {
             pairs.put(format!("value_{name}"), Field::Number(*value));
         }
@@ -317,27 +319,30 @@ impl Measurement {
 }
 
 impl Event {
-    fn pairs(&self) -> Pairs {
-        let mut pairs = Pairs::of("event", &self.timestamp);
-        pairs.all("event_", [("name", &*self.name), ("domain", &*self.domain)]);
-        pairs.map("event_data_", &self.attributes);
+    fn pairs(&self) -> LineFields {
+        let mut pairs = LineFields::new("event", &self.timestamp);
+        pairs.set_all("event_", [("name", &*self.name), ("domain", &*self.domain)]);
+        pairs.set_map("event_data_", &self.attributes);
         pairs.trace(&self.trace);
         pairs
     }
 }
 
 impl Meta {
-    fn pairs(&self) -> Pairs {
+    fn pairs(&self) -> LineFields {
         let Self { sdk, app, user, session, page, browser, view } = self;
-        let mut pairs = Pairs::default();
-        let integrations: Vec<String> =
-            sdk.integrations.iter().map(|one| format!("{}:{}", one.name, one.version)).collect();
-        pairs.all(
+        let mut pairs = LineFields::default();
+        let integrations: Vec<String> = sdk
+            .integrations
+            .iter()
+            .map(|integration| format!("{}:{}", integration.name, integration.version))
+            .collect();
+        pairs.set_all(
             "sdk_",
             [("name", &*sdk.name), ("version", &*sdk.version), ("integrations", &*integrations.join(","))],
         );
         let App { name, namespace, release, version, environment } = app;
-        pairs.all(
+        pairs.set_all(
             "app_",
             [
                 ("name", &**name),
@@ -347,15 +352,15 @@ impl Meta {
                 ("environment", environment),
             ],
         );
-        pairs.all("user_", [("email", &*user.email), ("id", &*user.id), ("username", &*user.username)]);
-        pairs.map("user_attr_", &user.attributes);
+        pairs.set_all("user_", [("email", &*user.email), ("id", &*user.id), ("username", &*user.username)]);
+        pairs.set_map("user_attr_", &user.attributes);
         pairs.set("session_id", &session.id);
-        pairs.map("session_attr_", &session.attributes);
-        pairs.all("page_", [("id", &*page.id), ("url", &*page.url)]);
-        pairs.map("page_attr_", &page.attributes);
+        pairs.set_map("session_attr_", &session.attributes);
+        pairs.set_all("page_", [("id", &*page.id), ("url", &*page.url)]);
+        pairs.set_map("page_attr_", &page.attributes);
         let Browser { name, version, os, mobile, user_agent, language, viewport_width, viewport_height } =
             browser;
-        pairs.all(
+        pairs.set_all(
             "browser_",
             [
                 ("name", &**name),

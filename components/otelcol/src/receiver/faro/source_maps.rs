@@ -12,7 +12,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use component::{BuildError, Setup};
 use http::Request;
-use net::{Client, ClientOptions, HttpClientConfig, NoAnswer};
+use net::{Client, ClientOptions, FetchError, HttpClientConfig};
 use parking_lot::Mutex;
 use prometheus::{GaugeVec, IntCounterVec};
 use sourcemap::SourceMap;
@@ -22,9 +22,9 @@ use url::Url;
 use super::payload::{Exception, Frame};
 
 /// The maximum number of cache entries, including failed lookups. Clients control the keys.
-const MAX_KEPT: usize = 500;
+const MAX_CACHED: usize = 500;
 /// The maximum total file size of the cached maps.
-const MAX_KEPT_BYTES: usize = 256 << 20;
+const MAX_CACHED_BYTES: usize = 256 << 20;
 /// The maximum number of `origin` label values. Clients control these too.
 const MAX_ORIGINS: usize = 1000;
 /// The maximum size of one map. Maps of large applications are about 30 MB.
@@ -82,7 +82,7 @@ pub struct Location {
 
 impl SourceMapsConfig {
     pub(super) fn check(&self) -> Result<(), String> {
-        match self.location.iter().find(|location| location.at("").contains("{{")) {
+        match self.location.iter().find(|location| location.path_for("").contains("{{")) {
             Some(location) => Err(format!(
                 "location path {:?} contains a template other than {{{{ .Release }}}}",
                 location.path
@@ -94,7 +94,7 @@ impl SourceMapsConfig {
 
 impl Location {
     /// Returns the path for a release. The release is sanitized to prevent path traversal.
-    fn at(&self, release: &str) -> String {
+    fn path_for(&self, release: &str) -> String {
         let release = release.replace(['/', '\\'], "");
         let release = release.trim_start_matches('.');
         ["{{ .Release }}", "{{.Release}}"]
@@ -103,29 +103,29 @@ impl Location {
     }
 
     /// Returns the part of a script's URL after the prefix, if the prefix matches.
-    fn rest<'a>(&self, script: &'a str) -> Option<&'a str> {
+    fn strip_prefix<'a>(&self, script: &'a str) -> Option<&'a str> {
         let script = script.split('?').next().unwrap_or_default();
         script
             .strip_prefix(&self.minified_path_prefix)
-            .filter(|rest| !rest.is_empty() && !rest.ends_with('/'))
+            .filter(|strip_prefix| !strip_prefix.is_empty() && !strip_prefix.ends_with('/'))
     }
 }
 
-type Found = Option<(Arc<SourceMap>, Option<Url>)>;
+type LoadedMap = Option<(Arc<SourceMap>, Option<Url>)>;
 /// The cache, keyed by script URL and release.
-type AllKept = HashMap<(String, String), Kept>;
+type MapCache = HashMap<(String, String), CacheEntry>;
 
 /// A cache entry: a source map or a failed lookup.
-struct Kept {
-    found: Found,
+struct CacheEntry {
+    loaded: LoadedMap,
     bytes: usize,
-    used: Instant,
+    last_used: Instant,
 }
 
 /// Loads and caches source maps.
 pub(super) struct SourceMaps {
     client: Client,
-    kept: Mutex<AllKept>,
+    cache: Mutex<MapCache>,
     origins: Mutex<HashSet<String>>,
     sizes: GaugeVec,
     downloads: IntCounterVec,
@@ -149,7 +149,7 @@ impl SourceMaps {
         let client = Client::new(&HttpClientConfig::default(), ClientOptions::default());
         Ok(Self {
             client: client.map_err(BuildError::new)?,
-            kept: Mutex::default(),
+            cache: Mutex::default(),
             origins: Mutex::default(),
             sizes: sizes.map_err(BuildError::new)?,
             downloads: downloads.map_err(BuildError::new)?,
@@ -180,17 +180,17 @@ impl SourceMaps {
         }
     }
 
-    async fn find(&self, config: &SourceMapsConfig, script: &str, release: &str) -> Found {
+    async fn find(&self, config: &SourceMapsConfig, script: &str, release: &str) -> LoadedMap {
         let key = (script.to_owned(), release.to_owned());
-        if let Some(kept) = self.kept.lock().get_mut(&key) {
-            if kept.found.is_some() {
-                kept.used = Instant::now();
+        if let Some(cache) = self.cache.lock().get_mut(&key) {
+            if cache.loaded.is_some() {
+                cache.last_used = Instant::now();
             }
-            return kept.found.clone();
+            return cache.loaded.clone();
         }
         let read = self.read(config, script, release).await;
         let bytes = read.as_ref().map_or(0, |(bytes, _)| bytes.len());
-        let found = match read {
+        let loaded = match read {
             // Parsing a large map would block the runtime.
             Some((bytes, url)) => tokio::task::spawn_blocking(move || {
                 let map = SourceMap::from_slice(&bytes).inspect_err(|error| {
@@ -202,47 +202,47 @@ impl SourceMaps {
             .unwrap_or_default(),
             None => None,
         };
-        let mut kept = self.kept.lock();
-        while kept.len() >= MAX_KEPT
-            || kept.values().map(|one| one.bytes).sum::<usize>() + bytes > MAX_KEPT_BYTES
+        let mut cache = self.cache.lock();
+        while cache.len() >= MAX_CACHED
+            || cache.values().map(|entry| entry.bytes).sum::<usize>() + bytes > MAX_CACHED_BYTES
         {
-            let oldest = kept.iter().min_by_key(|(_, one)| one.used).map(|(key, _)| key.clone());
+            let oldest = cache.iter().min_by_key(|(_, entry)| entry.last_used).map(|(key, _)| key.clone());
             let Some(oldest) = oldest else { break };
-            kept.remove(&oldest);
+            cache.remove(&oldest);
         }
-        kept.insert(key, Kept { found: found.clone(), bytes, used: Instant::now() });
-        self.count(&kept);
-        found
+        cache.insert(key, CacheEntry { loaded: loaded.clone(), bytes, last_used: Instant::now() });
+        self.update_size_metric(&cache);
+        loaded
     }
 
     /// Returns the value of the `origin` metric label for a URL.
     fn origin(&self, url: &str) -> String {
         let origin = origin(url);
-        let mut known = self.origins.lock();
-        if known.contains(&origin) {
+        let mut origins = self.origins.lock();
+        if origins.contains(&origin) {
             return origin;
         }
-        if known.len() >= MAX_ORIGINS {
+        if origins.len() >= MAX_ORIGINS {
             return "other".to_owned();
         }
-        known.insert(origin.clone());
+        origins.insert(origin.clone());
         origin
     }
 
-    fn count(&self, kept: &AllKept) {
+    fn update_size_metric(&self, cache: &MapCache) {
         self.sizes.reset();
-        for ((script, _), _) in kept.iter().filter(|(_, one)| one.found.is_some()) {
+        for ((script, _), _) in cache.iter().filter(|(_, entry)| entry.loaded.is_some()) {
             self.sizes.with_label_values(&[&*self.origin(script)]).inc();
         }
     }
 
-    pub fn forget(&self, config: &SourceMapsConfig) {
-        let mut kept = self.kept.lock();
-        kept.retain(|_, one| {
+    pub fn evict_expired(&self, config: &SourceMapsConfig) {
+        let mut cache = self.cache.lock();
+        cache.retain(|_, entry| {
             let Cache { ttl, error_cleanup_interval, .. } = config.cache;
-            one.used.elapsed() < if one.found.is_some() { ttl } else { error_cleanup_interval }
+            entry.last_used.elapsed() < if entry.loaded.is_some() { ttl } else { error_cleanup_interval }
         });
-        self.count(&kept);
+        self.update_size_metric(&cache);
     }
 
     /// Loads a script's source map. Also returns the URL that its source paths are relative to.
@@ -252,13 +252,13 @@ impl SourceMaps {
         script: &str,
         release: &str,
     ) -> Option<(Vec<u8>, Option<Url>)> {
-        let here = config
+        let candidates = config
             .location
             .iter()
-            .filter_map(|location| Some((location.at(release), location.rest(script)?)));
-        let (remote, files): (Vec<_>, Vec<_>) = here.partition(|(path, _)| is_url(path));
-        for (folder, rest) in files {
-            if let Some(bytes) = self.file(&folder, rest, script).await {
+            .filter_map(|location| Some((location.path_for(release), location.strip_prefix(script)?)));
+        let (remote, files): (Vec<_>, Vec<_>) = candidates.partition(|(path, _)| is_url(path));
+        for (dir, rest) in files {
+            if let Some(bytes) = self.file(&dir, rest, script).await {
                 return Some((bytes, script.parse().ok()));
             }
         }
@@ -269,15 +269,15 @@ impl SourceMaps {
             }
         }
         if config.download && is_url(script) && may_fetch(script, &config.download_from_origins) {
-            return self.named(script, config).await;
+            return self.download_referenced(script, config).await;
         }
         None
     }
 
-    async fn file(&self, folder: &str, rest: &str, script: &str) -> Option<Vec<u8>> {
+    async fn file(&self, dir: &str, rest: &str, script: &str) -> Option<Vec<u8>> {
         // Drop path segments that could leave the directory, because the client controls the script URL.
         let parts = rest.split('/').filter(|part| !matches!(*part, "" | "." | "..") && !part.contains('\\'));
-        let path = parts.fold(PathBuf::from(folder), |path, part| path.join(part));
+        let path = parts.fold(PathBuf::from(dir), |path, part| path.join(part));
         let read = tokio::fs::read(format!("{}.map", path.display())).await;
         let status = match &read {
             Ok(_) => "ok",
@@ -289,7 +289,11 @@ impl SourceMaps {
     }
 
     /// Downloads a script and loads the source map that its last line references.
-    async fn named(&self, script: &str, config: &SourceMapsConfig) -> Option<(Vec<u8>, Option<Url>)> {
+    async fn download_referenced(
+        &self,
+        script: &str,
+        config: &SourceMapsConfig,
+    ) -> Option<(Vec<u8>, Option<Url>)> {
         let content = self.fetch(script, config.download_timeout).await?;
         let content = String::from_utf8_lossy(&content);
         let last = content.trim_end().lines().next_back()?;
@@ -308,16 +312,16 @@ impl SourceMaps {
 
     async fn fetch(&self, url: &str, limit: Duration) -> Option<Vec<u8>> {
         let request = Request::get(url).body(Default::default()).ok()?;
-        let answer = self.client.ask(request, limit).await;
-        let status = match &answer {
+        let response = self.client.fetch(request, limit).await;
+        let status = match &response {
             Ok(_) => "200".to_owned(),
-            Err(NoAnswer::Refused { status, .. }) => status.as_u16().to_string(),
-            Err(NoAnswer::Failed(_)) => "?".to_owned(),
+            Err(FetchError::Rejected { status, .. }) => status.as_u16().to_string(),
+            Err(FetchError::Failed(_)) => "?".to_owned(),
         };
         self.downloads.with_label_values(&[&*self.origin(url), &*status]).inc();
-        let answer =
-            answer.inspect_err(|error| tracing::debug!(%error, "failed to download a source map")).ok()?;
-        Some(answer.body.to_vec()).filter(|body| body.len() as u64 <= MAX_BYTES)
+        let response =
+            response.inspect_err(|error| tracing::debug!(%error, "failed to download a source map")).ok()?;
+        Some(response.body.to_vec()).filter(|body| body.len() as u64 <= MAX_BYTES)
     }
 }
 
@@ -330,22 +334,24 @@ fn may_fetch(url: &str, patterns: &[String]) -> bool {
     let Ok(parsed) = url.parse::<Url>() else { return false };
     patterns.iter().any(|pattern| {
         let host = pattern.find("://").map_or(0, |at| at + 3);
-        let (own, path) = pattern.split_at(pattern[host..].find('/').map_or(pattern.len(), |at| host + at));
-        super::super::cors::matches(&own.to_lowercase(), &origin(url)) && parsed.path().starts_with(path)
+        let (origin_pattern, path) =
+            pattern.split_at(pattern[host..].find('/').map_or(pattern.len(), |at| host + at));
+        super::super::cors::matches(&origin_pattern.to_lowercase(), &origin(url))
+            && parsed.path().starts_with(path)
     })
 }
 
 fn origin(url: &str) -> String {
-    let known = url.parse::<Url>().ok().filter(Url::has_host);
-    known.map_or_else(|| "?".to_owned(), |url| url.origin().ascii_serialization())
+    let origins = url.parse::<Url>().ok().filter(Url::has_host);
+    origins.map_or_else(|| "?".to_owned(), |url| url.origin().ascii_serialization())
 }
 
 /// Maps one frame to its source location. Line numbers start at 1 in browsers and at 0 in source maps.
 fn resolve(map: &SourceMap, url: Option<&Url>, frame: &mut Frame) {
     let token = frame.lineno.checked_sub(1).and_then(|line| map.lookup_token(line, frame.colno));
     let Some((token, source)) = token.and_then(|token| Some((token, token.get_source()?))) else { return };
-    let is_whole = source.starts_with('/') || source.contains("://");
-    let joined = url.filter(|_| !is_whole).and_then(|url| url.join(source).ok());
+    let is_absolute = source.starts_with('/') || source.contains("://");
+    let joined = url.filter(|_| !is_absolute).and_then(|url| url.join(source).ok());
     *frame = Frame {
         function: token.get_name().unwrap_or("?").to_owned(),
         filename: joined.map_or_else(|| source.to_owned(), String::from),

@@ -5,32 +5,32 @@ use std::path::Path;
 use component::{Component as _, Services};
 use http::request::Builder;
 use http_body_util::Full;
-use push_source::Pushing;
+use push_source::PushComponent;
 use syntax::{Scope, ToValue as _};
-use testkit::server::{Server, answer};
+use testkit::server::{Server, build_response};
 use testkit::{CollectedLines, CollectedTelemetry};
 
 use super::*;
 
-struct Stage {
-    component: Pushing<Faro>,
+struct Harness {
+    component: PushComponent<Faro>,
     lines: CollectedLines,
     spans: CollectedTelemetry,
 }
 
-impl Stage {
-    fn new(server: &str, more: &str) -> Self {
+impl Harness {
+    fn new(server: &str, extra: &str) -> Self {
         let (lines, spans) = (CollectedLines::default(), CollectedTelemetry::default());
         let (logs, traces) = (Receiver::new("logs"), Receiver::new("traces"));
         logs.fill(lines.clone());
         traces.fill(spans.clone());
         let scope = Scope::new().with("logs", logs.to_value()).with("traces", traces.to_value());
         let text = format!(
-            "output {{\nlogs = [logs]\ntraces = [traces]\n}}\nserver {{\nlisten_port = 0\n{server}\n}}\n{more}"
+            "output {{\nlogs = [logs]\ntraces = [traces]\n}}\nserver {{\nlisten_port = 0\n{server}\n}}\n{extra}"
         );
         let arguments = syntax::decode_str(&text, &scope).unwrap_or_else(|error| panic!("{error}"));
         let setup = Setup::detached("faro.receiver.x", Path::new("/nowhere"), Services::default());
-        let (component, _) = Pushing::<Faro>::build(arguments, &setup).unwrap();
+        let (component, _) = PushComponent::<Faro>::build(arguments, &setup).unwrap();
         Self { component, lines, spans }
     }
 
@@ -53,9 +53,10 @@ const PAYLOAD: &str = r#"{
 
 #[tokio::test]
 async fn payload_becomes_log_lines_and_spans() {
-    let stage = Stage::new("", "extra_log_labels = {app = \"\", kind = \"\", app_name = \"\", team = \"a\"}");
-    assert_eq!(stage.send(Request::post("/"), PAYLOAD).await.status(), 202);
-    let lines = stage.lines.take();
+    let harness =
+        Harness::new("", "extra_log_labels = {app = \"\", kind = \"\", app_name = \"\", team = \"a\"}");
+    assert_eq!(harness.send(Request::post("/"), PAYLOAD).await.status(), 202);
+    let lines = harness.lines.take();
     assert_eq!(lines[0].labels, r#"{app_name="shop", kind="log", team="a"}"#);
     let lines: Vec<&str> = lines.iter().map(|line| &*line.text).collect();
     assert_eq!(
@@ -66,25 +67,25 @@ async fn payload_becomes_log_lines_and_spans() {
             r#"timestamp="0001-01-01 00:00:00 +0000 UTC" kind=event event_name=click app_name=shop app_environment=prod browser_mobile=true"#,
         ]
     );
-    assert_eq!(stage.spans.take().iter().map(otlp::Telemetry::items).sum::<usize>(), 1);
+    assert_eq!(harness.spans.take().iter().map(otlp::Telemetry::items).sum::<usize>(), 1);
 }
 
 #[tokio::test]
 async fn request_is_rejected_if_no_output_has_capacity() {
-    use model::flow::Room::{Blocked, Free, Full};
+    use model::flow::Capacity::{Available, Blocked, Full};
     let logs = r#"{"logs": [{"message": "m"}]}"#;
     let traces = &format!("{{{}", &PAYLOAD[PAYLOAD.find("\"traces\"").unwrap()..]);
-    let stage = Stage::new("", "");
+    let harness = Harness::new("", "");
     for (for_lines, for_spans, expected) in [
-        (Free, Full, [202, 503, 202]),
-        (Full, Free, [503, 202, 202]),
+        (Available, Full, [202, 503, 202]),
+        (Full, Available, [503, 202, 202]),
         (Full, Full, [503, 503, 503]),
-        (Free, Blocked, [503, 503, 503]),
+        (Available, Blocked, [503, 503, 503]),
     ] {
-        stage.lines.queue().set_room(for_lines);
-        stage.spans.queue().set_room(for_spans);
+        harness.lines.queue().set_capacity(for_lines);
+        harness.spans.queue().set_capacity(for_spans);
         for (body, status) in [logs, traces, PAYLOAD].into_iter().zip(expected) {
-            let reply = stage.send(Request::post("/"), body.to_owned()).await;
+            let reply = harness.send(Request::post("/"), body.to_owned()).await;
             assert_eq!(reply.status(), status, "{for_lines:?} {for_spans:?} {body}");
         }
     }
@@ -92,27 +93,29 @@ async fn request_is_rejected_if_no_output_has_capacity() {
 
 #[tokio::test]
 async fn api_key_cors_and_rate_limit_are_enforced() {
-    let stage = Stage::new(
+    let harness = Harness::new(
         "api_key = \"k\"\ncors_allowed_origins = [\"https://shop.example\"]\nrate_limiting {\nrate = 0.001\nburst_size = 1\n}",
         "log_format = \"json\"",
     );
     let page = || Request::post("/").header("origin", "https://shop.example");
-    let refused = stage.send(page().header("x-api-key", "wrong"), PAYLOAD).await;
+    let rejected = harness.send(page().header("x-api-key", "wrong"), PAYLOAD).await;
     assert_eq!(
-        (refused.status().as_u16(), &refused.headers()["access-control-allow-origin"]),
+        (rejected.status().as_u16(), &rejected.headers()["access-control-allow-origin"]),
         (401, &"https://shop.example".parse().unwrap())
     );
     assert_eq!(
-        stage.send(page().header("x-api-key", "k"), r#"{"logs": [{"message": "m"}]}"#).await.status(),
+        harness.send(page().header("x-api-key", "k"), r#"{"logs": [{"message": "m"}]}"#).await.status(),
         202
     );
-    assert_eq!(stage.send(page().header("x-api-key", "k"), PAYLOAD).await.status(), 429);
+    assert_eq!(harness.send(page().header("x-api-key", "k"), PAYLOAD).await.status(), 429);
     assert_eq!(
-        stage.lines.take()[0].text,
+        harness.lines.take()[0].text,
         r#"{"browser_mobile":"false","kind":"log","message":"m","timestamp":"0001-01-01 00:00:00 +0000 UTC"}"#
     );
-    let asked = stage.send(Request::options("/").header("origin", "https://shop.example"), "").await;
-    assert!(asked.headers()["access-control-allow-headers"].to_str().unwrap().contains("x-faro-session-id"));
+    let preflight = harness.send(Request::options("/").header("origin", "https://shop.example"), "").await;
+    assert!(
+        preflight.headers()["access-control-allow-headers"].to_str().unwrap().contains("x-faro-session-id")
+    );
 }
 
 #[tokio::test]
@@ -120,12 +123,12 @@ async fn stack_frames_are_resolved_with_source_maps() {
     // Line 1, column 4 maps to line 3, column 2 of `app.ts`.
     let map = r#"{"version": 3, "sources": ["src/app.ts"], "names": ["total"], "mappings": "IAEEA"}"#;
     let server = Server::start(move |request| match request.uri().path() {
-        "/js/app.js" => answer(200, "var a;\n//# sourceMappingURL=app.js.map\n"),
-        "/js/app.js.map" => answer(200, map),
-        _ => answer(404, ""),
+        "/js/app.js" => build_response(200, "var a;\n//# sourceMappingURL=app.js.map\n"),
+        "/js/app.js.map" => build_response(200, map),
+        _ => build_response(404, ""),
     })
     .await;
-    let stage = Stage::new("", "");
+    let harness = Harness::new("", "");
     let script = server.url("/js/app.js");
     let error = |line: u32| {
         format!(
@@ -133,10 +136,10 @@ async fn stack_frames_are_resolved_with_source_maps() {
         )
     };
     for _ in 0..2 {
-        assert_eq!(stage.send(Request::post("/"), error(1)).await.status(), 202);
-        let line = stage.lines.take().remove(0).text;
-        let place = server.url("/js/src/app.ts:3:2");
-        assert!(line.contains(&format!(r#"stacktrace="Error: no\n  at total ({place})""#)), "{line}");
+        assert_eq!(harness.send(Request::post("/"), error(1)).await.status(), 202);
+        let line = harness.lines.take().remove(0).text;
+        let location = server.url("/js/src/app.ts:3:2");
+        assert!(line.contains(&format!(r#"stacktrace="Error: no\n  at total ({location})""#)), "{line}");
     }
     assert_eq!(server.take().len(), 2, "the source map must be cached");
 }
@@ -151,24 +154,24 @@ fn nulls_and_truncated_characters_are_tolerated() {
 
 #[tokio::test]
 async fn requests_that_expand_too_much_are_rejected() {
-    let stage = Stage::new("", "");
+    let harness = Harness::new("", "");
     let (large, list) = ("x".repeat(200_000), |item: &str, count: usize| vec![item; count].join(","));
     let logs =
         |count| format!(r#"{{"meta": {{"user": {{"id": "{large}"}}}}, "logs": [{}]}}"#, list("{}", count));
     let resource = format!(r#"{{"attributes": [{{"key": "{large}"}}]}}"#);
     let spans = format!(r#"{{"resource": {resource}, "scopeSpans": [{{"spans": [{}]}}]}}"#, list("{}", 2000));
     let stack = format!(r#"{{"stacktrace": {{"frames": [{}]}}}}"#, list("{}", 1000));
-    for (what, body) in [
+    for (case, body) in [
         ("meta", logs(1000)),
         ("entries", format!(r#"{{"events": [{}]}}"#, list("{}", MAX_ENTRIES + 2))),
         ("resource", format!(r#"{{"traces": {{"resourceSpans": [{spans}]}}}}"#)),
         ("release", format!(r#"{{"meta": {{"app": {{"release": "{large}"}}}}, "exceptions": [{stack}]}}"#)),
     ] {
-        assert_eq!(stage.send(Request::post("/"), body).await.status(), 413, "{what}");
+        assert_eq!(harness.send(Request::post("/"), body).await.status(), 413, "{case}");
     }
-    assert_eq!((stage.lines.len(), stage.spans.items()), (0, 0));
-    assert_eq!(stage.send(Request::post("/"), logs(10)).await.status(), 202);
-    assert_eq!(stage.lines.len(), 10);
+    assert_eq!((harness.lines.len(), harness.spans.items()), (0, 0));
+    assert_eq!(harness.send(Request::post("/"), logs(10)).await.status(), 202);
+    assert_eq!(harness.lines.len(), 10);
 }
 
 #[test]

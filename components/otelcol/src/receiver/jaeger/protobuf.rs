@@ -1,22 +1,22 @@
 //! Decodes Jaeger spans from protobuf
 //! (<https://github.com/jaegertracing/jaeger-idl/blob/main/proto/api_v2/model.proto>).
 
-use otlp::{Message, Raw, Telemetry, Value};
-use push_source::Refusal;
+use otlp::{FieldValue, Message, Telemetry, Value};
+use push_source::Rejection;
 
 use super::span::{self, Reference};
-use crate::receiver::spans::{Attributes, MAX_PER_SPAN, Span, Spans, check, too_many_fields};
+use crate::receiver::spans::{Attributes, MAX_PER_SPAN, Span, SpanCollector, check, too_many_fields};
 
 /// Decodes a `PostSpansRequest`.
-pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Refusal> {
+pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> {
     check(body)?;
-    let mut spans = Spans::new(body.len());
+    let mut spans = SpanCollector::new(body.len());
     let request = Message::new(body);
-    for batch in inner(&request, 1) {
+    for batch in repeated_messages(&request, 1) {
         check(&batch)?;
         let batch = Message::new(&batch);
         let process = batch.bytes(2);
-        for content in inner(&batch, 1) {
+        for content in repeated_messages(&batch, 1) {
             check(&content)?;
             let message = Message::new(&content);
             if id(&message.bytes(2)) as u64 == 0 {
@@ -25,12 +25,12 @@ pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Refusal> {
             if has_too_many_fields(&message) {
                 return Err(too_many_fields());
             }
-            let own = message.bytes(10);
-            let process = Message::new(if own.is_empty() { &process } else { &own });
+            let span_process = message.bytes(10);
+            let process = Message::new(if span_process.is_empty() { &process } else { &span_process });
             let service = process.text(1);
             let resource = span::resource(&service, tags(&process, 2));
             let mut span = read(&message);
-            let scope = span::settle(&mut span);
+            let scope = span::extract_special_tags(&mut span);
             spans.add(&resource, scope.each_ref().map(String::as_str), &span)?;
         }
     }
@@ -40,7 +40,7 @@ pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Refusal> {
 /// Whether a span has too many references, tags or logs.
 fn has_too_many_fields(span: &Message<'_>) -> bool {
     let mut counts = [0; 3];
-    span.each(&mut |number, _| {
+    span.for_each_field(&mut |number, _| {
         if let Some(at) = [4, 8, 9].iter().position(|field| *field == number) {
             counts[at] += 1;
         }
@@ -50,15 +50,15 @@ fn has_too_many_fields(span: &Message<'_>) -> bool {
 }
 
 /// Returns the messages in a repeated field.
-fn inner(message: &Message<'_>, field: u32) -> Vec<Vec<u8>> {
-    let mut found = Vec::new();
-    message.each(&mut |number, value| {
-        if let (true, Raw::Bytes(content)) = (number == field, value) {
-            found.push(content.to_vec());
+fn repeated_messages(message: &Message<'_>, field: u32) -> Vec<Vec<u8>> {
+    let mut messages = Vec::new();
+    message.for_each_field(&mut |number, value| {
+        if let (true, FieldValue::Bytes(content)) = (number == field, value) {
+            messages.push(content.to_vec());
         }
         true
     });
-    found
+    messages
 }
 
 fn read(message: &Message<'_>) -> Span<'static> {
@@ -72,7 +72,7 @@ fn read(message: &Message<'_>) -> Span<'static> {
         attributes: tags(message, 8),
         ..Span::default()
     };
-    span.events = inner(message, 9)
+    span.events = repeated_messages(message, 9)
         .iter()
         .map(|log| span::event(time(&Message::new(log), 1), tags(&Message::new(log), 2)))
         .collect();
@@ -80,7 +80,10 @@ fn read(message: &Message<'_>) -> Span<'static> {
         let reference = Message::new(reference);
         (reference.number(3) == 0, id(&reference.bytes(1)), id(&reference.bytes(2)) as u64)
     };
-    span::refer(&mut span, &inner(message, 4).iter().map(reference).collect::<Vec<_>>());
+    span::apply_references(
+        &mut span,
+        &repeated_messages(message, 4).iter().map(reference).collect::<Vec<_>>(),
+    );
     span
 }
 
@@ -108,5 +111,5 @@ fn tags(message: &Message<'_>, field: u32) -> Attributes<'static> {
         };
         (tag.text(1).into_owned().into(), value)
     };
-    inner(message, field).iter().map(tag).collect()
+    repeated_messages(message, field).iter().map(tag).collect()
 }

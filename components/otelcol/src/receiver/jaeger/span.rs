@@ -12,14 +12,16 @@ pub(super) fn resource<'a>(service: &'a str, tags: Attributes<'a>) -> Attributes
         attributes.push(("service.name".into(), service.into()));
     }
     attributes.extend(tags);
-    for (theirs, ours) in [("hostname", "host.name"), ("jaeger.version", "opencensus.exporterversion")] {
-        if attributes.iter().any(|(name, _)| name == ours) {
+    for (jaeger_name, otel_name) in
+        [("hostname", "host.name"), ("jaeger.version", "opencensus.exporterversion")]
+    {
+        if attributes.iter().any(|(name, _)| name == otel_name) {
             continue;
         }
-        if let Some(value) = take(&mut attributes, theirs) {
-            let is_version = theirs == "jaeger.version";
+        if let Some(value) = take(&mut attributes, jaeger_name) {
+            let is_version = jaeger_name == "jaeger.version";
             let value = if is_version { format!("Jaeger-{}", value.to_text()).into() } else { value };
-            attributes.push((ours.into(), value));
+            attributes.push((otel_name.into(), value));
         }
     }
     attributes
@@ -35,7 +37,7 @@ pub(super) fn event(time: u64, mut fields: Attributes<'_>) -> Event<'_> {
 pub(super) type Reference = (bool, u128, u64);
 
 /// Converts references to links. A span without a parent takes a reference in the same trace as its parent.
-pub(super) fn refer(span: &mut Span<'_>, references: &[Reference]) {
+pub(super) fn apply_references(span: &mut Span<'_>, references: &[Reference]) {
     if span.parent == 0 {
         let same = || references.iter().filter(|(_, trace, _)| *trace == span.trace);
         let parent = same().find(|(is_child, _, _)| *is_child).or_else(|| same().next());
@@ -51,11 +53,12 @@ pub(super) fn refer(span: &mut Span<'_>, references: &[Reference]) {
 }
 
 /// Moves tags that have dedicated OTLP fields out of the attributes. Returns the scope's name and version.
-pub(super) fn settle(span: &mut Span<'_>) -> [String; 2] {
+pub(super) fn extract_special_tags(span: &mut Span<'_>) -> [String; 2] {
     let attributes = &mut span.attributes;
     // `otel.scope.*` is the current name of the tags, and `otel.library.*` the former one.
-    let [scope, library] = ["scope", "library"]
-        .map(|of| ["name", "version"].map(|what| take_text(attributes, &format!("otel.{of}.{what}"))));
+    let [scope, library] = ["scope", "library"].map(|prefix| {
+        ["name", "version"].map(|suffix| take_text(attributes, &format!("otel.{prefix}.{suffix}")))
+    });
     let scope = if scope[0].is_empty() { library } else { scope };
     span.kind = match &*take_text(attributes, "span.kind") {
         "internal" => 1,
@@ -74,7 +77,7 @@ pub(super) fn settle(span: &mut Span<'_>) -> [String; 2] {
 /// HTTP status.
 fn status(attributes: &mut Attributes<'_>, kind: u64) -> (u64, String) {
     let text = |attributes: &Attributes<'_>, name: &str| {
-        let found = attributes.iter().find(|(known, _)| known == name);
+        let found = attributes.iter().find(|(key, _)| key == name);
         found.map(|(_, value)| value.to_text().into_owned()).unwrap_or_default()
     };
     let is_error = attributes.iter().any(|(name, value)| name == "error" && *value == Value::Bool(true));

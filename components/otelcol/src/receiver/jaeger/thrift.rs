@@ -4,29 +4,29 @@
 use std::borrow::Cow;
 
 use otlp::{Telemetry, Value};
-use push_source::Refusal;
+use push_source::Rejection;
 
 use super::span::{self, Reference};
-use crate::receiver::spans::{Attributes, Event, MAX_PER_SPAN, Span, Spans};
+use crate::receiver::spans::{Attributes, Event, MAX_PER_SPAN, Span, SpanCollector};
 use crate::receiver::thrift::{Malformed, Protocol, Reader, Type};
 
 type Result<T> = std::result::Result<T, Malformed>;
 
 /// Limits the number of tags, logs or references of a span. Empty elements are small on the wire but large
 /// once decoded.
-fn few(count: usize) -> Result<()> {
+fn check_count(count: usize) -> Result<()> {
     if count <= MAX_PER_SPAN { Ok(()) } else { Err(Malformed) }
 }
 
 /// The maximum number of fields in all logs of one span.
 const MAX_LOG_FIELDS: usize = 10 * MAX_PER_SPAN;
 
-fn refused(Malformed: Malformed) -> Refusal {
-    Refusal::Malformed("the body is not a Thrift-encoded Jaeger batch".to_owned())
+fn invalid_batch(Malformed: Malformed) -> Rejection {
+    Rejection::Malformed("the body is not a Thrift-encoded Jaeger batch".to_owned())
 }
 
 /// Decodes a batch that was sent over HTTP.
-pub(in crate::receiver) fn batch(body: &[u8]) -> std::result::Result<Telemetry, Refusal> {
+pub(in crate::receiver) fn batch(body: &[u8]) -> std::result::Result<Telemetry, Rejection> {
     read_batch(&mut Reader::new(Protocol::Binary, body), body.len())
 }
 
@@ -34,26 +34,26 @@ pub(in crate::receiver) fn batch(body: &[u8]) -> std::result::Result<Telemetry, 
 pub(in crate::receiver) fn call(
     protocol: Protocol,
     datagram: &[u8],
-) -> std::result::Result<Telemetry, Refusal> {
+) -> std::result::Result<Telemetry, Rejection> {
     let mut reader = Reader::new(protocol, datagram);
-    let name = reader.call().map_err(refused)?;
+    let name = reader.call().map_err(invalid_batch)?;
     if name != "emitBatch" {
-        return Err(Refusal::Malformed(format!("unknown Thrift method {name:?}")));
+        return Err(Rejection::Malformed(format!("unknown Thrift method {name:?}")));
     }
-    let mut made = None;
+    let mut decoded = None;
     let mut arguments = |reader: &mut Reader<'_>, number, kind| match (number, kind) {
         (1, Type::Struct) => {
-            made = Some(read_batch(reader, datagram.len()));
+            decoded = Some(read_batch(reader, datagram.len()));
             Ok(())
         }
         _ => reader.skip(kind),
     };
-    reader.fields(&mut arguments).map_err(refused)?;
-    made.unwrap_or(Err(refused(Malformed)))
+    reader.fields(&mut arguments).map_err(invalid_batch)?;
+    decoded.unwrap_or(Err(invalid_batch(Malformed)))
 }
 
-fn read_batch(reader: &mut Reader<'_>, size: usize) -> std::result::Result<Telemetry, Refusal> {
-    let (mut resource, mut spans, mut outcome) = (Attributes::new(), Spans::new(size), Ok(()));
+fn read_batch(reader: &mut Reader<'_>, size: usize) -> std::result::Result<Telemetry, Rejection> {
+    let (mut resource, mut spans, mut outcome) = (Attributes::new(), SpanCollector::new(size), Ok(()));
     let read = reader.fields(&mut |reader, number, kind| match (number, kind) {
         (1, Type::Struct) => {
             resource = process(reader)?;
@@ -67,7 +67,7 @@ fn read_batch(reader: &mut Reader<'_>, size: usize) -> std::result::Result<Telem
         _ => reader.skip(kind),
     });
     outcome?;
-    read.map_err(refused)?;
+    read.map_err(invalid_batch)?;
     Ok(spans.finish())
 }
 
@@ -90,7 +90,7 @@ fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<(Span<'a>
     if kind != Type::Struct {
         return Err(Malformed);
     }
-    let (mut span, mut took, mut references) = (Span::default(), 0, Vec::new());
+    let (mut span, mut duration, mut references) = (Span::default(), 0, Vec::new());
     let mut log_fields = 0;
     reader.fields(&mut |reader, number, kind| {
         match (number, kind) {
@@ -101,24 +101,24 @@ fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<(Span<'a>
             (5, Type::Bytes) => span.name = reader.text()?,
             (6, Type::List) => reader.list(&mut |reader, _| {
                 references.push(read_reference(reader)?);
-                few(references.len())
+                check_count(references.len())
             })?,
             (8, Type::Int) => span.start = nanos(reader.int(kind)?),
-            (9, Type::Int) => took = nanos(reader.int(kind)?),
+            (9, Type::Int) => duration = nanos(reader.int(kind)?),
             (10, Type::List) => span.attributes = read_tags(reader)?,
             (11, Type::List) => reader.list(&mut |reader, _| {
                 let event = read_log(reader)?;
                 log_fields += event.attributes.len();
                 span.events.push(event);
-                if log_fields > MAX_LOG_FIELDS { Err(Malformed) } else { few(span.events.len()) }
+                if log_fields > MAX_LOG_FIELDS { Err(Malformed) } else { check_count(span.events.len()) }
             })?,
             _ => reader.skip(kind)?,
         }
         Ok(())
     })?;
-    span.end = span.start.saturating_add(took);
-    span::refer(&mut span, &references);
-    let scope = span::settle(&mut span);
+    span.end = span.start.saturating_add(duration);
+    span::apply_references(&mut span, &references);
+    let scope = span::extract_special_tags(&mut span);
     Ok((span.id != 0).then_some((span, scope)))
 }
 
@@ -170,7 +170,7 @@ fn read_tags<'a>(reader: &mut Reader<'a>) -> Result<Attributes<'a>> {
             }
             Ok(())
         })?;
-        few(tags.len())?;
+        check_count(tags.len())?;
         tags.push((name, value));
         Ok(())
     })?;

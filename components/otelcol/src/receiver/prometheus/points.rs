@@ -2,15 +2,15 @@
 
 use model::stale::is_stale;
 use model::{Counts, Exemplar, Histogram, SeriesRef, Span};
-use otlp::Shape;
+use otlp::MetricKind;
 use proto::write;
 
-use super::{Sample, is_own};
+use super::{Sample, is_reserved_label};
 
 /// The data points of one metric.
 pub(super) struct Points<'a> {
-    shape: Shape,
-    found: Vec<Point<'a>>,
+    shape: MetricKind,
+    points: Vec<Point<'a>>,
 }
 
 /// A data point.
@@ -19,7 +19,7 @@ struct Point<'a> {
     labels: Vec<(&'a str, &'a str)>,
     time: i64,
     created: Option<i64>,
-    is_gone: bool,
+    is_stale_marker: bool,
     value: f64,
     /// Histograms and summaries without a count are dropped.
     count: Option<f64>,
@@ -31,27 +31,28 @@ struct Point<'a> {
 }
 
 impl<'a> Points<'a> {
-    pub fn new(shape: Shape) -> Self {
-        Self { shape, found: Vec::new() }
+    pub fn new(shape: MetricKind) -> Self {
+        Self { shape, points: Vec::new() }
     }
 
     /// Adds a sample. `suffix` is the part of its name after the family name.
     pub fn add(&mut self, series: SeriesRef<'a>, suffix: &str, sample: &Sample<'_>) {
         let part = match self.shape {
-            Shape::Histogram => "le",
-            Shape::Summary => "quantile",
+            MetricKind::Histogram => "le",
+            MetricKind::Summary => "quantile",
             _ => "",
         };
-        let labels: Vec<_> = series.iter().filter(|(name, _)| !is_own(name) && *name != part).collect();
+        let labels: Vec<_> =
+            series.iter().filter(|(name, _)| !is_reserved_label(name) && *name != part).collect();
         let is_single = part.is_empty();
         // The series of one point are adjacent, so search from the end.
-        let known = self.found.iter().rposition(|point| !is_single && point.labels == labels);
-        let at = known.unwrap_or_else(|| {
-            self.found.push(Point::new(labels, sample.time));
-            self.found.len() - 1
+        let existing = self.points.iter().rposition(|point| !is_single && point.labels == labels);
+        let at = existing.unwrap_or_else(|| {
+            self.points.push(Point::new(labels, sample.time));
+            self.points.len() - 1
         });
-        let point = &mut self.found[at];
-        point.is_gone |= is_stale(sample.value);
+        let point = &mut self.points[at];
+        point.is_stale_marker |= is_stale(sample.value);
         match suffix {
             "_sum" if !is_single => point.sum = Some(sample.value),
             "_count" if !is_single => point.count = Some(sample.value),
@@ -63,7 +64,7 @@ impl<'a> Points<'a> {
         }
         if let Some(details) = sample.details {
             match details.histogram(sample.row) {
-                Some(histogram) if self.shape == Shape::Histogram => point.take_buckets(histogram),
+                Some(histogram) if self.shape == MetricKind::Histogram => point.set_custom_buckets(histogram),
                 histogram => point.histogram = histogram.cloned(),
             }
             point.created = details.created(sample.row).or(point.created);
@@ -75,17 +76,17 @@ impl<'a> Points<'a> {
 
     /// Writes the points and returns their number.
     pub fn write(&self, out: &mut Vec<u8>) -> usize {
-        let is_merged = matches!(self.shape, Shape::Histogram | Shape::Summary);
-        let whole = || self.found.iter().filter(|point| !is_merged || point.count.is_some());
-        for point in whole() {
+        let is_merged = matches!(self.shape, MetricKind::Histogram | MetricKind::Summary);
+        let complete = || self.points.iter().filter(|point| !is_merged || point.count.is_some());
+        for point in complete() {
             write::message(1, out, |out| match self.shape {
-                Shape::Gauge | Shape::Sum => point.number(out),
-                Shape::Histogram => point.buckets(out),
-                Shape::Exponential => point.exponential(out),
-                Shape::Summary => point.quantiles(out),
+                MetricKind::Gauge | MetricKind::Sum => point.number(out),
+                MetricKind::Histogram => point.buckets(out),
+                MetricKind::Exponential => point.exponential(out),
+                MetricKind::Summary => point.quantiles(out),
             });
         }
-        whole().count()
+        complete().count()
     }
 }
 
@@ -95,7 +96,7 @@ impl<'a> Point<'a> {
             labels,
             time,
             created: None,
-            is_gone: false,
+            is_stale_marker: false,
             value: 0.0,
             count: None,
             sum: None,
@@ -106,27 +107,27 @@ impl<'a> Point<'a> {
     }
 
     /// Fills the point from a native histogram with custom buckets, as if its classic series had been added.
-    fn take_buckets(&mut self, histogram: &Histogram) {
+    fn set_custom_buckets(&mut self, histogram: &Histogram) {
         let Histogram { counts, positive_spans, custom_values, sum, .. } = histogram;
-        let (_, counted, _) = in_buckets(counts);
-        let mut counted = counted.iter();
-        let (mut bucket, mut total, mut found) = (0, 0.0, vec![0; custom_values.len()]);
+        let (_, absolute, _) = absolute_counts(counts);
+        let mut absolute = absolute.iter();
+        let (mut bucket, mut total, mut bucket_counts) = (0, 0.0, vec![0; custom_values.len()]);
         for span in positive_spans.iter() {
             bucket += usize::try_from(span.offset).unwrap_or(0);
-            for count in counted.by_ref().take(span.length as usize) {
+            for count in absolute.by_ref().take(span.length as usize) {
                 // The last bucket (`+Inf`) has no entry in `bucket_counts`.
-                found.get_mut(bucket).into_iter().for_each(|known| *known = *count);
+                bucket_counts.get_mut(bucket).into_iter().for_each(|existing| *existing = *count);
                 bucket += 1;
             }
         }
-        for (bound, count) in custom_values.iter().zip(found) {
+        for (bound, count) in custom_values.iter().zip(bucket_counts) {
             total += count as f64;
             self.parts.push((*bound, total));
         }
         (self.count, self.sum) = (Some(counts.total()), Some(*sum));
     }
 
-    fn times(&self, out: &mut Vec<u8>) {
+    fn write_times(&self, out: &mut Vec<u8>) {
         let nanos = |millis: i64| millis as u64 * 1_000_000;
         if let Some(created) = self.created {
             write::fixed64(2, nanos(created), out);
@@ -135,31 +136,31 @@ impl<'a> Point<'a> {
     }
 
     /// Writes the attributes, exemplars and flags under the given field numbers.
-    fn rest(&self, attributes: u32, exemplars: u32, flags: u32, out: &mut Vec<u8>) {
+    fn write_common_fields(&self, attributes: u32, exemplars: u32, flags: u32, out: &mut Vec<u8>) {
         self.labels.iter().for_each(|(name, value)| attribute(attributes, name, value, out));
         for exemplar in self.exemplars.iter().filter(|_| exemplars > 0) {
             write::message(exemplars, out, |out| write_exemplar(exemplar, out));
         }
-        if self.is_gone {
+        if self.is_stale_marker {
             write::number(flags, 1, out);
         }
     }
 
     fn number(&self, out: &mut Vec<u8>) {
-        self.times(out);
-        if !self.is_gone {
+        self.write_times(out);
+        if !self.is_stale_marker {
             write::fixed64(4, self.value.to_bits(), out);
         }
-        self.rest(7, 5, 8, out);
+        self.write_common_fields(7, 5, 8, out);
     }
 
     fn buckets(&self, out: &mut Vec<u8>) {
-        self.times(out);
+        self.write_times(out);
         let count = self.count.unwrap_or(0.0);
         let mut parts = self.parts.clone();
         parts.retain(|(bound, _)| bound.is_finite());
         parts.sort_by(|(a, _), (b, _)| a.total_cmp(b));
-        if !self.is_gone {
+        if !self.is_stale_marker {
             write::fixed64(4, count as u64, out);
             if let Some(sum) = self.sum {
                 write::fixed64(5, sum.to_bits(), out);
@@ -169,7 +170,7 @@ impl<'a> Point<'a> {
         let mut before = 0.0;
         write::message(6, out, |out| {
             for total in totals {
-                let count = if self.is_gone { 0.0 } else { (total - before).max(0.0) };
+                let count = if self.is_stale_marker { 0.0 } else { (total - before).max(0.0) };
                 out.extend_from_slice(&(count as u64).to_le_bytes());
                 before = total;
             }
@@ -177,27 +178,27 @@ impl<'a> Point<'a> {
         write::message(7, out, |out| {
             parts.iter().for_each(|(bound, _)| out.extend_from_slice(&bound.to_le_bytes()));
         });
-        self.rest(9, 8, 10, out);
+        self.write_common_fields(9, 8, 10, out);
     }
 
     fn quantiles(&self, out: &mut Vec<u8>) {
-        self.times(out);
-        if !self.is_gone {
+        self.write_times(out);
+        if !self.is_stale_marker {
             write::fixed64(4, self.count.unwrap_or(0.0) as u64, out);
             write::fixed64(5, self.sum.unwrap_or(0.0).to_bits(), out);
         }
         for (quantile, value) in &self.parts {
             write::message(6, out, |out| {
                 write::fixed64(1, quantile.to_bits(), out);
-                write::fixed64(2, if self.is_gone { 0 } else { value.to_bits() }, out);
+                write::fixed64(2, if self.is_stale_marker { 0 } else { value.to_bits() }, out);
             });
         }
-        self.rest(7, 0, 8, out);
+        self.write_common_fields(7, 0, 8, out);
     }
 
     fn exponential(&self, out: &mut Vec<u8>) {
-        self.rest(1, 0, 10, out);
-        self.times(out);
+        self.write_common_fields(1, 0, 10, out);
+        self.write_times(out);
         let Some(Histogram { schema, zero_threshold, sum, counts, positive_spans, negative_spans, .. }) =
             &self.histogram
         else {
@@ -206,14 +207,14 @@ impl<'a> Point<'a> {
         write::fixed64(4, counts.total() as u64, out);
         write::fixed64(5, sum.to_bits(), out);
         write::number(6, write::zigzag((*schema).into()), out);
-        let (zero, positive, negative) = in_buckets(counts);
+        let (zero, positive, negative) = absolute_counts(counts);
         write::fixed64(7, zero, out);
         for (field, spans, counts) in [(8, positive_spans, positive), (9, negative_spans, negative)] {
             if let Some(first) = spans.first() {
                 write::message(field, out, |out| {
                     // OTLP indexes buckets by their lower bound, Prometheus by their upper bound.
                     write::number(1, write::zigzag(i64::from(first.offset) - 1), out);
-                    write::message(2, out, |out| dense(spans, &counts, out));
+                    write::message(2, out, |out| write_dense(spans, &counts, out));
                 });
             }
         }
@@ -225,30 +226,30 @@ impl<'a> Point<'a> {
 }
 
 /// Returns the absolute counts of the zero bucket, the positive buckets and the negative buckets.
-fn in_buckets(counts: &Counts) -> (u64, Vec<u64>, Vec<u64>) {
+fn absolute_counts(counts: &Counts) -> (u64, Vec<u64>, Vec<u64>) {
     match counts {
         Counts::Integer { zero_count, positive, negative, .. } => {
-            (*zero_count, added_up(positive), added_up(negative))
+            (*zero_count, decode_deltas(positive), decode_deltas(negative))
         }
         Counts::Float { zero_count, positive, negative, .. } => {
-            let whole = |counts: &[f64]| counts.iter().map(|count| *count as u64).collect();
-            (*zero_count as u64, whole(positive), whole(negative))
+            let to_ints = |counts: &[f64]| counts.iter().map(|count| *count as u64).collect();
+            (*zero_count as u64, to_ints(positive), to_ints(negative))
         }
     }
 }
 
 /// Decodes delta-encoded counts.
-fn added_up(differences: &[i64]) -> Vec<u64> {
+fn decode_deltas(deltas: &[i64]) -> Vec<u64> {
     let mut count = 0;
-    let add = |difference: &i64| {
-        count += difference;
+    let add = |delta: &i64| {
+        count += delta;
         count as u64
     };
-    differences.iter().map(add).collect()
+    deltas.iter().map(add).collect()
 }
 
 /// Writes the counts of all buckets from the first span on, with zeros for the gaps.
-fn dense(spans: &[Span], counts: &[u64], out: &mut Vec<u8>) {
+fn write_dense(spans: &[Span], counts: &[u64], out: &mut Vec<u8>) {
     let mut counts = counts.iter();
     for (at, span) in spans.iter().enumerate() {
         let gap = if at > 0 { span.offset.max(0) } else { 0 };

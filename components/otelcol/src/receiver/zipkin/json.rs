@@ -7,18 +7,18 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use otlp::{Telemetry, Value};
-use push_source::Refusal;
+use push_source::Rejection;
 use serde::de::{Deserialize, Deserializer as _, MapAccess, SeqAccess, Visitor};
 
 use super::span::{self, Endpoint};
-use crate::receiver::spans::{Event, Span, Spans};
+use crate::receiver::spans::{Event, Span, SpanCollector};
 
 /// The maximum number of tags or annotations of one span.
-const MOST: usize = 10_000;
+const MAX_ELEMENTS: usize = 10_000;
 
 #[derive(serde::Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Given<'a> {
+struct JsonSpan<'a> {
     trace_id: &'a str,
     id: &'a str,
     #[serde(default)]
@@ -38,7 +38,7 @@ struct Given<'a> {
     #[serde(default, borrow)]
     remote_endpoint: Option<Endpoint<'a>>,
     #[serde(default, borrow)]
-    annotations: Option<Few<Annotation<'a>>>,
+    annotations: Option<BoundedList<Annotation<'a>>>,
     #[serde(default, borrow)]
     tags: Option<Tags<'a>>,
 }
@@ -50,27 +50,28 @@ struct Annotation<'a> {
     value: Cow<'a, str>,
 }
 
-pub(in crate::receiver) fn request(body: &[u8], parses: bool) -> Result<Telemetry, Refusal> {
-    read(body, parses).or_else(|refusal| match model::mended_json(body) {
-        mended if mended == body => Err(refusal),
-        mended => read(&mended, parses),
+pub(in crate::receiver) fn request(body: &[u8], parse_tags: bool) -> Result<Telemetry, Rejection> {
+    read(body, parse_tags).or_else(|rejection| match model::repair_json(body) {
+        repaired if repaired == body => Err(rejection),
+        repaired => read(&repaired, parse_tags),
     })
 }
 
-fn read(body: &[u8], parses: bool) -> Result<Telemetry, Refusal> {
-    let mut spans = Spans::new(body.len());
+fn read(body: &[u8], parse_tags: bool) -> Result<Telemetry, Rejection> {
+    let mut spans = SpanCollector::new(body.len());
     let mut reader = serde_json::Deserializer::from_slice(body);
-    let read = reader.deserialize_seq(Each { spans: &mut spans, parses }).and_then(|()| reader.end());
-    read.map_err(|error| Refusal::Malformed(format!("the body is not a list of Zipkin spans: {error}")))?;
+    let read =
+        reader.deserialize_seq(SpanListVisitor { spans: &mut spans, parse_tags }).and_then(|()| reader.end());
+    read.map_err(|error| Rejection::Malformed(format!("the body is not a list of Zipkin spans: {error}")))?;
     Ok(spans.finish())
 }
 
-struct Each<'s> {
-    spans: &'s mut Spans,
-    parses: bool,
+struct SpanListVisitor<'s> {
+    spans: &'s mut SpanCollector,
+    parse_tags: bool,
 }
 
-impl<'de> Visitor<'de> for Each<'_> {
+impl<'de> Visitor<'de> for SpanListVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -78,70 +79,71 @@ impl<'de> Visitor<'de> for Each<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        while let Some(given) = list.next_element::<Given<'de>>()? {
-            add(self.spans, given, self.parses).map_err(serde::de::Error::custom)?;
+        while let Some(json_span) = list.next_element::<JsonSpan<'de>>()? {
+            add(self.spans, json_span, self.parse_tags).map_err(serde::de::Error::custom)?;
         }
         Ok(())
     }
 }
 
-fn add(spans: &mut Spans, given: Given<'_>, parses: bool) -> Result<(), String> {
+fn add(spans: &mut SpanCollector, json_span: JsonSpan<'_>, parse_tags: bool) -> Result<(), String> {
     let id = |text: &str, digits: usize| {
-        let is_one =
+        let is_valid =
             (1..=digits).contains(&text.len()) && text.bytes().all(|digit| digit.is_ascii_hexdigit());
-        let id = u128::from_str_radix(text, 16).ok().filter(|id| is_one && *id != 0);
+        let id = u128::from_str_radix(text, 16).ok().filter(|id| is_valid && *id != 0);
         id.ok_or_else(|| format!("{text:?} is not a valid ID"))
     };
     let micros = |time: Option<i64>| (time.unwrap_or(0).max(0) as u64).saturating_mul(1000);
-    let events = given.annotations.map(|few| few.0).unwrap_or_default();
+    let events = json_span.annotations.map(|items| items.0).unwrap_or_default();
     let event =
         |Annotation { timestamp, value }| -> Event<'_> { span::event(micros(Some(timestamp)), value) };
     // Some clients send an all-zero ID for a span without a parent.
-    let parent = given.parent_id.filter(|id| id.bytes().any(|digit| digit != b'0'));
+    let parent = json_span.parent_id.filter(|id| id.bytes().any(|digit| digit != b'0'));
     let span = Span {
-        trace: id(given.trace_id, 32)?,
-        id: id(given.id, 16)? as u64,
+        trace: id(json_span.trace_id, 32)?,
+        id: id(json_span.id, 16)? as u64,
         parent: parent.map_or(Ok(0), |text| id(text, 16))? as u64,
-        name: given.name.unwrap_or_default(),
-        kind: match given.kind.unwrap_or_default() {
+        name: json_span.name.unwrap_or_default(),
+        kind: match json_span.kind.unwrap_or_default() {
             "SERVER" => 2,
             "CLIENT" => 3,
             "PRODUCER" => 4,
             "CONSUMER" => 5,
             _ => 0,
         },
-        start: micros(given.timestamp),
+        start: micros(json_span.timestamp),
         events: events.into_iter().map(event).collect(),
-        attributes: given.tags.map(|tags| tags.0).unwrap_or_default(),
+        attributes: json_span.tags.map(|tags| tags.0).unwrap_or_default(),
         ..Span::default()
     };
-    let [local, remote] = [given.local_endpoint, given.remote_endpoint].map(Option::unwrap_or_default);
-    let added = span::add(spans, span, micros(given.duration), [&local, &remote], parses);
-    added.map_err(|refusal| refusal.to_string())
+    let [local, remote] =
+        [json_span.local_endpoint, json_span.remote_endpoint].map(Option::unwrap_or_default);
+    let added = span::add(spans, span, micros(json_span.duration), [&local, &remote], parse_tags);
+    added.map_err(|rejection| rejection.to_string())
 }
 
 /// A list of bounded length.
-struct Few<T>(Vec<T>);
+struct BoundedList<T>(Vec<T>);
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Few<T> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for BoundedList<T> {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct List<T>(PhantomData<T>);
         impl<'de, T: Deserialize<'de>> Visitor<'de> for List<T> {
-            type Value = Few<T>;
+            type Value = BoundedList<T>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "a list of up to {MOST} elements")
+                write!(f, "a list of up to {MAX_ELEMENTS} elements")
             }
 
-            fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Few<T>, A::Error> {
-                let mut few = Vec::new();
-                while let Some(one) = list.next_element()? {
-                    if few.len() == MOST {
-                        return Err(serde::de::Error::invalid_length(MOST + 1, &self));
+            fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<BoundedList<T>, A::Error> {
+                let mut items = Vec::new();
+                while let Some(item) = list.next_element()? {
+                    if items.len() == MAX_ELEMENTS {
+                        return Err(serde::de::Error::invalid_length(MAX_ELEMENTS + 1, &self));
                     }
-                    few.push(one);
+                    items.push(item);
                 }
-                Ok(Few(few))
+                Ok(BoundedList(items))
             }
         }
         deserializer.deserialize_seq(List(PhantomData))
@@ -158,14 +160,14 @@ impl<'de: 'a, 'a> Deserialize<'de> for Tags<'a> {
             type Value = Tags<'de>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "up to {MOST} tags with string values")
+                write!(f, "up to {MAX_ELEMENTS} tags with string values")
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Tags<'de>, A::Error> {
                 let mut tags = Vec::new();
                 while let Some((Text(name), value)) = map.next_entry::<Text<'de>, Option<Text<'de>>>()? {
-                    if tags.len() == MOST {
-                        return Err(serde::de::Error::invalid_length(MOST + 1, &self));
+                    if tags.len() == MAX_ELEMENTS {
+                        return Err(serde::de::Error::invalid_length(MAX_ELEMENTS + 1, &self));
                     }
                     tags.push((name, Value::Text(value.map(|text| text.0).unwrap_or_default())));
                 }

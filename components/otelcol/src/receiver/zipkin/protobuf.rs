@@ -2,45 +2,45 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use otlp::{Message, Raw, Telemetry, Value};
-use push_source::Refusal;
+use otlp::{FieldValue, Message, Telemetry, Value};
+use push_source::Rejection;
 
 use super::span::{self, Endpoint};
-use crate::receiver::spans::{MAX_PER_SPAN, Span, Spans, check, too_many_fields};
+use crate::receiver::spans::{MAX_PER_SPAN, Span, SpanCollector, check, too_many_fields};
 
 /// Decodes a `ListOfSpans`.
-pub(in crate::receiver) fn request(body: &[u8], parses: bool) -> Result<Telemetry, Refusal> {
+pub(in crate::receiver) fn request(body: &[u8], parse_tags: bool) -> Result<Telemetry, Rejection> {
     check(body)?;
-    let (mut spans, mut outcome) = (Spans::new(body.len()), Ok(()));
-    Message::new(body).each(&mut |number, value| {
-        if let (1, Raw::Bytes(content)) = (number, value) {
-            outcome = check(content).and_then(|()| add(&mut spans, &Message::new(content), parses));
+    let (mut spans, mut outcome) = (SpanCollector::new(body.len()), Ok(()));
+    Message::new(body).for_each_field(&mut |number, value| {
+        if let (1, FieldValue::Bytes(content)) = (number, value) {
+            outcome = check(content).and_then(|()| add(&mut spans, &Message::new(content), parse_tags));
         }
         outcome.is_ok()
     });
     outcome.map(|()| spans.finish())
 }
 
-fn add(spans: &mut Spans, given: &Message<'_>, parses: bool) -> Result<(), Refusal> {
-    let id = |field| given.bytes(field).iter().fold(0, |id: u128, byte| id << 8 | u128::from(*byte));
+fn add(spans: &mut SpanCollector, message: &Message<'_>, parse_tags: bool) -> Result<(), Rejection> {
+    let id = |field| message.bytes(field).iter().fold(0, |id: u128, byte| id << 8 | u128::from(*byte));
     let mut span = Span {
         trace: id(1),
         id: id(3) as u64,
         parent: id(2) as u64,
-        name: given.text(5),
+        name: message.text(5),
         // Zipkin numbers its kinds from 1: CLIENT, SERVER, PRODUCER, CONSUMER.
-        kind: [0, 3, 2, 4, 5].get(given.number(4) as usize).copied().unwrap_or(0),
-        start: given.number(6).saturating_mul(1000),
+        kind: [0, 3, 2, 4, 5].get(message.number(4) as usize).copied().unwrap_or(0),
+        start: message.number(6).saturating_mul(1000),
         ..Span::default()
     };
     if span.trace == 0 || span.id == 0 {
-        return Err(Refusal::Malformed(
+        return Err(Rejection::Malformed(
             "the body is not a list of Zipkin spans, or a span has no ID".to_owned(),
         ));
     }
     let is_within_limit = |span: &Span<'_>| span.events.len().max(span.attributes.len()) <= MAX_PER_SPAN;
-    given.each(&mut |number, value| {
-        if let (10 | 11, Raw::Bytes(content)) = (number, value) {
+    message.for_each_field(&mut |number, value| {
+        if let (10 | 11, FieldValue::Bytes(content)) = (number, value) {
             let inner = Message::new(content);
             if number == 10 {
                 let text = inner.text(2).into_owned();
@@ -55,14 +55,14 @@ fn add(spans: &mut Spans, given: &Message<'_>, parses: bool) -> Result<(), Refus
     if !is_within_limit(&span) {
         return Err(too_many_fields());
     }
-    let [local, remote] = [8, 9].map(|field| endpoint(&Message::new(&given.bytes(field))));
-    span::add(spans, span, given.number(7).saturating_mul(1000), [&local, &remote], parses)
+    let [local, remote] = [8, 9].map(|field| endpoint(&Message::new(&message.bytes(field))));
+    span::add(spans, span, message.number(7).saturating_mul(1000), [&local, &remote], parse_tags)
 }
 
-fn endpoint(given: &Message<'_>) -> Endpoint<'static> {
-    let ipv4 = <[u8; 4]>::try_from(&*given.bytes(2)).ok().map(|ip| Ipv4Addr::from(ip).to_string().into());
-    let ipv6 = <[u8; 16]>::try_from(&*given.bytes(3)).ok().map(|ip| Ipv6Addr::from(ip).to_string().into());
+fn endpoint(message: &Message<'_>) -> Endpoint<'static> {
+    let ipv4 = <[u8; 4]>::try_from(&*message.bytes(2)).ok().map(|ip| Ipv4Addr::from(ip).to_string().into());
+    let ipv6 = <[u8; 16]>::try_from(&*message.bytes(3)).ok().map(|ip| Ipv6Addr::from(ip).to_string().into());
     let service_name =
-        Some(given.text(1).into_owned().into()).filter(|name: &std::borrow::Cow<'_, str>| !name.is_empty());
-    Endpoint { service_name, ipv4, ipv6, port: u16::try_from(given.number(4)).ok() }
+        Some(message.text(1).into_owned().into()).filter(|name: &std::borrow::Cow<'_, str>| !name.is_empty());
+    Endpoint { service_name, ipv4, ipv6, port: u16::try_from(message.number(4)).ok() }
 }

@@ -4,9 +4,9 @@
 use std::borrow::Cow;
 
 use otlp::Value;
-use push_source::Refusal;
+use push_source::Rejection;
 
-use crate::receiver::spans::{Attributes, Event, Span, Spans, take, take_text};
+use crate::receiver::spans::{Attributes, Event, Span, SpanCollector, take, take_text};
 
 /// The local or remote endpoint of a span.
 #[derive(Debug, Default, PartialEq, serde::Deserialize)]
@@ -22,7 +22,7 @@ pub(super) struct Endpoint<'a> {
 }
 
 /// Prefixes of the tags that become resource attributes (semantic conventions 1.6.1).
-const OF_RESOURCE: [&str; 18] = [
+const RESOURCE_PREFIXES: [&str; 18] = [
     "aws.ecs.",
     "aws.eks.",
     "aws.log.",
@@ -45,31 +45,31 @@ const OF_RESOURCE: [&str; 18] = [
 
 /// Adds a span whose attributes are its tags. `duration` is in nanoseconds.
 pub(super) fn add<'a>(
-    spans: &mut Spans,
+    spans: &mut SpanCollector,
     mut span: Span<'a>,
     duration: u64,
     [local, remote]: [&Endpoint<'a>; 2],
-    parses: bool,
-) -> Result<(), Refusal> {
+    parse_tags: bool,
+) -> Result<(), Rejection> {
     let tags = &mut span.attributes;
     // `otel.scope.*` is the current name of the tags, and `otel.library.*` the former one.
     let [scope, library] = ["scope", "library"]
-        .map(|of| ["name", "version"].map(|what| take_text(tags, &format!("otel.{of}.{what}"))));
+        .map(|prefix| ["name", "version"].map(|suffix| take_text(tags, &format!("otel.{prefix}.{suffix}"))));
     let scope = if scope[0].is_empty() { library } else { scope };
     if span.kind == 0 {
         span.kind = u64::from(take_text(tags, "span.kind") == "internal");
     }
     span.state = take_text(tags, "w3c.tracestate");
     (span.status, span.message) = status(tags);
-    let of_resource =
-        tags.extract_if(.., |(name, _)| OF_RESOURCE.iter().any(|known| name.starts_with(known)));
-    let mut resource: Attributes<'_> = of_resource.collect();
+    let resource_tags =
+        tags.extract_if(.., |(name, _)| RESOURCE_PREFIXES.iter().any(|prefix| name.starts_with(prefix)));
+    let mut resource: Attributes<'_> = resource_tags.collect();
     if let Some(service) = &local.service_name {
         resource.retain(|(name, _)| name != "service.name");
         resource.insert(0, ("service.name".into(), Value::Text(service.clone())));
     }
-    if parses {
-        tags.iter_mut().for_each(|(_, value)| *value = parsed(value));
+    if parse_tags {
+        tags.iter_mut().for_each(|(_, value)| *value = parse_tag_value(value));
     }
     for (endpoint, side) in [(local, "host"), (remote, "peer")] {
         let ip = endpoint.ipv6.as_ref().or(endpoint.ipv4.as_ref());
@@ -114,7 +114,7 @@ fn status(tags: &mut Attributes<'_>) -> (u64, String) {
 }
 
 /// Parses a string as an integer, a float or a bool, if possible.
-fn parsed(value: &Value<'_>) -> Value<'static> {
+fn parse_tag_value(value: &Value<'_>) -> Value<'static> {
     let text = value.to_text();
     let int = text.parse().ok().map(Value::Int);
     let double = || text.parse().ok().filter(|number: &f64| number.is_finite()).map(Value::Double);
@@ -137,7 +137,8 @@ pub(super) fn event(time: u64, value: Cow<'_, str>) -> Event<'_> {
             },
             other => Value::Text(other.to_string().into()),
         };
-        let attributes = attributes.into_iter().map(|(key, given)| (key.into(), value(given))).collect();
+        let attributes =
+            attributes.into_iter().map(|(key, json_value)| (key.into(), value(json_value))).collect();
         Some(Event { time, name: name.to_owned().into(), attributes })
     };
     parts.and_then(read).unwrap_or(Event { time, name: value, attributes: Attributes::new() })

@@ -5,21 +5,21 @@ use std::sync::Arc;
 
 use model::{Batch, Chunk, Details, Exemplar, Layout, LayoutBuilder, Metadata};
 
-use super::chunks::{self, KnownChunks, Run};
-use super::identity::{Identity, SOURCES, routing_key};
-use super::labels::Texts;
-use super::parsed::{Parsed, Row, Said, Series, reset};
-use super::{MAX_AHEAD_MS, Options, Refusals, Rejected, v1};
+use super::chunks::{self, ChunkCache, Run};
+use super::identity::{SOURCES, SeriesHasher, routing_key};
+use super::labels::LabelReader;
+use super::parsed::{MetadataRefs, ParsedRequest, Row, Series, reset};
+use super::{InvalidRequest, MAX_AHEAD_MS, Options, Rejections, v1};
 use proto::wire::{Malformed, Reader};
 
 /// The limit on the labels of all rows, counted per row. A chunk uses four bytes for each.
 const MAX_ROW_LABELS: usize = 8 << 20;
 /// Marks a row whose series was rejected.
-const LEFT_OUT: u32 = u32::MAX;
+const REJECTED_ROW: u32 = u32::MAX;
 
 /// The result of decoding a request.
 #[derive(Debug, Default)]
-pub struct Taken {
+pub struct DecodedRequest {
     /// The batches to forward: one with samples for each routing key, then the exemplar-only ones.
     pub batches: Vec<Batch>,
     /// The number of float samples.
@@ -38,55 +38,69 @@ pub(super) struct Scratch {
     /// Row indices sorted by source.
     order: Vec<u32>,
     /// The accepted rows of one source.
-    kept: Vec<u32>,
+    accepted: Vec<u32>,
     /// The index of each row within its batch.
-    places: Vec<u32>,
+    batch_rows: Vec<u32>,
 }
 
 /// The inputs for assembling a request.
-pub(super) struct Assembly<'a> {
-    pub texts: Texts<'a>,
-    pub parsed: &'a Parsed,
-    pub identity: &'a Identity,
-    pub known: &'a KnownChunks,
+pub(super) struct Assembler<'a> {
+    pub label_reader: LabelReader<'a>,
+    pub parsed: &'a ParsedRequest,
+    pub hasher: &'a SeriesHasher,
+    pub chunk_cache: &'a ChunkCache,
     pub options: &'a Options,
     /// The latest accepted timestamp, in milliseconds.
-    pub newest: i64,
+    pub max_timestamp: i64,
 }
 
-impl<'a> Assembly<'a> {
-    pub fn run(&self, scratch: &mut Scratch, refusals: &mut Refusals) -> Result<Taken, Rejected> {
-        let Parsed { rows, histograms, created, exemplars, .. } = self.parsed;
+impl<'a> Assembler<'a> {
+    pub fn run(
+        &self,
+        scratch: &mut Scratch,
+        rejections: &mut Rejections,
+    ) -> Result<DecodedRequest, InvalidRequest> {
+        let ParsedRequest { rows, histograms, created, exemplars, .. } = self.parsed;
         let has_details = !(histograms.is_empty() && created.is_empty() && exemplars.is_empty());
-        let mut taken = Taken::default();
-        let mut building = Building::default();
-        scratch.places.clear();
-        scratch.places.resize(if has_details { rows.len() } else { 0 }, LEFT_OUT);
+        let mut decoded = DecodedRequest::default();
+        let mut current_series = CurrentSeries::default();
+        scratch.batch_rows.clear();
+        scratch.batch_rows.resize(if has_details { rows.len() } else { 0 }, REJECTED_ROW);
         let ends = self.by_source(&mut scratch.order);
         let order = std::mem::take(&mut scratch.order);
         let mut start = 0;
         for (source, end) in ends.into_iter().enumerate() {
-            let of_source = &order[start..end];
+            let source_rows = &order[start..end];
             start = end;
-            if of_source.is_empty() {
+            if source_rows.is_empty() {
                 continue;
             }
-            scratch.kept.clear();
-            let batch = self.batch(source as u8, of_source, &mut scratch.kept, &mut building, refusals)?;
+            scratch.accepted.clear();
+            let batch = self.batch(
+                source as u8,
+                source_rows,
+                &mut scratch.accepted,
+                &mut current_series,
+                rejections,
+            )?;
             if has_details {
-                scratch.kept.iter().zip(0..).for_each(|(row, place)| scratch.places[*row as usize] = place);
+                scratch
+                    .accepted
+                    .iter()
+                    .zip(0..)
+                    .for_each(|(row, batch_row)| scratch.batch_rows[*row as usize] = batch_row);
             }
             if !batch.is_empty() {
-                taken.samples += batch.len() as u64;
-                taken.batches.push(batch);
+                decoded.samples += batch.len() as u64;
+                decoded.batches.push(batch);
             }
         }
         scratch.order = order;
         if has_details {
-            self.details(&scratch.places, &mut taken, refusals)?;
+            self.details(&scratch.batch_rows, &mut decoded, rejections)?;
         }
-        [&mut scratch.order, &mut scratch.kept, &mut scratch.places].into_iter().for_each(reset);
-        Ok(taken)
+        [&mut scratch.order, &mut scratch.accepted, &mut scratch.batch_rows].into_iter().for_each(reset);
+        Ok(decoded)
     }
 
     fn series_of(&self, row: u32) -> &Series {
@@ -120,56 +134,61 @@ impl<'a> Assembly<'a> {
         &self,
         source: u8,
         rows: &[u32],
-        kept: &mut Vec<u32>,
-        building: &mut Building<'a>,
-        refusals: &mut Refusals,
-    ) -> Result<Batch, Rejected> {
+        accepted: &mut Vec<u32>,
+        current_series: &mut CurrentSeries<'a>,
+        rejections: &mut Rejections,
+    ) -> Result<Batch, InvalidRequest> {
         let mut chunks = Vec::new();
-        let mut known = self.known.of(source);
+        let mut source_cache = self.chunk_cache.lock_source(source);
         let mut rest = rows;
         while !rest.is_empty() {
-            let run = chunks::cut(rest, &self.parsed.rows, &self.parsed.series, self.identity);
-            let (of_run, after) = rest.split_at(run.len);
+            let run = chunks::next_run(rest, &self.parsed.rows, &self.parsed.series, self.hasher);
+            let (run_rows, after) = rest.split_at(run.len);
             rest = after;
-            if known.find(&run, self.identity, &mut chunks) {
-                kept.extend_from_slice(of_run);
+            if source_cache.find(&run, self.hasher, &mut chunks) {
+                accepted.extend_from_slice(run_rows);
                 continue;
             }
-            let built = self.build(of_run, kept, building, refusals)?;
-            if built.is_whole {
-                known.keep(&Run { len: run.len, key: run.key }, &built.chunks);
+            let built = self.build(run_rows, accepted, current_series, rejections)?;
+            if built.is_complete {
+                source_cache.insert(&Run { len: run.len, key: run.key }, &built.chunks);
             }
             chunks.extend(built.chunks);
         }
-        let layout = known.layout(chunks);
-        drop(known);
-        let layout = self.once_each(layout, kept, refusals);
+        let layout = source_cache.layout(chunks);
+        drop(source_cache);
+        let layout = self.drop_conflicts(layout, accepted, rejections);
         let all: &[Row] = &self.parsed.rows;
-        let values: Arc<[f64]> = kept.iter().map(|row| all[*row as usize].value).collect();
-        let first = kept.first().map_or(0, |row| all[*row as usize].timestamp);
-        let is_one_time = kept.iter().all(|row| all[*row as usize].timestamp == first);
+        let values: Arc<[f64]> = accepted.iter().map(|row| all[*row as usize].value).collect();
+        let first = accepted.first().map_or(0, |row| all[*row as usize].timestamp);
+        let same_timestamp = accepted.iter().all(|row| all[*row as usize].timestamp == first);
         let timestamps =
-            (!is_one_time).then(|| kept.iter().map(|row| all[*row as usize].timestamp).collect());
+            (!same_timestamp).then(|| accepted.iter().map(|row| all[*row as usize].timestamp).collect());
         Ok(Batch { timestamps, ..Batch::new(routing_key(source), layout, first, values) })
     }
 
     /// Drops samples that conflict with another value of their series at the same timestamp. A downstream
     /// server may reject a whole request because of them.
-    fn once_each(&self, layout: Arc<Layout>, kept: &mut Vec<u32>, refusals: &mut Refusals) -> Arc<Layout> {
-        let row = |at: usize| &self.parsed.rows[kept[at] as usize];
-        let is_one_time = (1..kept.len()).all(|at| row(at).timestamp == row(0).timestamp);
-        let (rows, left, conflicts) = if is_one_time {
-            let Some(repeated) = layout.repeated() else { return layout };
-            let values: Vec<f64> = (0..kept.len()).map(|at| row(at).value).collect();
+    fn drop_conflicts(
+        &self,
+        layout: Arc<Layout>,
+        accepted: &mut Vec<u32>,
+        rejections: &mut Rejections,
+    ) -> Arc<Layout> {
+        let row = |index: usize| &self.parsed.rows[accepted[index] as usize];
+        let same_timestamp = (1..accepted.len()).all(|index| row(index).timestamp == row(0).timestamp);
+        let (rows, filtered, conflicts) = if same_timestamp {
+            let Some(repeated) = layout.duplicates() else { return layout };
+            let values: Vec<f64> = (0..accepted.len()).map(|index| row(index).value).collect();
             (repeated.rows.clone(), repeated.unique.clone(), repeated.conflicts(&values).count())
         } else {
-            let differs = |at: &usize| {
-                let (this, before) = (row(*at), row(at - 1));
+            let differs = |index: &usize| {
+                let (this, before) = (row(*index), row(index - 1));
                 (this.series, this.timestamp) == (before.series, before.timestamp)
                     && this.value.to_bits() != before.value.to_bits()
             };
-            let rows: Box<[u32]> = (1..kept.len()).filter(differs).map(|at| at as u32).collect();
-            (rows.clone(), layout.without(&rows), rows.len())
+            let rows: Box<[u32]> = (1..accepted.len()).filter(differs).map(|index| index as u32).collect();
+            (rows.clone(), layout.without_rows(&rows), rows.len())
         };
         if conflicts == 0 {
             return layout;
@@ -183,101 +202,111 @@ impl<'a> Assembly<'a> {
                 series().unwrap_or_default()
             )
         };
-        refusals.invalid(conflicts, reason);
-        let mut at = 0..;
-        kept.retain(|_| at.next().is_some_and(|at| rows.binary_search(&at).is_err()));
-        left
+        rejections.invalid(conflicts, reason);
+        let mut index = 0..;
+        accepted.retain(|_| index.next().is_some_and(|index| rows.binary_search(&index).is_err()));
+        filtered
     }
 
     /// Builds the chunks of an uncached run.
     fn build(
         &self,
         rows: &[u32],
-        kept: &mut Vec<u32>,
-        building: &mut Building<'a>,
-        refusals: &mut Refusals,
-    ) -> Result<Built, Rejected> {
+        accepted: &mut Vec<u32>,
+        current_series: &mut CurrentSeries<'a>,
+        rejections: &mut Rejections,
+    ) -> Result<BuiltChunks, InvalidRequest> {
         let mut layout = LayoutBuilder::default();
-        let mut is_whole = true;
+        let mut is_complete = true;
         let mut rest = rows;
         while let Some(&row) = rest.first() {
             // The samples of a series are adjacent.
-            let number = self.parsed.rows[row as usize].series;
-            let count =
-                rest.iter().take_while(|other| self.parsed.rows[**other as usize].series == number).count();
-            let (of_series, after) = rest.split_at(count);
+            let series_index = self.parsed.rows[row as usize].series;
+            let count = rest
+                .iter()
+                .take_while(|other| self.parsed.rows[**other as usize].series == series_index)
+                .count();
+            let (series_rows, after) = rest.split_at(count);
             rest = after;
-            if building.number != Some(number) {
-                building.look_at(number, self)?;
+            if current_series.series_index != Some(series_index) {
+                current_series.load(series_index, self)?;
             }
-            let labels = match &building.labels {
+            let labels = match &current_series.labels {
                 Ok(labels) => labels,
                 Err(reason) => {
-                    is_whole = false;
-                    refusals.invalid(count, || reason.clone());
+                    is_complete = false;
+                    rejections.invalid(count, || reason.clone());
                     continue;
                 }
             };
-            building.row_labels += labels.len() * count;
-            if building.row_labels > MAX_ROW_LABELS {
+            current_series.row_labels += labels.len() * count;
+            if current_series.row_labels > MAX_ROW_LABELS {
                 return Err(Malformed(
                     "the samples of the request have more than 8388608 labels in total; split the request",
                 )
                 .into());
             }
-            for row in of_series {
+            for row in series_rows {
                 // Cannot fail: the number of labels was checked.
-                if layout.push_with(labels.iter().copied(), building.metadata.as_ref()).is_ok() {
-                    kept.push(*row);
+                if layout.push_with_metadata(labels.iter().copied(), current_series.metadata.as_ref()).is_ok()
+                {
+                    accepted.push(*row);
                 }
             }
         }
-        Ok(Built { chunks: layout.finish().chunks().to_vec(), is_whole })
+        Ok(BuiltChunks { chunks: layout.finish().chunks().to_vec(), is_complete })
     }
 
     /// Attaches histograms, start times and exemplars to the batches.
-    fn details(&self, places: &[u32], taken: &mut Taken, refusals: &mut Refusals) -> Result<(), Rejected> {
-        let mut of_source: Vec<Collected> = (0..SOURCES).map(|_| Collected::default()).collect();
-        let place = |row: u32| (usize::from(self.series_of(row).source), places[row as usize]);
+    fn details(
+        &self,
+        batch_rows: &[u32],
+        decoded: &mut DecodedRequest,
+        rejections: &mut Rejections,
+    ) -> Result<(), InvalidRequest> {
+        let mut per_source: Vec<CollectedDetails> =
+            (0..SOURCES).map(|_| CollectedDetails::default()).collect();
+        let batch_row = |row: u32| (usize::from(self.series_of(row).source), batch_rows[row as usize]);
         for (row, histogram) in &self.parsed.histograms {
-            let (source, place) = place(*row);
-            if place != LEFT_OUT {
-                of_source[source].histograms.push((place, histogram.clone()));
-                taken.histograms += 1;
-                taken.samples -= 1;
+            let (source, batch_row) = batch_row(*row);
+            if batch_row != REJECTED_ROW {
+                per_source[source].histograms.push((batch_row, histogram.clone()));
+                decoded.histograms += 1;
+                decoded.samples -= 1;
             }
         }
         for (row, start) in &self.parsed.created {
-            let (source, place) = place(*row);
-            if place != LEFT_OUT {
-                of_source[source].created.push((place, *start));
+            let (source, batch_row) = batch_row(*row);
+            if batch_row != REJECTED_ROW {
+                per_source[source].created.push((batch_row, *start));
             }
         }
-        let elsewhere = self.rows_elsewhere();
+        let last_rows = self.last_rows_by_key();
         let mut standalone = Vec::new();
-        for (number, from, to) in &self.parsed.exemplars {
-            let series = &self.parsed.series[*number as usize];
-            let exemplar = self.exemplar(Reader::part(self.texts.request, *from as usize, *to as usize))?;
-            let Some(row) = series.last_row.or_else(|| elsewhere.get(&series.key).copied()) else {
-                taken.dropped_exemplars += u64::from(exemplar.is_none());
-                standalone.extend(exemplar.map(|exemplar| (*number, exemplar)));
+        for (series_index, from, to) in &self.parsed.exemplars {
+            let series = &self.parsed.series[*series_index as usize];
+            let exemplar =
+                self.exemplar(Reader::part(self.label_reader.request, *from as usize, *to as usize))?;
+            let Some(row) = series.last_row.or_else(|| last_rows.get(&series.key).copied()) else {
+                decoded.dropped_exemplars += u64::from(exemplar.is_none());
+                standalone.extend(exemplar.map(|exemplar| (*series_index, exemplar)));
                 continue;
             };
-            let (source, place) = place(row);
+            let (source, batch_row) = batch_row(row);
             match exemplar {
-                Some(exemplar) if place != LEFT_OUT => {
-                    of_source[source].exemplars.push((place, exemplar));
-                    taken.exemplars += 1;
+                Some(exemplar) if batch_row != REJECTED_ROW => {
+                    per_source[source].exemplars.push((batch_row, exemplar));
+                    decoded.exemplars += 1;
                 }
-                _ => taken.dropped_exemplars += 1,
+                _ => decoded.dropped_exemplars += 1,
             }
         }
-        for batch in &mut taken.batches {
+        for batch in &mut decoded.batches {
             let source = (0..SOURCES).find(|source| routing_key(*source as u8) == batch.source);
-            let collected = source.map(|source| std::mem::take(&mut of_source[source])).unwrap_or_default();
+            let collected = source.map(|source| std::mem::take(&mut per_source[source])).unwrap_or_default();
             batch.details = Some(collected.finish()).filter(|details| !details.is_empty()).map(Arc::new);
         }
-        self.exemplar_batches(standalone, taken, refusals)
+        self.exemplar_batches(standalone, decoded, rejections)
     }
 
     /// Adds batches for exemplars whose series has no sample in the request; Prometheus often sends the
@@ -286,52 +315,57 @@ impl<'a> Assembly<'a> {
     fn exemplar_batches(
         &self,
         mut exemplars: Vec<(u32, Exemplar)>,
-        taken: &mut Taken,
-        refusals: &mut Refusals,
-    ) -> Result<(), Rejected> {
+        decoded: &mut DecodedRequest,
+        rejections: &mut Rejections,
+    ) -> Result<(), InvalidRequest> {
         // One row per series, because relabeling drops rows that repeat a series at the same timestamp.
-        let series = |number: u32| &self.parsed.series[number as usize];
-        exemplars.sort_by_key(|(number, _)| series(*number).key);
+        let series = |series_index: u32| &self.parsed.series[series_index as usize];
+        exemplars.sort_by_key(|(series_index, _)| series(*series_index).key);
         let mut by_source = BTreeMap::<u8, (LayoutBuilder, Vec<(u32, Exemplar)>)>::new();
-        let mut building = Building::default();
+        let mut current_series = CurrentSeries::default();
         for group in exemplars.chunk_by(|a, b| series(a.0).key == series(b.0).key) {
-            building.look_at(group[0].0, self)?;
-            let labels = match &building.labels {
+            current_series.load(group[0].0, self)?;
+            let labels = match &current_series.labels {
                 Ok(labels) => labels,
                 Err(reason) => {
-                    taken.dropped_exemplars += group.len() as u64;
-                    refusals.add(|| reason.clone());
+                    decoded.dropped_exemplars += group.len() as u64;
+                    rejections.add(|| reason.clone());
                     continue;
                 }
             };
-            building.row_labels += labels.len();
-            if building.row_labels > MAX_ROW_LABELS {
+            current_series.row_labels += labels.len();
+            if current_series.row_labels > MAX_ROW_LABELS {
                 return Err(
                     Malformed("the series of the exemplars have too many labels; split the request").into()
                 );
             }
             let (layout, rows) = by_source.entry(series(group[0].0).source).or_default();
             // Cannot fail: the number of labels was checked.
-            if layout.push_with(labels.iter().copied(), building.metadata.as_ref()).is_ok() {
+            if layout.push_with_metadata(labels.iter().copied(), current_series.metadata.as_ref()).is_ok() {
                 let row = rows.last().map_or(0, |(last, _)| last + 1);
                 rows.extend(group.iter().map(|(_, exemplar)| (row, exemplar.clone())));
             }
         }
-        let now = self.newest - MAX_AHEAD_MS;
+        let now = self.max_timestamp - MAX_AHEAD_MS;
         for (source, (mut layout, rows)) in by_source {
             let timestamp = rows.iter().map(|(_, one)| one.timestamp.unwrap_or(now)).max().unwrap_or(now);
-            taken.exemplars += rows.len() as u64;
+            decoded.exemplars += rows.len() as u64;
             let layout = Arc::new(layout.finish());
-            taken.batches.push(Batch::exemplars_only(routing_key(source), layout, timestamp, rows));
+            decoded.batches.push(Batch::exemplars_only(routing_key(source), layout, timestamp, rows));
         }
         Ok(())
     }
 
     /// Maps each series key to its last row, because Prometheus sends exemplars separately from their
     /// samples. Empty if no exemplar needs the lookup.
-    fn rows_elsewhere(&self) -> HashMap<u128, u32> {
+    fn last_rows_by_key(&self) -> HashMap<u128, u32> {
         let series = &self.parsed.series;
-        if self.parsed.exemplars.iter().all(|(of, ..)| series[*of as usize].last_row.is_some()) {
+        if self
+            .parsed
+            .exemplars
+            .iter()
+            .all(|(series_index, ..)| series[*series_index as usize].last_row.is_some())
+        {
             return HashMap::new();
         }
         series.iter().filter_map(|series| Some((series.key, series.last_row?))).collect()
@@ -339,52 +373,55 @@ impl<'a> Assembly<'a> {
 
     fn exemplar(&self, message: Reader<'_>) -> Result<Option<Exemplar>, Malformed> {
         let (value, timestamp) = v1::exemplar(message)?;
-        if timestamp > self.newest {
+        if timestamp > self.max_timestamp {
             return Ok(None);
         }
-        let labels =
-            self.texts.of_exemplar(Reader::part(self.texts.request, message.position(), message.end()))?;
+        let labels = self.label_reader.exemplar_labels(Reader::part(
+            self.label_reader.request,
+            message.position(),
+            message.end(),
+        ))?;
         Ok(labels.map(|labels| Exemplar { labels, value, timestamp: (timestamp != 0).then_some(timestamp) }))
     }
 }
 
 /// The series being built. Its rows may span several runs, but its message is decoded only once.
-struct Building<'a> {
-    number: Option<u32>,
+struct CurrentSeries<'a> {
+    series_index: Option<u32>,
     labels: Result<Vec<(&'a str, &'a str)>, String>,
     metadata: Option<Arc<Metadata>>,
     /// The inputs that `metadata` was built from.
-    said: (Said, &'a str),
+    metadata_inputs: (MetadataRefs, &'a str),
     /// See [`MAX_ROW_LABELS`].
     row_labels: usize,
 }
 
-impl Default for Building<'_> {
+impl Default for CurrentSeries<'_> {
     fn default() -> Self {
         Self {
-            number: None,
+            series_index: None,
             labels: Ok(Vec::new()),
             metadata: None,
-            said: (Said::default(), ""),
+            metadata_inputs: (MetadataRefs::default(), ""),
             row_labels: 0,
         }
     }
 }
 
-impl<'a> Building<'a> {
-    fn look_at(&mut self, number: u32, assembly: &Assembly<'a>) -> Result<(), Malformed> {
-        let Options { append_metadata, type_and_unit_labels } = *assembly.options;
-        let series = &assembly.parsed.series[number as usize];
-        self.number = Some(number);
-        self.labels = assembly.texts.of_series(series, type_and_unit_labels)?;
+impl<'a> CurrentSeries<'a> {
+    fn load(&mut self, series_index: u32, assembler: &Assembler<'a>) -> Result<(), Malformed> {
+        let Options { append_metadata, type_and_unit_labels } = *assembler.options;
+        let series = &assembler.parsed.series[series_index as usize];
+        self.series_index = Some(series_index);
+        self.labels = assembler.label_reader.series_labels(series, type_and_unit_labels)?;
         if let (true, Ok(labels)) = (append_metadata, &self.labels) {
             let name = labels
                 .iter()
                 .find(|(name, _)| *name == model::labels::METRIC_NAME)
                 .map_or("", |(_, value)| value);
-            if self.said != (series.said, name) {
-                self.said = (series.said, name);
-                self.metadata = assembly.texts.metadata(series.said, name);
+            if self.metadata_inputs != (series.metadata_refs, name) {
+                self.metadata_inputs = (series.metadata_refs, name);
+                self.metadata = assembler.label_reader.metadata(series.metadata_refs, name);
             }
         }
         Ok(())
@@ -392,24 +429,24 @@ impl<'a> Building<'a> {
 }
 
 /// The chunks built from a run.
-struct Built {
+struct BuiltChunks {
     chunks: Vec<Arc<Chunk>>,
     /// Whether no row was rejected.
-    is_whole: bool,
+    is_complete: bool,
 }
 
 /// The details collected for a batch.
 #[derive(Default)]
-struct Collected {
+struct CollectedDetails {
     histograms: Vec<(u32, model::Histogram)>,
     exemplars: Vec<(u32, Exemplar)>,
     created: Vec<(u32, i64)>,
 }
 
-impl Collected {
+impl CollectedDetails {
     fn finish(mut self) -> Details {
         // Exemplars sent separately from their samples are not in row order.
-        self.exemplars.sort_by_key(|(place, _)| *place);
+        self.exemplars.sort_by_key(|(batch_row, _)| *batch_row);
         Details {
             histograms: self.histograms.into(),
             exemplars: self.exemplars.into(),

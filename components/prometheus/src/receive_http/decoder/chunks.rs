@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use model::{Chunk, Layout, MAX_CHUNK_SERIES};
 use parking_lot::{Mutex, MutexGuard};
 
-use super::identity::{Identity, SOURCES};
+use super::identity::{SOURCES, SeriesHasher};
 use super::parsed::{Row, Series};
 
 /// The minimum number of series in a chunk, except at the end of a request.
@@ -31,11 +31,11 @@ const IDLE_TICKS: u32 = 10;
 const MAX_SEEN: usize = 16 << 10;
 
 /// The chunk cache of all sources.
-pub(super) struct KnownChunks {
-    sources: Box<[Mutex<Source>]>,
+pub(super) struct ChunkCache {
+    sources: Box<[Mutex<SourceCache>]>,
     bytes: AtomicUsize,
     now: AtomicU32,
-    known_series: AtomicU64,
+    cached_series: AtomicU64,
     new_series: AtomicU64,
 }
 
@@ -43,7 +43,7 @@ pub(super) struct KnownChunks {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChunkStats {
     /// The total number of series found in cached chunks.
-    pub known: u64,
+    pub cached: u64,
     /// The total number of series whose chunks had to be built.
     pub new: u64,
     /// The size of the cached chunks.
@@ -52,20 +52,20 @@ pub struct ChunkStats {
 
 /// Chunks of one source.
 #[derive(Default)]
-pub(super) struct Source {
-    chunks: HashMap<u128, Known>,
+pub(super) struct SourceCache {
+    chunks: HashMap<u128, CachedChunks>,
     layouts: HashMap<u128, (Arc<Layout>, u32)>,
     /// The keys of chunks seen once. Chunks at request boundaries rarely repeat, so a chunk is cached only on
     /// its second occurrence.
     seen: HashSet<u64>,
     seen_before: HashSet<u64>,
-    swept: u32,
+    last_rotation: u32,
 }
 
-struct Known {
+struct CachedChunks {
     chunks: Box<[Arc<Chunk>]>,
     bytes: usize,
-    used: u32,
+    last_used: u32,
 }
 
 /// A run of rows that makes a chunk, and its key.
@@ -75,32 +75,32 @@ pub(super) struct Run {
 }
 
 /// Returns the run that starts at the first of `rows`.
-pub(super) fn cut(rows: &[u32], all: &[Row], series: &[Series], identity: &Identity) -> Run {
+pub(super) fn next_run(rows: &[u32], all: &[Row], series: &[Series], hasher: &SeriesHasher) -> Run {
     let mut key = 0;
-    for (at, row) in rows.iter().enumerate().take(MAX_CHUNK_SERIES) {
-        let own = series[all[*row as usize].series as usize].key;
-        key = identity.then(key, own);
-        if at + 1 >= MIN_SERIES && (own >> 64) & END_MASK == 0 {
-            return Run { len: at + 1, key };
+    for (index, row) in rows.iter().enumerate().take(MAX_CHUNK_SERIES) {
+        let series_key = series[all[*row as usize].series as usize].key;
+        key = hasher.combine(key, series_key);
+        if index + 1 >= MIN_SERIES && (series_key >> 64) & END_MASK == 0 {
+            return Run { len: index + 1, key };
         }
     }
     Run { len: rows.len().min(MAX_CHUNK_SERIES), key }
 }
 
-impl KnownChunks {
+impl ChunkCache {
     pub fn new() -> Self {
         Self {
             sources: (0..SOURCES).map(|_| Mutex::default()).collect(),
             bytes: AtomicUsize::new(0),
             now: AtomicU32::new(0),
-            known_series: AtomicU64::new(0),
+            cached_series: AtomicU64::new(0),
             new_series: AtomicU64::new(0),
         }
     }
 
     pub fn stats(&self) -> ChunkStats {
         ChunkStats {
-            known: self.known_series.load(Relaxed),
+            cached: self.cached_series.load(Relaxed),
             new: self.new_series.load(Relaxed),
             bytes: self.bytes.load(Relaxed),
         }
@@ -115,35 +115,35 @@ impl KnownChunks {
     }
 
     /// Locks the cache of one source for a request.
-    pub fn of(&self, source: u8) -> OfSource<'_> {
-        OfSource {
+    pub fn lock_source(&self, source: u8) -> SourceGuard<'_> {
+        SourceGuard {
             all: self,
             source: self.sources[usize::from(source)].lock(),
             now: self.now.load(Relaxed),
-            all_known: true,
+            all_cached: true,
             key: 0,
         }
     }
 }
 
-impl Source {
+impl SourceCache {
     fn sweep(&mut self, now: u32, bytes: &AtomicUsize) {
-        self.layouts.retain(|_, (_, used)| now.wrapping_sub(*used) < IDLE_TICKS);
-        self.chunks.retain(|_, known| {
-            let lives = now.wrapping_sub(known.used) < IDLE_TICKS;
-            if !lives {
-                bytes.fetch_sub(known.bytes, Relaxed);
+        self.layouts.retain(|_, (_, last_used)| now.wrapping_sub(*last_used) < IDLE_TICKS);
+        self.chunks.retain(|_, entry| {
+            let is_live = now.wrapping_sub(entry.last_used) < IDLE_TICKS;
+            if !is_live {
+                bytes.fetch_sub(entry.bytes, Relaxed);
             }
-            lives
+            is_live
         });
-        if now.wrapping_sub(self.swept) >= IDLE_TICKS {
-            self.swept = now;
+        if now.wrapping_sub(self.last_rotation) >= IDLE_TICKS {
+            self.last_rotation = now;
             self.seen_before = std::mem::take(&mut self.seen);
         }
     }
 
     /// Records a chunk's key, and returns whether it was seen before.
-    fn is_second_sight(&mut self, key: u128) -> bool {
+    fn was_seen(&mut self, key: u128) -> bool {
         let key = (key >> 64) as u64;
         if self.seen.remove(&key) || self.seen_before.remove(&key) {
             return true;
@@ -156,35 +156,35 @@ impl Source {
     }
 }
 
-/// See [`KnownChunks::of`].
-pub(super) struct OfSource<'k> {
-    all: &'k KnownChunks,
-    source: MutexGuard<'k, Source>,
+/// See [`ChunkCache::lock_source`].
+pub(super) struct SourceGuard<'k> {
+    all: &'k ChunkCache,
+    source: MutexGuard<'k, SourceCache>,
     now: u32,
     /// Whether all chunks so far were cached.
-    all_known: bool,
+    all_cached: bool,
     /// The combined key of the chunks so far.
     key: u128,
 }
 
-impl OfSource<'_> {
+impl SourceGuard<'_> {
     /// Appends the chunks of a run if it is cached, and returns whether it was.
-    pub fn find(&mut self, run: &Run, identity: &Identity, to: &mut Vec<Arc<Chunk>>) -> bool {
-        let Some(known) = self.source.chunks.get_mut(&run.key) else {
-            self.all_known = false;
+    pub fn find(&mut self, run: &Run, hasher: &SeriesHasher, to: &mut Vec<Arc<Chunk>>) -> bool {
+        let Some(entry) = self.source.chunks.get_mut(&run.key) else {
+            self.all_cached = false;
             self.all.new_series.fetch_add(run.len as u64, Relaxed);
             return false;
         };
-        known.used = self.now;
-        to.extend_from_slice(&known.chunks);
-        self.key = identity.then(self.key, run.key);
-        self.all.known_series.fetch_add(run.len as u64, Relaxed);
+        entry.last_used = self.now;
+        to.extend_from_slice(&entry.chunks);
+        self.key = hasher.combine(self.key, run.key);
+        self.all.cached_series.fetch_add(run.len as u64, Relaxed);
         true
     }
 
     /// Caches the chunks of a run if it was seen before and the cache has capacity.
-    pub fn keep(&mut self, run: &Run, chunks: &[Arc<Chunk>]) {
-        if !self.source.is_second_sight(run.key) {
+    pub fn insert(&mut self, run: &Run, chunks: &[Arc<Chunk>]) {
+        if !self.source.was_seen(run.key) {
             return;
         }
         let bytes =
@@ -193,8 +193,10 @@ impl OfSource<'_> {
             return;
         }
         self.all.bytes.fetch_add(bytes, Relaxed);
-        if let Some(before) =
-            self.source.chunks.insert(run.key, Known { chunks: chunks.into(), bytes, used: self.now })
+        if let Some(before) = self
+            .source
+            .chunks
+            .insert(run.key, CachedChunks { chunks: chunks.into(), bytes, last_used: self.now })
         {
             self.all.bytes.fetch_sub(before.bytes, Relaxed);
         }
@@ -203,7 +205,7 @@ impl OfSource<'_> {
     /// Returns the layout of these chunks. If all are cached, it is shared with earlier requests that had the
     /// same chunks.
     pub fn layout(&mut self, chunks: Vec<Arc<Chunk>>) -> Arc<Layout> {
-        if !self.all_known {
+        if !self.all_cached {
             return Arc::new(Layout::new(chunks));
         }
         let entry = self.source.layouts.entry(self.key).or_insert_with(|| (Arc::new(Layout::new(chunks)), 0));
@@ -214,7 +216,7 @@ impl OfSource<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::parsed::Said;
+    use super::super::parsed::MetadataRefs;
     use super::*;
     use model::LayoutBuilder;
 
@@ -229,69 +231,69 @@ mod tests {
     }
 
     /// Looks up a run, and builds it on a miss.
-    fn ask(known: &KnownChunks, key: u128) -> (Arc<Chunk>, Arc<Layout>) {
-        let identity = Identity::random();
+    fn lookup(cache: &ChunkCache, key: u128) -> (Arc<Chunk>, Arc<Layout>) {
+        let hasher = SeriesHasher::random();
         let mut chunks = Vec::new();
-        let mut of = known.of(3);
-        if !of.find(&run(key), &identity, &mut chunks) {
+        let mut guard = cache.lock_source(3);
+        if !guard.find(&run(key), &hasher, &mut chunks) {
             chunks.push(chunk());
-            of.keep(&run(key), &chunks);
+            guard.insert(&run(key), &chunks);
         }
-        (chunks[0].clone(), of.layout(chunks))
+        (chunks[0].clone(), guard.layout(chunks))
     }
 
     #[test]
     fn chunk_is_cached_on_second_occurrence() {
-        let known = KnownChunks::new();
+        let cache = ChunkCache::new();
         let key = 7 << 64;
-        let chunks: Vec<_> = (0..4).map(|_| ask(&known, key)).collect();
+        let chunks: Vec<_> = (0..4).map(|_| lookup(&cache, key)).collect();
         assert_ne!(chunks[0].0.id(), chunks[1].0.id());
         assert_eq!(chunks[1].0.id(), chunks[2].0.id());
         assert_eq!(chunks[2].0.id(), chunks[3].0.id());
-        assert_eq!((known.stats().known, known.stats().new), (2, 2));
-        assert!(known.stats().bytes > OVERHEAD);
+        assert_eq!((cache.stats().cached, cache.stats().new), (2, 2));
+        assert!(cache.stats().bytes > OVERHEAD);
     }
 
     #[test]
     fn idle_chunks_are_evicted() {
-        let known = KnownChunks::new();
+        let cache = ChunkCache::new();
         for _ in 0..3 {
-            ask(&known, 7 << 64);
+            lookup(&cache, 7 << 64);
         }
         for _ in 0..IDLE_TICKS - 1 {
-            known.tick();
+            cache.tick();
         }
-        ask(&known, 7 << 64);
+        lookup(&cache, 7 << 64);
         for _ in 0..IDLE_TICKS - 1 {
-            known.tick();
+            cache.tick();
         }
-        assert!(known.stats().bytes > 0, "a lookup resets the idle time");
-        known.tick();
-        assert_eq!(known.stats().bytes, 0);
-        assert!(known.of(3).source.layouts.is_empty());
+        assert!(cache.stats().bytes > 0, "a lookup resets the idle time");
+        cache.tick();
+        assert_eq!(cache.stats().bytes, 0);
+        assert!(cache.lock_source(3).source.layouts.is_empty());
     }
 
     #[test]
     fn one_off_chunks_do_not_accumulate() {
-        let known = KnownChunks::new();
+        let cache = ChunkCache::new();
         for key in 0..3 * MAX_SEEN as u128 {
-            ask(&known, key << 64);
+            lookup(&cache, key << 64);
         }
-        assert_eq!(known.stats().bytes, 0);
-        let of = known.of(3);
-        assert!(of.source.seen.len() <= MAX_SEEN && of.source.seen_before.len() <= MAX_SEEN);
+        assert_eq!(cache.stats().bytes, 0);
+        let guard = cache.lock_source(3);
+        assert!(guard.source.seen.len() <= MAX_SEEN && guard.source.seen_before.len() <= MAX_SEEN);
     }
 
     /// Returns the lengths and keys of the chunks of a sequence of series, starting at index `from`.
-    fn keys(series: &[Series], identity: &Identity, from: usize) -> Vec<(usize, u128)> {
+    fn keys(series: &[Series], hasher: &SeriesHasher, from: usize) -> Vec<(usize, u128)> {
         let rows: Vec<Row> =
-            (0..series.len()).map(|at| Row { value: 0.0, timestamp: 0, series: at as u32 }).collect();
+            (0..series.len()).map(|index| Row { value: 0.0, timestamp: 0, series: index as u32 }).collect();
         let order: Vec<u32> = (0..series.len() as u32).collect();
-        let mut at = from;
+        let mut index = from;
         let mut keys = Vec::new();
-        while at < order.len() {
-            let run = cut(&order[at..], &rows, series, identity);
-            at += run.len;
+        while index < order.len() {
+            let run = next_run(&order[index..], &rows, series, hasher);
+            index += run.len;
             keys.push((run.len, run.key));
         }
         keys
@@ -299,20 +301,20 @@ mod tests {
 
     #[test]
     fn chunk_boundaries_realign_after_shift() {
-        let identity = Identity::random();
+        let hasher = SeriesHasher::random();
         let series = |n: u32| Series {
-            key: identity.of(&n.to_le_bytes()),
+            key: hasher.hash_bytes(&n.to_le_bytes()),
             from: 0,
             to: 0,
-            said: Said::default(),
+            metadata_refs: MetadataRefs::default(),
             last_row: None,
             source: 0,
         };
         let all: Vec<Series> = (0..20_000).map(series).collect();
-        let whole = keys(&all, &identity, 0);
+        let whole = keys(&all, &hasher, 0);
         assert!(whole.iter().all(|(len, _)| *len <= MAX_CHUNK_SERIES));
         assert!(whole[..whole.len() - 1].iter().all(|(len, _)| *len >= MIN_SERIES));
-        let later = keys(&all, &identity, 777);
+        let later = keys(&all, &hasher, 777);
         let common = later.iter().filter(|key| whole.contains(key)).count();
         // The boundaries realign at the first common one. The margin is wide so that the test is not flaky.
         assert!(common * 10 >= later.len() * 5, "{common} of {} chunks", later.len());

@@ -4,8 +4,8 @@
 use model::stale::{STALE_NAN, is_stale};
 use model::{Counts, EXPONENTIAL_SCHEMAS, Histogram, InvalidHistogram, ResetHint, Span};
 
-use super::parsed::Parsed;
-use super::{Refusals, TOO_FAR};
+use super::parsed::ParsedRequest;
+use super::{Rejections, TOO_FAR_IN_FUTURE};
 use proto::wire::{Malformed, Reader, Value, signed};
 
 /// The reserved schemas above the highest supported one (Prometheus `model/histogram`,
@@ -13,7 +13,7 @@ use proto::wire::{Malformed, Reader, Value, signed};
 const FINE_SCHEMAS: std::ops::RangeInclusive<i32> = *EXPONENTIAL_SCHEMAS.end() + 1..=52;
 
 /// A histogram with its timestamps.
-pub(super) struct Timed {
+pub(super) struct TimedHistogram {
     /// Milliseconds since the epoch.
     pub timestamp: i64,
     /// The start timestamp, or 0 if it is unknown.
@@ -22,17 +22,22 @@ pub(super) struct Timed {
     pub histogram: Result<Histogram, InvalidHistogram>,
 }
 
-impl Timed {
+impl TimedHistogram {
     /// Adds a row to the current series, unless the histogram is invalid or too far in the future. A staleness
     /// marker becomes a float sample.
-    pub fn push(self, newest: i64, into: &mut Parsed, refusals: &mut Refusals) -> Result<(), Malformed> {
+    pub fn push(
+        self,
+        max_timestamp: i64,
+        into: &mut ParsedRequest,
+        rejections: &mut Rejections,
+    ) -> Result<(), Malformed> {
         let histogram = match self.histogram {
-            _ if self.timestamp > newest => {
-                refusals.sample(|| TOO_FAR.to_owned());
+            _ if self.timestamp > max_timestamp => {
+                rejections.sample(|| TOO_FAR_IN_FUTURE.to_owned());
                 return Ok(());
             }
-            Err(flaw) => {
-                refusals.sample(|| flaw.to_string());
+            Err(error) => {
+                rejections.sample(|| error.to_string());
                 return Ok(());
             }
             Ok(histogram) => histogram,
@@ -73,10 +78,10 @@ struct Side {
 }
 
 /// Decodes a `Histogram` message. Memory is accounted for before it is allocated.
-pub(super) fn read(mut message: Reader<'_>, memory: &mut Parsed) -> Result<Timed, Malformed> {
+pub(super) fn read(mut message: Reader<'_>, parsed: &mut ParsedRequest) -> Result<TimedHistogram, Malformed> {
     let mut fields = Fields::default();
     let (mut timestamp, mut start) = (0, 0);
-    memory.details(size_of::<Histogram>())?;
+    parsed.reserve_details(size_of::<Histogram>())?;
     while let Some((number, value)) = message.field()? {
         match number {
             1 => (fields.count_int, fields.count_float) = (value.varint()?, None),
@@ -86,25 +91,25 @@ pub(super) fn read(mut message: Reader<'_>, memory: &mut Parsed) -> Result<Timed
             5 => fields.zero_threshold = value.double()?,
             6 => fields.zero_int = value.varint()?,
             7 => fields.zero_float = value.double()?,
-            8 => spans(value, &mut fields.negative, memory)?,
-            9 => deltas(value, &mut fields.negative, memory)?,
-            10 => doubles(value, &mut fields.negative.counts, memory)?,
-            11 => spans(value, &mut fields.positive, memory)?,
-            12 => deltas(value, &mut fields.positive, memory)?,
-            13 => doubles(value, &mut fields.positive.counts, memory)?,
+            8 => spans(value, &mut fields.negative, parsed)?,
+            9 => deltas(value, &mut fields.negative, parsed)?,
+            10 => doubles(value, &mut fields.negative.counts, parsed)?,
+            11 => spans(value, &mut fields.positive, parsed)?,
+            12 => deltas(value, &mut fields.positive, parsed)?,
+            13 => doubles(value, &mut fields.positive.counts, parsed)?,
             14 => fields.hint = value.varint()?,
             15 => timestamp = value.varint()? as i64,
-            16 => doubles(value, &mut fields.custom_values, memory)?,
+            16 => doubles(value, &mut fields.custom_values, parsed)?,
             17 => start = value.varint()? as i64,
             _ => {}
         }
     }
-    Ok(Timed { timestamp, start, histogram: fields.finish() })
+    Ok(TimedHistogram { timestamp, start, histogram: fields.finish() })
 }
 
-fn spans(value: Value<'_>, side: &mut Side, memory: &mut Parsed) -> Result<(), Malformed> {
+fn spans(value: Value<'_>, side: &mut Side, parsed: &mut ParsedRequest) -> Result<(), Malformed> {
     let mut message = value.bytes()?;
-    memory.details(size_of::<Span>())?;
+    parsed.reserve_details(size_of::<Span>())?;
     let mut span = Span { offset: 0, length: 0 };
     while let Some((number, value)) = message.field()? {
         match number {
@@ -118,28 +123,28 @@ fn spans(value: Value<'_>, side: &mut Side, memory: &mut Parsed) -> Result<(), M
 }
 
 /// Decodes deltas. Protobuf readers must accept both packed and unpacked encoding.
-fn deltas(value: Value<'_>, side: &mut Side, memory: &mut Parsed) -> Result<(), Malformed> {
+fn deltas(value: Value<'_>, side: &mut Side, parsed: &mut ParsedRequest) -> Result<(), Malformed> {
     if let Value::Varint(number) = value {
-        memory.details(size_of::<i64>())?;
+        parsed.reserve_details(size_of::<i64>())?;
         side.deltas.push(signed(number));
         return Ok(());
     }
     let mut packed = value.bytes()?;
-    memory.details(size_of::<i64>() * packed.rest().len())?; // a delta has at least one byte
+    parsed.reserve_details(size_of::<i64>() * packed.rest().len())?; // a delta has at least one byte
     while !packed.is_empty() {
         side.deltas.push(signed(packed.varint()?));
     }
     Ok(())
 }
 
-fn doubles(value: Value<'_>, all: &mut Vec<f64>, memory: &mut Parsed) -> Result<(), Malformed> {
+fn doubles(value: Value<'_>, all: &mut Vec<f64>, parsed: &mut ParsedRequest) -> Result<(), Malformed> {
     if let Value::Fixed64(bits) = value {
-        memory.details(size_of::<f64>())?;
+        parsed.reserve_details(size_of::<f64>())?;
         all.push(f64::from_bits(bits));
         return Ok(());
     }
     let mut packed = value.bytes()?;
-    memory.details(packed.rest().len())?;
+    parsed.reserve_details(packed.rest().len())?;
     while !packed.is_empty() {
         all.push(packed.double()?);
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::labels::METRIC_NAME;
 use model::{Labels, Metadata, MetricType};
 
-use super::parsed::{Said, Series, Symbol};
+use super::parsed::{MetadataRefs, Series, Symbol};
 use super::{Version, v1, v2};
 use proto::wire::{Malformed, Reader};
 
@@ -16,7 +16,7 @@ type Pairs<'a> = Vec<(&'a str, &'a str)>;
 const MAX_LABELS: usize = 32_767;
 /// The maximum number of characters in an exemplar's label names and values (OpenMetrics 1.0, "Exemplars").
 /// Prometheus drops longer exemplars.
-const MAX_EXEMPLAR: usize = 128;
+const MAX_EXEMPLAR_CHARS: usize = 128;
 
 /// The labels for a metric's type and unit.
 const TYPE: &str = "__type__";
@@ -24,7 +24,7 @@ const UNIT: &str = "__unit__";
 
 /// The request data that labels are read from.
 #[derive(Clone, Copy)]
-pub(super) struct Texts<'a> {
+pub(super) struct LabelReader<'a> {
     pub request: &'a [u8],
     pub symbols: &'a [Symbol],
     pub version: Version,
@@ -33,7 +33,7 @@ pub(super) struct Texts<'a> {
 /// A label's raw name and value.
 type Pair<'a> = (&'a [u8], &'a [u8]);
 
-impl<'a> Texts<'a> {
+impl<'a> LabelReader<'a> {
     /// Returns the labels of a message, up to one more than the limit. References have already been
     /// validated.
     fn pairs(&self, message: Reader<'a>) -> Result<Vec<Pair<'a>>, Malformed> {
@@ -61,14 +61,14 @@ impl<'a> Texts<'a> {
     ///
     /// # Errors
     /// The outer error means that the message is malformed, the inner one that the labels are invalid.
-    pub fn of_series(
+    pub fn series_labels(
         &self,
         series: &Series,
         type_and_unit: bool,
     ) -> Result<Result<Pairs<'a>, String>, Malformed> {
         let mut pairs = self.pairs(Reader::part(self.request, series.from as usize, series.to as usize))?;
-        let kind = metric_type(series.said.kind);
-        let unit = self.symbol(u64::from(series.said.unit));
+        let kind = metric_type(series.metadata_refs.kind);
+        let unit = self.symbol(u64::from(series.metadata_refs.unit));
         if type_and_unit && (kind != MetricType::Unknown || !unit.is_empty()) {
             pairs.retain(|(name, _)| *name != TYPE.as_bytes() && *name != UNIT.as_bytes());
             if kind != MetricType::Unknown {
@@ -76,15 +76,15 @@ impl<'a> Texts<'a> {
             }
             pairs.push((UNIT.as_bytes(), unit)); // removed below if empty
         }
-        Ok(checked(pairs))
+        Ok(validate(pairs))
     }
 
     /// Returns the metadata of a series, if its message has any.
-    pub fn metadata(&self, said: Said, name: &str) -> Option<Arc<Metadata>> {
+    pub fn metadata(&self, refs: MetadataRefs, name: &str) -> Option<Arc<Metadata>> {
         let text = |number: u32| std::str::from_utf8(self.symbol(u64::from(number))).unwrap_or_default();
-        let kind = metric_type(said.kind);
-        let help = text(said.help);
-        let unit = text(said.unit);
+        let kind = metric_type(refs.kind);
+        let help = text(refs.help);
+        let unit = text(refs.unit);
         if kind == MetricType::Unknown && help.is_empty() && unit.is_empty() {
             return None;
         }
@@ -95,16 +95,16 @@ impl<'a> Texts<'a> {
     }
 
     /// Returns the labels of an exemplar, or `None` if Prometheus would drop it.
-    pub fn of_exemplar(&self, message: Reader<'a>) -> Result<Option<Labels>, Malformed> {
+    pub fn exemplar_labels(&self, message: Reader<'a>) -> Result<Option<Labels>, Malformed> {
         let pairs = self.pairs(message)?;
-        let mut labels = Vec::with_capacity(pairs.len().min(MAX_EXEMPLAR));
+        let mut labels = Vec::with_capacity(pairs.len().min(MAX_EXEMPLAR_CHARS));
         let mut characters = 0;
         for (name, value) in pairs {
             let (Ok(name), Ok(value)) = (std::str::from_utf8(name), std::str::from_utf8(value)) else {
                 return Ok(None);
             };
             characters += name.chars().count() + value.chars().count();
-            if characters > MAX_EXEMPLAR {
+            if characters > MAX_EXEMPLAR_CHARS {
                 return Ok(None);
             }
             labels.push((name, value));
@@ -113,7 +113,7 @@ impl<'a> Texts<'a> {
     }
 }
 
-fn checked(mut pairs: Vec<Pair<'_>>) -> Result<Vec<(&str, &str)>, String> {
+fn validate(mut pairs: Vec<Pair<'_>>) -> Result<Vec<(&str, &str)>, String> {
     if pairs.len() > MAX_LABELS {
         return Err(format!("a series has more than {MAX_LABELS} labels"));
     }
@@ -123,34 +123,35 @@ fn checked(mut pairs: Vec<Pair<'_>>) -> Result<Vec<(&str, &str)>, String> {
     let mut labels: Vec<(&str, &str)> = Vec::with_capacity(pairs.len());
     for pair in &pairs {
         let (Ok(name), Ok(value)) = (std::str::from_utf8(pair.0), std::str::from_utf8(pair.1)) else {
-            return Err(format!("labels are not valid UTF-8: {}", shown(&pairs)));
+            return Err(format!("labels are not valid UTF-8: {}", format_labels(&pairs)));
         };
         labels.push((name, value));
     }
-    if let Some(twice) = labels.windows(2).find(|two| two[0].0 == two[1].0) {
-        return Err(format!("duplicate label {:?} in {}", twice[0].0, shown(&pairs)));
+    if let Some(duplicate) = labels.windows(2).find(|two| two[0].0 == two[1].0) {
+        return Err(format!("duplicate label {:?} in {}", duplicate[0].0, format_labels(&pairs)));
     }
     if labels.first().is_some_and(|(name, _)| name.is_empty()) {
-        return Err(format!("empty label name in {}", shown(&pairs)));
+        return Err(format!("empty label name in {}", format_labels(&pairs)));
     }
     labels.retain(|(_, value)| !value.is_empty());
     if !labels.iter().any(|(name, _)| *name == METRIC_NAME) {
-        return Err(format!("missing metric name in {}", shown(&pairs)));
+        return Err(format!("missing metric name in {}", format_labels(&pairs)));
     }
     Ok(labels)
 }
 
 /// Formats and truncates labels for an error message.
-fn shown(pairs: &[Pair<'_>]) -> String {
-    const MOST: usize = 200;
+fn format_labels(pairs: &[Pair<'_>]) -> String {
+    const MAX_LEN: usize = 200;
     let mut text = String::from("{");
     for (name, value) in pairs {
-        if text.len() > MOST {
+        if text.len() > MAX_LEN {
             text.push('…');
             break;
         }
-        let cut = |bytes: &[u8]| String::from_utf8_lossy(&bytes[..bytes.len().min(MOST)]).into_owned();
-        text.push_str(&format!("{}={:?}, ", cut(name), cut(value)));
+        let truncate =
+            |bytes: &[u8]| String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_LEN)]).into_owned();
+        text.push_str(&format!("{}={:?}, ", truncate(name), truncate(value)));
     }
     format!("{}}}", text.trim_end_matches(", "))
 }
@@ -188,7 +189,7 @@ mod tests {
     use super::*;
 
     fn check<'a>(pairs: &[(&'a str, &'a str)]) -> Result<Vec<(&'a str, &'a str)>, String> {
-        checked(pairs.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())).collect())
+        validate(pairs.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())).collect())
     }
 
     #[test]
@@ -211,11 +212,11 @@ mod tests {
             let error = check(labels).unwrap_err();
             assert!(error.contains(reason), "{labels:?}: {error}");
         }
-        assert!(checked(vec![(b"__name__", b"m"), (b"a", b"\xff")]).unwrap_err().contains("UTF-8"));
+        assert!(validate(vec![(b"__name__", b"m"), (b"a", b"\xff")]).unwrap_err().contains("UTF-8"));
         let wide: Vec<(String, String)> =
             (0..=MAX_LABELS).map(|n| (format!("n{n:05}"), "v".to_owned())).collect();
         let pairs = wide.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())).collect();
-        assert!(checked(pairs).unwrap_err().contains("32767 labels"));
+        assert!(validate(pairs).unwrap_err().contains("32767 labels"));
     }
 
     #[test]

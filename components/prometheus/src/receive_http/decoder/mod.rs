@@ -15,15 +15,15 @@ mod tests;
 mod v1;
 mod v2;
 
-pub use assemble::Taken;
-use assemble::{Assembly, Scratch};
+pub use assemble::DecodedRequest;
+use assemble::{Assembler, Scratch};
+use chunks::ChunkCache;
 pub use chunks::ChunkStats;
-use chunks::KnownChunks;
-use identity::Identity;
-use labels::Texts;
+use identity::SeriesHasher;
+use labels::LabelReader;
 use net::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
 use parking_lot::Mutex;
-use parsed::Parsed;
+use parsed::ParsedRequest;
 use proto::wire::Malformed;
 
 /// The maximum size of a request, compressed or not (Prometheus: client_golang `exp/api/remote`,
@@ -32,14 +32,14 @@ pub const MAX_REQUEST: usize = 32 << 20;
 /// Samples further in the future than this are rejected (Prometheus: `storage/remote`, `maxAheadTime`).
 pub const MAX_AHEAD_MS: i64 = 10 * 60 * 1000;
 /// The error for such samples.
-const TOO_FAR: &str = "out of bounds: timestamp is too far in the future";
+const TOO_FAR_IN_FUTURE: &str = "out of bounds: timestamp is too far in the future";
 
 /// The number of pooled request buffers: one per runtime worker that may be decoding.
 const MAX_IDLE: usize = 8;
 /// A larger decompression buffer is freed instead of pooled.
-const MAX_KEPT_BYTES: usize = 4 << 20;
+const MAX_RETAINED_BYTES: usize = 4 << 20;
 /// The maximum number of rejection reasons in a response.
-const MAX_NAMED: usize = 10;
+const MAX_REASONS: usize = 10;
 
 /// The protocol version of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub enum Version {
 
 /// How a request is compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Packing {
+pub enum Compression {
     /// Snappy's block format, which the specifications require.
     Snappy,
     /// Zstandard, which VictoriaMetrics also accepts. It needs less than half of the bytes.
@@ -71,15 +71,15 @@ pub struct Options {
 /// An error that rejects the whole request with status 400. Retrying does not help.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Rejected(pub String);
+pub struct InvalidRequest(pub String);
 
-impl From<Malformed> for Rejected {
+impl From<Malformed> for InvalidRequest {
     fn from(malformed: Malformed) -> Self {
         Self(format!("invalid remote write request: {malformed}"))
     }
 }
 
-impl From<DecodeError> for Rejected {
+impl From<DecodeError> for InvalidRequest {
     fn from(error: DecodeError) -> Self {
         Self(format!("failed to decompress the body: {error}"))
     }
@@ -87,22 +87,22 @@ impl From<DecodeError> for Rejected {
 
 /// The rejected parts of an otherwise accepted request.
 #[derive(Debug, Default)]
-pub struct Refusals {
+pub struct Rejections {
     /// The number of rejections.
     pub count: u64,
     /// The number of samples and histograms rejected because of invalid labels.
     pub invalid_samples: u64,
     /// All rejected samples and histograms, including `invalid_samples`.
     pub samples: u64,
-    named: Vec<String>,
+    reasons: Vec<String>,
 }
 
-impl Refusals {
+impl Rejections {
     /// Records a rejection.
     fn add(&mut self, reason: impl FnOnce() -> String) {
         self.count += 1;
-        if self.named.len() < MAX_NAMED {
-            self.named.push(reason());
+        if self.reasons.len() < MAX_REASONS {
+            self.reasons.push(reason());
         }
     }
 
@@ -115,7 +115,7 @@ impl Refusals {
     /// Appends the metric name to the reasons that were recorded since `count` had the value `since`.
     #[inline]
     fn name_metric(&mut self, since: u64, name: &[u8]) {
-        for reason in self.named.iter_mut().skip(since as usize) {
+        for reason in self.reasons.iter_mut().skip(since as usize) {
             reason
                 .push_str(&format!(" (metric {:?})", String::from_utf8_lossy(&name[..name.len().min(100)])));
         }
@@ -131,8 +131,8 @@ impl Refusals {
     /// Formats the reasons, one per line, followed by the number of omitted ones.
     #[must_use]
     pub fn text(&self) -> String {
-        let mut text = self.named.join("\n");
-        let more = self.count - self.named.len() as u64;
+        let mut text = self.reasons.join("\n");
+        let more = self.count - self.reasons.len() as u64;
         if more > 0 {
             text.push_str(&format!("\nand {more} more"));
         }
@@ -142,17 +142,17 @@ impl Refusals {
 
 /// Turns requests into batches.
 pub struct RequestDecoder {
-    identity: Identity,
-    known: KnownChunks,
+    hasher: SeriesHasher,
+    chunk_cache: ChunkCache,
     options: Options,
-    idle: Mutex<Vec<Memory>>,
+    idle: Mutex<Vec<Buffers>>,
 }
 
 /// The buffers for decoding one request.
 #[derive(Default)]
-struct Memory {
-    unpacked: Vec<u8>,
-    parsed: Parsed,
+struct Buffers {
+    decompressed: Vec<u8>,
+    parsed: ParsedRequest,
     scratch: Scratch,
 }
 
@@ -161,7 +161,12 @@ impl RequestDecoder {
     /// affect the cached series.
     #[must_use]
     pub fn new(options: Options) -> Self {
-        Self { identity: Identity::random(), known: KnownChunks::new(), options, idle: Mutex::default() }
+        Self {
+            hasher: SeriesHasher::random(),
+            chunk_cache: ChunkCache::new(),
+            options,
+            idle: Mutex::default(),
+        }
     }
 
     /// Returns the decoder's options.
@@ -171,58 +176,58 @@ impl RequestDecoder {
     }
 
     /// Decompresses and decodes a request. `now_ms` is the current time in Unix milliseconds. Partial
-    /// rejections are added to `refusals`.
+    /// rejections are added to `rejections`.
     ///
     /// # Errors
-    /// [`Rejected`] if the whole request is invalid.
-    pub fn take(
+    /// [`InvalidRequest`] if the whole request is invalid.
+    pub fn decode(
         &self,
         body: &[u8],
-        packing: Packing,
+        compression: Compression,
         version: Version,
         now_ms: i64,
-        refusals: &mut Refusals,
-    ) -> Result<Taken, Rejected> {
-        let mut memory = self.idle.lock().pop().unwrap_or_default();
-        let unpacked = match packing {
-            Packing::Snappy => unpack_snappy(body, &mut memory.unpacked),
-            Packing::Zstd => unpack_zstd(body, &mut memory.unpacked),
+        rejections: &mut Rejections,
+    ) -> Result<DecodedRequest, InvalidRequest> {
+        let mut buffers = self.idle.lock().pop().unwrap_or_default();
+        let decompressed = match compression {
+            Compression::Snappy => decompress_snappy(body, &mut buffers.decompressed),
+            Compression::Zstd => decompress_zstd(body, &mut buffers.decompressed),
         };
-        let taken = unpacked.and_then(|len| {
-            let Memory { unpacked, parsed, scratch } = &mut memory;
-            self.read(&unpacked[..len], version, now_ms, parsed, scratch, refusals)
+        let decoded = decompressed.and_then(|len| {
+            let Buffers { decompressed, parsed, scratch } = &mut buffers;
+            self.read(&decompressed[..len], version, now_ms, parsed, scratch, rejections)
         });
-        self.put_back(memory);
-        taken
+        self.release(buffers);
+        decoded
     }
 
-    /// Like [`RequestDecoder::take`], for an uncompressed request.
+    /// Like [`RequestDecoder::decode`], for an uncompressed request.
     ///
     /// # Errors
-    /// See [`RequestDecoder::take`].
-    pub fn take_plain(
+    /// See [`RequestDecoder::decode`].
+    pub fn decode_uncompressed(
         &self,
         request: &[u8],
         version: Version,
         now_ms: i64,
-        refusals: &mut Refusals,
-    ) -> Result<Taken, Rejected> {
-        let mut memory = self.idle.lock().pop().unwrap_or_default();
-        let Memory { parsed, scratch, .. } = &mut memory;
-        let taken = self.read(request, version, now_ms, parsed, scratch, refusals);
-        self.put_back(memory);
-        taken
+        rejections: &mut Rejections,
+    ) -> Result<DecodedRequest, InvalidRequest> {
+        let mut buffers = self.idle.lock().pop().unwrap_or_default();
+        let Buffers { parsed, scratch, .. } = &mut buffers;
+        let decoded = self.read(request, version, now_ms, parsed, scratch, rejections);
+        self.release(buffers);
+        decoded
     }
 
     /// Returns the cache statistics.
     #[must_use]
     pub fn stats(&self) -> ChunkStats {
-        self.known.stats()
+        self.chunk_cache.stats()
     }
 
     /// Evicts series that have been idle for ten minutes. Call it once per minute.
     pub fn tick(&self) {
-        self.known.tick();
+        self.chunk_cache.tick();
     }
 
     fn read(
@@ -230,50 +235,50 @@ impl RequestDecoder {
         request: &[u8],
         version: Version,
         now_ms: i64,
-        parsed: &mut Parsed,
+        parsed: &mut ParsedRequest,
         scratch: &mut Scratch,
-        refusals: &mut Refusals,
-    ) -> Result<Taken, Rejected> {
+        rejections: &mut Rejections,
+    ) -> Result<DecodedRequest, InvalidRequest> {
         parsed.clear();
-        let newest = now_ms.saturating_add(MAX_AHEAD_MS);
+        let max_timestamp = now_ms.saturating_add(MAX_AHEAD_MS);
         match version {
-            Version::V1 => v1::parse(request, &self.identity, newest, parsed, refusals)?,
+            Version::V1 => v1::parse(request, &self.hasher, max_timestamp, parsed, rejections)?,
             Version::V2 => {
                 let uses_metadata = self.options != Options::default();
-                let reading = v2::Reading { identity: &self.identity, newest, uses_metadata };
-                v2::parse(request, &reading, parsed, refusals)?;
+                let context = v2::ParseContext { hasher: &self.hasher, max_timestamp, uses_metadata };
+                v2::parse(request, &context, parsed, rejections)?;
             }
         }
-        let texts = Texts { request, symbols: &parsed.symbols, version };
-        let assembly = Assembly {
-            texts,
+        let label_reader = LabelReader { request, symbols: &parsed.symbols, version };
+        let assembler = Assembler {
+            label_reader,
             parsed,
-            identity: &self.identity,
-            known: &self.known,
+            hasher: &self.hasher,
+            chunk_cache: &self.chunk_cache,
             options: &self.options,
-            newest,
+            max_timestamp,
         };
-        assembly.run(scratch, refusals)
+        assembler.run(scratch, rejections)
     }
 
-    fn put_back(&self, mut memory: Memory) {
-        if memory.unpacked.capacity() > MAX_KEPT_BYTES {
-            memory.unpacked = Vec::new();
+    fn release(&self, mut buffers: Buffers) {
+        if buffers.decompressed.capacity() > MAX_RETAINED_BYTES {
+            buffers.decompressed = Vec::new();
         }
-        memory.parsed.clear();
+        buffers.parsed.clear();
         let mut idle = self.idle.lock();
         if idle.len() < MAX_IDLE {
-            idle.push(memory);
+            idle.push(buffers);
         }
     }
 }
 
 /// Decompresses a Snappy block and returns its length. The declared length is checked before allocating.
-fn unpack_snappy(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, Rejected> {
-    let corrupt = |error: snap::Error| Rejected(format!("invalid snappy block: {error}"));
+fn decompress_snappy(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, InvalidRequest> {
+    let corrupt = |error: snap::Error| InvalidRequest(format!("invalid snappy block: {error}"));
     let declared = snap::raw::decompress_len(body).map_err(corrupt)?;
     if declared > MAX_REQUEST {
-        return Err(Rejected(format!(
+        return Err(InvalidRequest(format!(
             "decoded size exceeds the {MAX_REQUEST} bytes limit: the snappy block declares {declared}"
         )));
     }
@@ -284,15 +289,15 @@ fn unpack_snappy(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, Rejected> {
 }
 
 /// Decompresses zstd and returns the length. The window size is also limited, to 8 MiB.
-fn unpack_zstd(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, Rejected> {
+fn decompress_zstd(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, InvalidRequest> {
     let mut decoder = Decoder::new(Encoding::Zstd);
     let mut output = vec![0; OUTPUT_BUFFER];
     buffer.clear();
-    decoder.feed(body, &mut output, |piece| {
-        if buffer.len() + piece.len() > MAX_REQUEST {
-            return Err(Rejected(format!("decoded size exceeds the {MAX_REQUEST} bytes limit")));
+    decoder.feed(body, &mut output, |chunk| {
+        if buffer.len() + chunk.len() > MAX_REQUEST {
+            return Err(InvalidRequest(format!("decoded size exceeds the {MAX_REQUEST} bytes limit")));
         }
-        buffer.extend_from_slice(piece);
+        buffer.extend_from_slice(chunk);
         Ok(())
     })?;
     decoder.finish()?;

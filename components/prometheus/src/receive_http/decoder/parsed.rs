@@ -16,7 +16,7 @@ pub(super) const MAX_SERIES: usize = 1 << 20;
 /// The memory limit for histograms and exemplars.
 pub(super) const MAX_DETAIL_BYTES: usize = 64 << 20;
 /// Vectors with a larger capacity are freed after a request instead of reused.
-const MAX_KEPT: usize = 64 << 10;
+const MAX_RETAINED_CAPACITY: usize = 64 << 10;
 
 /// A series whose labels have not been decoded.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Series {
     /// The range of its message in the request.
     pub from: u32,
     pub to: u32,
-    pub said: Said,
+    pub metadata_refs: MetadataRefs,
     /// The last row of the series in this message.
     pub last_row: Option<u32>,
     /// The source index, which determines the routing key.
@@ -35,7 +35,7 @@ pub(super) struct Series {
 
 /// The metadata of a remote write 2.0 series, as symbol references.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Said {
+pub(super) struct MetadataRefs {
     /// The number in `Metadata.MetricType`.
     pub kind: u8,
     pub help: u32,
@@ -62,7 +62,7 @@ pub(super) struct Symbol {
 
 /// A parsed request.
 #[derive(Default)]
-pub(super) struct Parsed {
+pub(super) struct ParsedRequest {
     pub series: Vec<Series>,
     pub rows: Vec<Row>,
     /// Histograms with their row indices, in row order.
@@ -75,7 +75,7 @@ pub(super) struct Parsed {
     detail_bytes: usize,
 }
 
-impl Parsed {
+impl ParsedRequest {
     /// Resets the buffers for the next request.
     pub fn clear(&mut self) {
         reset(&mut self.series);
@@ -111,7 +111,7 @@ impl Parsed {
     /// Adds an exemplar to the current series.
     pub fn push_exemplar(&mut self, from: usize, to: usize) -> Result<(), Malformed> {
         // The shortest label takes eight bytes on the wire and eight times as many in memory.
-        self.details(size_of::<model::Exemplar>() + 8 * (to - from))?;
+        self.reserve_details(size_of::<model::Exemplar>() + 8 * (to - from))?;
         self.exemplars.push((self.series.len() as u32, from as u32, to as u32));
         Ok(())
     }
@@ -122,7 +122,7 @@ impl Parsed {
     }
 
     /// Counts memory for histograms and exemplars before it is allocated.
-    pub fn details(&mut self, bytes: usize) -> Result<(), Malformed> {
+    pub fn reserve_details(&mut self, bytes: usize) -> Result<(), Malformed> {
         self.detail_bytes += bytes;
         if self.detail_bytes > MAX_DETAIL_BYTES {
             return Err(Malformed(
@@ -133,13 +133,13 @@ impl Parsed {
     }
 
     /// Removes the rows from `row` on, with their details, when their series is rejected.
-    pub fn take_back(&mut self, row: usize) {
+    pub fn truncate_rows(&mut self, row: usize) {
         self.rows.truncate(row);
         let row = row as u32;
         let series = self.series.len() as u32;
-        truncate_from(&mut self.histograms, |(of, _)| *of >= row);
-        truncate_from(&mut self.created, |(of, _)| *of >= row);
-        truncate_from(&mut self.exemplars, |(of, ..)| *of >= series);
+        truncate_from(&mut self.histograms, |(index, _)| *index >= row);
+        truncate_from(&mut self.created, |(index, _)| *index >= row);
+        truncate_from(&mut self.exemplars, |(index, ..)| *index >= series);
     }
 }
 
@@ -152,7 +152,7 @@ fn truncate_from<T>(all: &mut Vec<T>, is_beyond: impl Fn(&T) -> bool) {
 /// Clears a vector, and frees it if it has grown unusually large.
 pub(super) fn reset<T>(all: &mut Vec<T>) {
     all.clear();
-    if all.capacity() > MAX_KEPT {
+    if all.capacity() > MAX_RETAINED_CAPACITY {
         *all = Vec::new();
     }
 }

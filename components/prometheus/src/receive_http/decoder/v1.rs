@@ -3,9 +3,9 @@
 //! Prometheus.
 
 use super::histogram;
-use super::identity::{Identity, LastPlace, Place};
-use super::parsed::{Parsed, Said, Series};
-use super::{Refusals, TOO_FAR};
+use super::identity::{LastRoute, RoutingLabels, SeriesHasher};
+use super::parsed::{MetadataRefs, ParsedRequest, Series};
+use super::{Rejections, TOO_FAR_IN_FUTURE};
 use proto::wire::{Malformed, Reader, Value};
 
 const LABEL: u8 = 0x0a;
@@ -16,16 +16,16 @@ const LABEL: u8 = 0x0a;
 /// [`Malformed`] if the message is invalid, which rejects the whole request.
 pub(super) fn parse(
     request: &[u8],
-    identity: &Identity,
-    newest: i64,
-    into: &mut Parsed,
-    refusals: &mut Refusals,
+    hasher: &SeriesHasher,
+    max_timestamp: i64,
+    into: &mut ParsedRequest,
+    rejections: &mut Rejections,
 ) -> Result<(), Malformed> {
     let mut reader = Reader::new(request);
-    let mut last = LastPlace::default();
+    let mut last = LastRoute::default();
     while let Some((number, value)) = reader.field()? {
         if number == 1 {
-            series(value.bytes()?, request, (identity, newest), &mut last, into, refusals)?;
+            series(value.bytes()?, request, (hasher, max_timestamp), &mut last, into, rejections)?;
         }
     }
     Ok(())
@@ -34,31 +34,31 @@ pub(super) fn parse(
 fn series<'a>(
     message: Reader<'a>,
     request: &'a [u8],
-    (identity, newest): (&Identity, i64),
-    last: &mut LastPlace<'a>,
-    into: &mut Parsed,
-    refusals: &mut Refusals,
+    (hasher, max_timestamp): (&SeriesHasher, i64),
+    last: &mut LastRoute<'a>,
+    into: &mut ParsedRequest,
+    rejections: &mut Rejections,
 ) -> Result<(), Malformed> {
     let (first_row, first_exemplar) = (into.rows.len(), into.exemplars.len());
-    let rejected_before = refusals.count;
+    let rejected_before = rejections.count;
     let mut rest = message;
-    let mut place = Place::default();
+    let mut routing = RoutingLabels::default();
     while rest.rest().first() == Some(&LABEL) {
         rest.varint()?;
-        find_place(rest.bytes()?, &mut place)?;
+        check_routing_label(rest.bytes()?, &mut routing)?;
     }
     let labels_end = rest.position();
     let mut scattered = false;
     while let Some((number, value)) = rest.field()? {
         match number {
             1 => {
-                find_place(value.bytes()?, &mut place)?;
+                check_routing_label(value.bytes()?, &mut routing)?;
                 scattered = true;
             }
             2 => {
                 let (value, timestamp) = sample(value.bytes()?)?;
-                if timestamp > newest {
-                    refusals.sample(|| TOO_FAR.to_owned());
+                if timestamp > max_timestamp {
+                    rejections.sample(|| TOO_FAR_IN_FUTURE.to_owned());
                 } else {
                     into.push_row(value, timestamp)?;
                 }
@@ -67,31 +67,34 @@ fn series<'a>(
                 let exemplar = value.bytes()?;
                 into.push_exemplar(exemplar.position(), exemplar.end())?;
             }
-            4 => histogram::read(value.bytes()?, into)?.push(newest, into, refusals)?,
+            4 => histogram::read(value.bytes()?, into)?.push(max_timestamp, into, rejections)?,
             _ => {}
         }
     }
-    refusals.name_metric(rejected_before, place.name);
+    rejections.name_metric(rejected_before, routing.name);
     if into.rows.len() == first_row && into.exemplars.len() == first_exemplar {
         return Ok(());
     }
     let (from, to) = (message.position(), message.end());
-    let key =
-        if scattered { scattered_key(message, identity)? } else { identity.of(&request[from..labels_end]) };
+    let key = if scattered {
+        scattered_key(message, hasher)?
+    } else {
+        hasher.hash_bytes(&request[from..labels_end])
+    };
     let last_row = (into.rows.len() > first_row).then(|| into.rows.len() as u32 - 1);
-    let source = last.source(place);
+    let source = last.source(routing);
     into.push_series(Series {
         key,
         from: from as u32,
         to: to as u32,
-        said: Said::default(),
+        metadata_refs: MetadataRefs::default(),
         last_row,
         source,
     })
 }
 
 /// Computes the key of a series whose labels are not all at the start of its message.
-fn scattered_key(message: Reader<'_>, identity: &Identity) -> Result<u128, Malformed> {
+fn scattered_key(message: Reader<'_>, hasher: &SeriesHasher) -> Result<u128, Malformed> {
     let mut all = Vec::new();
     each_label(message, |name, value| {
         for part in [name, value] {
@@ -99,18 +102,18 @@ fn scattered_key(message: Reader<'_>, identity: &Identity) -> Result<u128, Malfo
             all.extend_from_slice(part);
         }
     })?;
-    Ok(identity.of(&all))
+    Ok(hasher.hash_bytes(&all))
 }
 
 /// Visits the name and value of each label of a `TimeSeries` or `Exemplar`, in wire order.
 pub(super) fn each_label<'a>(
     mut message: Reader<'a>,
-    mut take: impl FnMut(&'a [u8], &'a [u8]),
+    mut visit: impl FnMut(&'a [u8], &'a [u8]),
 ) -> Result<(), Malformed> {
     while let Some((number, value)) = message.field()? {
         if number == 1 {
             let (name, value) = label(value.bytes()?)?;
-            take(name, value);
+            visit(name, value);
         }
     }
     Ok(())
@@ -126,10 +129,10 @@ fn label(message: Reader<'_>) -> Result<(&[u8], &[u8]), Malformed> {
     {
         return Ok((name, value));
     }
-    any_label(message)
+    label_slow(message)
 }
 
-fn any_label(mut message: Reader<'_>) -> Result<(&[u8], &[u8]), Malformed> {
+fn label_slow(mut message: Reader<'_>) -> Result<(&[u8], &[u8]), Malformed> {
     let (mut name, mut text) = (&[][..], &[][..]);
     while let Some((number, value)) = message.field()? {
         match number {
@@ -143,20 +146,20 @@ fn any_label(mut message: Reader<'_>) -> Result<(&[u8], &[u8]), Malformed> {
 
 /// Records a label if it affects routing. Other labels are validated only on a cache miss.
 #[inline]
-fn find_place<'a>(message: Reader<'a>, place: &mut Place<'a>) -> Result<(), Malformed> {
+fn check_routing_label<'a>(message: Reader<'a>, routing: &mut RoutingLabels<'a>) -> Result<(), Malformed> {
     match message.rest() {
-        [0x0a, 3 | 8, ..] => note_place(message, place),
+        [0x0a, 3 | 8, ..] => record_routing_label(message, routing),
         [0x0a, 0..0x80, ..] => Ok(()),
-        _ => note_place(message, place),
+        _ => record_routing_label(message, routing),
     }
 }
 
-fn note_place<'a>(message: Reader<'a>, place: &mut Place<'a>) -> Result<(), Malformed> {
+fn record_routing_label<'a>(message: Reader<'a>, routing: &mut RoutingLabels<'a>) -> Result<(), Malformed> {
     let (name, value) = label(message)?;
     match name {
-        b"__name__" => place.name = value,
-        b"instance" => place.instance = value,
-        b"job" => place.job = value,
+        b"__name__" => routing.name = value,
+        b"instance" => routing.instance = value,
+        b"job" => routing.job = value,
         _ => {}
     }
     Ok(())
@@ -172,10 +175,10 @@ fn sample(message: Reader<'_>) -> Result<(f64, i64), Malformed> {
             return Ok((f64::from_le_bytes(*bits), timestamp as i64));
         }
     }
-    any_sample(message)
+    sample_slow(message)
 }
 
-fn any_sample(mut message: Reader<'_>) -> Result<(f64, i64), Malformed> {
+fn sample_slow(mut message: Reader<'_>) -> Result<(f64, i64), Malformed> {
     let (mut value, mut timestamp) = (0.0, 0);
     while let Some((number, field)) = message.field()? {
         match number {

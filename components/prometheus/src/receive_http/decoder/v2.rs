@@ -5,46 +5,46 @@
 //! (<https://prometheus.io/docs/specs/prw/remote_write_spec_2_0/#partial-write>).
 
 use super::histogram;
-use super::identity::{Identity, LastPlace, Place};
-use super::parsed::{Parsed, Said, Series, Symbol};
-use super::{Refusals, Rejected, TOO_FAR};
+use super::identity::{LastRoute, RoutingLabels, SeriesHasher};
+use super::parsed::{MetadataRefs, ParsedRequest, Series, Symbol};
+use super::{InvalidRequest, Rejections, TOO_FAR_IN_FUTURE};
 use proto::wire::{Malformed, Reader, Value};
 
 /// The maximum number of symbols. A symbol can take two bytes on the wire and 32 in memory.
 const MAX_SYMBOLS: usize = 1 << 20;
 
 /// The parameters for parsing a request.
-pub(super) struct Reading<'r> {
-    pub identity: &'r Identity,
+pub(super) struct ParseContext<'r> {
+    pub hasher: &'r SeriesHasher,
     /// The latest accepted timestamp, in milliseconds.
-    pub newest: i64,
+    pub max_timestamp: i64,
     /// Whether metadata is used.
     pub uses_metadata: bool,
 }
 
-/// Parses a request. Errors in single series are added to `refusals`.
+/// Parses a request. Errors in single series are added to `rejections`.
 ///
 /// # Errors
-/// [`Rejected`] if the message is invalid, which rejects the whole request.
+/// [`InvalidRequest`] if the message is invalid, which rejects the whole request.
 pub(super) fn parse(
     request: &[u8],
-    reading: &Reading<'_>,
-    into: &mut Parsed,
-    refusals: &mut Refusals,
-) -> Result<(), Rejected> {
-    symbols(request, reading.identity, into)?;
+    context: &ParseContext<'_>,
+    into: &mut ParsedRequest,
+    rejections: &mut Rejections,
+) -> Result<(), InvalidRequest> {
+    symbols(request, context.hasher, into)?;
     let mut reader = Reader::new(request);
-    let mut last = LastPlace::default();
+    let mut last = LastRoute::default();
     while let Some((number, value)) = reader.field()? {
         if number == 5 {
-            series(value.bytes()?, request, reading, &mut last, into, refusals)?;
+            series(value.bytes()?, request, context, &mut last, into, rejections)?;
         }
     }
     Ok(())
 }
 
 /// Reads the symbol table in a separate pass, because it may follow the series.
-fn symbols(request: &[u8], identity: &Identity, into: &mut Parsed) -> Result<(), Malformed> {
+fn symbols(request: &[u8], hasher: &SeriesHasher, into: &mut ParsedRequest) -> Result<(), Malformed> {
     let mut reader = Reader::new(request);
     while let Some((number, value)) = reader.field()? {
         if number == 4 {
@@ -53,7 +53,7 @@ fn symbols(request: &[u8], identity: &Identity, into: &mut Parsed) -> Result<(),
             }
             let text = value.bytes()?;
             let (from, to) = (text.position() as u32, text.end() as u32);
-            into.symbols.push(Symbol { from, to, hash: identity.of(text.rest()) });
+            into.symbols.push(Symbol { from, to, hash: hasher.hash_bytes(text.rest()) });
         }
     }
     Ok(())
@@ -68,14 +68,14 @@ pub(super) fn text<'a>(request: &'a [u8], symbols: &[Symbol], number: u64) -> Op
 fn series<'a>(
     message: Reader<'a>,
     request: &'a [u8],
-    reading: &Reading<'_>,
-    last: &mut LastPlace<'a>,
-    into: &mut Parsed,
-    refusals: &mut Refusals,
-) -> Result<(), Rejected> {
+    context: &ParseContext<'_>,
+    last: &mut LastRoute<'a>,
+    into: &mut ParsedRequest,
+    rejections: &mut Rejections,
+) -> Result<(), InvalidRequest> {
     let (first_row, first_exemplar) = (into.rows.len(), into.exemplars.len());
-    let rejected_before = refusals.count;
-    let mut said = Said::default();
+    let rejected_before = rejections.count;
+    let mut metadata_refs = MetadataRefs::default();
     let (mut labels, mut label_fields) = (None, 0);
     let mut rest = message;
     while let Some((number, value)) = rest.field()? {
@@ -84,13 +84,13 @@ fn series<'a>(
                 label_fields += 1;
                 labels = Some(value);
             }
-            2 => sample(value.bytes()?, reading.newest, into, refusals)?,
-            3 => histogram::read(value.bytes()?, into)?.push(reading.newest, into, refusals)?,
+            2 => sample(value.bytes()?, context.max_timestamp, into, rejections)?,
+            3 => histogram::read(value.bytes()?, into)?.push(context.max_timestamp, into, rejections)?,
             4 => {
                 let exemplar = value.bytes()?;
                 into.push_exemplar(exemplar.position(), exemplar.end())?;
             }
-            5 => said = metadata(value.bytes()?)?,
+            5 => metadata_refs = metadata(value.bytes()?)?,
             _ => {}
         }
     }
@@ -99,37 +99,46 @@ fn series<'a>(
         Some(Value::Bytes(packed)) if label_fields == 1 => References::Packed(packed),
         _ => References::Fields(message),
     };
-    let identified = identify(labels, request, said, reading, into)?;
-    if let Ok((_, place)) = &identified {
-        refusals.name_metric(rejected_before, place.name);
+    let identified = identify(labels, request, metadata_refs, context, into)?;
+    if let Ok((_, routing)) = &identified {
+        rejections.name_metric(rejected_before, routing.name);
     }
     match identified {
         Err(reason) => {
-            refusals.invalid(rows, || reason);
-            into.take_back(first_row);
+            rejections.invalid(rows, || reason);
+            into.truncate_rows(first_row);
         }
-        Ok(_) if rows == 0 && into.exemplars.len() == first_exemplar => refusals.add(|| NOTHING.to_owned()),
-        Ok((key, place)) => {
+        Ok(_) if rows == 0 && into.exemplars.len() == first_exemplar => {
+            rejections.add(|| EMPTY_SERIES.to_owned())
+        }
+        Ok((key, routing)) => {
             let last_row = (rows > 0).then(|| into.rows.len() as u32 - 1);
             let (from, to) = (message.position() as u32, message.end() as u32);
-            into.push_series(Series { key, from, to, said, last_row, source: last.source(place) })?;
+            into.push_series(Series {
+                key,
+                from,
+                to,
+                metadata_refs,
+                last_row,
+                source: last.source(routing),
+            })?;
         }
     }
     Ok(())
 }
 
 /// The error for an empty series.
-const NOTHING: &str = "a time series must have at least one sample or histogram";
+const EMPTY_SERIES: &str = "a time series must have at least one sample or histogram";
 
 fn sample(
     message: Reader<'_>,
-    newest: i64,
-    into: &mut Parsed,
-    refusals: &mut Refusals,
+    max_timestamp: i64,
+    into: &mut ParsedRequest,
+    rejections: &mut Rejections,
 ) -> Result<(), Malformed> {
     let (value, timestamp, start) = read_sample(message)?;
-    if timestamp > newest {
-        refusals.sample(|| TOO_FAR.to_owned());
+    if timestamp > max_timestamp {
+        rejections.sample(|| TOO_FAR_IN_FUTURE.to_owned());
         return Ok(());
     }
     let row = into.push_row(value, timestamp)?;
@@ -160,79 +169,82 @@ fn read_sample(mut message: Reader<'_>) -> Result<(f64, i64, i64), Malformed> {
     Ok((value, timestamp, start))
 }
 
-fn metadata(mut message: Reader<'_>) -> Result<Said, Malformed> {
-    let mut said = Said::default();
+fn metadata(mut message: Reader<'_>) -> Result<MetadataRefs, Malformed> {
+    let mut metadata_refs = MetadataRefs::default();
     while let Some((number, value)) = message.field()? {
         match number {
-            1 => said.kind = u8::try_from(value.varint()?).unwrap_or_default(), // unknown means unspecified
-            3 => said.help = value.varint()? as u32,
-            4 => said.unit = value.varint()? as u32,
+            1 => metadata_refs.kind = u8::try_from(value.varint()?).unwrap_or_default(), // unknown means unspecified
+            3 => metadata_refs.help = value.varint()? as u32,
+            4 => metadata_refs.unit = value.varint()? as u32,
             _ => {}
         }
     }
-    Ok(said)
+    Ok(metadata_refs)
 }
 
 /// Returns the key and routing labels of a series, or why its references are invalid.
 fn identify<'a>(
     labels: References<'a>,
     request: &'a [u8],
-    said: Said,
-    reading: &Reading<'_>,
-    parsed: &Parsed,
-) -> Result<Result<(u128, Place<'a>), String>, Malformed> {
+    metadata_refs: MetadataRefs,
+    context: &ParseContext<'_>,
+    parsed: &ParsedRequest,
+) -> Result<Result<(u128, RoutingLabels<'a>), String>, Malformed> {
     let symbols = &parsed.symbols;
-    let identity = reading.identity;
+    let hasher = context.hasher;
     let mut key = 0;
-    let mut place = Place::default();
-    let mut wrong = None;
-    let even = labels.each(|name, value| {
-        let (Some(name_symbol), Some(value_symbol)) = (at(symbols, name), at(symbols, value)) else {
+    let mut routing = RoutingLabels::default();
+    let mut error = None;
+    let is_paired = labels.each(|name, value| {
+        let (Some(name_symbol), Some(value_symbol)) = (symbol_at(symbols, name), symbol_at(symbols, value))
+        else {
             let size = symbols.len();
-            wrong.get_or_insert_with(|| {
+            error.get_or_insert_with(|| {
                 format!("labels refer to symbols {name} and {value}, but there are only {size}")
             });
             return;
         };
-        key = identity.then(key, name_symbol.hash.wrapping_add(value_symbol.hash.rotate_left(37)));
+        key = hasher.combine(key, name_symbol.hash.wrapping_add(value_symbol.hash.rotate_left(37)));
         // Check the length first, to skip labels that cannot affect routing.
         if matches!(name_symbol.to - name_symbol.from, 3 | 8) {
             let text = |symbol: &Symbol| &request[symbol.from as usize..symbol.to as usize];
             match text(name_symbol) {
-                b"__name__" => place.name = text(value_symbol),
-                b"instance" => place.instance = text(value_symbol),
-                b"job" => place.job = text(value_symbol),
+                b"__name__" => routing.name = text(value_symbol),
+                b"instance" => routing.instance = text(value_symbol),
+                b"job" => routing.job = text(value_symbol),
                 _ => {}
             }
         }
     })?;
-    if !even {
-        wrong.get_or_insert_with(|| "a label has no value".to_owned());
+    if !is_paired {
+        error.get_or_insert_with(|| "a label has no value".to_owned());
     }
-    let (Some(help), Some(unit)) = (at(symbols, u64::from(said.help)), at(symbols, u64::from(said.unit)))
-    else {
+    let (Some(help), Some(unit)) = (
+        symbol_at(symbols, u64::from(metadata_refs.help)),
+        symbol_at(symbols, u64::from(metadata_refs.unit)),
+    ) else {
         let size = symbols.len();
         return Ok(Err(format!(
             "metadata refers to symbols {} and {}, but there are only {size}",
-            said.help, said.unit
+            metadata_refs.help, metadata_refs.unit
         )));
     };
-    if reading.uses_metadata {
-        key = [u128::from(said.kind), help.hash, unit.hash]
+    if context.uses_metadata {
+        key = [u128::from(metadata_refs.kind), help.hash, unit.hash]
             .into_iter()
-            .fold(key, |key, part| identity.then(key, part));
+            .fold(key, |key, part| hasher.combine(key, part));
     }
-    Ok(wrong.map_or(Ok((key, place)), Err))
+    Ok(error.map_or(Ok((key, routing)), Err))
 }
 
-fn at(symbols: &[Symbol], number: u64) -> Option<&Symbol> {
+fn symbol_at(symbols: &[Symbol], number: u64) -> Option<&Symbol> {
     symbols.get(usize::try_from(number).ok()?)
 }
 
 /// Visits the references of every label of a `TimeSeries` or `Exemplar`; false if the last one has
 /// no value.
-pub(super) fn each_label(message: Reader<'_>, take: impl FnMut(u64, u64)) -> Result<bool, Malformed> {
-    References::Fields(message).each(take)
+pub(super) fn each_label(message: Reader<'_>, visit: impl FnMut(u64, u64)) -> Result<bool, Malformed> {
+    References::Fields(message).each(visit)
 }
 
 /// Where a message's references to symbols are.
@@ -246,7 +258,7 @@ enum References<'a> {
 impl References<'_> {
     /// See [`each_label`].
     #[inline]
-    fn each(self, mut take: impl FnMut(u64, u64)) -> Result<bool, Malformed> {
+    fn each(self, mut visit: impl FnMut(u64, u64)) -> Result<bool, Malformed> {
         let mut message = match self {
             Self::Packed(mut packed) => {
                 while !packed.is_empty() {
@@ -254,7 +266,7 @@ impl References<'_> {
                     if packed.is_empty() {
                         return Ok(false);
                     }
-                    take(name, packed.varint()?);
+                    visit(name, packed.varint()?);
                 }
                 return Ok(true);
             }
@@ -263,7 +275,7 @@ impl References<'_> {
         let mut name = None;
         let mut reference = |number: u64| match name.take() {
             None => name = Some(number),
-            Some(name) => take(name, number),
+            Some(name) => visit(name, number),
         };
         while let Some((number, value)) = message.field()? {
             match (number, value) {

@@ -17,18 +17,18 @@ use tokio::time::Instant;
 
 const FILE: &str = "peers";
 /// How long a node is remembered, as the cluster remembers lost ones.
-const REMEMBERED: Duration = Duration::from_secs(3600);
+const RETENTION: Duration = Duration::from_secs(3600);
 /// The most nodes that are expected back.
 const MAX_EXPECTED: usize = 1024;
 
 /// A node that had been absent for `ago` at the instant `at`.
 #[derive(Clone, Copy)]
-struct Since {
+struct Absence {
     at: Instant,
     ago: Duration,
 }
 
-impl Since {
+impl Absence {
     fn ago(self, now: Instant) -> Duration {
         self.ago + (now - self.at)
     }
@@ -36,17 +36,17 @@ impl Since {
 
 /// See the module.
 #[derive(Default)]
-pub(super) struct Absent {
+pub(super) struct AbsentNodes {
     /// Nodes that the cluster does not list as lost.
-    expected: BTreeMap<String, Since>,
+    expected: BTreeMap<String, Absence>,
     /// Those of them that are expected only because they were members when the file was written, and when
     /// that was.
     previous_members: Option<(BTreeSet<String>, SystemTime)>,
     /// The cluster's lost nodes at the last update.
-    lost: Vec<(String, Since)>,
+    lost: Vec<(String, Absence)>,
 }
 
-impl Absent {
+impl AbsentNodes {
     /// Expects the nodes that the previous process has recorded.
     pub(super) fn load(directory: &Path, now: Instant) -> Self {
         let (mut absent, mut members, path) = (Self::default(), BTreeSet::new(), directory.join(FILE));
@@ -55,7 +55,7 @@ impl Absent {
             let since = since.parse().ok().and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
             members.extend(since.is_none().then(|| name.to_owned()));
             let ago = since.and_then(|since| since.elapsed().ok()).unwrap_or_default();
-            absent.expected.insert(name.to_owned(), Since { at: now, ago });
+            absent.expected.insert(name.to_owned(), Absence { at: now, ago });
         }
         let written = std::fs::metadata(path).and_then(|file| file.modified());
         absent.previous_members = written.ok().map(|written| (members, written));
@@ -68,7 +68,7 @@ impl Absent {
             members.remove(&node);
         }
         if self.expected.len() < MAX_EXPECTED {
-            self.expected.insert(node, Since { at: now, ago: Duration::ZERO });
+            self.expected.insert(node, Absence { at: now, ago: Duration::ZERO });
         }
     }
 
@@ -84,8 +84,8 @@ impl Absent {
         for member in members.iter().filter(|member| member.state != State::Terminating) {
             self.expected.remove(&member.name);
         }
-        self.expected.retain(|_, since| since.ago(now) < REMEMBERED);
-        self.lost = lost.into_iter().map(|node| (node.name, Since { at: now, ago: node.ago })).collect();
+        self.expected.retain(|_, since| since.ago(now) < RETENTION);
+        self.lost = lost.into_iter().map(|node| (node.name, Absence { at: now, ago: node.ago })).collect();
     }
 
     /// Returns the absent nodes, with the time since each disappeared.
@@ -126,7 +126,7 @@ mod tests {
         let (directory, now) = (tempfile::tempdir().unwrap(), Instant::now());
         let nodes = [("gone".to_owned(), Some(Duration::from_secs(600))), ("member".to_owned(), None)];
         save(directory.path(), &nodes.into()).unwrap();
-        let [gone, member] = &Absent::load(directory.path(), now).list(now)[..] else { panic!() };
+        let [gone, member] = &AbsentNodes::load(directory.path(), now).list(now)[..] else { panic!() };
         assert!(gone.0 == "gone" && gone.1 >= Duration::from_secs(600));
         assert_eq!(*member, ("member".to_owned(), Duration::ZERO));
     }

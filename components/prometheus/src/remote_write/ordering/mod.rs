@@ -17,13 +17,13 @@ use cluster::Cluster;
 use futures_util::future::join_all;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
-use remote_write::{BacklogReport, Delivery, Drained, EndpointQueue, MAX_ROUND_SOURCES, Shipped};
+use remote_write::{BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, ShipResult};
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument as _;
 
-use absent::Absent;
+use absent::AbsentNodes;
 use messages::{Request, Response};
 use rounds::Rounds;
 
@@ -66,7 +66,7 @@ struct Endpoints(Mutex<HashMap<String, Arc<Reporter>>>);
 /// What one endpoint reports to peers.
 struct Reporter {
     backlog: Mutex<Backlog>,
-    absent: Mutex<Absent>,
+    absent: Mutex<AbsentNodes>,
     /// The sources that were held when the endpoint stopped for its replacement.
     held: Mutex<Vec<u64>>,
 }
@@ -82,11 +82,11 @@ impl Ordering {
     pub(super) fn new(cluster: Cluster, id: &str, wait: BacklogWait) -> Self {
         let kind = format!("remote_write.ordering {id}");
         let endpoints = Arc::new(Endpoints::default());
-        let (served, data) = (endpoints.clone(), Handle::current());
+        let (served, runtime) = (endpoints.clone(), Handle::current());
         cluster.on_request(&kind, move |body: Bytes| {
             // A report scans the queue, which is too much work for the thread that sends heartbeats.
             let endpoints = served.clone();
-            let response = data.spawn(async move { endpoints.respond(&body) });
+            let response = runtime.spawn(async move { endpoints.respond(&body) });
             async move { response.await.map_err(|_| "the node is shutting down".to_owned())? }
         });
         Self { peers: Peers { cluster, kind }, wait: wait.0, endpoints }
@@ -106,7 +106,7 @@ impl Ordering {
                 }
                 std::mem::take(&mut *replaced.absent.lock())
             }
-            None => Absent::load(directory, Instant::now()),
+            None => AbsentNodes::load(directory, Instant::now()),
         };
         let reporter = Arc::new(Reporter {
             backlog: Mutex::new(Backlog::Live(queue.clone())),
@@ -168,16 +168,16 @@ pub(super) struct Registration {
 
 impl Registration {
     /// Stops the endpoint without sending its held samples, and leaves its holds to its replacement.
-    pub(super) async fn stop_for_replacement(&self, delivery: Delivery) -> Drained {
+    pub(super) async fn stop_for_replacement(&self, delivery: Delivery) -> DrainResult {
         *self.reporter.held.lock() = delivery.queue().begin_round().sources;
-        delivery.shutdown_for_others(Duration::ZERO).await.drained()
+        delivery.shutdown_for_handover(Duration::ZERO).await.drained()
     }
 
     /// Runs the backlog transfer of a node that leaves, and announces a remainder that is certain or likely.
-    pub(super) async fn announce_remainder(&self, transfer: impl Future<Output = Shipped>) {
+    pub(super) async fn announce_remainder(&self, transfer: impl Future<Output = ShipResult>) {
         let mut transfer = std::pin::pin!(transfer);
         match timeout(SLOW_TRANSFER, &mut transfer).await {
-            Ok(Shipped { left: 0, .. }) => {}
+            Ok(ShipResult { remaining: 0, .. }) => {}
             Ok(_) => self.announce_backlog().await,
             Err(_) => _ = tokio::join!(transfer, self.announce_backlog()),
         }

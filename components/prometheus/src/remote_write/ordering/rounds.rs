@@ -65,7 +65,7 @@ impl Rounds {
             let round = self.queue.begin_round();
             let (members, absent) = self.membership();
             let decision = if round.sources.is_empty() {
-                self.coordinator.rest();
+                self.coordinator.suspend();
                 Decision::default()
             } else {
                 let peers = self.query(&round, &members, &absent).await;
@@ -78,13 +78,13 @@ impl Rounds {
             self.save_peers(&round, &decision, &members, &absent).await;
 
             interval = if decision.has_changed { MIN_INTERVAL } else { (interval * 2).min(MAX_INTERVAL) };
-            let pause = MIN_INTERVAL.max(INTERVAL_PER_MEMBER * members.len() as u32);
+            let min_delay = MIN_INTERVAL.max(INTERVAL_PER_MEMBER * members.len() as u32);
             if !round.sources.is_empty() {
-                sleep(pause).await;
+                sleep(min_delay).await;
             }
             tokio::select! {
                 () = self.queue.hold_begun() => interval = MIN_INTERVAL,
-                () = sleep(interval.saturating_sub(pause)) => {}
+                () = sleep(interval.saturating_sub(min_delay)) => {}
             }
         }
     }

@@ -115,8 +115,8 @@ impl Node {
     /// Acquires the target and scrapes it.
     fn scrape(&self, times: &[i64]) {
         let consumer = self.delivery.consumer();
-        consumer.each((), |queue| queue.pause(TARGET));
-        consumer.each((), |queue| queue.resume(TARGET));
+        consumer.for_each_queue((), |queue| queue.pause(TARGET));
+        consumer.for_each_queue((), |queue| queue.resume(TARGET));
         times.iter().for_each(|time| consumer.consume(testkit::samples(TARGET, *time, &[1.0])));
     }
 
@@ -128,7 +128,7 @@ impl Node {
     async fn crash(self) {
         self.cluster.shutdown();
         drop(self.registration);
-        drop(self.delivery.shutdown_for_others(Duration::ZERO).await);
+        drop(self.delivery.shutdown_for_handover(Duration::ZERO).await);
     }
 }
 
@@ -202,8 +202,8 @@ async fn node_leaving_with_disk_backlog_is_awaited() {
     a.until_failing().await;
     a.cluster.drain(Duration::from_secs(10)).await;
     until(|| b.cluster.peers().iter().any(|peer| peer.state == cluster::State::Terminating)).await;
-    a.registration.announce_remainder(async { Shipped { samples: 0, left: 1 } }).await;
-    a.cluster.farewell().await;
+    a.registration.announce_remainder(async { ShipResult { samples: 0, remaining: 1 } }).await;
+    a.cluster.announce_leave().await;
     a.crash().await;
     until(|| b.cluster.peers().len() == 1).await;
     b.scrape(&[2]);

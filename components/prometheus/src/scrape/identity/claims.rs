@@ -8,7 +8,7 @@ use cluster::{ClaimEvent, domain_of_rank};
 use scrape::Engine;
 use tokio::sync::{mpsc, watch};
 
-use super::super::ownership::{self, Share};
+use super::super::ownership::{self, TargetShare};
 use super::ReplicaKeys;
 use super::domain::{Domain, Member, Message};
 
@@ -19,7 +19,7 @@ const CAPACITY: usize = 256;
 pub(in crate::scrape) struct ReplicaClaims {
     keys: Arc<ReplicaKeys>,
     engine: Arc<Engine>,
-    share: Arc<Share>,
+    share: Arc<TargetShare>,
     member: Member,
     messages: mpsc::Receiver<Message>,
     changes: watch::Receiver<()>,
@@ -40,14 +40,18 @@ impl Drop for ReplicaClaims {
 }
 
 impl ReplicaClaims {
-    pub(in crate::scrape) fn new(keys: Arc<ReplicaKeys>, engine: Arc<Engine>, share: Arc<Share>) -> Self {
+    pub(in crate::scrape) fn new(
+        keys: Arc<ReplicaKeys>,
+        engine: Arc<Engine>,
+        share: Arc<TargetShare>,
+    ) -> Self {
         let (sender, messages) = mpsc::channel(CAPACITY);
-        let located = engine.clone();
+        let zone_source = engine.clone();
         let member = Member {
             id: keys.pool.directory.next_member(),
             messages: sender,
             weigher: Arc::new(ownership::weigher(engine.clone())),
-            locator: Arc::new(move || located.zones()),
+            locator: Arc::new(move || zone_source.zones()),
         };
         let changes = keys.pool.changes.clone();
         let (wanted, domains, sources, releases) = Default::default();
@@ -91,13 +95,13 @@ impl ReplicaClaims {
                         return Some(ClaimEvent::Start(start));
                     }
                     Message::Event(domain, ClaimEvent::Stop(stop)) => {
-                        if self.stops(&domain, stop.key) {
+                        if self.stop_applies(&domain, stop.key) {
                             return Some(ClaimEvent::Stop(stop));
                         }
                     }
                     Message::Release(domain, key, reply) => {
-                        if self.stops(&domain, key) {
-                            self.share.lose(key);
+                        if self.stop_applies(&domain, key) {
+                            self.share.remove_lease(key);
                             let released = self.engine.release(key, MAX_STATE_BYTES);
                             let pending = self.releases.clone();
                             component::spawn(async move {
@@ -113,7 +117,7 @@ impl ReplicaClaims {
     }
 
     /// Whether a stop applies. It does not if another domain has started the same key since.
-    fn stops(&mut self, domain: &Name, key: u64) -> bool {
+    fn stop_applies(&mut self, domain: &Name, key: u64) -> bool {
         let applies = self.sources.get(&key).is_none_or(|source| source == domain);
         if applies {
             self.sources.remove(&key);

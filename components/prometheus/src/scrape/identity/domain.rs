@@ -10,7 +10,7 @@ use cluster::{ClaimEvent, Claims, Cluster, Lease, StartEvent};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
-use scrape::Released;
+use scrape::ReleasedState;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
@@ -19,16 +19,16 @@ use tokio::time::{Instant, sleep_until};
 /// reload. A peer that takes over the key scrapes it up to this much later.
 const LINGER: Duration = Duration::from_millis(200);
 /// The same without peers, where the cluster would end the series immediately afterwards.
-const LINGER_ALONE: Duration = Duration::from_secs(2);
+const LINGER_WITHOUT_PEERS: Duration = Duration::from_secs(2);
 /// How long the last user of a stopped key is remembered: a declined handover returns the key.
-const REMEMBER_STOPPED: Duration = Duration::from_secs(60);
+const STOPPED_KEY_RETENTION: Duration = Duration::from_secs(60);
 
 /// A message from a domain to one of its members.
 pub(super) enum Message {
     /// An event of the named domain.
     Event(Name, ClaimEvent),
     /// Another member takes over the key and needs its state.
-    Release(Name, u64, oneshot::Sender<Released>),
+    Release(Name, u64, oneshot::Sender<ReleasedState>),
     /// The node has shut down.
     Closed,
 }
@@ -103,8 +103,8 @@ impl Domain {
         let shared = Arc::new(Shared::default());
         let claims = cluster.claims(&name);
         let (for_weights, for_zones) = (shared.clone(), shared.clone());
-        claims.weigh_with(move || for_weights.report(|member| &member.weigher));
-        claims.locate_with(move || for_zones.report(|member| &member.locator));
+        claims.set_weigher(move || for_weights.report(|member| &member.weigher));
+        claims.set_locator(move || for_zones.report(|member| &member.locator));
         let router = Router {
             name: name.clone(),
             cluster: cluster.clone(),
@@ -192,7 +192,7 @@ impl Router {
     /// Returns a start for each held key that has moved to another member.
     fn publish(&mut self) -> Vec<StartEvent> {
         let now = Instant::now();
-        let linger = if self.cluster.peers().len() > 1 { LINGER } else { LINGER_ALONE };
+        let linger = if self.cluster.peers().len() > 1 { LINGER } else { LINGER_WITHOUT_PEERS };
         let mut routes = self.shared.routes.lock();
         let Routes { members, holders } = &mut *routes;
         let mut wanted: HashMap<u64, (u64, u64)> = HashMap::new();
@@ -204,7 +204,8 @@ impl Router {
             .map(|(key, (_, interval_ms))| KeySpec { key: *key, interval_ms: *interval_ms })
             .collect();
         holders.retain(|_, holder| {
-            holder.lease.is_some() || holder.idle_since.is_some_and(|since| now < since + REMEMBER_STOPPED)
+            holder.lease.is_some()
+                || holder.idle_since.is_some_and(|since| now < since + STOPPED_KEY_RETENTION)
         });
         let mut moved = Vec::new();
         self.linger_ends = None;
@@ -220,8 +221,8 @@ impl Router {
             };
             holder.idle_since = None;
             // For a new interval or a closed lease, the cluster sends a start or a stop itself.
-            let is_unnoticed = interval_ms == holder.interval_ms && lease.is_held();
-            if member != holder.member && is_unnoticed && !self.deferred.contains_key(key) {
+            let needs_local_start = interval_ms == holder.interval_ms && lease.is_held();
+            if member != holder.member && needs_local_start && !self.deferred.contains_key(key) {
                 moved.push(StartEvent {
                     key: *key,
                     first_slot: holder.first_slot,
@@ -286,7 +287,7 @@ impl Router {
         let next_slot = slots.next_after(self.claims.clock().now().wall_ms);
         self.deferred.insert(start.key, Vec::new());
         self.transfers.push(Box::pin(async move {
-            let Released { last_slot, state, .. } = released.await.unwrap_or_default();
+            let ReleasedState { last_slot, state, .. } = released.await.unwrap_or_default();
             // Slot numbers are comparable only within one interval.
             let last_slot = last_slot.filter(|_| previous.interval_ms == interval_ms);
             start.first_slot = start.first_slot.max(last_slot.map_or(next_slot, |last| last + 1));

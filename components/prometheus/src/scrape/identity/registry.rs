@@ -88,9 +88,9 @@ impl Registry {
     /// Resolves a query, and binds the result so that later queries get the same one.
     pub(super) fn resolve(&mut self, query: &Query, now: Instant) -> Claim {
         let claim = self.lookup(query).unwrap_or_else(|| self.unused(query));
-        let known = self.bindings.get(&query.natural);
-        if known.is_some() || self.bindings.len() < MAX_BINDINGS {
-            let is_local = known.is_some_and(|binding| binding.expires.is_none());
+        let existing = self.bindings.get(&query.natural);
+        if existing.is_some() || self.bindings.len() < MAX_BINDINGS {
+            let is_local = existing.is_some_and(|binding| binding.expires.is_none());
             let expires = (!is_local).then_some(now + RETENTION);
             self.bind(&query.natural, claim.clone(), (query.series, query.path), expires);
         }
@@ -111,7 +111,8 @@ impl Registry {
 
     /// Removes expired bindings.
     pub(super) fn prune(&mut self, now: Instant) {
-        let expired = self.bindings.extract_if(|_, binding| binding.expires.is_some_and(|at| at <= now));
+        let expired =
+            self.bindings.extract_if(|_, binding| binding.expires.is_some_and(|expiry| expiry <= now));
         for (natural, binding) in expired {
             self.by_series.remove(&(binding.series, natural));
         }
@@ -197,7 +198,7 @@ pub(super) mod tests {
     }
 
     /// A registry with targets of one node.
-    fn with(queries: &[Query]) -> Registry {
+    fn registry_with(queries: &[Query]) -> Registry {
         let mut registry = Registry::default();
         for query in queries {
             registry.pin(&query.natural, query.current.clone(), query.series, query.path);
@@ -209,7 +210,7 @@ pub(super) mod tests {
     fn changed_target_inherits_claim_of_its_series() {
         let changes = [("label", query("b", 1, 1)), ("params", query("a", 2, 1)), ("path", query("a", 2, 2))];
         for (change, changed) in changes.into_iter().chain([("label and params", query("b", 2, 1))]) {
-            let claim = with(&[query("a", 1, 1)]).resolve(&changed, Instant::now());
+            let claim = registry_with(&[query("a", 1, 1)]).resolve(&changed, Instant::now());
             assert_eq!(claim, self::claim("a", 1), "{change}");
         }
     }
@@ -218,13 +219,13 @@ pub(super) mod tests {
     fn other_targets_keep_their_natural_claim() {
         let additional = Query { rivals: vec![claim("a", 1)], ..query("b", 1, 1) };
         for other in [Query { series: 8, ..query("a", 2, 1) }, query("b", 2, 2), additional] {
-            assert_eq!(with(&[query("a", 1, 1)]).resolve(&other, Instant::now()), other.natural);
+            assert_eq!(registry_with(&[query("a", 1, 1)]).resolve(&other, Instant::now()), other.natural);
         }
     }
 
     #[test]
     fn the_path_decides_between_targets_with_the_same_labels() {
-        let registry = with(&[query("a", 1, 1), query("a", 2, 2)]);
+        let registry = registry_with(&[query("a", 1, 1), query("a", 2, 2)]);
         assert_eq!(registry.lookup(&query("a", 3, 2)), Some(claim("a", 2)));
         assert_eq!(registry.lookup(&query("a", 3, 3)), None, "the match is ambiguous");
     }
@@ -232,7 +233,7 @@ pub(super) mod tests {
     #[test]
     fn the_newer_binding_loses_a_conflict() {
         let now = Instant::now();
-        let mut registry = with(&[Query { current: claim("a", 1), ..query("a", 2, 1) }]);
+        let mut registry = registry_with(&[Query { current: claim("a", 1), ..query("a", 2, 1) }]);
         // Another target now has the URL that the first one had before.
         let newer = Query { series: 8, ..query("a", 1, 1) };
         assert_eq!(registry.resolve(&newer, now), claim("a", 1));
@@ -246,7 +247,7 @@ pub(super) mod tests {
     #[test]
     fn only_unused_bindings_expire() {
         let now = Instant::now();
-        let mut registry = with(&[query("a", 1, 1), Query { series: 8, ..query("a", 2, 1) }]);
+        let mut registry = registry_with(&[query("a", 1, 1), Query { series: 8, ..query("a", 2, 1) }]);
         registry.resolve(&query("a", 1, 1), now);
         registry.resolve(&query("b", 3, 3), now);
         registry.unpin(&claim("a", 2), now);

@@ -66,15 +66,17 @@ pub(super) async fn follow_coordinator(cluster: Cluster, table: Arc<Mutex<Table>
         // The oldest participant has seen the most configurations, and a new node never displaces it.
         let participants = peers.iter().filter(|peer| peer.state == State::Participant);
         let Some(coordinator) = participants.min_by_key(|peer| (peer.started, &peer.name)) else { continue };
-        let began = Instant::now();
+        let started_at = Instant::now();
         let mut outcome = Ok(());
-        let is_current = |(known, at): &(Process, Instant)| {
-            known.0 == coordinator.name && known.1 == coordinator.started && began < *at + COMPARE_INTERVAL
+        let is_current = |(compared_process, compared_at): &(Process, Instant)| {
+            compared_process.0 == coordinator.name
+                && compared_process.1 == coordinator.started
+                && started_at < *compared_at + COMPARE_INTERVAL
         };
         if !compared.as_ref().is_some_and(is_current) {
-            table.lock().registry.prune(began);
+            table.lock().registry.prune(started_at);
             outcome = compare(&cluster, coordinator, &table).await;
-            compared = outcome.is_ok().then(|| (process(coordinator), began));
+            compared = outcome.is_ok().then(|| (process(coordinator), started_at));
         }
         if outcome.is_ok() {
             outcome = resolve(&cluster, coordinator, &table).await;
@@ -84,7 +86,7 @@ pub(super) async fn follow_coordinator(cluster: Cluster, table: Arc<Mutex<Table>
             continue;
         };
         tracing::debug!(coordinator = coordinator.name, %error, "claim request failed");
-        if failing_since.get_or_insert(began).elapsed() >= TIMEOUT {
+        if failing_since.get_or_insert(started_at).elapsed() >= TIMEOUT {
             resolve_provisionally(&mut table.lock());
         }
     }
@@ -167,8 +169,10 @@ pub(super) async fn detect_older_peers(cluster: Cluster, table: Arc<Mutex<Table>
         let probes = unknown.map(|peer| probe(&cluster, peer));
         let results = join_all(probes).await;
         supported.extend(results.into_iter().flatten());
-        let known = |peer: &&Peer| supported.get_key_value(&process(peer)).map(|(id, is)| (id.clone(), *is));
-        supported = owners.iter().filter_map(known).collect();
+        let support_of = |peer: &&Peer| {
+            supported.get_key_value(&process(peer)).map(|(id, is_supported)| (id.clone(), *is_supported))
+        };
+        supported = owners.iter().filter_map(support_of).collect();
         let natural_only = supported.values().any(|supported| !supported);
         if table.lock().is_natural_only() != natural_only {
             table.lock().set_natural_only(natural_only);

@@ -103,7 +103,10 @@ impl Table {
         for hint in hints {
             // The smallest hash represents several targets with one key, regardless of their order.
             let identity = (hint.series, hint.path);
-            wanted.entry(hint.key).and_modify(|known| *known = identity.min(*known)).or_insert(identity);
+            wanted
+                .entry(hint.key)
+                .and_modify(|existing| *existing = identity.min(*existing))
+                .or_insert(identity);
         }
         let Some(Pool { entries, .. }) = self.pools.get(&pool) else { return };
         let outdated = entries.iter().filter(|(key, old)| wanted.get(key) != Some(&(old.series, old.path)));
@@ -122,8 +125,8 @@ impl Table {
         }
         for (key, _) in added {
             let Some(query) = self.query((pool, key)) else { continue };
-            let known = if self.natural_only { Some(query.natural) } else { self.registry.lookup(&query) };
-            if let Some(claim) = known {
+            let existing = if self.natural_only { Some(query.natural) } else { self.registry.lookup(&query) };
+            if let Some(claim) = existing {
                 self.set_claim((pool, key), claim);
             }
         }
@@ -165,13 +168,13 @@ impl Table {
     }
 
     /// Applies the results of queries. Returns how many targets changed a claim that they were using.
-    pub(super) fn apply(&mut self, answers: Vec<(EntryId, Claim)>, confirmed: bool) -> usize {
+    pub(super) fn apply(&mut self, resolved: Vec<(EntryId, Claim)>, confirmed: bool) -> usize {
         if self.natural_only {
             return 0;
         }
         let (mut changed, mut replaced) = (Vec::new(), 0);
         // All outdated claims are released first, because two targets may swap theirs.
-        for (id, claim) in answers {
+        for (id, claim) in resolved {
             if confirmed {
                 self.unconfirmed.remove(&id);
             }
@@ -209,8 +212,8 @@ impl Table {
     /// Schedules queries for the claims in each bucket that differs from the coordinator's.
     pub(super) fn compare(&mut self, coordinator: &[u64]) {
         let differs = |key: u64| coordinator.get(bucket(key)) != Some(&self.digest[bucket(key)]);
-        let doubtful = self.by_claim_key.iter().filter(|(key, _)| differs(*key));
-        self.unconfirmed.extend(doubtful.map(|(_, id)| *id));
+        let mismatched = self.by_claim_key.iter().filter(|(key, _)| differs(*key));
+        self.unconfirmed.extend(mismatched.map(|(_, id)| *id));
     }
 
     pub(super) fn is_natural_only(&self) -> bool {
@@ -330,7 +333,7 @@ mod tests {
     }
 
     /// Exchanges queries until none is left; without a coordinator the node resolves them itself.
-    fn settle(table: &mut Table, mut coordinator: Option<&mut Table>) {
+    fn converge(table: &mut Table, mut coordinator: Option<&mut Table>) {
         let now = Instant::now() + MOVE_WINDOW;
         for _ in 0..4 {
             let (ids, queries): (Vec<_>, Vec<_>) = table.due(now, false, usize::MAX).into_iter().unzip();
@@ -348,7 +351,7 @@ mod tests {
     fn new_target_is_pending_and_changed_one_keeps_claim() {
         let mut table = node("a", &[hint(1, 7)]);
         assert_eq!(table.assignment(1).pending, [1].into());
-        settle(&mut table, None);
+        converge(&mut table, None);
         assert_eq!(table.assignment(1), Assignment::default());
         table.assign(1, &[hint(2, 7)], Instant::now());
         let aliases = [(2, Alias { key: 1, domain: None })].into();
@@ -358,37 +361,37 @@ mod tests {
     #[test]
     fn moved_target_keeps_claim_if_destination_updates_first() {
         let mut table = node("a", &[hint(1, 7)]);
-        settle(&mut table, None);
+        converge(&mut table, None);
         let now = Instant::now();
         let (b, _) = table.add_pool("b".into());
         table.assign(b, &[hint(1, 7)], now);
         assert_eq!(table.due(now, false, usize::MAX), []);
         table.assign(1, &[], now);
-        settle(&mut table, None);
+        converge(&mut table, None);
         assert_eq!(used(&table, (b, 1)), Some(claim("a", 1)));
     }
 
     #[test]
     fn two_components_with_the_same_target_keep_separate_claims() {
         let mut coordinator = node("a", &[hint(1, 7)]);
-        settle(&mut coordinator, None);
+        converge(&mut coordinator, None);
         // This node discovers the target in the second component first, so it looks like a move.
         let mut table = node("b", &[hint(1, 7)]);
-        settle(&mut table, Some(&mut coordinator));
+        converge(&mut table, Some(&mut coordinator));
         let (a, _) = table.add_pool("a".into());
         table.assign(a, &[hint(1, 7)], Instant::now());
-        settle(&mut table, Some(&mut coordinator));
+        converge(&mut table, Some(&mut coordinator));
         assert_eq!([used(&table, (a, 1)), used(&table, (1, 1))], [Some(claim("a", 1)), Some(claim("b", 1))]);
     }
 
     #[test]
     fn reused_url_does_not_displace_inheriting_target() {
         let mut table = node("a", &[hint(1, 7)]);
-        settle(&mut table, None);
+        converge(&mut table, None);
         table.assign(1, &[hint(2, 7)], Instant::now());
         table.assign(1, &[hint(2, 7), hint(1, 8)], Instant::now());
         assert!(!table.assignment(1).pending.contains(&1), "key 1 is in use");
-        settle(&mut table, None);
+        converge(&mut table, None);
         assert_eq!(used(&table, (1, 2)), Some(claim("a", 1)));
         assert!(used(&table, (1, 1)).is_some_and(|claim| claim.key != 1));
     }
@@ -396,10 +399,10 @@ mod tests {
     #[test]
     fn nodes_that_decided_separately_converge_after_a_comparison() {
         let (mut coordinator, mut table) = (node("a", &[hint(1, 7)]), node("b", &[hint(2, 7)]));
-        settle(&mut coordinator, None);
-        settle(&mut table, None);
+        converge(&mut coordinator, None);
+        converge(&mut table, None);
         table.compare(&coordinator.digest());
-        settle(&mut table, Some(&mut coordinator));
+        converge(&mut table, Some(&mut coordinator));
         assert_eq!(used(&table, (1, 2)), Some(claim("a", 1)));
         table.compare(&coordinator.digest());
         assert!(table.unconfirmed.is_empty(), "equal claims cause no queries");
@@ -408,7 +411,7 @@ mod tests {
     #[test]
     fn older_peer_restricts_table_to_natural_claims() {
         let mut table = node("a", &[hint(1, 7)]);
-        settle(&mut table, None);
+        converge(&mut table, None);
         table.assign(1, &[hint(2, 7)], Instant::now());
         table.set_natural_only(true);
         assert_eq!(table.assignment(1), Assignment::default());

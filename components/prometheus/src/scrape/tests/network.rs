@@ -46,52 +46,53 @@ impl MockTarget {
 async fn handover_waits_for_scrape_beyond_handover_timeout() {
     let network = Network::new();
     let (target, address) = MockTarget::start(2 * cluster::HANDOVER_TIMEOUT).await;
-    let start = |name, last, peers: &[&str]| {
-        let (cluster, collected) = (cluster_node(&network, name, last, peers), Collected::default());
+    let start = |name, last_octet, peers: &[&str]| {
+        let (cluster, collected) = (cluster_node(&network, name, last_octet, peers), MockQueue::default());
         let (scrape_interval, scrape_timeout) = (Duration::from_secs(5), Duration::from_secs(5));
         let defaults = arguments(&address, &receiver(collected.clone()));
-        let task = follow(&cluster, Arguments { scrape_interval, scrape_timeout, ..defaults }, |_| {});
+        let task =
+            spawn_component(&cluster, Arguments { scrape_interval, scrape_timeout, ..defaults }, |_| {});
         (cluster, collected, task)
     };
-    let (a, by_a, _a) = start("a", 1, &[]);
-    until(|| target.requests() > 0).await;
+    let (a, samples_a, _a) = start("a", 1, &[]);
+    wait_until(|| target.requests() > 0).await;
     let (b, _, _b) = start("b", 2, &["10.0.0.1:1"]);
     let has_both = |node: &Cluster| {
         node.peers().iter().filter(|peer| peer.state == cluster::State::Participant).count() == 2
     };
-    until(|| has_both(&a) && has_both(&b)).await;
+    wait_until(|| has_both(&a) && has_both(&b)).await;
     assert!(a.leave(Duration::from_secs(60)).await.drained);
-    assert!(by_a.value("up").is_some(), "the key moved before its scrape was complete");
+    assert!(samples_a.value("up").is_some(), "the key moved before its scrape was complete");
 }
 
 #[tokio::test]
 async fn partition_failures_are_dropped_and_later_ones_written() {
     let network = Network::new();
     let (target, address) = MockTarget::start(Duration::ZERO).await;
-    let (a, by_a, _a) = node(&network, "a", 1, &[], &address).await;
-    until(|| by_a.value("m") == Some(1.0)).await;
-    let (b, by_b, _b) = node(&network, "b", 2, &["10.0.0.1:1"], &address).await;
-    let sees = |count| [&a, &b].iter().all(|node| node.peers().len() == count);
-    until(|| sees(2)).await;
+    let (a, samples_a, _a) = node(&network, "a", 1, &[], &address).await;
+    wait_until(|| samples_a.value("m") == Some(1.0)).await;
+    let (b, samples_b, _b) = node(&network, "b", 2, &["10.0.0.1:1"], &address).await;
+    let has_peers = |count| [&a, &b].iter().all(|node| node.peers().len() == count);
+    wait_until(|| has_peers(2)).await;
 
     let (one, other) = ("10.0.0.1:1".parse().unwrap(), "10.0.0.2:1".parse().unwrap());
     network.cut(one, other);
-    until(|| sees(1)).await;
+    wait_until(|| has_peers(1)).await;
     let now = || a.clock().now().wall_ms.cast_signed();
     let cut_at = now();
     target.is_unreachable.store(true, Ordering::Relaxed);
     let requests = target.requests();
-    until(|| target.requests() > requests + 8).await;
+    wait_until(|| target.requests() > requests + 8).await;
     let healed_at = now();
     network.heal(one, other);
 
     let first_failure = || {
-        let batches = [by_a.batches(), by_b.batches()].concat();
+        let batches = [samples_a.batches(), samples_b.batches()].concat();
         let samples = batches.iter().flat_map(Batch::iter);
         let down = samples.filter(|(series, _, value)| series.metric_name() == "up" && *value == 0.0);
-        down.map(|(_, at, _)| at).filter(|at| *at > cut_at).min()
+        down.map(|(_, timestamp, _)| timestamp).filter(|timestamp| *timestamp > cut_at).min()
     };
-    until(|| first_failure().is_some()).await;
+    wait_until(|| first_failure().is_some()).await;
     // The timestamp of a scrape may precede its start by a few milliseconds.
     assert!(first_failure().unwrap() > healed_at - 10);
 }

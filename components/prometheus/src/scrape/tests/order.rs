@@ -14,16 +14,16 @@ const KIND: &str = "scrape.acknowledged prometheus.scrape.x";
 
 /// Starts the nodes `a`, `b` and so on.
 async fn nodes<const N: usize>(network: &Network) -> [Cluster; N] {
-    let nodes = std::array::from_fn(|at| {
-        let peers: &[&str] = if at == 0 { &[] } else { &["10.0.0.1:1"] };
-        cluster_node(network, &char::from(b'a' + at as u8).to_string(), at as u8 + 1, peers)
+    let nodes = std::array::from_fn(|index| {
+        let peers: &[&str] = if index == 0 { &[] } else { &["10.0.0.1:1"] };
+        cluster_node(network, &char::from(b'a' + index as u8).to_string(), index as u8 + 1, peers)
     });
-    until(|| nodes.iter().all(|node| node.peers().len() == N)).await;
+    wait_until(|| nodes.iter().all(|node| node.peers().len() == N)).await;
     nodes
 }
 
-fn order_on(node: &Cluster) -> (Arc<HandoverOrder>, Collected) {
-    let queue = Collected::default();
+fn order_on(node: &Cluster) -> (Arc<HandoverOrder>, MockQueue) {
+    let queue = MockQueue::default();
     (HandoverOrder::new(node.clone(), DOMAIN, Arc::new(queue.clone())), queue)
 }
 
@@ -31,12 +31,12 @@ fn order_on(node: &Cluster) -> (Arc<HandoverOrder>, Collected) {
 async fn unowned_target_is_paused_before_first_scrape() {
     let network = Network::new();
     let [a] = nodes(&network).await;
-    let (to, queue) = (MetricsReceiver::new("to"), Collected::default());
+    let (to, queue) = (MetricsReceiver::new("to"), MockQueue::default());
     to.fill(queue.clone());
-    let scraping = follow(&a, arguments(&target("m 1\n").await, &to), |_| {});
-    until(|| queue.value("m").is_some()).await;
+    let scraping = spawn_component(&a, arguments(&target("m 1\n").await, &to), |_| {});
+    wait_until(|| queue.value("m").is_some()).await;
     scraping.abort();
-    let calls = queue.asked();
+    let calls = queue.calls();
     let source = queue.batches()[0].source;
     assert_eq!(calls[..2], [format!("pause {source}"), format!("resume {source}")]);
 }
@@ -45,10 +45,10 @@ async fn unowned_target_is_paused_before_first_scrape() {
 async fn current_version_owner_defers_ordering_to_endpoints() {
     let network = Network::new();
     let [a, b] = nodes(&network).await;
-    let ((_of_a, queue_a), (of_b, queue_b)) = (order_on(&a), order_on(&b));
+    let ((_order_a, queue_a), (order_b, queue_b)) = (order_on(&a), order_on(&b));
     queue_a.pause(7);
-    of_b.acquired(7, Some("a"));
-    until(|| queue_b.asked() == ["pause 7", "resume 7"]).await;
+    order_b.acquired(7, Some("a"));
+    wait_until(|| queue_b.calls() == ["pause 7", "resume 7"]).await;
 }
 
 #[tokio::test]
@@ -59,7 +59,7 @@ async fn older_release_owner_gets_state_of_each_key() {
     queue.pause(7);
     let request = || a.request("a", KIND, [7_u64, 8].iter().flat_map(|key| key.to_le_bytes()).collect());
     assert_eq!(request().await.unwrap(), [0, 1][..]);
-    order.exits();
+    order.mark_exiting();
     assert_eq!(request().await.unwrap(), [0, 0][..]);
     assert!(a.request("a", KIND, Bytes::from_static(&[0; 7])).await.is_err());
 }
@@ -79,10 +79,10 @@ async fn key_stays_paused_until_older_owners_have_delivered() {
     });
     let (order, queue) = order_on(&c);
     order.acquired(7, Some("a"));
-    until(|| *polls.lock() >= 2).await;
-    assert_eq!(queue.asked(), ["pause 7"]);
+    wait_until(|| *polls.lock() >= 2).await;
+    assert_eq!(queue.calls(), ["pause 7"]);
     is_delivered.store(true, Ordering::Relaxed);
-    until(|| queue.asked() == ["pause 7", "resume 7"]).await;
+    wait_until(|| queue.calls() == ["pause 7", "resume 7"]).await;
 }
 
 /// There are more keys than fit into one request, and the previous owner confirms none, as one that leaves.
@@ -92,14 +92,14 @@ async fn previous_owner_is_polled_for_every_key() {
     let network = Network::new();
     let [a, b] = nodes(&network).await;
     let polled: Arc<Mutex<HashSet<u64>>> = Arc::default();
-    let noted = polled.clone();
+    let recorded = polled.clone();
     a.on_request(KIND, move |keys: Bytes| {
         let keys = keys.as_chunks::<8>().0;
-        noted.lock().extend(keys.iter().map(|key| u64::from_le_bytes(*key)).filter(|key| *key < KEYS));
+        recorded.lock().extend(keys.iter().map(|key| u64::from_le_bytes(*key)).filter(|key| *key < KEYS));
         let none_is_delivered = Bytes::from(vec![0; keys.len()]);
         async move { Ok(none_is_delivered) }
     });
     let (order, _) = order_on(&b);
     (0..KEYS).for_each(|key| order.acquired(key, Some("a")));
-    until(|| polled.lock().len() == KEYS as usize).await;
+    wait_until(|| polled.lock().len() == KEYS as usize).await;
 }

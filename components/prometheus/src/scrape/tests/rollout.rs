@@ -28,7 +28,7 @@ struct Node {
 struct Nodes {
     network: Network,
     address: String,
-    collected: Collected,
+    collected: MockQueue,
     to: MetricsReceiver,
     nodes: Vec<Node>,
     started: u8,
@@ -36,7 +36,7 @@ struct Nodes {
 
 impl Nodes {
     async fn start(size: usize, blocks: &[Block]) -> Self {
-        let collected = Collected::default();
+        let collected = MockQueue::default();
         let (address, to) = (target("m 1\n").await, receiver(collected.clone()));
         let mut nodes =
             Self { network: Network::new(), address, collected, to, nodes: Vec::new(), started: 0 };
@@ -55,13 +55,13 @@ impl Nodes {
         let services = Services::default().with(cluster.clone()).with(ClaimDirectory::start(cluster.clone()));
         self.nodes.push(Node { cluster, services, components: BTreeMap::new() });
         self.load(self.nodes.len() - 1, blocks);
-        until(|| self.nodes.iter().all(|node| node.cluster.peers().len() == self.nodes.len())).await;
+        wait_until(|| self.nodes.iter().all(|node| node.cluster.peers().len() == self.nodes.len())).await;
     }
 
     fn load(&mut self, node: usize, blocks: &[Block]) {
         let Node { services, components, .. } = &mut self.nodes[node];
         components.retain(|label, _| blocks.iter().any(|block| block.0 == *label));
-        for (label, targets, more) in blocks {
+        for (label, targets, extra) in blocks {
             let target = |number: usize| {
                 let (instance, id) = (number.to_string(), number.to_string());
                 let labels = [("__address__", &*self.address), ("instance", &instance), ("__param_id", &id)];
@@ -70,7 +70,7 @@ impl Nodes {
             let arguments = Arguments {
                 targets: targets.clone().map(target).collect(),
                 job_name: "job".to_owned(),
-                ..arguments_with(&self.address, &self.to, more)
+                ..arguments_with(&self.address, &self.to, extra)
             };
             match components.get(label) {
                 Some(updates) => updates.send(arguments).unwrap(),
@@ -83,10 +83,10 @@ impl Nodes {
     fn up(&self) -> (BTreeMap<String, Vec<i64>>, usize) {
         let (mut samples, mut markers) = (BTreeMap::<String, Vec<i64>>::new(), 0);
         let batches = self.collected.batches();
-        for (series, at, value) in batches.iter().flat_map(Batch::iter) {
+        for (series, timestamp, value) in batches.iter().flat_map(Batch::iter) {
             match (series.metric_name(), model::stale::is_stale(value)) {
                 ("up", true) => markers += 1,
-                ("up", false) => samples.entry(series.to_labels().to_string()).or_default().push(at),
+                ("up", false) => samples.entry(series.to_labels().to_string()).or_default().push(timestamp),
                 _ => {}
             }
         }
@@ -96,7 +96,7 @@ impl Nodes {
     /// Waits until each series has `count` more samples.
     async fn scrapes(&self, count: usize) {
         let before = self.up().0;
-        until(|| {
+        wait_until(|| {
             let now = self.up().0;
             let has_grown = |(series, times): (&String, &Vec<i64>)| {
                 times.len() >= before.get(series).map_or(0, Vec::len) + count
@@ -143,7 +143,7 @@ fn run(label: &str, arguments: Arguments, services: &Services) -> mpsc::Unbounde
         loop {
             tokio::select! {
                 (rank, event) = replica::next_claim(&mut scrape.replicas) => {
-                    scrape.replicas[rank].follow(event);
+                    scrape.replicas[rank].handle_event(event);
                 }
                 update = updates.recv() => match update {
                     Some(arguments) => scrape.update(arguments, &setup).await,
@@ -151,7 +151,7 @@ fn run(label: &str, arguments: Arguments, services: &Services) -> mpsc::Unbounde
                 },
             }
         }
-        scrape.end(Stop::Removed).await;
+        scrape.shutdown(Stop::Removed).await;
     });
     sender
 }
@@ -182,7 +182,7 @@ async fn a_renamed_component_continues_its_series() {
 #[tokio::test]
 async fn a_renamed_component_finishes_its_running_scrape() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let collected = Collected::default();
+    let collected = MockQueue::default();
     let interval = Duration::from_secs(2);
     let arguments = Arguments {
         job_name: "job".to_owned(),
@@ -203,17 +203,22 @@ async fn a_renamed_component_finishes_its_running_scrape() {
     let first_up = || {
         let batches = collected.batches();
         let mut samples = batches.iter().flat_map(Batch::iter);
-        samples.find(|(series, ..)| series.metric_name() == "up").map(|(_, at, value)| (at, value))
+        samples
+            .find(|(series, ..)| series.metric_name() == "up")
+            .map(|(_, timestamp, value)| (timestamp, value))
     };
-    until(|| first_up().is_some()).await;
-    let (at, value) = first_up().unwrap();
-    assert!(at < renamed_at + 100 && value == 0.0, "the running scrape was cancelled: {at} {value}");
+    wait_until(|| first_up().is_some()).await;
+    let (timestamp, value) = first_up().unwrap();
+    assert!(
+        timestamp < renamed_at + 100 && value == 0.0,
+        "the running scrape was cancelled: {timestamp} {value}"
+    );
 }
 
 #[tokio::test]
 async fn a_renamed_component_continues_the_series_of_each_replica() {
-    const TWICE: &str = "clustering {\nenabled = true\nreplication_factor = 2\n}";
-    roll_out(3, &[("a", 0..TARGETS, TWICE)], &[("b", 0..TARGETS, TWICE)], 2).await;
+    const TWO_REPLICAS: &str = "clustering {\nenabled = true\nreplication_factor = 2\n}";
+    roll_out(3, &[("a", 0..TARGETS, TWO_REPLICAS)], &[("b", 0..TARGETS, TWO_REPLICAS)], 2).await;
 }
 
 #[tokio::test]
@@ -254,7 +259,7 @@ async fn renamed_component_series_go_stale_on_removal() {
     nodes.load(0, &[("b", 0..TARGETS, "")]);
     nodes.scrapes(2).await;
     nodes.load(0, &[]);
-    until(|| nodes.up().1 == TARGETS).await;
+    wait_until(|| nodes.up().1 == TARGETS).await;
 }
 
 #[tokio::test]
@@ -262,8 +267,8 @@ async fn clustered_scrape_of_host_exporter_is_reported() {
     let cluster = cluster_node(&Network::new(), "a", 1, &[]);
     let own = SelfMetrics { exposition: Arc::new(bytes::Bytes::new), memory_addr: "127.0.0.1:1".into() };
     let services = Services::default().with(cluster).with(own);
-    let to = receiver(Collected::default());
-    for (kind, more, is_reported) in [
+    let to = receiver(MockQueue::default());
+    for (kind, extra, is_reported) in [
         ("unix", "", true),
         ("redis", "", false),
         ("unix", "clustering {\nenabled = false\n}", false),
@@ -272,7 +277,7 @@ async fn clustered_scrape_of_host_exporter_is_reported() {
         let name = format!("prometheus.exporter.{kind}");
         let exporter = component::exporter::target(&format!("{name}.x"), &name, "host", "127.0.0.1:1");
         let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), services.clone());
-        let arguments = Arguments { targets: vec![exporter], ..arguments_with("unused", &to, more) };
+        let arguments = Arguments { targets: vec![exporter], ..arguments_with("unused", &to, extra) };
         let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
         scrape.report(&setup);
         let message = setup.health().get().message;

@@ -14,7 +14,7 @@ use runtime::Controller;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
-use crate::{Api, answered, failed, on_data};
+use crate::{Api, error_response, respond_on_data_runtime, run_on_data_runtime};
 
 /// The number of displayed digits of a configuration hash, enough to distinguish those in a cluster.
 const SHORT_HASH: usize = 8;
@@ -23,71 +23,71 @@ const SHORT_HASH: usize = 8;
 const MAX_REQUEST: usize = 32 << 20;
 
 /// The module that holds the `remotecfg` configuration.
-const SERVER: &str = "remotecfg";
+const REMOTECFG_MODULE: &str = "remotecfg";
 
 /// All components of the root module, without bodies.
 pub async fn list(State(api): State<Api>) -> Response {
-    list_of(api, String::new()).await
+    list_components(api, String::new()).await
 }
 
 /// `/modules/{id}/components`: the components of a module, such as the body of a custom component.
-pub async fn in_module(State(api): State<Api>, Path(path): Path<String>) -> Response {
+pub async fn list_module(State(api): State<Api>, Path(path): Path<String>) -> Response {
     match path.strip_suffix("/components") {
-        Some(module) => list_of(api, module.to_owned()).await,
+        Some(module) => list_components(api, module.to_owned()).await,
         None => (StatusCode::NOT_FOUND, "no such module\n").into_response(),
     }
 }
 
 /// Like [`list`], for the `remotecfg` components.
-pub async fn of_server(State(api): State<Api>) -> Response {
-    list_of(api, SERVER.to_owned()).await
+pub async fn list_remotecfg(State(api): State<Api>) -> Response {
+    list_components(api, REMOTECFG_MODULE.to_owned()).await
 }
 
-/// Like [`one`], with an ID relative to the `remotecfg` configuration.
-pub async fn one_of_server(state: State<Api>, Path(id): Path<String>) -> Response {
-    one(state, Path(format!("{SERVER}/{id}"))).await
+/// Like [`detail`], with an ID relative to the `remotecfg` configuration.
+pub async fn detail_remotecfg(state: State<Api>, Path(id): Path<String>) -> Response {
+    detail(state, Path(format!("{REMOTECFG_MODULE}/{id}"))).await
 }
 
-/// Like [`in_module`], with a path relative to the `remotecfg` configuration.
-pub async fn in_module_of_server(state: State<Api>, Path(path): Path<String>) -> Response {
-    in_module(state, Path(format!("{SERVER}/{path}"))).await
+/// Like [`list_module`], with a path relative to the `remotecfg` configuration.
+pub async fn list_remotecfg_module(state: State<Api>, Path(path): Path<String>) -> Response {
+    list_module(state, Path(format!("{REMOTECFG_MODULE}/{path}"))).await
 }
 
-async fn list_of(api: Api, module: String) -> Response {
+async fn list_components(api: Api, module: String) -> Response {
     let data = api.data.clone();
     let list = async move {
         let all = api.controller.components();
-        let is_there = module.is_empty() || all.iter().any(|component| component.modules.contains(&module));
-        if !is_there {
+        let exists = module.is_empty() || all.iter().any(|component| component.modules.contains(&module));
+        if !exists {
             return (StatusCode::NOT_FOUND, "no such module\n").into_response();
         }
         let inside = all.iter().filter(|component| component.module_id == module);
         Json(inside.map(runtime::ComponentInfo::to_json).collect::<Value>()).into_response()
     };
-    answered(&data, list).await
+    respond_on_data_runtime(&data, list).await
 }
 
 /// One component with arguments, exports and debug info.
-pub async fn one(State(api): State<Api>, Path(id): Path<String>) -> Response {
+pub async fn detail(State(api): State<Api>, Path(id): Path<String>) -> Response {
     let data = api.data.clone();
     // Also serialize off the control runtime: a component may have ten thousand targets.
-    let found = async move {
+    let lookup = async move {
         api.controller.component_json(&id).await.map(|component| Json(component).into_response())
     };
-    let found = on_data(&data, found).await.flatten();
-    found.unwrap_or_else(|| (StatusCode::NOT_FOUND, "no such component\n").into_response())
+    let lookup = run_on_data_runtime(&data, lookup).await.flatten();
+    lookup.unwrap_or_else(|| (StatusCode::NOT_FOUND, "no such component\n").into_response())
 }
 
 /// `/api/v1/log/{id}`: a component's recent log lines, newest first.
 pub async fn log(State(api): State<Api>, Path(id): Path<String>) -> Response {
     if api.controller.components().iter().all(|component| component.id != id) {
-        return failed(StatusCode::NOT_FOUND, "not_found", &format!("there is no component {id:?}"));
+        return error_response(StatusCode::NOT_FOUND, "not_found", &format!("there is no component {id:?}"));
     }
-    let line = |said: self_telemetry::logging::Said| {
-        let at = jiff::Timestamp::try_from(said.at).unwrap_or_default().to_string();
-        json!({ "time": at, "level": said.level, "line": said.text })
+    let line = |entry: self_telemetry::logging::LogEntry| {
+        let at = jiff::Timestamp::try_from(entry.at).unwrap_or_default().to_string();
+        json!({ "time": at, "level": entry.level, "line": entry.text })
     };
-    let lines: Vec<Value> = api.logging.of_component(&id).into_iter().map(line).collect();
+    let lines: Vec<Value> = api.logging.component_entries(&id).into_iter().map(line).collect();
     Json(json!({ "status": "success", "data": { "lines": lines } })).into_response()
 }
 
@@ -104,9 +104,9 @@ pub async fn peers(State(api): State<Api>) -> Json<Value> {
         );
     };
     let peers = cluster.peers();
-    let usual = usual_config(&peers);
-    let shown = peers.iter().map(|peer| {
-        let mut shown = json!({
+    let majority_hash = majority_config_hash(&peers);
+    let entry = peers.iter().map(|peer| {
+        let mut entry = json!({
             "name": peer.name,
             "addr": peer.addr.to_string(),
             "isSelf": peer.is_self,
@@ -119,22 +119,22 @@ pub async fn peers(State(api): State<Api>) -> Json<Value> {
             "clustered": true,
             "clockSkewSeconds": peer.clock_ahead_ms.map(|ahead_ms| ahead_ms as f64 / 1000.0),
             "configHash": peer.config_hash.chars().take(SHORT_HASH).collect::<String>(),
-            "configDiffers": !peer.config_hash.is_empty() && peer.config_hash != usual,
+            "configDiffers": !peer.config_hash.is_empty() && peer.config_hash != majority_hash,
         });
         if peer.is_self {
-            shown["lostNodes"] = cluster.lost_nodes().iter().map(lost).collect();
+            entry["lostNodes"] = cluster.lost_nodes().iter().map(lost_node_json).collect();
         }
-        shown
+        entry
     });
-    Json(shown.collect())
+    Json(entry.collect())
 }
 
-fn lost(node: &LostNode) -> Value {
+fn lost_node_json(node: &LostNode) -> Value {
     json!({ "name": node.name, "addr": node.addr.to_string(), "lostSecondsAgo": node.ago.as_secs() })
 }
 
 /// Returns the most common configuration hash. This node's hash wins a tie.
-fn usual_config(peers: &[Peer]) -> String {
+fn majority_config_hash(peers: &[Peer]) -> String {
     let mut counts: BTreeMap<&str, (usize, bool)> = BTreeMap::new();
     for peer in peers.iter().filter(|peer| !peer.config_hash.is_empty()) {
         let (count, own) = counts.entry(&peer.config_hash).or_default();
@@ -145,21 +145,21 @@ fn usual_config(peers: &[Peer]) -> String {
 }
 
 /// Like [`proxy`], for in-process requests from the collector's own components.
-pub fn answered_by_component(
+pub fn call_component(
     controller: &Controller,
     data: &Handle,
     request: &Parts,
 ) -> Option<BoxFuture<'static, http::Response<Bytes>>> {
     let path = request.uri.path().strip_prefix("/api/v0/component/")?;
-    let (handler, below) = controller.http_handler(path)?;
-    let mut own = Request::new(Bytes::new());
-    *own.uri_mut() = with_path(&request.uri, &below)?;
-    *own.method_mut() = request.method.clone();
-    *own.headers_mut() = request.headers.clone();
+    let (handler, subpath) = controller.http_handler(path)?;
+    let mut forwarded = Request::new(Bytes::new());
+    *forwarded.uri_mut() = with_path(&request.uri, &subpath)?;
+    *forwarded.method_mut() = request.method.clone();
+    *forwarded.headers_mut() = request.headers.clone();
     let data = data.clone();
     Some(Box::pin(async move {
-        let answered = on_data(&data, async move { handler.call(own).await }).await;
-        answered.unwrap_or_else(|| {
+        let response = run_on_data_runtime(&data, async move { handler.call(forwarded).await }).await;
+        response.unwrap_or_else(|| {
             let mut failed = http::Response::new(Bytes::new());
             *failed.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
             failed
@@ -174,7 +174,7 @@ fn with_path(uri: &Uri, path: &str) -> Option<Uri> {
 
 /// Forwards a request below a component's path to the component.
 pub async fn proxy(State(api): State<Api>, Path(rest): Path<String>, request: Request) -> Response {
-    let Some((handler, below)) = api.controller.http_handler(&rest) else {
+    let Some((handler, subpath)) = api.controller.http_handler(&rest) else {
         return (StatusCode::NOT_FOUND, "no such component, or it has no HTTP handler\n").into_response();
     };
     let (mut parts, body) = request.into_parts();
@@ -182,12 +182,12 @@ pub async fn proxy(State(api): State<Api>, Path(rest): Path<String>, request: Re
         return (StatusCode::PAYLOAD_TOO_LARGE, format!("request body is larger than {MAX_REQUEST} bytes\n"))
             .into_response();
     };
-    match with_path(&parts.uri, &below) {
+    match with_path(&parts.uri, &subpath) {
         Some(uri) => parts.uri = uri,
         None => return StatusCode::BAD_REQUEST.into_response(),
     }
     let request: http::Request<Bytes> = Request::from_parts(parts, body);
-    match on_data(&api.data, async move { handler.call(request).await }).await {
+    match run_on_data_runtime(&api.data, async move { handler.call(request).await }).await {
         Some(reply) => reply.map(Body::from),
         None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }

@@ -13,13 +13,13 @@ use prometheus::proto::MetricFamily;
 use runtime::Controller;
 use serde_json::{Value, json};
 
-use crate::api::asking;
-use crate::{Api, Flows, answered, success};
+use crate::api::peer_query;
+use crate::{Api, Flows, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
-const KIND: &str = "delivery";
+const REQUEST_KIND: &str = "delivery";
 /// Endpoint metrics and the fields that they map to. Metrics with the same field are summed.
-const FIGURES: [(&str, &str); 35] = [
+const METRIC_FIELDS: [(&str, &str); 35] = [
     ("prometheus_remote_storage_samples_total", "attempts"),
     ("prometheus_remote_storage_histograms_total", "attempts"),
     ("prometheus_remote_storage_samples_retried_total", "retried"),
@@ -58,13 +58,13 @@ const FIGURES: [(&str, &str); 35] = [
 ];
 
 /// Registers the handler for peer requests.
-pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let (controller, flows, data) = (api.controller.clone(), api.flows.clone(), api.data.clone());
-    cluster.on_request(KIND, move |_| {
+    cluster.on_request(REQUEST_KIND, move |_| {
         let (controller, flows, data) = (controller.clone(), flows.clone(), data.clone());
         async move {
             let encode = move || {
-                serde_json::to_vec(&own(&controller, &flows))
+                serde_json::to_vec(&local_endpoints(&controller, &flows))
                     .map(Bytes::from)
                     .map_err(|error| error.to_string())
             };
@@ -76,19 +76,21 @@ pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
 /// Handles `/api/v1/cluster/delivery`.
 pub(crate) async fn list(State(api): State<Api>) -> Response {
     let data = api.data.clone();
-    answered(&data, async move { Json(answer(&api).await).into_response() }).await
+    respond_on_data_runtime(&data, async move { Json(build_response(&api).await).into_response() }).await
 }
 
-async fn answer(api: &Api) -> Value {
+async fn build_response(api: &Api) -> Value {
     if api.cluster.is_none() {
-        return json!({ "status": "success", "data": { "endpoints": on(&api.name, own(&api.controller, &api.flows)) } });
+        return json!({ "status": "success", "data": { "endpoints": tag_with_node(&api.name, local_endpoints(&api.controller, &api.flows)) } });
     }
-    let (answers, warnings) = asking::all(api, KIND, Bytes::new(), "its delivery status").await;
-    let endpoints: Vec<Value> = answers.into_iter().flat_map(|(node, theirs)| on(&node, theirs)).collect();
+    let (responses, warnings) =
+        peer_query::query_all(api, REQUEST_KIND, Bytes::new(), "its delivery status").await;
+    let endpoints: Vec<Value> =
+        responses.into_iter().flat_map(|(node, remote)| tag_with_node(&node, remote)).collect();
     success(json!({ "endpoints": endpoints }), warnings)
 }
 
-fn on(node: &str, endpoints: Vec<Value>) -> Vec<Value> {
+fn tag_with_node(node: &str, endpoints: Vec<Value>) -> Vec<Value> {
     let with_node = |mut endpoint: Value| {
         endpoint["node"] = node.into();
         endpoint
@@ -97,26 +99,26 @@ fn on(node: &str, endpoints: Vec<Value>) -> Vec<Value> {
 }
 
 /// The endpoints of this node.
-pub(crate) fn own(controller: &Controller, flows: &Flows) -> Vec<Value> {
+pub(crate) fn local_endpoints(controller: &Controller, flows: &Flows) -> Vec<Value> {
     let mut endpoints = endpoints(&controller.gather_receivers());
     let components = controller.components();
     let components: HashMap<&str, _> = components.iter().map(|one| (&*one.id, one)).collect();
     for endpoint in &mut endpoints {
-        let of = endpoint["component"].as_str().and_then(|id| components.get(id));
+        let info = endpoint["component"].as_str().and_then(|id| components.get(id));
         endpoint["healthy"] =
-            of.is_none_or(|component| component.health.state == HealthState::Healthy).into();
-        let message = of.map_or("", |component| component.health.message.as_str());
-        let word = |name: &str| endpoint[name].as_str().unwrap_or_default();
-        let most = endpoint["diskMaxBytes"].as_u64().unwrap_or_default();
-        let full_in = flows.full_in(word("component"), word("name"), most);
-        endpoint["message"] = about(word("name"), message).into();
+            info.is_none_or(|component| component.health.state == HealthState::Healthy).into();
+        let message = info.map_or("", |component| component.health.message.as_str());
+        let text = |name: &str| endpoint[name].as_str().unwrap_or_default();
+        let max_bytes = endpoint["diskMaxBytes"].as_u64().unwrap_or_default();
+        let full_in = flows.seconds_until_full(text("component"), text("name"), max_bytes);
+        endpoint["message"] = endpoint_message(text("name"), message).into();
         endpoint["diskFullInSeconds"] = full_in.into();
     }
     endpoints
 }
 
 /// Extracts one endpoint's part of a writer's health message, or all of it if it names no endpoint.
-fn about<'a>(name: &str, message: &'a str) -> &'a str {
+fn endpoint_message<'a>(name: &str, message: &'a str) -> &'a str {
     const START: &str = "endpoint ";
     let mut parts = message.strip_prefix(START).into_iter().flat_map(|rest| rest.split("; endpoint "));
     if !message.starts_with(START) {
@@ -126,7 +128,7 @@ fn about<'a>(name: &str, message: &'a str) -> &'a str {
 }
 
 /// Returns the largest delivery lag of any endpoint, in seconds.
-pub(crate) fn behind(controller: &Controller) -> u64 {
+pub(crate) fn max_lag_seconds(controller: &Controller) -> u64 {
     let endpoints = endpoints(&controller.gather_receivers());
     endpoints.iter().filter_map(|endpoint| endpoint["behindSeconds"].as_u64()).max().unwrap_or(0)
 }
@@ -137,13 +139,15 @@ struct Endpoint {
     url: String,
     /// The name of the items that it sends.
     items: &'static str,
-    figures: BTreeMap<&'static str, f64>,
+    values: BTreeMap<&'static str, f64>,
 }
 
 fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
     let mut endpoints: BTreeMap<[String; 2], Endpoint> = BTreeMap::new();
     for family in families {
-        let Some((_, field)) = FIGURES.iter().find(|(name, _)| *name == family.name()) else { continue };
+        let Some((_, field)) = METRIC_FIELDS.iter().find(|(name, _)| *name == family.name()) else {
+            continue;
+        };
         for metric in family.get_metric() {
             // Series dropped by write relabeling are not lost.
             if metric
@@ -169,7 +173,7 @@ fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
             let component = format!("{path}/{id}").trim_start_matches('/').to_owned();
             let endpoint = endpoints.entry([component, name]).or_default();
             if let Some(url) = label(&["url", "host"]) {
-                endpoint.url = syntax::without_passwords(&url).into_owned();
+                endpoint.url = syntax::mask_passwords(&url).into_owned();
             }
             let has_lines =
                 ["loki_", "collector_queue_"].iter().any(|start| family.name().starts_with(start));
@@ -183,22 +187,25 @@ fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
             };
             // A metric is either a counter or a gauge, so the other value is 0.
             let value = metric.get_counter().get_value() + metric.get_gauge().get_value();
-            *endpoint.figures.entry(field).or_default() += value;
+            *endpoint.values.entry(field).or_default() += value;
         }
     }
-    endpoints.into_iter().map(|([component, name], endpoint)| shown(&component, &name, &endpoint)).collect()
+    endpoints
+        .into_iter()
+        .map(|([component, name], endpoint)| endpoint_json(&component, &name, &endpoint))
+        .collect()
 }
 
-fn shown(component: &str, name: &str, endpoint: &Endpoint) -> Value {
-    let count = |field: &str| endpoint.figures.get(field).copied().unwrap_or_default().max(0.0) as u64;
+fn endpoint_json(component: &str, name: &str, endpoint: &Endpoint) -> Value {
+    let count = |field: &str| endpoint.values.get(field).copied().unwrap_or_default().max(0.0) as u64;
     let (newest, newest_sent) = (count("newest"), count("newestSent"));
-    let arrived = count("attempts").saturating_sub(count("retried") + count("failed"));
+    let delivered = count("attempts").saturating_sub(count("retried") + count("failed"));
     json!({
         "component": component,
         "name": name,
         "url": if endpoint.url.is_empty() { name } else { &endpoint.url },
         "items": endpoint.items,
-        "sentSamples": arrived + count("sent"),
+        "sentSamples": delivered + count("sent"),
         "waitingSamples": count("pending") + count("onDisk"),
         "heldSamples": count("held"),
         "diskBytes": count("diskBytes"),
@@ -217,8 +224,11 @@ mod tests {
     #[test]
     fn extracts_each_endpoints_message() {
         let both = "endpoint a: refused; later; endpoint b: status 500";
-        assert_eq!(["a", "b", "c"].map(|name| about(name, both)), ["refused; later", "status 500", ""]);
-        assert_eq!(about("a", "delivering"), "delivering");
+        assert_eq!(
+            ["a", "b", "c"].map(|name| endpoint_message(name, both)),
+            ["refused; later", "status 500", ""]
+        );
+        assert_eq!(endpoint_message("a", "delivering"), "delivering");
     }
 
     #[test]
@@ -235,12 +245,12 @@ mod tests {
             registry.register(Box::new(gauge)).unwrap();
         }
         let endpoints = endpoints(&registry.gather());
-        let of = |at: usize| {
+        let info = |at: usize| {
             ["name", "items", "sentSamples", "waitingSamples", "lostSamples"]
                 .map(|f| endpoints[at][f].clone())
         };
-        assert_eq!(json!(of(0)), json!(["logs", "log records", 0, 0, 3]));
-        assert_eq!(json!(of(1)), json!(["traces", "spans", 7, 2, 0]));
+        assert_eq!(json!(info(0)), json!(["logs", "log records", 0, 0, 3]));
+        assert_eq!(json!(info(1)), json!(["traces", "spans", 7, 2, 0]));
     }
 
     #[test]

@@ -15,16 +15,16 @@ use serde_json::json;
 
 use crate::api::listing::has_words;
 use crate::api::origin;
-use crate::{Api, answered};
+use crate::{Api, respond_on_data_runtime};
 
 const ADDRESS: &str = "__address__";
 /// The default and maximum page size.
-const SHOWN: usize = 100;
-const MAX_SHOWN: usize = 10_000;
+const DEFAULT_PAGE_SIZE: usize = 100;
+const MAX_PAGE_SIZE: usize = 10_000;
 
 /// A target that a component has dropped.
 #[derive(Debug, Serialize)]
-pub(crate) struct Dropped {
+pub(crate) struct DroppedTarget {
     /// The component that has dropped it.
     pub component: String,
     /// The 1-based index of the rule, if a rule dropped it.
@@ -42,7 +42,7 @@ pub(crate) struct Dropped {
 /// The query of a request.
 #[derive(Deserialize)]
 #[serde(default)]
-pub(crate) struct Question {
+pub(crate) struct DroppedQuery {
     /// Case-insensitive text to find in labels or the reason.
     pub q: String,
     pub limit: usize,
@@ -50,24 +50,24 @@ pub(crate) struct Question {
     pub after: usize,
 }
 
-impl Default for Question {
+impl Default for DroppedQuery {
     fn default() -> Self {
-        Self { q: String::new(), limit: SHOWN, after: 0 }
+        Self { q: String::new(), limit: DEFAULT_PAGE_SIZE, after: 0 }
     }
 }
 
 /// Handles `/api/v1/dropped`.
-pub(crate) async fn list(State(api): State<Api>, Query(question): Query<Question>) -> Response {
+pub(crate) async fn list(State(api): State<Api>, Query(query): Query<DroppedQuery>) -> Response {
     let data = api.data.clone();
-    let answer = async move {
-        let (count, dropped) = page(&api, &question, true);
-        let shown: Vec<_> = dropped.iter().map(to_json).collect();
-        Json(json!({ "status": "success", "data": { "count": count, "dropped": shown } })).into_response()
+    let response = async move {
+        let (count, dropped) = page(&api, &query, true);
+        let items: Vec<_> = dropped.iter().map(to_json).collect();
+        Json(json!({ "status": "success", "data": { "count": count, "dropped": items } })).into_response()
     };
-    answered(&data, answer).await
+    respond_on_data_runtime(&data, response).await
 }
 
-fn to_json(dropped: &Dropped) -> serde_json::Value {
+fn to_json(dropped: &DroppedTarget) -> serde_json::Value {
     let mut json = json!(dropped);
     json["labels"] = dropped
         .labels
@@ -80,30 +80,31 @@ fn to_json(dropped: &Dropped) -> serde_json::Value {
 
 /// Returns the count and a page of unscraped targets. A search also includes targets that only some jobs
 /// drop.
-pub(crate) fn all(api: &Api, question: &Question) -> (usize, Vec<Dropped>) {
-    page(api, question, !question.q.is_empty())
+pub(crate) fn all(api: &Api, query: &DroppedQuery) -> (usize, Vec<DroppedTarget>) {
+    page(api, query, !query.q.is_empty())
 }
 
-fn page(api: &Api, question: &Question, with_scraped: bool) -> (usize, Vec<Dropped>) {
-    let (mut all, unlisted) = listed(api);
-    let wanted = &question.q;
-    let fits = |one: &Dropped| has_words(&format!("{} {} {}", one.component, one.why, one.labels), wanted);
-    all.retain(|one| (with_scraped || !one.is_scraped) && (wanted.is_empty() || fits(one)));
+fn page(api: &Api, query: &DroppedQuery, with_scraped: bool) -> (usize, Vec<DroppedTarget>) {
+    let (mut all, unlisted) = collect_dropped(api);
+    let search = &query.q;
+    let matches =
+        |one: &DroppedTarget| has_words(&format!("{} {} {}", one.component, one.why, one.labels), search);
+    all.retain(|one| (with_scraped || !one.is_scraped) && (search.is_empty() || matches(one)));
     // Targets that are only counted cannot be matched against a search.
-    let count = if wanted.is_empty() { all.len() + unlisted } else { all.len() };
-    (count, all.into_iter().skip(question.after).take(question.limit.min(MAX_SHOWN)).collect())
+    let count = if search.is_empty() { all.len() + unlisted } else { all.len() };
+    (count, all.into_iter().skip(query.after).take(query.limit.min(MAX_PAGE_SIZE)).collect())
 }
 
 /// Returns the dropped targets, unscraped ones first, and the number of unlisted ones. All nodes discover the
 /// same targets, so no peer is queried.
-fn listed(api: &Api) -> (Vec<Dropped>, usize) {
+fn collect_dropped(api: &Api) -> (Vec<DroppedTarget>, usize) {
     let pools = api.targets.pools();
     let scraped = pools.iter().flat_map(|pool| pool.targets.iter()).map(|target| target.discovered.clone());
-    let mut all = Relabelled::of(&api.controller).marked(scraped.collect());
+    let mut all = RelabelResults::collect(&api.controller).mark_scraped(scraped.collect());
     let mut unlisted = 0;
     for pool in &pools {
         unlisted += pool.dropped_count.saturating_sub(pool.dropped.len());
-        all.extend(pool.dropped.iter().map(|dropped| Dropped {
+        all.extend(pool.dropped.iter().map(|dropped| DroppedTarget {
             component: pool.pool.clone(),
             rule: None,
             why: dropped.reason.to_string(),
@@ -112,24 +113,26 @@ fn listed(api: &Api) -> (Vec<Dropped>, usize) {
             labels: dropped.discovered.clone(),
         }));
     }
-    all.iter_mut().for_each(|one| one.labels = scrape::shown_labels(&one.labels));
+    all.iter_mut().for_each(|one| one.labels = scrape::redact_labels(&one.labels));
     all.sort_by_key(|one| one.is_scraped);
     (all, unlisted)
 }
 
 /// Finds dropped targets by address, URL, instance or job.
-pub(crate) fn find(api: &Api, wanted: &str) -> Vec<Dropped> {
-    let place = wanted.split_once("://").map_or(wanted, |(_, place)| place);
-    let address = place.split('/').next().unwrap_or_default();
+pub(crate) fn find(api: &Api, search: &str) -> Vec<DroppedTarget> {
+    let without_scheme = search.split_once("://").map_or(search, |(_, without_scheme)| without_scheme);
+    let address = without_scheme.split('/').next().unwrap_or_default();
     // With or without its port.
-    let is_it =
+    let is_address =
         |known: &str| known == address || known.rsplit_once(':').is_some_and(|(host, _)| host == address);
-    let of_job = components_of(&api.controller, wanted);
-    let fits = |one: &Dropped| {
-        let is_named = ["instance", "job"].iter().any(|label| one.labels.get(label) == Some(wanted));
-        (!address.is_empty() && is_it(&one.address)) || is_named || of_job.contains(&one.component)
+    let job_components = components_of(&api.controller, search);
+    let matches = |one: &DroppedTarget| {
+        let is_named = ["instance", "job"].iter().any(|label| one.labels.get(label) == Some(search));
+        (!address.is_empty() && is_address(&one.address))
+            || is_named
+            || job_components.contains(&one.component)
     };
-    listed(api).0.into_iter().filter(fits).collect()
+    collect_dropped(api).0.into_iter().filter(matches).collect()
 }
 
 /// Returns the scrape components with this `job_name` or ID, and all components upstream of them.
@@ -150,9 +153,9 @@ fn components_of(controller: &Controller, job: &str) -> HashSet<String> {
     found
 }
 
-impl Dropped {
+impl DroppedTarget {
     /// Describes the component, the target and the reason.
-    pub(crate) fn in_words(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let rule = self.rule.map(|rule| format!("rule {rule}, ")).unwrap_or_default();
         format!("{} drops {}: {rule}{}", self.component, self.address, self.why)
     }
@@ -160,14 +163,14 @@ impl Dropped {
 
 /// The results of all `discovery.relabel` components.
 #[derive(Default)]
-struct Relabelled {
-    dropped: Vec<Dropped>,
+struct RelabelResults {
+    dropped: Vec<DroppedTarget>,
     /// Maps each kept target to its labels before relabeling.
-    made_of: HashMap<Labels, Vec<Labels>>,
+    inputs_by_output: HashMap<Labels, Vec<Labels>>,
 }
 
-impl Relabelled {
-    fn of(controller: &Controller) -> Self {
+impl RelabelResults {
+    fn collect(controller: &Controller) -> Self {
         let mut all = Self::default();
         for component in controller.components() {
             let arguments = controller.arguments(&component.id);
@@ -181,15 +184,15 @@ impl Relabelled {
     fn add(&mut self, id: &str, arguments: &Relabel) {
         let configs =
             arguments.rule.iter().map(RuleBlock::config).collect::<Result<Vec<_>, _>>().unwrap_or_default();
-        let rules = origin::one_by_one(configs.iter().cloned());
+        let rules = origin::compile_each(configs.iter().cloned());
         for Target(target) in arguments.targets.iter() {
             let mut labels = target.to_builder();
             let Some(at) = rules.iter().position(|rule| !rule.apply(&mut labels)) else {
-                self.made_of.entry(labels.build()).or_default().push(target.clone());
+                self.inputs_by_output.entry(labels.build()).or_default().push(target.clone());
                 continue;
             };
             let config = &configs[at];
-            self.dropped.push(Dropped {
+            self.dropped.push(DroppedTarget {
                 component: id.to_owned(),
                 rule: Some(at + 1),
                 why: format!(
@@ -207,10 +210,10 @@ impl Relabelled {
 
     /// Marks the dropped targets that are scraped through another component. This happens when several
     /// components split one discovery's targets.
-    fn marked(mut self, mut next: Vec<Labels>) -> Vec<Dropped> {
+    fn mark_scraped(mut self, mut next: Vec<Labels>) -> Vec<DroppedTarget> {
         let mut scraped = HashSet::new();
         while let Some(target) = next.pop() {
-            next.extend(self.made_of.remove(&target).into_iter().flatten());
+            next.extend(self.inputs_by_output.remove(&target).into_iter().flatten());
             scraped.insert(target);
         }
         for one in self.dropped.iter_mut().filter(|one| scraped.contains(&one.labels)) {
@@ -222,15 +225,15 @@ impl Relabelled {
 }
 
 fn address(labels: &Labels) -> String {
-    scrape::shown_value(labels.get(ADDRESS).unwrap_or_default()).into_owned()
+    scrape::redact_value(labels.get(ADDRESS).unwrap_or_default()).into_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn relabelled(components: &[&str]) -> Relabelled {
-        let mut all = Relabelled::default();
+    fn relabeled(components: &[&str]) -> RelabelResults {
+        let mut all = RelabelResults::default();
         for text in components {
             all.add("discovery.relabel.x", &syntax::decode_str(text, &syntax::Scope::new()).unwrap());
         }
@@ -248,7 +251,7 @@ mod tests {
             )
         };
         let scraped = ["x", "y"].map(|env| Labels::from_iter([(ADDRESS, "a:1"), ("env", env), ("job", "j")]));
-        let all = relabelled(&[&keeps("x"), &keeps("y")]).marked(scraped.into());
+        let all = relabeled(&[&keeps("x"), &keeps("y")]).mark_scraped(scraped.into());
         let all: Vec<_> = all.iter().map(|one| (one.labels.get("env").unwrap(), one.is_scraped)).collect();
         assert_eq!(all, [("y", true), ("z", false), ("x", true), ("z", false)]);
     }
@@ -258,8 +261,8 @@ mod tests {
         let text = "targets = [{ __address__ = \"a:1\", env = \"test\" }, { __address__ = \"b:1\", env = \"live\" }]\n\
                     rule {\n\tsource_labels = [\"env\"]\n\ttarget_label = \"stage\"\n}\n\
                     rule {\n\tsource_labels = [\"stage\"]\n\tregex = \"live\"\n\taction = \"keep\"\n}";
-        let dropped = relabelled(&[text]).dropped;
-        let told: Vec<_> = dropped.iter().map(|one| (&*one.address, one.rule, &*one.why)).collect();
-        assert_eq!(told, [("a:1", Some(2), "keep where stage is \"live\"")]);
+        let dropped = relabeled(&[text]).dropped;
+        let actual: Vec<_> = dropped.iter().map(|one| (&*one.address, one.rule, &*one.why)).collect();
+        assert_eq!(actual, [("a:1", Some(2), "keep where stage is \"live\"")]);
     }
 }

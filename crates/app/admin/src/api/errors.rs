@@ -3,23 +3,24 @@
 use axum::http::{StatusCode, header};
 use axum::response::Response;
 
-use crate::failed;
+use crate::error_response;
 
 /// The size limit of an error text, which is at worst a sentence with the request's URL.
 const MAX_TEXT: usize = 1 << 20;
 /// The prefix of axum's error for an invalid query.
-const OF_QUERY: &str = "Failed to deserialize query string: ";
+const QUERY_ERROR_PREFIX: &str = "Failed to deserialize query string: ";
 
 /// Converts a plain-text error response to the Prometheus API format, with the same status.
-pub(crate) async fn as_json(answer: Response) -> Response {
-    let status = answer.status();
-    let kind = answer.headers().get(header::CONTENT_TYPE);
+pub(crate) async fn as_json(response: Response) -> Response {
+    let status = response.status();
+    let kind = response.headers().get(header::CONTENT_TYPE);
     let is_text = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain"));
     if !is_text || !(status.is_client_error() || status.is_server_error()) {
-        return answer;
+        return response;
     }
-    let text = axum::body::to_bytes(answer.into_body(), MAX_TEXT).await.unwrap_or_default();
-    let error = String::from_utf8_lossy(&text).trim().replacen(OF_QUERY, "invalid query string: ", 1);
+    let text = axum::body::to_bytes(response.into_body(), MAX_TEXT).await.unwrap_or_default();
+    let error =
+        String::from_utf8_lossy(&text).trim().replacen(QUERY_ERROR_PREFIX, "invalid query string: ", 1);
     let kind = match status {
         StatusCode::FORBIDDEN => "forbidden",
         StatusCode::NOT_FOUND => "not_found",
@@ -27,5 +28,5 @@ pub(crate) async fn as_json(answer: Response) -> Response {
         status if status.is_server_error() => "internal",
         _ => "bad_data",
     };
-    failed(status, kind, &error)
+    error_response(status, kind, &error)
 }

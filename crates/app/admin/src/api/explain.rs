@@ -8,25 +8,25 @@ use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use cluster::ownership::{Candidacy, Owner};
+use cluster::ownership::{CandidateInfo, Owner};
 use cluster::{Cluster, StatusReader};
 use scrape::Target;
-use scrape::TargetBoard;
+use scrape::TargetRegistry;
 use serde_json::{Value, json};
 
-use crate::api::dropped::Dropped;
+use crate::api::dropped::DroppedTarget;
 use crate::api::origin;
-use crate::api::{asking, dropped, holding, targets};
-use crate::{Api, answered, bad_request, failed, success};
+use crate::api::{dropped, ownership, peer_query, targets};
+use crate::{Api, bad_request, error_response, respond_on_data_runtime, success};
 
 /// The kind of the peer request for the state of keys.
-const KIND: &str = "views";
+const REQUEST_KIND: &str = "views";
 /// The maximum number of explained targets. Further matches are only counted.
 const MAX_MATCHES: usize = 10;
 
 /// The query of a request.
 #[derive(serde::Deserialize)]
-pub(crate) struct Question {
+pub(crate) struct ExplainQuery {
     /// A URL, address, `instance`, key or job, or a part of a URL.
     #[serde(default)]
     target: String,
@@ -39,21 +39,21 @@ struct Match {
 }
 
 /// The body of the peer request: pairs of claim domain and key.
-type Asked = Vec<(String, u64)>;
+type ViewRequest = Vec<(String, u64)>;
 
 /// Registers the handler for peer requests.
-pub fn answer_peers(api: &Api, cluster: &Cluster) {
+pub fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let status = cluster.status();
     let board = api.targets.clone();
-    let me =
+    let node_name =
         cluster.peers().iter().find(|peer| peer.is_self).map(|peer| peer.name.clone()).unwrap_or_default();
-    cluster.on_request(KIND, move |asked: Bytes| {
+    cluster.on_request(REQUEST_KIND, move |keys: Bytes| {
         let status = status.clone();
         let board = board.clone();
-        let me = me.clone();
+        let node_name = node_name.clone();
         async move {
-            let asked: Asked = serde_json::from_slice(&asked).map_err(|error| error.to_string())?;
-            let views = views(&status, &board, &me, &asked).await;
+            let keys: ViewRequest = serde_json::from_slice(&keys).map_err(|error| error.to_string())?;
+            let views = views(&status, &board, &node_name, &keys).await;
             serde_json::to_vec(&views).map(Bytes::from).map_err(|error| error.to_string())
         }
     });
@@ -61,7 +61,12 @@ pub fn answer_peers(api: &Api, cluster: &Cluster) {
 
 /// Returns this node's view of each key, or `null` if it is unknown. Owned keys include their targets'
 /// status.
-async fn views(status: &StatusReader, board: &TargetBoard, me: &str, asked: &Asked) -> Vec<Value> {
+async fn views(
+    status: &StatusReader,
+    board: &TargetRegistry,
+    node_name: &str,
+    keys: &ViewRequest,
+) -> Vec<Value> {
     let owners: BTreeMap<(String, u64), Owner> = status
         .owners()
         .await
@@ -70,49 +75,49 @@ async fn views(status: &StatusReader, board: &TargetBoard, me: &str, asked: &Ask
         .collect();
     let view = |key: &(String, u64)| {
         let Some(owner) = owners.get(key) else { return Value::Null };
-        let mut view = holding::view(me, owner);
+        let mut view = ownership::view(node_name, owner);
         if view["stands"] == "held" {
             view["targets"] = targets::scraped(board, &key.0, key.1).into();
         }
         view
     };
-    asked.iter().map(view).collect()
+    keys.iter().map(view).collect()
 }
 
 /// Handles `/api/v1/cluster/explain`.
-pub(crate) async fn explain(State(api): State<Api>, Query(question): Query<Question>) -> Response {
+pub(crate) async fn explain(State(api): State<Api>, Query(query): Query<ExplainQuery>) -> Response {
     let data = api.data.clone();
-    answered(&data, async move { answer(&api, question.target.trim()).await }).await
+    respond_on_data_runtime(&data, async move { build_response(&api, query.target.trim()).await }).await
 }
 
-async fn answer(api: &Api, wanted: &str) -> Response {
-    if wanted.is_empty() {
+async fn build_response(api: &Api, search: &str) -> Response {
+    if search.is_empty() {
         return bad_request(
             "specify a target: ?target= takes a URL, address, instance, job, or part of a URL",
         );
     }
-    let mut matches = find(api, wanted);
+    let mut matches = find(api, search);
     let found = matches.len();
-    let dropped = dropped::find(api, wanted);
-    let mut drops: Vec<String> = dropped.iter().take(MAX_MATCHES).map(Dropped::in_words).collect();
+    let dropped = dropped::find(api, search);
+    let mut drops: Vec<String> = dropped.iter().take(MAX_MATCHES).map(DroppedTarget::describe).collect();
     if dropped.len() > MAX_MATCHES {
         drops.push(format!("{} more are dropped; see /api/v1/dropped", dropped.len() - MAX_MATCHES));
     }
     if found == 0 {
-        let why = if drops.is_empty() {
+        let hint = if drops.is_empty() {
             "see /api/v1/targets?scope=cluster for all targets".to_owned()
         } else {
             drops.join("\n")
         };
-        let error = format!("no target on this node matches {wanted:?}; {why}");
-        return failed(StatusCode::NOT_FOUND, "not_found", &error);
+        let error = format!("no target on this node matches {search:?}; {hint}");
+        return error_response(StatusCode::NOT_FOUND, "not_found", &error);
     }
     matches.truncate(MAX_MATCHES);
-    let asked: Asked = matches
+    let keys: ViewRequest = matches
         .iter()
         .map(|found| (targets::domain_of(&found.pool, &found.target), found.target.key))
         .collect();
-    let (views, warnings) = ask(api, &asked).await;
+    let (views, warnings) = query_views(api, &keys).await;
     let mut explained = Vec::with_capacity(matches.len());
     for (index, found) in matches.iter().enumerate() {
         let views = views
@@ -121,7 +126,7 @@ async fn answer(api: &Api, wanted: &str) -> Response {
             .filter(|view| !view.is_null())
             .cloned()
             .collect();
-        explained.push(one(api, found, views).await);
+        explained.push(explain_target(api, found, views).await);
     }
     Json(success(json!({ "targets": explained, "found": found, "dropped": drops }), warnings)).into_response()
 }
@@ -131,13 +136,13 @@ pub(crate) async fn by_key(api: &Api, pool: &str, key: u64) -> Option<Value> {
     let pools = api.targets.pools();
     let targets = &pools.iter().find(|known| known.pool == pool)?.targets;
     let target = targets.iter().find(|target| target.key == key)?.clone();
-    let (views, _) = ask(api, &vec![(targets::domain_of(pool, &target), key)]).await;
+    let (views, _) = query_views(api, &vec![(targets::domain_of(pool, &target), key)]).await;
     let views = views.into_iter().flatten().filter(|view| !view.is_null()).collect();
-    Some(one(api, &Match { pool: pool.to_owned(), target }, views).await)
+    Some(explain_target(api, &Match { pool: pool.to_owned(), target }, views).await)
 }
 
 /// Finds targets by exact URL, address, instance or key; else by job or component; else by URL substring.
-fn find(api: &Api, wanted: &str) -> Vec<Match> {
+fn find(api: &Api, search: &str) -> Vec<Match> {
     let all = || {
         let pools = api.targets.pools();
         pools.into_iter().flat_map(|pool| {
@@ -149,45 +154,46 @@ fn find(api: &Api, wanted: &str) -> Vec<Match> {
                 .collect::<Vec<_>>()
         })
     };
-    let key = u64::from_str_radix(wanted, 16).ok();
-    let is_it = |target: &Target| {
-        target.has_url(wanted)
+    let key = u64::from_str_radix(search, 16).ok();
+    let is_exact_match = |target: &Target| {
+        target.has_url(search)
             || Some(target.key) == key
-            || target.labels.get("instance") == Some(wanted)
-            || target.discovered.get("__address__") == Some(wanted)
+            || target.labels.get("instance") == Some(search)
+            || target.discovered.get("__address__") == Some(search)
     };
     let is_job = |found: &Match| {
-        found.target.labels.get("job") == Some(wanted) || cluster::domain_without_rank(&found.pool) == wanted
+        found.target.labels.get("job") == Some(search) || cluster::domain_without_rank(&found.pool) == search
     };
-    let mut matches: Vec<Match> = all().filter(|found| is_it(&found.target)).collect();
+    let mut matches: Vec<Match> = all().filter(|found| is_exact_match(&found.target)).collect();
     if matches.is_empty() {
         matches.extend(all().filter(is_job));
     }
     if matches.is_empty() {
-        matches.extend(all().filter(|found| found.target.url.contains(wanted)));
+        matches.extend(all().filter(|found| found.target.url.contains(search)));
     }
     matches
 }
 
 /// How all nodes, this node included, see the keys.
-async fn ask(api: &Api, asked: &Asked) -> (Vec<Vec<Value>>, Vec<String>) {
-    let question = serde_json::to_vec(asked).unwrap_or_default();
-    let (answers, warnings) = asking::all(api, KIND, question.into(), "its view of the target").await;
-    (answers.into_iter().map(|(_, views)| views).collect(), warnings)
+async fn query_views(api: &Api, keys: &ViewRequest) -> (Vec<Vec<Value>>, Vec<String>) {
+    let body = serde_json::to_vec(keys).unwrap_or_default();
+    let (responses, warnings) =
+        peer_query::query_all(api, REQUEST_KIND, body.into(), "its view of the target").await;
+    (responses.into_iter().map(|(_, views)| views).collect(), warnings)
 }
 
-async fn one(api: &Api, found: &Match, views: Vec<Value>) -> Value {
+async fn explain_target(api: &Api, found: &Match, views: Vec<Value>) -> Value {
     let Match { pool, target } = found;
     let mut explained = targets::known(pool, target);
     let owners: Vec<&Value> = views.iter().filter(|view| view["stands"] == "held").collect();
     explained["owner"] = owners.first().map(|view| view["node"].clone()).unwrap_or_default();
-    take_status(&mut explained, &owners);
+    copy_owner_status(&mut explained, &owners);
     if owners.len() > 1 {
         // Possible after a partition, or while a change propagates.
         explained["owners"] = owners.iter().map(|view| view["node"].clone()).collect();
     }
-    let way = origin::way(&api.controller, cluster::domain_without_rank(pool), &target.discovered);
-    explained["way"] = way.iter().map(origin::Hop::to_json).collect();
+    let path = origin::trace_path(&api.controller, cluster::domain_without_rank(pool), &target.discovered);
+    explained["way"] = path.iter().map(origin::Hop::to_json).collect();
     explained["slots"] = slots(api, target);
     if let Some(cluster) = &api.cluster {
         let peers = cluster.peers();
@@ -202,29 +208,29 @@ async fn one(api: &Api, found: &Match, views: Vec<Value>) -> Value {
 
 /// Describes a candidate. The candidate's own view overrides this node's record, which may predate its
 /// discovery.
-fn candidate(candidacy: &Candidacy, views: &[Value]) -> Value {
-    let mut candidate = holding::candidate(candidacy);
+fn candidate(candidacy: &CandidateInfo, views: &[Value]) -> Value {
+    let mut candidate = ownership::candidate(candidacy);
     if let Some(view) = views.iter().find(|view| view["node"] == candidate["node"]) {
-        candidate["knowsTarget"] = (view["stands"] != holding::NOT_DISCOVERED).into();
+        candidate["knowsTarget"] = (view["stands"] != ownership::NOT_DISCOVERED).into();
     }
     candidate
 }
 
 /// Copies the last scrape's status from the owner, which alone has it. Older versions do not report it.
-fn take_status(explained: &mut Value, owners: &[&Value]) {
+fn copy_owner_status(explained: &mut Value, owners: &[&Value]) {
     let all = || owners.iter().flat_map(|view| view["targets"].as_array().into_iter().flatten());
     // Several targets may share a key, and nodes may have different labels for a target.
     let same = |fields: &'static [&'static str]| {
         let explained = explained.clone();
         move |target: &&Value| fields.iter().all(|field| target[field] == explained[field])
     };
-    let Some(theirs) =
+    let Some(owner_target) =
         all().find(same(&["scrapeUrl", "labels"])).or_else(|| all().find(same(&["scrapeUrl"])))
     else {
         return;
     };
     for field in targets::STATUS {
-        explained[field] = theirs[field].clone();
+        explained[field] = owner_target[field].clone();
     }
 }
 
@@ -235,7 +241,7 @@ fn slots(api: &Api, target: &Target) -> Value {
     let phase_ms = cluster::slots::phase(name, target.key, interval_ms);
     let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
     let next_ms = now_ms.saturating_sub(phase_ms).next_multiple_of(interval_ms) + phase_ms;
-    json!({ "intervalMs": interval_ms, "phaseMs": phase_ms, "next": holding::time(next_ms) })
+    json!({ "intervalMs": interval_ms, "phaseMs": phase_ms, "next": ownership::time(next_ms) })
 }
 
 #[cfg(test)]
@@ -244,11 +250,12 @@ mod tests {
 
     #[test]
     fn candidates_own_view_overrides_the_local_record() {
-        let candidacy = |knows| Candidacy { name: "n1".into(), basis: cluster::Basis::Ring, knows };
+        let candidacy =
+            |knows| CandidateInfo { name: "n1".into(), basis: cluster::Basis::Ring, discovered: knows };
         let view = |node: &str, stands: &str| json!({ "node": node, "stands": stands });
         let knows = |before, view: Value| candidate(&candidacy(before), &[view])["knowsTarget"].clone();
         assert_eq!(knows(false, view("n1", "left to others")), true);
-        assert_eq!(knows(true, view("n1", holding::NOT_DISCOVERED)), false);
+        assert_eq!(knows(true, view("n1", ownership::NOT_DISCOVERED)), false);
         assert_eq!(knows(false, view("n2", "held")), false);
     }
 
@@ -258,7 +265,7 @@ mod tests {
         let owner = json!({ "node": "n1", "targets": [target("http://a", "1", "up"), target("http://a", "2", "down")] });
         let explained = |url: &str, shard: &str, owners: &[&Value]| {
             let mut explained = target(url, shard, "unknown");
-            take_status(&mut explained, owners);
+            copy_owner_status(&mut explained, owners);
             explained["health"].as_str().unwrap().to_owned()
         };
         assert_eq!(explained("http://a", "2", &[&owner]), "down");

@@ -15,22 +15,22 @@ use runtime::Controller;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::api::{asking, delivery};
-use crate::{Api, answered, success};
+use crate::api::{delivery, peer_query};
+use crate::{Api, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
-const KIND: &str = "flows";
+const REQUEST_KIND: &str = "flows";
 /// The length of a step in seconds. Steps are aligned on all nodes, so that they can be summed.
 const STEP: u64 = 30;
 const STEPS: u64 = 60;
 /// How long the latest step is hidden, so that it includes nodes whose clock is slightly behind.
-const LATE: Duration = Duration::from_secs(2);
+const CLOCK_SKEW_GRACE: Duration = Duration::from_secs(2);
 /// A component may route each of these to different receivers, so the count per receiver is unknown.
 pub(crate) const OPEN_TELEMETRY: [&str; 3] = ["spans", "data points", "log records"];
 /// A disk queue is reported if it will be full within this many seconds: one week.
-const SOON: u64 = 7 * 24 * 3600;
+const FULL_WARNING_SECONDS: u64 = 7 * 24 * 3600;
 /// The number of steps used to estimate disk growth.
-const TREND: usize = 10;
+const TREND_STEPS: usize = 10;
 
 /// The counts of one kind of item in one step.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Serialize)]
@@ -64,23 +64,23 @@ type Steps = BTreeMap<String, BTreeMap<u64, Flow>>;
 type Counter = (String, String);
 
 /// A component's position in the pipeline.
-struct Way {
+struct PipelineLink {
     takes_data: bool,
     /// The components that it forwards to.
-    to: Vec<String>,
+    receivers: Vec<String>,
 }
 
 /// A cloneable handle to the flow history.
 #[derive(Clone, Default)]
-pub struct Flows(Arc<Mutex<Noted>>);
+pub struct Flows(Arc<Mutex<FlowHistory>>);
 
 #[derive(Default)]
-struct Noted {
+struct FlowHistory {
     steps: Steps,
     /// The counter values at the end of the last step.
-    counted: HashMap<Counter, u64>,
+    last_totals: HashMap<Counter, u64>,
     /// Bytes on disk at the end of each of the last steps, the newest last.
-    disks: VecDeque<HashMap<Counter, u64>>,
+    disk_usage: VecDeque<HashMap<Counter, u64>>,
 }
 
 impl Flows {
@@ -96,88 +96,96 @@ impl Flows {
             }
             let (flows, controller) = (self.clone(), controller.clone());
             // Reading all metrics may take some milliseconds.
-            let _ = tokio::task::spawn_blocking(move || flows.note(number, &controller)).await;
+            let _ = tokio::task::spawn_blocking(move || flows.record(number, &controller)).await;
         }
     }
 
-    fn note(&self, number: u64, controller: &Controller) {
-        let ways = controller.components().into_iter();
-        let ways = ways.map(|one| (one.id, Way { takes_data: one.takes_data, to: one.receivers }));
-        let endpoints = delivery::own(controller, self);
-        self.0.lock().note(number, &ways.collect(), &controller.sent(), &endpoints);
+    fn record(&self, number: u64, controller: &Controller) {
+        let links = controller.components().into_iter();
+        let links = links
+            .map(|one| (one.id, PipelineLink { takes_data: one.has_receiver, receivers: one.receivers }));
+        let endpoints = delivery::local_endpoints(controller, self);
+        self.0.lock().record(number, &links.collect(), &controller.sent(), &endpoints);
     }
 
     /// Estimates the seconds until an endpoint's disk queue is full at its current growth rate.
-    pub(crate) fn full_in(&self, component: &str, endpoint: &str, most: u64) -> Option<u64> {
-        let noted = self.0.lock();
+    pub(crate) fn seconds_until_full(&self, component: &str, endpoint: &str, max_bytes: u64) -> Option<u64> {
+        let history = self.0.lock();
         let key = (component.to_owned(), endpoint.to_owned());
-        let mut known =
-            noted.disks.iter().enumerate().filter_map(|(at, disks)| Some((at, *disks.get(&key)?)));
-        let (begun, first) = known.next()?;
-        let (ended, last) = known.next_back()?;
-        let (grown, seconds) =
-            (last.checked_sub(first).filter(|grown| *grown > 0)?, (ended - begun) as u64 * STEP);
-        let rest = most.checked_sub(last)?;
-        Some((rest as f64 / grown as f64 * seconds as f64) as u64).filter(|seconds| *seconds < SOON)
+        let mut known = history
+            .disk_usage
+            .iter()
+            .enumerate()
+            .filter_map(|(at, disk_usage)| Some((at, *disk_usage.get(&key)?)));
+        let (first_step, first) = known.next()?;
+        let (last_step, last) = known.next_back()?;
+        let (delta, seconds) =
+            (last.checked_sub(first).filter(|delta| *delta > 0)?, (last_step - first_step) as u64 * STEP);
+        let rest = max_bytes.checked_sub(last)?;
+        Some((rest as f64 / delta as f64 * seconds as f64) as u64)
+            .filter(|seconds| *seconds < FULL_WARNING_SECONDS)
     }
 
-    fn own(&self) -> Steps {
+    fn local_steps(&self) -> Steps {
         self.0.lock().steps.clone()
     }
 }
 
-impl Noted {
-    fn note(
+impl FlowHistory {
+    fn record(
         &mut self,
         number: u64,
-        ways: &HashMap<String, Way>,
+        links: &HashMap<String, PipelineLink>,
         sent: &[(String, Vec<(&'static str, u64)>)],
         endpoints: &[Value],
     ) {
-        let before = std::mem::take(&mut self.counted);
+        let before = std::mem::take(&mut self.last_totals);
         // A total below `least(before)` means that the counter was reset.
-        let mut grown = |of: &str, what: &str, total: u64, least: fn(u64) -> u64| {
-            let key = (of.to_owned(), what.to_owned());
-            let since = before.get(&key).copied().filter(|before| least(*before) <= total).unwrap_or(0);
-            self.counted.insert(key, total.max(since));
+        let mut delta = |owner: &str, counter: &str, total: u64, reset_threshold: fn(u64) -> u64| {
+            let key = (owner.to_owned(), counter.to_owned());
+            let since =
+                before.get(&key).copied().filter(|before| reset_threshold(*before) <= total).unwrap_or(0);
+            self.last_totals.insert(key, total.max(since));
             total.saturating_sub(since)
         };
         // Record zeros for kinds that have stopped flowing.
         let known = self.steps.keys().map(|kind| (kind.clone(), Flow::default()));
         let mut flows: BTreeMap<String, Flow> = known.collect();
-        let went: Vec<(&str, &str, u64)> = sent
+        let forwarded: Vec<(&str, &str, u64)> = sent
             .iter()
             .flat_map(|(id, kinds)| kinds.iter().map(move |(kind, total)| (&**id, *kind, *total)))
-            .map(|(id, kind, total)| (id, kind, grown(id, kind, total, |before| before)))
+            .map(|(id, kind, total)| (id, kind, delta(id, kind, total, |before| before)))
             .collect();
-        let mut got = HashMap::<(&str, &str), u64>::new();
-        for (id, kind, count) in &went {
-            for to in ways.get(*id).into_iter().flat_map(|way| &way.to) {
-                *got.entry((to, kind)).or_default() += count;
+        let mut received = HashMap::<(&str, &str), u64>::new();
+        for (id, kind, count) in &forwarded {
+            for to in links.get(*id).into_iter().flat_map(|link| &link.receivers) {
+                *received.entry((to, kind)).or_default() += count;
             }
         }
-        for (id, kind, count) in went {
+        for (id, kind, count) in forwarded {
             let flow = flows.entry(kind.to_owned()).or_default();
-            if ways.get(id).is_none_or(|way| !way.takes_data) {
+            if links.get(id).is_none_or(|link| !link.takes_data) {
                 flow.came += count;
-            } else if let Some(got) = got.get(&(id, kind)).filter(|_| !OPEN_TELEMETRY.contains(&kind)) {
-                flow.left_out += *got as i64 - count as i64;
+            } else if let Some(received) =
+                received.get(&(id, kind)).filter(|_| !OPEN_TELEMETRY.contains(&kind))
+            {
+                flow.left_out += *received as i64 - count as i64;
             }
         }
-        let mut disks = HashMap::new();
+        let mut disk_usage = HashMap::new();
         for endpoint in endpoints {
-            let word = |name: &str| endpoint[name].as_str().unwrap_or_default();
-            let figure = |name: &str| endpoint[name].as_u64().unwrap_or_default();
-            let of = format!("{} {}", word("component"), word("name"));
-            let flow = flows.entry(word("items").to_owned()).or_default();
+            let text = |name: &str| endpoint[name].as_str().unwrap_or_default();
+            let count = |name: &str| endpoint[name].as_u64().unwrap_or_default();
+            let owner = format!("{} {}", text("component"), text("name"));
+            let flow = flows.entry(text("items").to_owned()).or_default();
             // In-flight items count as sent until they fail, so this total can decrease.
-            flow.sent += grown(&of, "sent", figure("sentSamples"), |before| before / 2);
-            flow.lost += grown(&of, "lost", figure("lostSamples"), |before| before);
-            flow.waiting += figure("waitingSamples");
-            disks.insert((word("component").to_owned(), word("name").to_owned()), figure("diskBytes"));
+            flow.sent += delta(&owner, "sent", count("sentSamples"), |before| before / 2);
+            flow.lost += delta(&owner, "lost", count("lostSamples"), |before| before);
+            flow.waiting += count("waitingSamples");
+            disk_usage.insert((text("component").to_owned(), text("name").to_owned()), count("diskBytes"));
         }
-        self.disks.push_back(disks);
-        self.disks.drain(..self.disks.len().saturating_sub(TREND));
+        self.disk_usage.push_back(disk_usage);
+        self.disk_usage.drain(..self.disk_usage.len().saturating_sub(TREND_STEPS));
         for (kind, flow) in flows {
             self.steps.entry(kind).or_default().insert(number, flow);
         }
@@ -189,38 +197,39 @@ impl Noted {
 }
 
 /// Registers the handler for peer requests.
-pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let flows = api.flows.clone();
-    cluster.on_request(KIND, move |_| {
-        let own = flows.own();
-        async move { serde_json::to_vec(&own).map(Bytes::from).map_err(|error| error.to_string()) }
+    cluster.on_request(REQUEST_KIND, move |_| {
+        let local_steps = flows.local_steps();
+        async move { serde_json::to_vec(&local_steps).map(Bytes::from).map_err(|error| error.to_string()) }
     });
 }
 
 /// Handles `/api/v1/cluster/flows`.
 pub(crate) async fn list(State(api): State<Api>) -> Response {
     let data = api.data.clone();
-    let answer = async move {
-        let (steps, warnings) = everywhere(&api).await;
+    let response = async move {
+        let (steps, warnings) = cluster_wide(&api).await;
         let step = |(number, flow): (u64, Flow)| {
-            let mut shown = json!(flow);
-            shown["time"] = (number * STEP).into();
-            shown
+            let mut entry = json!(flow);
+            entry["time"] = (number * STEP).into();
+            entry
         };
         let flows: BTreeMap<String, Vec<Value>> =
             steps.into_iter().map(|(kind, steps)| (kind, steps.into_iter().map(step).collect())).collect();
         Json(success(json!({ "stepSeconds": STEP, "flows": flows }), warnings)).into_response()
     };
-    answered(&data, answer).await
+    respond_on_data_runtime(&data, response).await
 }
 
 /// Returns the summed flows of all nodes, and warnings for those that did not respond.
-pub(crate) async fn everywhere(api: &Api) -> (Steps, Vec<String>) {
-    let mut all = api.flows.own();
-    let (answers, warnings) = asking::others(api, KIND, Bytes::new(), "its throughput").await;
-    answers.into_iter().for_each(|(_, theirs)| merge(&mut all, theirs));
+pub(crate) async fn cluster_wide(api: &Api) -> (Steps, Vec<String>) {
+    let mut all = api.flows.local_steps();
+    let (responses, warnings) =
+        peer_query::query_others(api, REQUEST_KIND, Bytes::new(), "its throughput").await;
+    responses.into_iter().for_each(|(_, remote)| merge(&mut all, remote));
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let last = now.saturating_sub(LATE).as_secs() / STEP;
+    let last = now.saturating_sub(CLOCK_SKEW_GRACE).as_secs() / STEP;
     all.values_mut().for_each(|steps| steps.retain(|number, _| *number <= last));
     all.retain(|_, steps| !steps.is_empty());
     (all, warnings)
@@ -235,22 +244,22 @@ fn merge(all: &mut Steps, other: Steps) {
 
 /// The summary of one kind of item for the UI.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Summary {
+pub(crate) struct FlowSummary {
     /// The rate per second over the last two steps, which cover most scrape intervals.
-    pub came: f64,
+    pub received: f64,
     pub sent: f64,
     /// Sent in each step.
     pub history: Vec<u64>,
     /// Queued at the end of the last step.
-    pub waiting: u64,
+    pub pending: u64,
     /// The total over all steps.
-    pub left_out: u64,
+    pub dropped: u64,
     pub lost: u64,
 }
 
-impl Summary {
+impl FlowSummary {
     /// Returns `None` if there are no steps.
-    pub fn of(steps: &BTreeMap<u64, Flow>) -> Option<Self> {
+    pub fn from_steps(steps: &BTreeMap<u64, Flow>) -> Option<Self> {
         let last = steps.values().next_back()?;
         let latest: Vec<&Flow> = steps.values().rev().take(2).collect();
         let per_second = |count: fn(&Flow) -> u64| {
@@ -258,11 +267,11 @@ impl Summary {
             sum as f64 / (latest.len() as u64 * STEP) as f64
         };
         Some(Self {
-            came: per_second(|flow| flow.came),
+            received: per_second(|flow| flow.came),
             sent: per_second(|flow| flow.sent),
             history: steps.values().map(|flow| flow.sent).collect(),
-            waiting: last.waiting,
-            left_out: steps.values().map(|flow| flow.left_out).sum::<i64>().max(0) as u64,
+            pending: last.waiting,
+            dropped: steps.values().map(|flow| flow.left_out).sum::<i64>().max(0) as u64,
             lost: steps.values().map(|flow| flow.lost).sum(),
         })
     }
@@ -272,11 +281,11 @@ impl Summary {
 mod tests {
     use super::*;
 
-    fn ways() -> HashMap<String, Way> {
-        let way = |(from, to, takes_data): (&str, &str, bool)| {
-            (from.to_owned(), Way { takes_data, to: vec![to.to_owned()] })
+    fn links() -> HashMap<String, PipelineLink> {
+        let link = |(from, to, takes_data): (&str, &str, bool)| {
+            (from.to_owned(), PipelineLink { takes_data, receivers: vec![to.to_owned()] })
         };
-        [("scrape", "relabel", false), ("relabel", "write", true)].map(way).into()
+        [("scrape", "relabel", false), ("relabel", "write", true)].map(link).into()
     }
 
     fn sent(scrape: u64, relabel: u64) -> Vec<(String, Vec<(&'static str, u64)>)> {
@@ -295,43 +304,46 @@ mod tests {
 
     #[test]
     fn step_counts_received_dropped_and_sent_since_the_last() {
-        let mut noted = Noted::default();
-        noted.note(100, &ways(), &sent(1000, 800), &[endpoint(700, 100, 0)]);
-        noted.note(101, &ways(), &sent(1600, 1300), &[endpoint(1300, 0, 0)]);
-        let steps = &noted.steps["samples"];
+        let mut history = FlowHistory::default();
+        history.record(100, &links(), &sent(1000, 800), &[endpoint(700, 100, 0)]);
+        history.record(101, &links(), &sent(1600, 1300), &[endpoint(1300, 0, 0)]);
+        let steps = &history.steps["samples"];
         assert_eq!(steps[&100], Flow { came: 1000, sent: 700, left_out: 200, lost: 3, waiting: 100 });
         assert_eq!(steps[&101], Flow { came: 600, sent: 600, left_out: 100, lost: 0, waiting: 0 });
-        let summary = Summary::of(steps).unwrap();
-        assert_eq!((summary.came, summary.left_out, summary.lost), (1600.0 / 60.0, 300, 3));
+        let summary = FlowSummary::from_steps(steps).unwrap();
+        assert_eq!((summary.received, summary.dropped, summary.lost), (1600.0 / 60.0, 300, 3));
         // The source was rebuilt, and some items that counted as sent have failed.
-        noted.note(102, &ways(), &sent(50, 50), &[endpoint(1250, 0, 0)]);
-        noted.note(103, &ways(), &sent(50, 50), &[endpoint(1310, 0, 0)]);
-        let steps = &noted.steps["samples"];
+        history.record(102, &links(), &sent(50, 50), &[endpoint(1250, 0, 0)]);
+        history.record(103, &links(), &sent(50, 50), &[endpoint(1310, 0, 0)]);
+        let steps = &history.steps["samples"];
         assert_eq!((steps[&102].came, steps[&102].sent, steps[&103].sent), (50, 0, 10));
-        noted.note(100 + STEPS, &ways(), &sent(50, 50), &[]);
-        assert!(!noted.steps["samples"].contains_key(&100) && noted.steps["samples"].contains_key(&101));
+        history.record(100 + STEPS, &links(), &sent(50, 50), &[]);
+        assert!(!history.steps["samples"].contains_key(&100) && history.steps["samples"].contains_key(&101));
     }
 
     #[test]
     fn estimates_time_until_the_disk_queue_is_full() {
         let flows = Flows::default();
-        let note = |number, disk| flows.0.lock().note(number, &ways(), &[], &[endpoint(0, 0, disk)]);
-        note(1, 0);
-        assert_eq!(flows.full_in("write", "a", 1000), None);
-        note(2, 100);
-        note(3, 200);
-        assert_eq!(flows.full_in("write", "a", 1000), Some(240));
-        assert_eq!((flows.full_in("write", "b", 1000), flows.full_in("write", "a", 100)), (None, None));
+        let record = |number, disk| flows.0.lock().record(number, &links(), &[], &[endpoint(0, 0, disk)]);
+        record(1, 0);
+        assert_eq!(flows.seconds_until_full("write", "a", 1000), None);
+        record(2, 100);
+        record(3, 200);
+        assert_eq!(flows.seconds_until_full("write", "a", 1000), Some(240));
+        assert_eq!(
+            (flows.seconds_until_full("write", "b", 1000), flows.seconds_until_full("write", "a", 100)),
+            (None, None)
+        );
     }
 
     #[test]
     fn node_flows_are_summed_per_step() {
-        let of = |number, sent| -> Steps {
+        let owner = |number, sent| -> Steps {
             [("samples".to_owned(), [(number, Flow { sent, ..Flow::default() })].into())].into()
         };
-        let mut all = of(7, 10);
-        merge(&mut all, of(7, 5));
-        merge(&mut all, of(8, 1));
+        let mut all = owner(7, 10);
+        merge(&mut all, owner(7, 5));
+        merge(&mut all, owner(8, 1));
         assert_eq!(all["samples"].values().map(|flow| flow.sent).collect::<Vec<_>>(), [15, 1]);
     }
 }

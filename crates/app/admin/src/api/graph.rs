@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
-use crate::api::watch::{ALLOY_END, LOOK, VIEWERS, flowing};
+use crate::api::watch::{ALLOY_END, SHUTDOWN_POLL_INTERVAL, VIEWERS, streaming_response};
 use crate::{Api, bad_request};
 
 /// The default of `window`, the seconds between two updates.
@@ -28,40 +28,40 @@ const TYPES: [(&str, &str); 5] = [
 
 /// The query parameters.
 #[derive(Deserialize)]
-pub(crate) struct Asked {
+pub(crate) struct GraphQuery {
     window: Option<String>,
 }
 
-type Sent = HashMap<(String, &'static str), u64>;
+type SentTotals = HashMap<(String, &'static str), u64>;
 
 /// Streams the rates of the components in the root module.
-pub(crate) async fn all(state: State<Api>, asked: Query<Asked>) -> Response {
-    of_module(state, Path(String::new()), asked).await
+pub(crate) async fn stream_root(state: State<Api>, params: Query<GraphQuery>) -> Response {
+    stream_module(state, Path(String::new()), params).await
 }
 
 /// Streams the rates of the components in a module.
-pub(crate) async fn of_module(
+pub(crate) async fn stream_module(
     State(api): State<Api>,
     Path(module): Path<String>,
-    Query(asked): Query<Asked>,
+    Query(params): Query<GraphQuery>,
 ) -> Response {
-    let window = asked.window.as_deref().filter(|window| !window.is_empty()).map_or(Ok(WINDOW), str::parse);
+    let window = params.window.as_deref().filter(|window| !window.is_empty()).map_or(Ok(WINDOW), str::parse);
     let Some(window) = window.ok().filter(|window| (1..=MAX_WINDOW).contains(window)) else {
         return bad_request(&format!("window must be a number of seconds from 1 to {MAX_WINDOW}"));
     };
-    let is_there = |component: &runtime::ComponentInfo| component.modules.contains(&module);
-    if !module.is_empty() && !api.controller.components().iter().any(is_there) {
+    let exists = |component: &runtime::ComponentInfo| component.modules.contains(&module);
+    if !module.is_empty() && !api.controller.components().iter().any(exists) {
         return (StatusCode::NOT_FOUND, "no such module\n").into_response();
     }
     let Ok(permit) = VIEWERS.try_acquire() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "too many concurrent viewers\n").into_response();
     };
     let before = sent(&api, &module);
-    let pieces = futures_util::stream::unfold((api, module, before, permit), move |state| async move {
+    let chunks = futures_util::stream::unfold((api, module, before, permit), move |state| async move {
         let (api, module, before, permit) = state;
         let end = Instant::now() + Duration::from_secs(window);
         while Instant::now() < end {
-            sleep_until(end.min(Instant::now() + LOOK)).await;
+            sleep_until(end.min(Instant::now() + SHUTDOWN_POLL_INTERVAL)).await;
             if api.phase.is_leaving() {
                 return None;
             }
@@ -70,27 +70,29 @@ pub(crate) async fn of_module(
         let text = Value::from(rates(&before, &now, window)).to_string() + ALLOY_END;
         Some((text, (api, module, now, permit)))
     });
-    flowing("text/plain; charset=utf-8", pieces)
+    streaming_response("text/plain; charset=utf-8", chunks)
 }
 
-fn sent(api: &Api, module: &str) -> Sent {
+fn sent(api: &Api, module: &str) -> SentTotals {
     let is_inside = |id: &str| id.rsplit_once('/').map_or("", |(module, _)| module) == module;
-    let all = api.controller.sent().into_iter().filter(|(id, _)| is_inside(id));
-    all.flat_map(|(id, kinds)| kinds.into_iter().map(move |(kind, total)| ((id.clone(), kind), total)))
+    let totals = api.controller.sent().into_iter().filter(|(id, _)| is_inside(id));
+    totals
+        .flat_map(|(id, kinds)| kinds.into_iter().map(move |(kind, total)| ((id.clone(), kind), total)))
         .collect()
 }
 
 /// Returns the rates of the components that have forwarded anything.
-fn rates(before: &Sent, now: &Sent, seconds: u64) -> Vec<Value> {
+fn rates(before: &SentTotals, now: &SentTotals, seconds: u64) -> Vec<Value> {
     let rate = |(key, total): (&(String, &'static str), &u64)| {
         // A rebuilt component's counter restarts at zero.
         let since = before.get(key).filter(|since| *since <= total).unwrap_or(&0);
         let count = total - since;
         let (id, kind) = key;
-        let alloys = TYPES.iter().find(|(known, _)| known == kind).map_or(*kind, |(_, alloys)| alloys);
+        let alloy_type =
+            TYPES.iter().find(|(known, _)| known == kind).map_or(*kind, |(_, alloy_type)| alloy_type);
         let rate = count as f64 / seconds as f64;
         (count > 0)
-            .then(|| json!({ "componentID": id, "targetComponentIDs": [], "type": alloys, "rate": rate }))
+            .then(|| json!({ "componentID": id, "targetComponentIDs": [], "type": alloy_type, "rate": rate }))
     };
     now.iter().filter_map(rate).collect()
 }
@@ -101,12 +103,12 @@ mod tests {
 
     #[test]
     fn only_components_that_forwarded_data_are_reported() {
-        let sent = |a, b| -> Sent {
+        let sent = |a, b| -> SentTotals {
             [(("a".to_owned(), "samples"), a), (("b".to_owned(), "log entries"), b)].into()
         };
-        let told = rates(&sent(10, 7), &sent(30, 7), 5);
+        let actual = rates(&sent(10, 7), &sent(30, 7), 5);
         let expected = json!([{ "componentID": "a", "targetComponentIDs": [], "type": "prometheus_metric", "rate": 4.0 }]);
-        assert_eq!(Value::from(told), expected);
+        assert_eq!(Value::from(actual), expected);
         assert_eq!(rates(&sent(10, 7), &sent(5, 7), 5)[0]["rate"], 1.0, "the component was rebuilt");
     }
 }

@@ -6,27 +6,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::body::Bytes;
 use cluster::{Cluster, domain_without_rank};
-use component::is_part;
+use component::is_same_or_subcomponent;
 use model::Labels;
-use scrape::{Health, Status, Target, TargetBoard, shown_labels};
+use scrape::{Health, Status, Target, TargetRegistry, redact_labels};
 use serde::{Deserialize, Serialize};
 
 use crate::Api;
-use crate::api::{asking, targets};
+use crate::api::{peer_query, targets};
 
 /// The kind of the peer request.
-const KIND: &str = "target listing";
+const REQUEST_KIND: &str = "target listing";
 /// The maximum number of failure causes per job and node.
 const MAX_CAUSES: usize = 100;
 /// The maximum size of the labels in a row. The target's page shows all of them.
-const LABELS: usize = 400;
+const MAX_LABEL_BYTES: usize = 400;
 /// The maximum number of rows from one node.
 const MAX_ROWS: usize = 100_000;
 
 /// A target filter. Empty fields match everything.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
-pub(crate) struct Wanted {
+pub(crate) struct TargetFilter {
     /// Lowercase text to find in the URL, labels or error.
     pub q: String,
     pub job: String,
@@ -39,23 +39,23 @@ pub(crate) struct Wanted {
     pub url: String,
     /// The number of rows to return.
     pub rows: usize,
-    pub order: Order,
+    pub order: SortOrder,
     /// Whether rows include the target's full API representation.
     pub is_whole: bool,
 }
 
 /// The sort order. Ties are sorted by URL.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
-pub(crate) enum Order {
+pub(crate) enum SortOrder {
     #[default]
     Down,
     Slowest,
     Largest,
 }
 
-impl Order {
+impl SortOrder {
     /// Parses the `sort` query parameter.
-    pub fn named(sort: &str) -> Option<Self> {
+    pub fn from_param(sort: &str) -> Option<Self> {
         match sort {
             "" | "health" => Some(Self::Down),
             "duration" => Some(Self::Slowest),
@@ -76,7 +76,7 @@ impl Order {
 /// The result of a search.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
-pub(crate) struct Listing {
+pub(crate) struct TargetListing {
     pub all: usize,
     /// The number of matches, ignoring the health filter.
     pub found: usize,
@@ -89,13 +89,13 @@ pub(crate) struct Listing {
     /// Failures by job and cause.
     pub causes: BTreeMap<String, BTreeMap<String, usize>>,
     /// The first rows.
-    pub rows: Vec<Row>,
+    pub rows: Vec<TargetRow>,
 }
 
 /// A target.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 #[serde(default)]
-pub(crate) struct Row {
+pub(crate) struct TargetRow {
     pub pool: String,
     pub key: String,
     pub url: String,
@@ -116,21 +116,22 @@ pub(crate) struct Row {
     pub whole: serde_json::Value,
 }
 
-impl Row {
-    fn rank(&self, order: Order) -> impl Ord {
+impl TargetRow {
+    fn rank(&self, order: SortOrder) -> impl Ord {
         (order.rank(&self.health, self.took_ms.into(), self.samples), &self.url, &self.node)
     }
 }
 
 /// Registers the handler for peer requests.
-pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let (board, name, data) = (api.targets.clone(), api.name.clone(), api.data.clone());
-    cluster.on_request(KIND, move |wanted: Bytes| {
+    cluster.on_request(REQUEST_KIND, move |filter: Bytes| {
         let (board, name, data) = (board.clone(), name.clone(), data.clone());
         async move {
             let find = move || {
-                let wanted: Wanted = serde_json::from_slice(&wanted).map_err(|error| error.to_string())?;
-                serde_json::to_vec(&own(&board, &name, &wanted))
+                let filter: TargetFilter =
+                    serde_json::from_slice(&filter).map_err(|error| error.to_string())?;
+                serde_json::to_vec(&local_listing(&board, &name, &filter))
                     .map(Bytes::from)
                     .map_err(|error| error.to_string())
             };
@@ -140,17 +141,17 @@ pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
 }
 
 /// Searches all nodes, and returns warnings for those that did not respond.
-pub(crate) async fn everywhere(api: &Api, wanted: &Wanted) -> (Listing, Vec<String>) {
-    let mut listing = own(&api.targets, &api.name, wanted);
-    let question = serde_json::to_vec(wanted).unwrap_or_default();
-    let (answers, warnings) = asking::others(api, KIND, question.into(), "its targets").await;
-    answers.into_iter().for_each(|(_, theirs)| listing.add(theirs));
-    listing.rows.sort_by(|a, b| a.rank(wanted.order).cmp(&b.rank(wanted.order)));
-    listing.rows.truncate(wanted.rows);
+pub(crate) async fn cluster_wide(api: &Api, filter: &TargetFilter) -> (TargetListing, Vec<String>) {
+    let mut listing = local_listing(&api.targets, &api.name, filter);
+    let body = serde_json::to_vec(filter).unwrap_or_default();
+    let (responses, warnings) = peer_query::query_others(api, REQUEST_KIND, body.into(), "its targets").await;
+    responses.into_iter().for_each(|(_, remote)| listing.add(remote));
+    listing.rows.sort_by(|a, b| a.rank(filter.order).cmp(&b.rank(filter.order)));
+    listing.rows.truncate(filter.rows);
     (listing, warnings)
 }
 
-impl Listing {
+impl TargetListing {
     fn add(&mut self, other: Self) {
         self.all += other.all;
         self.found += other.found;
@@ -165,27 +166,27 @@ impl Listing {
         self.rows.extend(other.rows);
     }
 
-    fn take<'a>(
+    fn consider<'a>(
         &mut self,
         target: &'a Target,
         status: Status,
         pool: &'a str,
-        wanted: &Wanted,
-    ) -> Option<Found<'a>> {
+        filter: &TargetFilter,
+    ) -> Option<MatchedTarget<'a>> {
         let job = target.labels.get("job").unwrap_or_default();
         self.all += 1;
         if !self.jobs.contains(job) {
             self.jobs.insert(job.to_owned());
         }
-        let fits = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
-        let is_it = fits(&wanted.job, job)
-            && (wanted.pool.is_empty()
-                || pool == wanted.pool
-                || is_part(domain_without_rank(pool), &wanted.pool))
-            && fits(&wanted.url, &target.url)
-            && (wanted.key.is_empty() || wanted.key == format!("{:016x}", target.key))
-            && (wanted.q.is_empty() || has(target, &status.last_error, &wanted.q));
-        if !is_it {
+        let matches = |filter: &str, value: &str| filter.is_empty() || filter == value;
+        let is_selected = matches(&filter.job, job)
+            && (filter.pool.is_empty()
+                || pool == filter.pool
+                || is_same_or_subcomponent(domain_without_rank(pool), &filter.pool))
+            && matches(&filter.url, &target.url)
+            && (filter.key.is_empty() || filter.key == format!("{:016x}", target.key))
+            && (filter.q.is_empty() || target_has_words(target, &status.last_error, &filter.q));
+        if !is_selected {
             return None;
         }
         self.found += 1;
@@ -197,22 +198,22 @@ impl Listing {
                 *causes.entry(cause).or_default() += 1;
             }
         }
-        let is_shown = fits(&wanted.health, status.health.as_str());
-        self.shown += usize::from(is_shown);
-        is_shown.then_some(Found { target, status, pool })
+        let is_listed = matches(&filter.health, status.health.as_str());
+        self.shown += usize::from(is_listed);
+        is_listed.then_some(MatchedTarget { target, status, pool })
     }
 }
 
 /// A matching target.
-struct Found<'a> {
+struct MatchedTarget<'a> {
     target: &'a Target,
     status: Status,
     pool: &'a str,
 }
 
-fn own(board: &TargetBoard, name: &str, wanted: &Wanted) -> Listing {
-    let mut listing = Listing::default();
-    if !wanted.node.is_empty() && wanted.node != name {
+fn local_listing(board: &TargetRegistry, name: &str, filter: &TargetFilter) -> TargetListing {
+    let mut listing = TargetListing::default();
+    if !filter.node.is_empty() && filter.node != name {
         return listing;
     }
     let pools = board.pools();
@@ -222,32 +223,32 @@ fn own(board: &TargetBoard, name: &str, wanted: &Wanted) -> Listing {
         for target in pool.targets.iter() {
             let status = target.status();
             if status.owned {
-                found.extend(listing.take(target, status, &pool.pool, wanted));
+                found.extend(listing.consider(target, status, &pool.pool, filter));
             }
         }
     }
     found.sort_by(|a, b| {
-        let rank = |Found { status, .. }: &Found<'_>| {
-            wanted.order.rank(status.health.as_str(), status.last_duration.as_millis(), status.samples)
+        let rank = |MatchedTarget { status, .. }: &MatchedTarget<'_>| {
+            filter.order.rank(status.health.as_str(), status.last_duration.as_millis(), status.samples)
         };
         (rank(a), &a.target.url).cmp(&(rank(b), &b.target.url))
     });
     listing.rows =
-        found.into_iter().take(wanted.rows.min(MAX_ROWS)).map(|found| found.row(name, wanted)).collect();
+        found.into_iter().take(filter.rows.min(MAX_ROWS)).map(|found| found.row(name, filter)).collect();
     listing
 }
 
-impl Found<'_> {
-    fn row(self, node: &str, wanted: &Wanted) -> Row {
+impl MatchedTarget<'_> {
+    fn row(self, node: &str, filter: &TargetFilter) -> TargetRow {
         let Self { target, status, pool } = self;
-        let labels = shown_labels(&target.labels);
-        Row {
+        let labels = redact_labels(&target.labels);
+        TargetRow {
             pool: pool.to_owned(),
             key: format!("{:016x}", target.key),
             url: target.url.to_string(),
             job: target.labels.get("job").unwrap_or_default().to_owned(),
             instance: labels.get("instance").unwrap_or_default().to_owned(),
-            labels: others(&labels),
+            labels: labels_without_job(&labels),
             health: status.health.as_str().to_owned(),
             error: status.last_error.into(),
             took_ms: u64::try_from(status.last_duration.as_millis()).unwrap_or(u64::MAX),
@@ -255,35 +256,36 @@ impl Found<'_> {
             last_ms: status.last_scrape,
             since_ms: status.since,
             node: node.to_owned(),
-            whole: wanted.is_whole.then(|| targets::known(pool, target)).into(),
+            whole: filter.is_whole.then(|| targets::known(pool, target)).into(),
         }
     }
 }
 
 /// All labels but the job.
-fn others(labels: &Labels) -> String {
-    let others = labels.iter().filter(|(name, _)| *name != "job");
-    let text = others.map(|(name, value)| format!("{name}={value:?}")).collect::<Vec<_>>().join(", ");
-    let end = text.floor_char_boundary(LABELS);
+fn labels_without_job(labels: &Labels) -> String {
+    let labels_without_job = labels.iter().filter(|(name, _)| *name != "job");
+    let text =
+        labels_without_job.map(|(name, value)| format!("{name}={value:?}")).collect::<Vec<_>>().join(", ");
+    let end = text.floor_char_boundary(MAX_LABEL_BYTES);
     if end < text.len() { format!("{}…", &text[..end]) } else { text }
 }
 
 /// Whether all words occur in a target's URL, displayed labels or error.
-fn has(target: &Target, error: &str, wanted: &str) -> bool {
-    has_words(&format!("{} {error} {}", target.url, shown_labels(&target.labels)), wanted)
+fn target_has_words(target: &Target, error: &str, filter: &str) -> bool {
+    has_words(&format!("{} {error} {}", target.url, redact_labels(&target.labels)), filter)
 }
 
 /// Whether a text contains all words, ignoring case and optionally quotes.
-pub(crate) fn has_words(text: &str, wanted: &str) -> bool {
+pub(crate) fn has_words(text: &str, filter: &str) -> bool {
     let text = text.to_lowercase();
     let plain = text.replace(['"', '\\'], "");
-    wanted.to_lowercase().split_whitespace().all(|word| text.contains(word) || plain.contains(word))
+    filter.to_lowercase().split_whitespace().all(|word| text.contains(word) || plain.contains(word))
 }
 
 /// Removes the target's address from an error, so that equal causes are grouped.
 fn cause(url: &str, error: &str) -> String {
-    let place = url.split_once("://").map_or(url, |(_, rest)| rest).split('/').next().unwrap_or_default();
-    error.replace(url, "…").replace(place, "…").trim_start_matches("…: ").to_owned()
+    let authority = url.split_once("://").map_or(url, |(_, rest)| rest).split('/').next().unwrap_or_default();
+    error.replace(url, "…").replace(authority, "…").trim_start_matches("…: ").to_owned()
 }
 
 #[cfg(test)]
@@ -306,20 +308,20 @@ mod tests {
 
     #[test]
     fn node_listings_are_merged() {
-        let row = |url: &str, health: &str| Row {
+        let row = |url: &str, health: &str| TargetRow {
             url: url.to_owned(),
             health: health.to_owned(),
-            ..Row::default()
+            ..TargetRow::default()
         };
-        let of = |rows: Vec<Row>| Listing {
+        let listing_of = |rows: Vec<TargetRow>| TargetListing {
             found: rows.len(),
             causes: [("a".to_owned(), [("x".to_owned(), 1)].into())].into(),
             rows,
-            ..Listing::default()
+            ..TargetListing::default()
         };
-        let mut all = of(vec![row("a", "up")]);
-        all.add(of(vec![row("b", "down")]));
-        all.rows.sort_by(|a, b| a.rank(Order::Down).cmp(&b.rank(Order::Down)));
+        let mut all = listing_of(vec![row("a", "up")]);
+        all.add(listing_of(vec![row("b", "down")]));
+        all.rows.sort_by(|a, b| a.rank(SortOrder::Down).cmp(&b.rank(SortOrder::Down)));
         assert_eq!((all.found, all.causes["a"]["x"], &*all.rows[0].url), (2, 2, "b"));
     }
 }

@@ -13,18 +13,18 @@ use serde::Deserialize;
 use serde_json::json;
 use tracing::Level;
 
-use crate::{Api, bad_request, failed};
+use crate::{Api, bad_request, error_response};
 use self_telemetry::logging::Logging;
 use syntax::go_duration;
 
 /// The default duration of an override, so that a forgotten `debug` cannot fill a disk.
-const LASTING: Duration = Duration::from_secs(600);
+const DEFAULT_DURATION: Duration = Duration::from_secs(600);
 /// Headers that indicate a proxied request, whose client may be remote.
-const PROXIED: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
+const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
 
 /// The query parameters.
 #[derive(Deserialize)]
-pub struct Wish {
+pub struct LevelQuery {
     /// `error`, `warn`, `info`, `debug`; `configured` for the one of the `logging` block.
     level: String,
     /// The duration of the override; 0 for until the next restart.
@@ -33,29 +33,29 @@ pub struct Wish {
 }
 
 /// Returns the current level.
-pub async fn show(State(api): State<Api>) -> Response {
-    shown(&api.logging)
+pub async fn get_level(State(api): State<Api>) -> Response {
+    level_response(&api.logging)
 }
 
 /// Sets the level. It uses `PUT`, which a browser does not send cross-origin without a preflight.
-pub async fn set(
+pub async fn set_level(
     State(api): State<Api>,
     Extension(from): Extension<SocketAddr>,
-    wish: Query<Wish>,
+    query: Query<LevelQuery>,
     request: Request,
 ) -> Response {
     let is_node =
         request.extensions().get::<Channel>().is_some_and(|channel| matches!(channel, Channel::Verified));
-    if !is_node && !is_here(from.ip(), request.headers()) {
-        let why = "the log level can be set only from this machine, or with a cluster client certificate";
-        return failed(StatusCode::FORBIDDEN, "forbidden", why);
+    if !is_node && !is_local(from.ip(), request.headers()) {
+        let reason = "the log level can be set only from this machine, or with a cluster client certificate";
+        return error_response(StatusCode::FORBIDDEN, "forbidden", reason);
     }
-    let lasting = match wish.lasting.as_deref().map(go_duration) {
-        None => LASTING,
+    let lasting = match query.lasting.as_deref().map(go_duration) {
+        None => DEFAULT_DURATION,
         Some(Ok(lasting)) => lasting,
         Some(Err(error)) => return bad_request(&format!("for: {error}")),
     };
-    let level = match wish.level.as_str() {
+    let level = match query.level.as_str() {
         "error" => Level::ERROR,
         "warn" => Level::WARN,
         "info" => Level::INFO,
@@ -63,7 +63,7 @@ pub async fn set(
         "configured" => {
             api.logging.reset_level();
             tracing::info!(from = %from.ip(), "log level reset to the configured level");
-            return shown(&api.logging);
+            return level_response(&api.logging);
         }
         other => {
             return bad_request(&format!(
@@ -73,20 +73,20 @@ pub async fn set(
     };
     // Log the change before the new level can hide it.
     let seconds = lasting.as_secs();
-    tracing::info!(to = wish.level, seconds, from = %from.ip(), "log level changed");
+    tracing::info!(to = query.level, seconds, from = %from.ip(), "log level changed");
     api.logging.set_level(level, (!lasting.is_zero()).then_some(lasting));
-    shown(&api.logging)
+    level_response(&api.logging)
 }
 
-fn shown(logging: &Logging) -> Response {
+fn level_response(logging: &Logging) -> Response {
     let now = logging.level();
-    let left = now.left.map(|left| left.as_secs());
+    let left = now.remaining.map(|left| left.as_secs());
     Json(json!({ "status": "success", "data": { "level": now.level, "configured": now.configured, "secondsLeft": left } })).into_response()
 }
 
 /// Whether a request was sent on this machine, by its address: loopback or that of an interface.
-fn is_here(from: IpAddr, headers: &HeaderMap) -> bool {
-    if PROXIED.iter().any(|name| headers.contains_key(*name)) {
+fn is_local(from: IpAddr, headers: &HeaderMap) -> bool {
+    if PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) {
         return false;
     }
     let from = from.to_canonical();
@@ -100,13 +100,13 @@ mod tests {
 
     #[test]
     fn remote_and_proxied_clients_are_not_local() {
-        let here = |from: &str| is_here(from.parse().unwrap(), &HeaderMap::new());
-        assert!(here("127.0.0.1") && here("::1") && here("::ffff:127.0.0.1"));
-        assert!(!here("192.0.2.1") && !here("2001:db8::1"));
+        let local = |from: &str| is_local(from.parse().unwrap(), &HeaderMap::new());
+        assert!(local("127.0.0.1") && local("::1") && local("::ffff:127.0.0.1"));
+        assert!(!local("192.0.2.1") && !local("2001:db8::1"));
         let proxied = HeaderMap::from_iter([(
             http::HeaderName::from_static("x-forwarded-for"),
             http::HeaderValue::from_static("192.0.2.1"),
         )]);
-        assert!(!is_here(IpAddr::from([127, 0, 0, 1]), &proxied));
+        assert!(!is_local(IpAddr::from([127, 0, 0, 1]), &proxied));
     }
 }

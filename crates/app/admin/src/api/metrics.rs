@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use prometheus::proto::MetricFamily;
 use prometheus::{Encoder as _, GaugeVec, Opts, Registry, TextEncoder};
 
-use crate::{Api, on_data};
+use crate::{Api, run_on_data_runtime};
 
 /// The metrics that do not depend on the configuration.
 pub struct Metrics {
@@ -57,8 +57,9 @@ fn goarch() -> &'static str {
 /// All metrics in the Prometheus text format.
 pub async fn exposition(State(api): State<Api>) -> Response {
     let data = api.data.clone();
-    let text =
-        on_data(&data, async move { exposition_of(&api.controller, &api.metrics) }).await.unwrap_or_default();
+    let text = run_on_data_runtime(&data, async move { exposition_of(&api.controller, &api.metrics) })
+        .await
+        .unwrap_or_default();
     ([(CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response()
 }
 
@@ -115,8 +116,9 @@ mod process {
                     "Total user and system CPU time spent in seconds.",
                 )
             };
-            let network =
-                |way, help| Counter::new(format!("alloy_resources_machine_{way}_bytes_total"), help);
+            let network = |direction, help| {
+                Counter::new(format!("alloy_resources_machine_{direction}_bytes_total"), help)
+            };
             let mut process = Self {
                 cpu: [cpu("process")?, cpu("alloy_resources_process")?],
                 resident: gauges("resident_memory_bytes", "Resident memory size in bytes.")?,
@@ -132,7 +134,7 @@ mod process {
                 interfaces: Mutex::default(),
                 descs: Vec::new(),
             };
-            let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+            let now = SystemTime::current().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
             process.start.iter().for_each(|gauge| gauge.set(now.as_secs_f64()));
             process.descs = process.all().flat_map(|metric| metric.desc().into_iter().cloned()).collect();
             Ok(process)
@@ -153,8 +155,8 @@ mod process {
                 counter.inc_by((seconds - counter.get()).max(0.0));
             }
             if let Ok(interfaces) = std::fs::read_to_string("/proc/self/net/dev") {
-                let grown = self.interfaces.lock().grow(traffic(&interfaces));
-                self.network.iter().zip(grown).for_each(|(counter, bytes)| counter.inc_by(bytes as f64));
+                let growth = self.interfaces.lock().grow(traffic(&interfaces));
+                self.network.iter().zip(growth).for_each(|(counter, bytes)| counter.inc_by(bytes as f64));
             }
             let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
             let mut pages = statm.split(' ').filter_map(|field| field.parse::<f64>().ok());

@@ -1,6 +1,5 @@
 //! The handlers of the HTTP API, and the peer requests that collect their data from the cluster.
 
-pub(crate) mod asking;
 pub(crate) mod components;
 pub(crate) mod delivery;
 pub(crate) mod dropped;
@@ -8,13 +7,14 @@ pub(crate) mod errors;
 pub(crate) mod explain;
 pub(crate) mod flows;
 pub(crate) mod graph;
-pub(crate) mod holding;
 pub(crate) mod listing;
 pub(crate) mod log_level;
 pub(crate) mod metrics;
 pub(crate) mod moves;
 pub(crate) mod nodes;
 pub(crate) mod origin;
+pub(crate) mod ownership;
+pub(crate) mod peer_query;
 pub(crate) mod pprof;
 pub(crate) mod problems;
 pub(crate) mod rates;

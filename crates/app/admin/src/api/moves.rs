@@ -6,22 +6,22 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use cluster::{Cluster, MoveLog, Moved, MovedWay};
+use cluster::{Cluster, MoveEntry, MoveLog, MovedWay};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::asking;
-use crate::{Api, answered, success};
+use crate::api::peer_query;
+use crate::{Api, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
-const KIND: &str = "moves";
+const REQUEST_KIND: &str = "moves";
 /// The maximum number of moves in a response.
 const MAX_MOVES: usize = 100;
 
 /// Targets that moved to a node at about the same time.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Move {
+pub(crate) struct TargetMove {
     pub at_ms: i64,
     pub component: String,
     pub targets: u64,
@@ -35,9 +35,9 @@ pub(crate) struct Move {
     pub unknown: u64,
 }
 
-impl Move {
-    fn of(moved: Moved, me: &str) -> Option<Self> {
-        let (from, why) = match moved.way {
+impl TargetMove {
+    fn from_log_entry(moved: MoveEntry, node_name: &str) -> Option<Self> {
+        let (from, why) = match moved.direction {
             MovedWay::From(node) => (node.to_string(), "handed over"),
             MovedWay::Free(Some(node)) => (node.to_string(), "previous owner is gone"),
             _ => return None,
@@ -46,45 +46,47 @@ impl Move {
         Some(Self {
             at_ms: i64::try_from(at.as_millis()).unwrap_or(i64::MAX),
             component: moved.domain.to_string(),
-            targets: moved.tally.keys,
+            targets: moved.totals.keys,
             from,
-            to: me.to_owned(),
+            to: node_name.to_owned(),
             why: why.to_owned(),
-            missed_scrapes: moved.tally.gap_slots,
-            unknown: moved.tally.gap_unknown,
+            missed_scrapes: moved.totals.gap_slots,
+            unknown: moved.totals.gap_unknown,
         })
     }
 }
 
 /// Registers the handler for peer requests.
-pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
-    let (log, me) = (cluster.move_log(), api.name.clone());
-    cluster.on_request(KIND, move |_| {
-        let own = own(&log, &me);
-        async move { serde_json::to_vec(&own).map(Bytes::from).map_err(|error| error.to_string()) }
+pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
+    let (log, node_name) = (cluster.move_log(), api.name.clone());
+    cluster.on_request(REQUEST_KIND, move |_| {
+        let local_moves = local_moves(&log, &node_name);
+        async move { serde_json::to_vec(&local_moves).map(Bytes::from).map_err(|error| error.to_string()) }
     });
 }
 
-fn own(log: &MoveLog, me: &str) -> Vec<Move> {
-    log.list().into_iter().filter_map(|moved| Move::of(moved, me)).collect()
+fn local_moves(log: &MoveLog, node_name: &str) -> Vec<TargetMove> {
+    log.list().into_iter().filter_map(|moved| TargetMove::from_log_entry(moved, node_name)).collect()
 }
 
 /// Handles `/api/v1/cluster/moves`.
 pub(crate) async fn list(State(api): State<Api>) -> Response {
     let data = api.data.clone();
-    let answer = async move {
-        let (moves, warnings) = everywhere(&api).await;
+    let response = async move {
+        let (moves, warnings) = cluster_wide(&api).await;
         Json(success(json!({ "moves": moves }), warnings)).into_response()
     };
-    answered(&data, answer).await
+    respond_on_data_runtime(&data, response).await
 }
 
 /// Returns the moves of all nodes, newest first, and warnings for nodes that did not respond.
-pub(crate) async fn everywhere(api: &Api) -> (Vec<Move>, Vec<String>) {
+pub(crate) async fn cluster_wide(api: &Api) -> (Vec<TargetMove>, Vec<String>) {
     let Some(cluster) = &api.cluster else { return (Vec::new(), Vec::new()) };
-    let mut all = own(&cluster.move_log(), &api.name);
-    let (answers, warnings) = asking::others::<Vec<Move>>(api, KIND, Bytes::new(), "its target moves").await;
-    all.extend(answers.into_iter().flat_map(|(_, theirs)| theirs));
+    let mut all = local_moves(&cluster.move_log(), &api.name);
+    let (responses, warnings) =
+        peer_query::query_others::<Vec<TargetMove>>(api, REQUEST_KIND, Bytes::new(), "its target moves")
+            .await;
+    all.extend(responses.into_iter().flat_map(|(_, remote)| remote));
     all.sort_by_key(|one| std::cmp::Reverse(one.at_ms));
     all.truncate(MAX_MOVES);
     (all, warnings)

@@ -36,41 +36,41 @@ pub struct Step {
     pub drops: bool,
 }
 
-/// Returns the path of a target to the component `reader`, starting at its source. Empty if no referenced
-/// component has the target, which means that it is written in `reader`'s own block.
-pub fn way(controller: &Controller, reader: &str, target: &Labels) -> Vec<Hop> {
+/// Returns the path of a target to the component `consumer`, starting at its source. Empty if no referenced
+/// component has the target, which means that it is written in `consumer`'s own block.
+pub fn trace_path(controller: &Controller, consumer: &str, target: &Labels) -> Vec<Hop> {
     let mut hops = Vec::new();
-    let mut reader = reader.to_owned();
+    let mut consumer = consumer.to_owned();
     let mut labels = target.clone();
     while hops.len() < MAX_HOPS {
-        let Some((hop, before)) = giver(controller, &reader, &labels) else { break };
-        (reader, labels) = (hop.component.clone(), before);
+        let Some((hop, before)) = find_upstream(controller, &consumer, &labels) else { break };
+        (consumer, labels) = (hop.component.clone(), before);
         hops.push(hop);
     }
     hops.reverse();
     hops
 }
 
-/// Finds the component that passed a target to `reader`, and the target's labels at that component's input.
-fn giver(controller: &Controller, reader: &str, labels: &Labels) -> Option<(Hop, Labels)> {
+/// Finds the component that passed a target to `consumer`, and the target's labels at that component's input.
+fn find_upstream(controller: &Controller, consumer: &str, labels: &Labels) -> Option<(Hop, Labels)> {
     let components = controller.components();
-    let givers = &components.iter().find(|component| component.id == reader)?.references_to;
-    let relabelled = givers.iter().find_map(|id| {
+    let upstream_ids = &components.iter().find(|component| component.id == consumer)?.references_to;
+    let relabeled = upstream_ids.iter().find_map(|id| {
         let arguments = controller.arguments(id)?.as_any().downcast::<Relabel>().ok()?;
-        let (before, steps) = relabelled(&arguments, labels)?;
+        let (before, steps) = relabeled(&arguments, labels)?;
         Some((Hop { component: id.clone(), steps, rules: arguments.rule.len() }, before))
     });
     let discovered = || {
-        givers
+        upstream_ids
             .iter()
             .find(|id| exports(controller, id, labels))
             .map(|id| (Hop { component: id.clone(), steps: Vec::new(), rules: 0 }, labels.clone()))
     };
-    relabelled.or_else(discovered)
+    relabeled.or_else(discovered)
 }
 
 /// Finds the input target that relabeling turns into these labels.
-fn relabelled(arguments: &Relabel, labels: &Labels) -> Option<(Labels, Vec<Step>)> {
+fn relabeled(arguments: &Relabel, labels: &Labels) -> Option<(Labels, Vec<Step>)> {
     let configs: Vec<Config> =
         arguments.rule.iter().map(component::RuleBlock::config).collect::<Result<_, _>>().ok()?;
     let rules = Rules::new(configs.clone()).ok()?;
@@ -78,11 +78,11 @@ fn relabelled(arguments: &Relabel, labels: &Labels) -> Option<(Labels, Vec<Step>
         let mut after = before.to_builder();
         rules.apply(&mut after) && after.build() == *labels
     })?;
-    Some((before.0.clone(), steps(&before.0, &one_by_one(configs))))
+    Some((before.0.clone(), steps(&before.0, &compile_each(configs))))
 }
 
 /// Compiles each rule separately.
-pub fn one_by_one(configs: impl IntoIterator<Item = Config>) -> Vec<Rules> {
+pub fn compile_each(configs: impl IntoIterator<Item = Config>) -> Vec<Rules> {
     configs.into_iter().filter_map(|config| Rules::new(vec![config]).ok()).collect()
 }
 
@@ -109,7 +109,7 @@ pub fn steps(before: &Labels, rules: &[Rules]) -> Vec<Step> {
 fn changes(before: &Labels, after: &Labels) -> Vec<(String, Option<String>, Option<String>)> {
     let names: BTreeSet<&str> = before.iter().chain(after.iter()).map(|(name, _)| name).collect();
     let value = |labels: &Labels, name: &str| {
-        labels.get(name).map(|value| scrape::shown_label(name, value).into_owned())
+        labels.get(name).map(|value| scrape::redact_label(name, value).into_owned())
     };
     let changed = names.into_iter().filter(|name| before.get(name) != after.get(name));
     changed.map(|name| (name.to_owned(), value(before, name), value(after, name))).collect()

@@ -23,17 +23,19 @@ pub async fn index() -> String {
     for line in status.lines().filter(|line| MEMORY.iter().any(|name| line.starts_with(name))) {
         let _ = writeln!(page, "  {}", line.replace('\t', " "));
     }
-    page + "\n" + &instead(pid)
+    page + "\n" + &perf_instructions(pid)
 }
 
 /// Handles a request for any Go profile.
 pub async fn profile() -> Response {
-    let text =
-        format!("The collector does not provide profiles in pprof format.\n{}", instead(std::process::id()));
+    let text = format!(
+        "The collector does not provide profiles in pprof format.\n{}",
+        perf_instructions(std::process::id())
+    );
     (StatusCode::NOT_IMPLEMENTED, text).into_response()
 }
 
-fn instead(pid: u32) -> String {
+fn perf_instructions(pid: u32) -> String {
     format!(
         "For a CPU profile, run perf record -g -p {pid} -- sleep 30, then perf report. Release packages \
          and `cargo build --profile dist` builds include symbols.\n"
@@ -46,7 +48,7 @@ fn threads() -> Vec<(String, (usize, f64))> {
     for thread in fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
         // The thread may have exited.
         let Some((name, ticks)) =
-            fs::read_to_string(thread.path().join("stat")).ok().and_then(|stat| used(&stat))
+            fs::read_to_string(thread.path().join("stat")).ok().and_then(|stat| parse_cpu_ticks(&stat))
         else {
             continue;
         };
@@ -61,7 +63,7 @@ fn threads() -> Vec<(String, (usize, f64))> {
 
 /// Name and clock ticks of a `/proc/PID/stat`: the fields `comm`, `utime` and `stime` (proc(5)). A name may
 /// hold spaces and brackets.
-fn used(stat: &str) -> Option<(String, u64)> {
+fn parse_cpu_ticks(stat: &str) -> Option<(String, u64)> {
     let (head, fields) = stat.rsplit_once(") ")?;
     let name = head.split_once('(')?.1;
     // The first one after the name is the third of the file.
@@ -77,8 +79,8 @@ mod tests {
     #[test]
     fn parses_cpu_time_with_any_thread_name() {
         let stat = "1234 (a) b (c) S 1 1234 1234 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 4 0 100 1000 10 18446744073709551615";
-        assert_eq!(used(stat), Some(("a) b (c".to_owned(), 300)));
-        assert_eq!(used("nonsense"), None);
+        assert_eq!(parse_cpu_ticks(stat), Some(("a) b (c".to_owned(), 300)));
+        assert_eq!(parse_cpu_ticks("nonsense"), None);
     }
 
     #[test]

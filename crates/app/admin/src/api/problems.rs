@@ -14,12 +14,12 @@ use scrape::{Health, PoolTargets};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::{asking, delivery};
+use crate::api::{delivery, peer_query};
 use crate::ui::number;
-use crate::{Api, advice, answered, bad_request, success};
+use crate::{Api, advice, bad_request, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
-const KIND: &str = "problems";
+const REQUEST_KIND: &str = "problems";
 
 /// The severity of a problem.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -65,7 +65,7 @@ pub(crate) struct Problem {
 /// The query of a request.
 #[derive(Deserialize, Default)]
 #[serde(default)]
-pub(crate) struct Question {
+pub(crate) struct ProblemsQuery {
     scope: String,
 }
 
@@ -80,7 +80,7 @@ impl Problem {
     }
 
     /// Sets the number of failing targets. The problem is unhealthy if all are down, and otherwise degraded.
-    fn count(&mut self, (down, all): (u64, u64)) {
+    fn set_down_count(&mut self, (down, all): (u64, u64)) {
         self.down = Some((down, all));
         self.state = if down == all { Severity::Unhealthy } else { Severity::Degraded };
         self.what = match (down, all) {
@@ -97,8 +97,8 @@ impl Problem {
             (self.error, self.advice) = (other.error, other.advice);
         }
         self.nodes.extend(other.nodes);
-        if let (Some(ours), Some(theirs)) = (self.down, other.down) {
-            self.count((ours.0 + theirs.0, ours.1 + theirs.1));
+        if let (Some(ours), Some(remote)) = (self.down, other.down) {
+            self.set_down_count((ours.0 + remote.0, ours.1 + remote.1));
         }
         (self.waiting, self.lost) = (sum(self.waiting, other.waiting), sum(self.lost, other.lost));
         self.disk_full_in = self.disk_full_in.into_iter().chain(other.disk_full_in).min();
@@ -111,43 +111,48 @@ fn millis(at: SystemTime) -> Option<u64> {
 }
 
 /// Registers the handler for peer requests.
-pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let api = api.clone();
     // Avoid a reference cycle through the cluster's handler.
     let api = Api { cluster: None, ..api };
-    cluster.on_request(KIND, move |_| {
+    cluster.on_request(REQUEST_KIND, move |_| {
         let api = api.clone();
         async move {
             let data = api.data.clone();
-            let encode =
-                move || serde_json::to_vec(&share(&api)).map(Bytes::from).map_err(|error| error.to_string());
+            let encode = move || {
+                serde_json::to_vec(&mergeable_problems(&api))
+                    .map(Bytes::from)
+                    .map_err(|error| error.to_string())
+            };
             data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
         }
     });
 }
 
 /// Handles `/api/v1/problems`.
-pub(crate) async fn list(State(api): State<Api>, Query(question): Query<Question>) -> Response {
-    if !["", "node", "cluster"].contains(&question.scope.as_str()) {
-        return bad_request(&format!("unknown scope {:?}; use \"node\" or \"cluster\"", question.scope));
+pub(crate) async fn list(State(api): State<Api>, Query(query): Query<ProblemsQuery>) -> Response {
+    if !["", "node", "cluster"].contains(&query.scope.as_str()) {
+        return bad_request(&format!("unknown scope {:?}; use \"node\" or \"cluster\"", query.scope));
     }
     let data = api.data.clone();
-    let answer = async move {
-        let (problems, warnings) = if question.scope == "cluster" {
-            everywhere(&api).await
+    let response = async move {
+        let (problems, warnings) = if query.scope == "cluster" {
+            cluster_wide(&api).await
         } else {
-            (own_with_data(&api), Vec::new())
+            (local_problems_with_queues(&api), Vec::new())
         };
         Json(success(json!({ "problems": problems }), warnings)).into_response()
     };
-    answered(&data, answer).await
+    respond_on_data_runtime(&data, response).await
 }
 
 /// Returns the merged problems of all nodes, and warnings for those that did not respond.
-pub(crate) async fn everywhere(api: &Api) -> (Vec<Problem>, Vec<String>) {
-    let own = share(api);
-    let (answers, warnings) = asking::others::<Vec<Problem>>(api, KIND, Bytes::new(), "its problems").await;
-    let mut all = merged(own.into_iter().chain(answers.into_iter().flat_map(|(_, theirs)| theirs)));
+pub(crate) async fn cluster_wide(api: &Api) -> (Vec<Problem>, Vec<String>) {
+    let local_problems = mergeable_problems(api);
+    let (responses, warnings) =
+        peer_query::query_others::<Vec<Problem>>(api, REQUEST_KIND, Bytes::new(), "its problems").await;
+    let mut all =
+        merged(local_problems.into_iter().chain(responses.into_iter().flat_map(|(_, remote)| remote)));
     all.extend(different_configurations(api));
     sort(&mut all);
     (all, warnings)
@@ -160,24 +165,24 @@ fn different_configurations(api: &Api) -> Option<Problem> {
     for peer in peers.iter().filter(|peer| !peer.config_hash.is_empty()) {
         nodes.entry(&peer.config_hash).or_default().push(&peer.name);
     }
-    let usual = nodes.values().map(Vec::len).max()?;
-    let others = nodes.values().filter(|nodes| nodes.len() < usual).flatten();
+    let majority_size = nodes.values().map(Vec::len).max()?;
+    let others = nodes.values().filter(|nodes| nodes.len() < majority_size).flatten();
     let mut others: Vec<String> = others.map(|name| (*name).to_owned()).collect();
     if nodes.len() > 1 && others.is_empty() {
         others = peers.iter().map(|peer| peer.name.clone()).collect();
     }
     let error = format!("there are {} different configurations in the cluster", nodes.len());
     let what = "Some nodes have a different configuration";
-    let found = problem(api, Severity::Degraded, None, what, error, None);
-    (nodes.len() > 1).then_some(Problem { nodes: others, ..found })
+    let base = problem(api, Severity::Degraded, None, what, error, None);
+    (nodes.len() > 1).then_some(Problem { nodes: others, ..base })
 }
 
 /// Returns this node's problems for merging. Healthy clustered pools are included with an empty node list, so
 /// that their targets count toward the cluster's totals.
-fn share(api: &Api) -> Vec<Problem> {
-    let mut problems = own_with_data(api);
+fn mergeable_problems(api: &Api) -> Vec<Problem> {
+    let mut problems = local_problems_with_queues(api);
     for pool in api.targets.pools().iter().filter(|pool| pool.is_shared) {
-        let targets = of_targets(api, pool);
+        let targets = target_problem(api, pool);
         problems.extend(targets.nodes.is_empty().then_some(targets));
     }
     problems
@@ -203,9 +208,9 @@ fn sort(problems: &mut [Problem]) {
 }
 
 /// Returns this node's problems.
-pub(crate) fn own(api: &Api) -> Vec<Problem> {
+pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
     let pools = api.targets.pools();
-    let mut problems: Vec<Problem> = pools.iter().map(|pool| of_targets(api, pool)).collect();
+    let mut problems: Vec<Problem> = pools.iter().map(|pool| target_problem(api, pool)).collect();
     problems.retain(|problem| !problem.nodes.is_empty());
     let down: HashSet<String> = problems.iter().filter_map(|problem| problem.component.clone()).collect();
     let components = api.controller.components();
@@ -223,13 +228,13 @@ pub(crate) fn own(api: &Api) -> Vec<Problem> {
             }
             HealthState::Unhealthy => (Severity::Unhealthy, "A component is unhealthy"),
             HealthState::Exited => (Severity::Unhealthy, "A component has exited"),
-            _ if health.is_flawed && !down.contains(id) => (Severity::Degraded, "A component is degraded"),
+            _ if health.is_degraded && !down.contains(id) => (Severity::Degraded, "A component is degraded"),
             _ => continue,
         };
         problems.push(problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since)));
     }
-    problems.extend(of_configuration(api));
-    problems.extend(of_cluster(api));
+    problems.extend(config_problem(api));
+    problems.extend(cluster_problem(api));
     sort(&mut problems);
     problems
 }
@@ -239,27 +244,27 @@ fn is_inside(id: &str, module: &str) -> bool {
 }
 
 /// Counts this node's failing targets in a pool. The node list is empty if none is down.
-fn of_targets(api: &Api, pool: &PoolTargets) -> Problem {
+fn target_problem(api: &Api, pool: &PoolTargets) -> Problem {
     let statuses = pool.targets.iter().map(|target| target.status()).filter(|status| status.owned);
     let (down, others): (Vec<_>, Vec<_>) = statuses.partition(|status| status.health == Health::Down);
     let error = down.first().map(|status| status.last_error.to_string()).unwrap_or_default();
-    let mut found = problem(api, Severity::Degraded, Some(pool.pool.clone()), "", error, None);
-    found.count((down.len() as u64, (down.len() + others.len()) as u64));
-    found.since_ms = down.iter().filter_map(|status| u64::try_from(status.since).ok()).min();
-    found.nodes.retain(|_| !down.is_empty());
-    found
+    let mut base = problem(api, Severity::Degraded, Some(pool.pool.clone()), "", error, None);
+    base.set_down_count((down.len() as u64, (down.len() + others.len()) as u64));
+    base.since_ms = down.iter().filter_map(|status| u64::try_from(status.since).ok()).min();
+    base.nodes.retain(|_| !down.is_empty());
+    base
 }
 
 /// Returns this node's problems with queue statistics, which are slower to compute.
-fn own_with_data(api: &Api) -> Vec<Problem> {
-    let mut problems = own(api);
+fn local_problems_with_queues(api: &Api) -> Vec<Problem> {
+    let mut problems = local_problems(api);
     if problems.is_empty() {
         return problems;
     }
-    let places: HashMap<String, usize> =
+    let index_by_component: HashMap<String, usize> =
         problems.iter().enumerate().filter_map(|(at, one)| Some((one.component.clone()?, at))).collect();
-    for endpoint in delivery::own(&api.controller, &api.flows) {
-        if let Some(at) = endpoint["component"].as_str().and_then(|id| places.get(id)) {
+    for endpoint in delivery::local_endpoints(&api.controller, &api.flows) {
+        if let Some(at) = endpoint["component"].as_str().and_then(|id| index_by_component.get(id)) {
             let problem = &mut problems[*at];
             problem.waiting = sum(problem.waiting, endpoint["waitingSamples"].as_u64());
             problem.lost = sum(problem.lost, endpoint["lostSamples"].as_u64());
@@ -299,15 +304,15 @@ fn problem(
 }
 
 /// Reports why this node does not participate in its cluster, with the reason that `/-/ready` gives.
-fn of_cluster(api: &Api) -> Option<Problem> {
+fn cluster_problem(api: &Api) -> Option<Problem> {
     let cluster = api.cluster.as_ref().filter(|cluster| !crate::membership::is_admitting(cluster))?;
-    let trouble = cluster.trouble()?;
+    let reason = cluster.problem()?;
     let what = "This node is not participating in its cluster and scrapes no clustered targets";
-    Some(problem(api, Severity::Unhealthy, None, what, trouble.to_string(), None))
+    Some(problem(api, Severity::Unhealthy, None, what, reason.to_string(), None))
 }
 
 /// Reports a failure of the last configuration load.
-fn of_configuration(api: &Api) -> Option<Problem> {
+fn config_problem(api: &Api) -> Option<Problem> {
     let loads = api.controller.loads();
     let status = loads.borrow();
     let error = status.error.clone()?;
@@ -322,15 +327,15 @@ fn of_configuration(api: &Api) -> Option<Problem> {
         None => (Severity::Unhealthy, "Nothing is running: the configuration was rejected"),
     };
     let advice = Some("Fix the error. The file is reloaded when it changes.".to_owned());
-    let found = problem(api, state, None, what, error, status.at);
-    Some(Problem { advice: found.advice.or(advice), ..found })
+    let base = problem(api, state, None, what, error, status.finished_at);
+    Some(Problem { advice: base.advice.or(advice), ..base })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn of(node: &str, what: &str, since_ms: Option<u64>) -> Problem {
+    fn problem_on(node: &str, what: &str, since_ms: Option<u64>) -> Problem {
         Problem {
             state: Severity::Unhealthy,
             component: Some("loki.write.a".to_owned()),
@@ -348,8 +353,12 @@ mod tests {
 
     #[test]
     fn equal_problems_of_several_nodes_are_merged() {
-        let mut all =
-            merged([of("a", "x", Some(5)), of("b", "x", Some(3)), of("c", "x", None), of("b", "y", Some(9))]);
+        let mut all = merged([
+            problem_on("a", "x", Some(5)),
+            problem_on("b", "x", Some(3)),
+            problem_on("c", "x", None),
+            problem_on("b", "y", Some(9)),
+        ]);
         sort(&mut all);
         let seen: Vec<_> = all.iter().map(|one| (&*one.what, one.since_ms, one.nodes.len())).collect();
         assert_eq!(seen, [("y", Some(9), 1), ("x", Some(3), 3)]);
@@ -357,7 +366,7 @@ mod tests {
 
     #[test]
     fn down_targets_are_counted_across_nodes() {
-        let down = |node, down| Problem { down: Some(down), ..of(node, "", None) };
+        let down = |node, down| Problem { down: Some(down), ..problem_on(node, "", None) };
         let [some] = &merged([down("", (0, 5)), down("b", (1, 1)), down("c", (2, 4))])[..] else { panic!() };
         assert_eq!((&*some.what, some.state), ("3 of 10 targets are down", Severity::Degraded));
         assert_eq!((&*some.error, some.nodes.len()), ("b", 2));

@@ -8,15 +8,15 @@ use parking_lot::Mutex;
 use runtime::Controller;
 
 /// The sampling interval, and the number of readings kept.
-const PAUSE: Duration = Duration::from_secs(5);
-const COUNTS: usize = 13;
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
+const MAX_READINGS: usize = 13;
 
 /// A reading: the total items forwarded, by component and kind.
-type Count = (Instant, HashMap<String, Vec<(&'static str, u64)>>);
+type Reading = (Instant, HashMap<String, Vec<(&'static str, u64)>>);
 
 /// A cloneable handle to the recent readings.
 #[derive(Clone, Default)]
-pub struct Rates(Arc<Mutex<VecDeque<Count>>>);
+pub struct Rates(Arc<Mutex<VecDeque<Reading>>>);
 
 /// A component's throughput for one kind of item.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -28,54 +28,54 @@ pub struct Rate {
 impl Rates {
     /// Takes readings until the controller stops.
     pub async fn run(self, controller: Controller) {
-        let mut ticks = tokio::time::interval(PAUSE);
+        let mut ticks = tokio::time::interval(SAMPLE_INTERVAL);
         loop {
             tokio::select! {
-                _ = ticks.tick() => self.note(&controller, Instant::now()),
+                _ = ticks.tick() => self.record(&controller, Instant::now()),
                 () = controller.stopped() => return,
             }
         }
     }
 
-    fn note(&self, controller: &Controller, now: Instant) {
-        let count = (now, controller.sent().into_iter().collect());
-        let mut counts = self.0.lock();
-        counts.truncate(COUNTS - 1);
-        counts.push_front(count);
+    fn record(&self, controller: &Controller, current: Instant) {
+        let count = (current, controller.sent().into_iter().collect());
+        let mut readings = self.0.lock();
+        readings.truncate(MAX_READINGS - 1);
+        readings.push_front(count);
     }
 
     /// Returns the rates by component ID. There are none before the second reading.
-    pub fn now(&self) -> HashMap<String, Vec<Rate>> {
-        let counts = self.0.lock();
-        let Some((until, last)) = counts.front() else { return HashMap::new() };
+    pub fn current(&self) -> HashMap<String, Vec<Rate>> {
+        let readings = self.0.lock();
+        let Some((until, last)) = readings.front() else { return HashMap::new() };
         let rate = |id: &String, items: &'static str, total: u64| {
             // A new component's count is zero in the last reading before it existed.
-            let first = counts.iter().rposition(|(_, count)| count.contains_key(id))?;
-            let (begun, before) = counts.get(first + 1).or(counts.get(first))?;
+            let first = readings.iter().rposition(|(_, count)| count.contains_key(id))?;
+            let (start, before) = readings.get(first + 1).or(readings.get(first))?;
             let before = before.get(id).into_iter().flatten().find(|(known, _)| *known == items);
-            let seconds = until.duration_since(*begun).as_secs_f64();
+            let seconds = until.duration_since(*start).as_secs_f64();
             // A rebuilt component's counter restarts at zero.
             let before = before.map(|(_, total)| *total).filter(|before| *before <= total);
             let sent = total - before.unwrap_or(0);
             (seconds > 0.0).then(|| Rate { items, per_second: sent as f64 / seconds })
         };
-        let of = |(id, sent): (&String, &Vec<(&'static str, u64)>)| {
+        let component_rates = |(id, sent): (&String, &Vec<(&'static str, u64)>)| {
             (id.clone(), sent.iter().filter_map(|(items, total)| rate(id, items, *total)).collect())
         };
-        last.iter().map(of).collect()
+        last.iter().map(component_rates).collect()
     }
 }
 
 impl Rate {
     /// `31.2 k/s`
     pub fn short(&self) -> String {
-        let (figure, unit) = match self.per_second {
+        let (value, unit) = match self.per_second {
             rate @ ..1e3 => (rate, ""),
             rate @ ..1e6 => (rate / 1e3, " k"),
             rate => (rate / 1e6, " M"),
         };
-        let digits = usize::from(figure < 99.95 && figure > 0.0);
-        format!("{figure:.digits$}{unit}/s")
+        let digits = usize::from(value < 99.95 && value > 0.0);
+        format!("{value:.digits$}{unit}/s")
     }
 }
 
@@ -83,24 +83,27 @@ impl Rate {
 mod tests {
     use super::*;
 
-    fn counted(counts: &[(u64, &[(&str, u64)])]) -> Rates {
+    fn rates_from(readings: &[(u64, &[(&str, u64)])]) -> Rates {
         let begin = Instant::now();
         let count = |(at, sent): &(u64, &[(&str, u64)])| {
             let sent = sent.iter().map(|(id, total)| ((*id).to_owned(), vec![("samples", *total)]));
             (begin + Duration::from_secs(*at), sent.collect())
         };
-        Rates(Arc::new(Mutex::new(counts.iter().rev().map(count).collect())))
+        Rates(Arc::new(Mutex::new(readings.iter().rev().map(count).collect())))
     }
 
     #[test]
     fn rates_are_averaged_since_the_earliest_reading() {
         let rates =
-            counted(&[(0, &[("a", 100)]), (10, &[("a", 100), ("b", 0)]), (20, &[("a", 300), ("b", 50)])])
-                .now();
+            rates_from(&[(0, &[("a", 100)]), (10, &[("a", 100), ("b", 0)]), (20, &[("a", 300), ("b", 50)])])
+                .current();
         assert_eq!((rates["a"][0].per_second, rates["b"][0].per_second), (10.0, 2.5));
-        assert!(counted(&[(0, &[("a", 100)])]).now()["a"].is_empty() && counted(&[]).now().is_empty());
-        let anew = counted(&[(0, &[("a", 100)]), (10, &[("a", 20)])]).now();
-        assert_eq!(anew["a"][0].per_second, 2.0, "the counter restarted when the component was rebuilt");
+        assert!(
+            rates_from(&[(0, &[("a", 100)])]).current()["a"].is_empty()
+                && rates_from(&[]).current().is_empty()
+        );
+        let rebuilt = rates_from(&[(0, &[("a", 100)]), (10, &[("a", 20)])]).current();
+        assert_eq!(rebuilt["a"][0].per_second, 2.0, "the counter restarted when the component was rebuilt");
     }
 
     #[test]

@@ -10,46 +10,48 @@ use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
 use serde_json::json;
 
-use crate::api::{asking, delivery};
-use crate::{Api, answered};
-use self_telemetry::scale::{Load, Need, counts_each_target_once};
+use crate::api::{delivery, peer_query};
+use crate::{Api, respond_on_data_runtime};
+use self_telemetry::scale::{Load, Recommendation, counts_each_target_once};
 
 /// The kind of the peer request.
-const KIND: &str = "scale";
+const REQUEST_KIND: &str = "scale";
 /// The delay before the nodes are queried again because targets were moving.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long that is retried. The counts never agree while nodes discover different targets.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
 
 /// Registers the handler for peer requests.
-pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let api = api.clone();
-    cluster.on_request(KIND, move |_| {
+    cluster.on_request(REQUEST_KIND, move |_| {
         let api = api.clone();
         async move {
             let data = api.data.clone();
-            let encode =
-                move || serde_json::to_vec(&own(&api)).map(Bytes::from).map_err(|error| error.to_string());
+            let encode = move || {
+                serde_json::to_vec(&local_load(&api)).map(Bytes::from).map_err(|error| error.to_string())
+            };
             data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
         }
     });
 }
 
 /// Handles `/api/v1/cluster/scale`.
-pub(crate) async fn show(State(api): State<Api>) -> Response {
+pub(crate) async fn get_scale(State(api): State<Api>) -> Response {
     let data = api.data.clone();
-    answered(&data, async move {
-        let Need { load, desired_replicas, reason } = Need::of(&consistent(&api).await);
+    respond_on_data_runtime(&data, async move {
+        let Recommendation { load, desired_replicas, reason } =
+            Recommendation::from_loads(&consistent_loads(&api).await);
         Json(json!({ "load": load, "desired_replicas": desired_replicas, "reason": reason })).into_response()
     })
     .await
 }
 
 /// The loads of all nodes, if possible from a moment at which no target is between two of them.
-async fn consistent(api: &Api) -> Vec<Option<Load>> {
+async fn consistent_loads(api: &Api) -> Vec<Option<Load>> {
     let started = tokio::time::Instant::now();
     loop {
-        let nodes = all(api).await;
+        let nodes = node_loads(api).await;
         if counts_each_target_once(&nodes) != Some(false) || started.elapsed() >= RETRY_PERIOD {
             return nodes;
         }
@@ -57,16 +59,16 @@ async fn consistent(api: &Api) -> Vec<Option<Load>> {
     }
 }
 
-async fn all(api: &Api) -> Vec<Option<Load>> {
+async fn node_loads(api: &Api) -> Vec<Option<Load>> {
     if api.cluster.is_none() {
         // Reads all metrics, which may be many.
         let api = api.clone();
-        return vec![api.data.clone().spawn_blocking(move || own(&api)).await.ok()];
+        return vec![api.data.clone().spawn_blocking(move || local_load(&api)).await.ok()];
     }
-    let (answers, silent) = asking::all(api, KIND, Bytes::new(), "its load").await;
-    answers.into_iter().map(|(_, load)| Some(load)).chain(silent.iter().map(|_| None)).collect()
+    let (responses, warnings) = peer_query::query_all(api, REQUEST_KIND, Bytes::new(), "its load").await;
+    responses.into_iter().map(|(_, load)| Some(load)).chain(warnings.iter().map(|_| None)).collect()
 }
 
-fn own(api: &Api) -> Load {
-    api.node.load(delivery::behind(&api.controller))
+fn local_load(api: &Api) -> Load {
+    api.node.load(delivery::max_lag_seconds(&api.controller))
 }

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use cluster::{Forecast, ForecastError};
 use serde_json::{Value, json};
 
-use crate::{Api, answered, bad_request, failed};
+use crate::{Api, bad_request, error_response, respond_on_data_runtime};
 
 /// The maximum number of added nodes.
 const MAX_ADDED: usize = 1_000;
@@ -17,7 +17,7 @@ const MAX_ADDED: usize = 1_000;
 /// The query of a request.
 #[derive(serde::Deserialize, Default)]
 #[serde(default)]
-pub(crate) struct Question {
+pub(crate) struct SimulateQuery {
     /// The number of nodes to add, or their comma-separated names.
     add: String,
     /// The comma-separated names of nodes to remove.
@@ -25,20 +25,20 @@ pub(crate) struct Question {
 }
 
 /// Handles `/api/v1/cluster/simulate`.
-pub(crate) async fn simulate(State(api): State<Api>, Query(question): Query<Question>) -> Response {
+pub(crate) async fn simulate(State(api): State<Api>, Query(query): Query<SimulateQuery>) -> Response {
     let data = api.data.clone();
-    answered(&data, async move { answer(&api, &question).await }).await
+    respond_on_data_runtime(&data, async move { build_response(&api, &query).await }).await
 }
 
-async fn answer(api: &Api, question: &Question) -> Response {
+async fn build_response(api: &Api, query: &SimulateQuery) -> Response {
     let Some(cluster) = &api.cluster else {
         return bad_request(
             "clustering is disabled: start the collector with --cluster.enabled to run a simulation",
         );
     };
     let nodes: Vec<String> = cluster.peers().iter().map(|peer| peer.name.clone()).collect();
-    let remove = list(&question.remove);
-    let add = match added(&question.add, &nodes) {
+    let remove = split_names(&query.remove);
+    let add = match added_nodes(&query.add, &nodes) {
         Ok(add) => add,
         Err(error) => return bad_request(&error),
     };
@@ -48,22 +48,24 @@ async fn answer(api: &Api, question: &Question) -> Response {
         );
     }
     match cluster.forecast(&add, &remove).await {
-        Ok(forecast) => Json(json!({ "status": "success", "data": shown(api, &forecast) })).into_response(),
+        Ok(forecast) => {
+            Json(json!({ "status": "success", "data": forecast_json(api, &forecast) })).into_response()
+        }
         Err(error @ ForecastError::Nodes(_)) => bad_request(&error.to_string()),
-        Err(error) => failed(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &error.to_string()),
+        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &error.to_string()),
     }
 }
 
-fn list(names: &str) -> Vec<String> {
+fn split_names(names: &str) -> Vec<String> {
     names.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
 /// Parses the names of added nodes. For a count, generates names as a StatefulSet would.
-pub(crate) fn added(text: &str, nodes: &[String]) -> Result<Vec<String>, String> {
+pub(crate) fn added_nodes(text: &str, nodes: &[String]) -> Result<Vec<String>, String> {
     let Ok(count) = text.trim().parse::<usize>() else {
-        return match list(text).into_iter().find(|name| name.parse::<f64>().is_ok()) {
+        return match split_names(text).into_iter().find(|name| name.parse::<f64>().is_ok()) {
             Some(number) => Err(format!("{number} is neither a valid node count nor a node name")),
-            None => Ok(list(text)),
+            None => Ok(split_names(text)),
         };
     };
     if count > MAX_ADDED {
@@ -89,7 +91,7 @@ fn next_names(nodes: &[String], count: usize) -> Vec<String> {
     (next..).take(count).map(|ordinal| format!("{prefix}-{ordinal}")).collect()
 }
 
-fn shown(api: &Api, forecast: &Forecast) -> Value {
+fn forecast_json(api: &Api, forecast: &Forecast) -> Value {
     let urls: BTreeMap<(String, u64), (String, String)> = api
         .targets
         .pools()
@@ -149,10 +151,13 @@ mod tests {
 
     #[test]
     fn node_count_generates_the_next_names() {
-        assert_eq!(added("2", &owned(&["web-9", "web-10", "other"])).unwrap(), owned(&["web-11", "web-12"]));
-        assert_eq!(added("1", &owned(&["a", "b"])).unwrap(), owned(&["new-0"]));
-        assert_eq!(added("x, y", &[]).unwrap(), owned(&["x", "y"]));
-        assert_eq!(added("", &[]).unwrap(), owned(&[]));
-        assert!(added("100000", &[]).unwrap_err().contains("at most"));
+        assert_eq!(
+            added_nodes("2", &owned(&["web-9", "web-10", "other"])).unwrap(),
+            owned(&["web-11", "web-12"])
+        );
+        assert_eq!(added_nodes("1", &owned(&["a", "b"])).unwrap(), owned(&["new-0"]));
+        assert_eq!(added_nodes("x, y", &[]).unwrap(), owned(&["x", "y"]));
+        assert_eq!(added_nodes("", &[]).unwrap(), owned(&[]));
+        assert!(added_nodes("100000", &[]).unwrap_err().contains("at most"));
     }
 }

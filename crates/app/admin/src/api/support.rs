@@ -16,13 +16,13 @@ use zip::ZipWriter;
 use zip::result::ZipResult;
 use zip::write::SimpleFileOptions;
 
-use crate::{Api, answered, bad_request};
+use crate::{Api, bad_request, respond_on_data_runtime};
 
 /// The top-level directory of the archive.
-const FOLDER: &str = "alloy-support-bundle";
+const DIR: &str = "alloy-support-bundle";
 /// The default and maximum of `duration`, the seconds between the two metrics snapshots.
-const SAMPLED: u64 = 5;
-const MAX_SAMPLED: u64 = 30;
+const DEFAULT_DURATION_SECONDS: u64 = 5;
+const MAX_DURATION_SECONDS: u64 = 30;
 /// The routes to capture, and their file names.
 const PAGES: [(&str, &str); 9] = [
     ("/metrics", "alloy-metrics-sample-end.txt"),
@@ -41,23 +41,25 @@ const VARIABLES: [&str; 8] =
 
 /// The query parameters.
 #[derive(Deserialize)]
-pub struct Asked {
+pub struct BundleQuery {
     duration: Option<String>,
 }
 
 /// Handles `/-/support`.
-pub async fn bundle(State(api): State<Api>, Query(asked): Query<Asked>) -> Response {
-    if !api.has_support {
-        let why = "support bundles are disabled by --server.http.disable-support-bundle\n";
-        return (StatusCode::FORBIDDEN, why).into_response();
+pub async fn bundle(State(api): State<Api>, Query(params): Query<BundleQuery>) -> Response {
+    if !api.support_bundle_enabled {
+        let reason = "support bundles are disabled by --server.http.disable-support-bundle\n";
+        return (StatusCode::FORBIDDEN, reason).into_response();
     }
-    let seconds = asked.duration.as_deref().map_or(Ok(SAMPLED), str::parse);
-    let Some(seconds) = seconds.ok().filter(|seconds| (1..=MAX_SAMPLED).contains(seconds)) else {
-        return bad_request(&format!("duration must be a number of seconds from 1 to {MAX_SAMPLED}"));
+    let seconds = params.duration.as_deref().map_or(Ok(DEFAULT_DURATION_SECONDS), str::parse);
+    let Some(seconds) = seconds.ok().filter(|seconds| (1..=MAX_DURATION_SECONDS).contains(seconds)) else {
+        return bad_request(&format!(
+            "duration must be a number of seconds from 1 to {MAX_DURATION_SECONDS}"
+        ));
     };
     let data = api.data.clone();
-    answered(&data, async move {
-        match collect(&api, Duration::from_secs(seconds)).await.and_then(packed) {
+    respond_on_data_runtime(&data, async move {
+        match collect(&api, Duration::from_secs(seconds)).await.and_then(zip_files) {
             Ok(bundle) => {
                 let name = "attachment; filename=\"alloy-support-bundle.zip\"";
                 ([(header::CONTENT_TYPE, "application/zip"), (header::CONTENT_DISPOSITION, name)], bundle)
@@ -72,9 +74,9 @@ pub async fn bundle(State(api): State<Api>, Query(asked): Query<Asked>) -> Respo
 /// Names and contents.
 type Files = Vec<(String, Vec<u8>)>;
 
-async fn collect(api: &Api, sampled: Duration) -> ZipResult<Files> {
+async fn collect(api: &Api, duration: Duration) -> ZipResult<Files> {
     let mut files = vec![("alloy-metrics-sample-start.txt".to_owned(), page(api, "/metrics").await)];
-    tokio::time::sleep(sampled).await;
+    tokio::time::sleep(duration).await;
     for (path, name) in PAGES {
         files.push((name.to_owned(), page(api, path).await));
     }
@@ -86,7 +88,7 @@ async fn collect(api: &Api, sampled: Duration) -> ZipResult<Files> {
     let text = |name: &str, text: String| (name.to_owned(), syntax::redacted(&text, &[]).into_bytes());
     files
         .push(("collector-component-details.json".to_owned(), Value::from(details).to_string().into_bytes()));
-    files.push(text("alloy-metadata.yaml", about()));
+    files.push(text("alloy-metadata.yaml", metadata()));
     files.push(text("alloy-runtime-flags.txt", std::env::args().skip(1).collect::<Vec<_>>().join("\n")));
     let variable = |name: &str| Some(format!("{name}={}", std::env::var(name).ok()?));
     let variables: Vec<String> = VARIABLES.into_iter().filter_map(variable).collect();
@@ -110,7 +112,7 @@ async fn page(api: &Api, path: &str) -> Vec<u8> {
     axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap_or_default().into()
 }
 
-fn about() -> String {
+fn metadata() -> String {
     let uptime = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
     format!(
         "build_version: {}\nos: {}\narchitecture: {}\nuptime: {}\ntime: {}\n",
@@ -128,10 +130,10 @@ fn file_name(name: &str) -> String {
     name.split(['/', '\\', ':']).filter(|name| part(name)).collect::<Vec<_>>().join("/")
 }
 
-fn packed(files: Files) -> ZipResult<Vec<u8>> {
+fn zip_files(files: Files) -> ZipResult<Vec<u8>> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, content) in files {
-        zip.start_file(format!("{FOLDER}/{name}"), SimpleFileOptions::default())?;
+        zip.start_file(format!("{DIR}/{name}"), SimpleFileOptions::default())?;
         zip.write_all(&content)?;
     }
     Ok(zip.finish()?.into_inner())

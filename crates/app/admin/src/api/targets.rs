@@ -11,20 +11,20 @@ use cluster::ownership::{Name, Owner};
 use cluster::{Cluster, StatusReader};
 use model::Labels;
 use scrape::Target;
-use scrape::TargetBoard;
+use scrape::TargetRegistry;
 use serde_json::{Map, Value, json};
 
-use crate::api::listing::{self, Order, Wanted};
-use crate::api::{asking, holding};
-use crate::{Api, answered, bad_request, success};
+use crate::api::listing::{self, SortOrder, TargetFilter};
+use crate::api::{ownership, peer_query};
+use crate::{Api, bad_request, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
-const KIND: &str = "targets";
+const REQUEST_KIND: &str = "targets";
 
 /// The query of a request.
 #[derive(serde::Deserialize, Default)]
 #[serde(default)]
-pub(crate) struct Question {
+pub(crate) struct TargetsQuery {
     scope: String,
     state: String,
     #[serde(rename = "scrapePool")]
@@ -47,7 +47,7 @@ pub(crate) struct Search {
     after: usize,
 }
 
-impl Question {
+impl TargetsQuery {
     fn wants(&self, state: &str) -> bool {
         self.state.is_empty() || self.state == "any" || self.state == state
     }
@@ -69,19 +69,19 @@ struct NodeTargets {
 }
 
 /// Registers the handler for peer requests.
-pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
+pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let board = api.targets.clone();
     let data = api.data.clone();
     let status = cluster.status();
-    cluster.on_request(KIND, move |_| {
+    cluster.on_request(REQUEST_KIND, move |_| {
         let board = board.clone();
         let data = data.clone();
         let status = status.clone();
         async move {
-            let owners = Owners::of(&status).await;
+            let owners = Owners::read(&status).await;
             // The requester adds the owner, and has its own lists of known and dropped targets.
             let encode = move || {
-                let NodeTargets { active, .. } = own(&board, &owners, "");
+                let NodeTargets { active, .. } = local_targets(&board, &owners, "");
                 serde_json::to_vec(&active).map(Bytes::from).map_err(|error| error.to_string())
             };
             data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
@@ -92,10 +92,10 @@ pub(crate) fn answer_peers(api: &Api, cluster: &Cluster) {
 /// Handles `/api/v1/targets`.
 pub(crate) async fn list(
     State(api): State<Api>,
-    Query(question): Query<Question>,
+    Query(query): Query<TargetsQuery>,
     Query(search): Query<Search>,
 ) -> Response {
-    if Order::named(&search.sort).is_none() {
+    if SortOrder::from_param(&search.sort).is_none() {
         return bad_request(&format!(
             "unknown sort {:?}; use \"health\", \"duration\" or \"samples\"",
             search.sort
@@ -107,74 +107,76 @@ pub(crate) async fn list(
             search.health
         ));
     }
-    if question.state == "dropped" && search != Search::default() {
+    if query.state == "dropped" && search != Search::default() {
         return bad_request("search applies only to active targets; use /api/v1/dropped");
     }
-    let question = Question { search, ..question };
-    if !["", "node", "cluster"].contains(&question.scope.as_str()) {
-        return bad_request(&format!("unknown scope {:?}; use \"node\" or \"cluster\"", question.scope));
+    let query = TargetsQuery { search, ..query };
+    if !["", "node", "cluster"].contains(&query.scope.as_str()) {
+        return bad_request(&format!("unknown scope {:?}; use \"node\" or \"cluster\"", query.scope));
     }
-    if !["", "any", "active", "dropped"].contains(&question.state.as_str()) {
+    if !["", "any", "active", "dropped"].contains(&query.state.as_str()) {
         return bad_request(&format!(
             "unknown state {:?}; use \"any\", \"active\" or \"dropped\"",
-            question.state
+            query.state
         ));
     }
     let data = api.data.clone();
     // Also serialize off the control runtime: a response may be tens of megabytes.
-    answered(&data, async move { Json(answer(&api, &question).await).into_response() }).await
+    respond_on_data_runtime(&data, async move { Json(build_response(&api, &query).await).into_response() })
+        .await
 }
 
-async fn answer(api: &Api, question: &Question) -> Value {
-    if question.search != Search::default() {
-        return search(api, question).await;
+async fn build_response(api: &Api, query: &TargetsQuery) -> Value {
+    if query.search != Search::default() {
+        return search(api, query).await;
     }
-    let me = api.cluster.as_ref().and_then(own_name).unwrap_or_else(|| api.name.to_string());
+    let node_name = api.cluster.as_ref().and_then(own_name).unwrap_or_else(|| api.name.to_string());
     let owners = match &api.cluster {
-        Some(cluster) => Owners::of(&cluster.status()).await,
+        Some(cluster) => Owners::read(&cluster.status()).await,
         None => Owners::default(),
     };
-    let mut all = own(&api.targets, &owners, &me);
+    let mut all = local_targets(&api.targets, &owners, &node_name);
     let mut warnings = Vec::new();
-    if api.cluster.is_some() && question.scope == "cluster" {
-        let answers;
-        (answers, warnings) = asking::others::<Vec<Value>>(api, KIND, Bytes::new(), "its targets").await;
-        for (peer, theirs) in answers {
-            all.active.extend(theirs.into_iter().map(|target| with_owner(target, &peer)));
+    if api.cluster.is_some() && query.scope == "cluster" {
+        let responses;
+        (responses, warnings) =
+            peer_query::query_others::<Vec<Value>>(api, REQUEST_KIND, Bytes::new(), "its targets").await;
+        for (peer, remote) in responses {
+            all.active.extend(remote.into_iter().map(|target| with_owner(target, &peer)));
         }
         all.active.extend(unowned(&all, warnings.is_empty()));
     }
-    all.active.retain(|target| question.wants_pool(target["scrapePool"].as_str().unwrap_or_default()));
-    all.dropped.retain(|target| question.wants_pool(target["scrapePool"].as_str().unwrap_or_default()));
+    all.active.retain(|target| query.wants_pool(target["scrapePool"].as_str().unwrap_or_default()));
+    all.dropped.retain(|target| query.wants_pool(target["scrapePool"].as_str().unwrap_or_default()));
     let mut data = Map::new();
     data.insert(
         "activeTargets".to_owned(),
-        if question.wants("active") { all.active.into() } else { json!([]) },
+        if query.wants("active") { all.active.into() } else { json!([]) },
     );
     data.insert(
         "droppedTargets".to_owned(),
-        if question.wants("dropped") { all.dropped.into() } else { json!([]) },
+        if query.wants("dropped") { all.dropped.into() } else { json!([]) },
     );
-    all.dropped_counts.retain(|pool, _| question.wants_pool(pool));
+    all.dropped_counts.retain(|pool, _| query.wants_pool(pool));
     data.insert("droppedTargetCounts".to_owned(), all.dropped_counts.into());
     success(data.into(), warnings)
 }
 
-async fn search(api: &Api, question: &Question) -> Value {
-    let Search { q, job, owner, health, sort, limit, after } = &question.search;
-    let wanted = Wanted {
+async fn search(api: &Api, query: &TargetsQuery) -> Value {
+    let Search { q, job, owner, health, sort, limit, after } = &query.search;
+    let filter = TargetFilter {
         q: q.clone(),
         job: job.clone(),
         node: owner.clone(),
-        pool: question.scrape_pool.clone(),
+        pool: query.scrape_pool.clone(),
         health: health.clone(),
-        order: Order::named(sort).unwrap_or_default(),
+        order: SortOrder::from_param(sort).unwrap_or_default(),
         rows: limit.unwrap_or(usize::MAX).saturating_add(*after),
         is_whole: true,
-        ..Wanted::default()
+        ..TargetFilter::default()
     };
-    let cluster = api.cluster.clone().filter(|_| question.scope == "cluster");
-    let (found, warnings) = listing::everywhere(&Api { cluster, ..api.clone() }, &wanted).await;
+    let cluster = api.cluster.clone().filter(|_| query.scope == "cluster");
+    let (found, warnings) = listing::cluster_wide(&Api { cluster, ..api.clone() }, &filter).await;
     let rows = found.rows.into_iter().skip(*after);
     let active: Vec<Value> = rows.map(|row| with_owner(row.whole, &row.node)).collect();
     let data = json!({ "activeTargets": active, "droppedTargets": [], "count": found.shown, "causes": found.causes });
@@ -190,7 +192,7 @@ fn own_name(cluster: &Cluster) -> Option<String> {
 struct Owners(HashMap<(Name, u64), Owner>);
 
 impl Owners {
-    async fn of(status: &StatusReader) -> Self {
+    async fn read(status: &StatusReader) -> Self {
         Self(
             status
                 .owners()
@@ -219,11 +221,11 @@ fn unowned(all: &NodeTargets, complete: bool) -> Vec<Value> {
         same.filter(|same| **same > 0).map(|same| *same -= 1).is_some()
     };
     let (_, mut rest): (Vec<&Value>, Vec<&Value>) = all.known.iter().partition(is_scraped);
-    let mut strangers: HashMap<Key, usize> =
+    let mut unmatched: HashMap<Key, usize> =
         scraped.into_iter().map(|(key, targets)| (key, targets.values().sum())).collect();
-    rest.retain(|target| match strangers.get_mut(&key(target)) {
-        Some(left) if *left > 0 => {
-            *left -= 1;
+    rest.retain(|target| match unmatched.get_mut(&key(target)) {
+        Some(remaining) if *remaining > 0 => {
+            *remaining -= 1;
             false
         }
         _ => true,
@@ -250,20 +252,20 @@ fn with_owner(mut target: Value, owner: &str) -> Value {
 }
 
 /// What this node scrapes and knows.
-fn own(board: &TargetBoard, owners: &Owners, me: &str) -> NodeTargets {
+fn local_targets(board: &TargetRegistry, owners: &Owners, node_name: &str) -> NodeTargets {
     let mut node = NodeTargets::default();
     for pool in board.pools() {
         let own_domain = Name::from(pool.pool.as_str());
         for target in pool.targets.iter() {
             let status = target.status();
-            let mut shown = shown(&pool.pool, target, &status, me);
+            let mut target_json = target_json(&pool.pool, target, &status, node_name);
             let inherited = target.domain.as_ref().map(|_| domain_of(&pool.pool, target).into());
             let domain = inherited.unwrap_or_else(|| own_domain.clone());
-            holding::add_to(&mut shown, owners.0.get(&(domain, target.key)));
+            ownership::add_to(&mut target_json, owners.0.get(&(domain, target.key)));
             if status.owned {
-                node.active.push(shown);
+                node.active.push(target_json);
             } else {
-                node.known.push(with_owner(shown, ""));
+                node.known.push(with_owner(target_json, ""));
             }
         }
         node.dropped_counts.insert(pool.pool.clone(), pool.dropped_count.into());
@@ -295,13 +297,13 @@ pub(crate) fn domain_of(pool: &str, target: &Target) -> String {
 }
 
 /// The targets of a key that this node scrapes.
-pub(crate) fn scraped(board: &TargetBoard, domain: &str, key: u64) -> Vec<Value> {
+pub(crate) fn scraped(board: &TargetRegistry, domain: &str, key: u64) -> Vec<Value> {
     let mut found = Vec::new();
     for pool in board.pools() {
         for target in pool.targets.iter().filter(|target| target.key == key) {
             let status = target.status();
             if status.owned && domain_of(&pool.pool, target) == domain {
-                found.push(shown(&pool.pool, target, &status, ""));
+                found.push(target_json(&pool.pool, target, &status, ""));
             }
         }
     }
@@ -310,10 +312,10 @@ pub(crate) fn scraped(board: &TargetBoard, domain: &str, key: u64) -> Vec<Value>
 
 /// Formats a target from this node's state, regardless of its owner.
 pub(crate) fn known(pool: &str, target: &Target) -> Value {
-    shown(pool, target, &target.status(), "")
+    target_json(pool, target, &target.status(), "")
 }
 
-fn shown(pool: &str, target: &Target, status: &scrape::Status, owner: &str) -> Value {
+fn target_json(pool: &str, target: &Target, status: &scrape::Status, owner: &str) -> Value {
     let timestamp = |ms| jiff::Timestamp::from_millisecond(ms).unwrap_or_default().to_string();
     // Prometheus shows a target that was never scraped with Go's zero time.
     let last_scrape = if status.last_scrape == 0 {
@@ -345,7 +347,7 @@ fn shown(pool: &str, target: &Target, status: &scrape::Status, owner: &str) -> V
 }
 
 fn object(labels: &Labels) -> Value {
-    let labels = scrape::shown_labels(labels);
+    let labels = scrape::redact_labels(labels);
     labels.iter().map(|(name, value)| (name.to_owned(), Value::from(value))).collect::<Map<_, _>>().into()
 }
 

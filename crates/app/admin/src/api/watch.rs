@@ -9,12 +9,12 @@ use axum::http::header::{CONTENT_TYPE, HOST, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
-use component::{Only, Passed, RelabelRules, Wanted};
+use component::{OutcomeFilter, RelabelRules, TapEvent, TapFilter};
 use futures_util::{Stream, StreamExt as _};
 use model::Item;
 use model::labels::METRIC_NAME;
 use model::relabel::Rules;
-use scrape::{shown_label, shown_labels};
+use scrape::{redact_label, redact_labels};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use syntax::FromValue as _;
@@ -24,18 +24,18 @@ use crate::Api;
 use crate::api::origin;
 
 /// The configuration that enables live debugging on a non-local listener.
-pub(crate) const SWITCH: &str = "livedebugging {\n\tenabled = true\n}";
+pub(crate) const ENABLE_SNIPPET: &str = "livedebugging {\n\tenabled = true\n}";
 /// The terminator of each item in Alloy's stream (`internal/web/api/api.go`, `liveDebugging`).
 pub(crate) const ALLOY_END: &str = "|;|";
 /// Limits the number of concurrent viewers.
 pub(crate) static VIEWERS: Semaphore = Semaphore::const_new(20);
 /// How often a stream checks for shutdown.
-pub(crate) const LOOK: Duration = Duration::from_secs(1);
+pub(crate) const SHUTDOWN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The query of a request.
 #[derive(Deserialize, Default)]
 #[serde(default)]
-pub(crate) struct Question {
+pub(crate) struct DebugQuery {
     /// Part of a line or label.
     pub q: String,
     /// `changed` or `dropped`; everything if empty.
@@ -45,58 +45,60 @@ pub(crate) struct Question {
     _sample_prob: String,
 }
 
-impl Question {
+impl DebugQuery {
     /// Creates a query with these filters.
     pub fn new(q: &str, show: &str) -> Self {
         Self { q: q.to_owned(), show: show.to_owned(), ..Self::default() }
     }
 
-    fn wanted(self) -> Result<Wanted, Refused> {
+    fn into_filter(self) -> Result<TapFilter, DebugRejection> {
         let only = match &*self.show {
-            "" | "all" => Only::All,
-            "changed" => Only::Changed,
-            "dropped" => Only::Dropped,
+            "" | "all" => OutcomeFilter::All,
+            "changed" => OutcomeFilter::Changed,
+            "dropped" => OutcomeFilter::Dropped,
             other => {
-                return Err(Refused::Question(format!(
+                return Err(DebugRejection::InvalidQuery(format!(
                     "show must be one of all, changed, dropped; got {other:?}"
                 )));
             }
         };
-        Ok(Wanted { text: self.q, only })
+        Ok(TapFilter { text: self.q, outcome: only })
     }
 }
 
 /// Why a request is rejected.
 #[derive(Debug)]
-pub(crate) enum Refused {
+pub(crate) enum DebugRejection {
     /// Live debugging is disabled.
-    Off,
+    Disabled,
     /// There is no such component.
-    Unknown,
+    UnknownComponent,
     /// The component neither receives nor forwards data.
-    Nothing,
+    NoData,
     /// There are too many viewers.
-    Busy,
+    TooManyViewers,
     /// The query is invalid.
-    Question(String),
+    InvalidQuery(String),
 }
 
-impl IntoResponse for Refused {
+impl IntoResponse for DebugRejection {
     fn into_response(self) -> Response {
         let (status, text) = match self {
-            Self::Off => (
+            Self::Disabled => (
                 StatusCode::FORBIDDEN,
                 format!(
                     "Live debugging is disabled because it exposes telemetry data. Enable it in the \
-                     configuration:\n\n{SWITCH}\n"
+                     configuration:\n\n{ENABLE_SNIPPET}\n"
                 ),
             ),
-            Self::Unknown => {
+            Self::UnknownComponent => {
                 (StatusCode::NOT_FOUND, "The component does not exist or is not running.\n".to_owned())
             }
-            Self::Nothing => (StatusCode::NOT_FOUND, "No data passes through this component.\n".to_owned()),
-            Self::Busy => (StatusCode::SERVICE_UNAVAILABLE, "Too many concurrent viewers.\n".to_owned()),
-            Self::Question(error) => (StatusCode::BAD_REQUEST, error + "\n"),
+            Self::NoData => (StatusCode::NOT_FOUND, "No data passes through this component.\n".to_owned()),
+            Self::TooManyViewers => {
+                (StatusCode::SERVICE_UNAVAILABLE, "Too many concurrent viewers.\n".to_owned())
+            }
+            Self::InvalidQuery(error) => (StatusCode::BAD_REQUEST, error + "\n"),
         };
         (status, text).into_response()
     }
@@ -104,7 +106,7 @@ impl IntoResponse for Refused {
 
 /// Whether live debugging is enabled for a request to `host`. Unless it is configured, it requires a loopback
 /// listener and a local host name, which prevents DNS rebinding.
-pub(crate) fn is_on(api: &Api, host: &str) -> bool {
+pub(crate) fn is_enabled(api: &Api, host: &str) -> bool {
     api.controller.live_debugging().unwrap_or_else(|| api.is_private && is_local(host))
 }
 
@@ -122,9 +124,9 @@ pub(crate) fn host_of(headers: &HeaderMap, uri: &Uri) -> String {
 }
 
 /// An observed item, with the effects of the component's rules.
-pub(crate) struct Seen {
+pub(crate) struct DebugEvent {
     pub at: SystemTime,
-    pub passed: Passed,
+    pub observation: TapEvent,
     pub steps: Vec<origin::Step>,
 }
 
@@ -132,127 +134,135 @@ pub(crate) struct Seen {
 pub(crate) fn watch(
     api: &Api,
     id: &str,
-    question: Question,
+    query: DebugQuery,
     host: &str,
-) -> Result<impl Stream<Item = Seen> + use<>, Refused> {
-    let wanted = question.wanted()?;
-    if !is_on(api, host) {
-        return Err(Refused::Off);
+) -> Result<impl Stream<Item = DebugEvent> + use<>, DebugRejection> {
+    let filter = query.into_filter()?;
+    if !is_enabled(api, host) {
+        return Err(DebugRejection::Disabled);
     }
-    let tap = api.controller.tap(id).ok_or(Refused::Unknown)?;
-    if !tap.is_there() {
-        return Err(Refused::Nothing);
+    let tap = api.controller.tap(id).ok_or(DebugRejection::UnknownComponent)?;
+    if !tap.is_supported() {
+        return Err(DebugRejection::NoData);
     }
-    let Ok(place) = VIEWERS.try_acquire() else { return Err(Refused::Busy) };
-    let watching = Watching {
+    let Ok(permit) = VIEWERS.try_acquire() else { return Err(DebugRejection::TooManyViewers) };
+    let stream = DebugStream {
         api: api.clone(),
         id: id.to_owned(),
         host: host.to_owned(),
-        text: wanted.text.clone(),
-        passed: tap.open(wanted),
+        text: filter.text.clone(),
+        observation: tap.subscribe(filter),
         rules: None,
-        _place: place,
+        _permit: permit,
     };
-    Ok(futures_util::stream::unfold(watching, async |mut watching| Some((watching.next().await?, watching))))
+    Ok(futures_util::stream::unfold(stream, async |mut stream| Some((stream.next().await?, stream))))
 }
 
 /// The state of one viewer's stream.
-struct Watching {
+struct DebugStream {
     api: Api,
     id: String,
     host: String,
     /// The search text.
     text: String,
-    passed: mpsc::Receiver<Passed>,
+    observation: mpsc::Receiver<TapEvent>,
     /// The component's exported rules, and each rule compiled separately.
     rules: Option<(RelabelRules, Vec<Rules>)>,
-    _place: SemaphorePermit<'static>,
+    _permit: SemaphorePermit<'static>,
 }
 
-impl Watching {
-    async fn next(&mut self) -> Option<Seen> {
+impl DebugStream {
+    async fn next(&mut self) -> Option<DebugEvent> {
         loop {
-            let next = tokio::time::timeout(LOOK, self.passed.recv()).await;
+            let next = tokio::time::timeout(SHUTDOWN_POLL_INTERVAL, self.observation.recv()).await;
             // A reload may have switched it off.
-            if self.api.phase.is_leaving() || !is_on(&self.api, &self.host) {
+            if self.api.phase.is_leaving() || !is_enabled(&self.api, &self.host) {
                 return None;
             }
             let Ok(next) = next else { continue };
             let next = next?;
-            if shows(&next, &self.text) {
-                return Some(self.seen(next));
+            if matches_redacted(&next, &self.text) {
+                return Some(self.to_event(next));
             }
         }
     }
 
-    fn seen(&mut self, passed: Passed) -> Seen {
-        self.renew_rules();
+    fn to_event(&mut self, observation: TapEvent) -> DebugEvent {
+        self.refresh_rules();
         let rules = self.rules.as_ref().map(|(_, rules)| &**rules).unwrap_or_default();
-        let steps = passed.came.as_ref().map(|came| origin::steps(&came.labels, rules)).unwrap_or_default();
-        Seen { at: SystemTime::now(), passed, steps }
+        let steps =
+            observation.input.as_ref().map(|input| origin::steps(&input.labels, rules)).unwrap_or_default();
+        DebugEvent { at: SystemTime::now(), observation, steps }
     }
 
     /// Recompiles the rules if they have changed.
-    fn renew_rules(&mut self) {
+    fn refresh_rules(&mut self) {
         let exports = self.api.controller.exports(&self.id).and_then(|exports| exports.to_object());
         let rules = exports.and_then(|exports| RelabelRules::from_value(exports.get("rules")?).ok());
         if rules.as_ref() != self.rules.as_ref().map(|(known, _)| known) {
-            let one_by_one = |rules: RelabelRules| {
-                let each = origin::one_by_one(rules.0.configs().cloned());
+            let with_compiled = |rules: RelabelRules| {
+                let each = origin::compile_each(rules.0.configs().cloned());
                 (rules, each)
             };
-            self.rules = rules.map(one_by_one);
+            self.rules = rules.map(with_compiled);
         }
     }
 }
 
 /// An item without the passwords in its labels and its structured metadata.
-fn shown(item: &Item) -> Item {
-    let pair = |(name, value): &(String, String)| (name.clone(), shown_label(name, value).into_owned());
-    let (labels, metadata) = (shown_labels(&item.labels), item.metadata.iter().map(pair).collect());
+fn redact(item: &Item) -> Item {
+    let pair = |(name, value): &(String, String)| (name.clone(), redact_label(name, value).into_owned());
+    let (labels, metadata) = (redact_labels(&item.labels), item.metadata.iter().map(pair).collect());
     Item { time: item.time, labels, metadata, text: item.text.clone() }
 }
 
 /// Whether the redacted item contains the text. The tap searches unredacted items, so its matches could
 /// reveal a password letter by letter.
-fn shows(passed: &Passed, text: &str) -> bool {
+fn matches_redacted(observation: &TapEvent, text: &str) -> bool {
     text.is_empty()
-        || passed.came.iter().chain(passed.went.iter().flatten()).any(|item| shown(item).has(text))
+        || observation
+            .input
+            .iter()
+            .chain(observation.output.iter().flatten())
+            .any(|item| redact(item).contains_text(text))
 }
 
 /// Builds a streaming response.
-pub(crate) fn flowing(kind: &'static str, pieces: impl Stream<Item = String> + Send + 'static) -> Response {
-    let body = Body::from_stream(pieces.map(Ok::<_, Infallible>));
+pub(crate) fn streaming_response(
+    kind: &'static str,
+    chunks: impl Stream<Item = String> + Send + 'static,
+) -> Response {
+    let body = Body::from_stream(chunks.map(Ok::<_, Infallible>));
     ([(CONTENT_TYPE, kind), (X_CONTENT_TYPE_OPTIONS, "nosniff")], body).into_response()
 }
 
 /// `/api/v0/web/debug/{id}`, as Alloy's UI reads it.
 pub(crate) fn as_alloy() -> MethodRouter<Api> {
-    streaming("text/plain; charset=utf-8", |seen| line(seen) + ALLOY_END)
+    streaming("text/plain; charset=utf-8", |event| line(event) + ALLOY_END)
 }
 
 /// `/api/v1/debug/{id}`: an object in each line.
 pub(crate) fn as_json() -> MethodRouter<Api> {
-    streaming("application/x-ndjson", |seen| format!("{}\n", json(seen)))
+    streaming("application/x-ndjson", |event| format!("{}\n", json(event)))
 }
 
-fn streaming(kind: &'static str, write: fn(&Seen) -> String) -> MethodRouter<Api> {
-    let answer = move |State(api): State<Api>,
-                       Path(id): Path<String>,
-                       Query(question): Query<Question>,
-                       uri: Uri,
-                       headers: HeaderMap| async move {
-        match watch(&api, &id, question, &host_of(&headers, &uri)) {
-            Ok(seen) => flowing(kind, seen.map(move |seen| write(&seen))),
-            Err(refused) => refused.into_response(),
+fn streaming(kind: &'static str, write: fn(&DebugEvent) -> String) -> MethodRouter<Api> {
+    let handler = move |State(api): State<Api>,
+                        Path(id): Path<String>,
+                        Query(query): Query<DebugQuery>,
+                        uri: Uri,
+                        headers: HeaderMap| async move {
+        match watch(&api, &id, query, &host_of(&headers, &uri)) {
+            Ok(event) => streaming_response(kind, event.map(move |event| write(&event))),
+            Err(rejected) => rejected.into_response(),
         }
     };
-    get(answer)
+    get(handler)
 }
 
-fn json(seen: &Seen) -> Value {
+fn json(event: &DebugEvent) -> Value {
     let item = |item: &Item| {
-        let item = shown(item);
+        let item = redact(item);
         let pairs = |pairs: &mut dyn Iterator<Item = (&str, &str)>| {
             pairs.map(|(name, value)| (name.to_owned(), value.into())).collect::<serde_json::Map<_, Value>>()
         };
@@ -264,39 +274,40 @@ fn json(seen: &Seen) -> Value {
             "text": item.text,
         })
     };
-    let Passed { came, went, by } = &seen.passed;
+    let TapEvent { input, output: outputs, dropped_by: by } = &event.observation;
     json!({
-        "what": word(&seen.passed),
+        "what": outcome(&event.observation),
         "by": by,
-        "received": came.as_ref().map(item),
-        "sent": went.as_ref().map(|went| went.iter().map(item).collect::<Vec<_>>()),
-        "steps": seen.steps.iter().map(origin::Step::to_json).collect::<Vec<_>>(),
+        "received": input.as_ref().map(item),
+        "sent": outputs.as_ref().map(|outputs| outputs.iter().map(item).collect::<Vec<_>>()),
+        "steps": event.steps.iter().map(origin::Step::to_json).collect::<Vec<_>>(),
     })
 }
 
 /// Returns the outcome of an item as a word.
-pub(crate) fn word(passed: &Passed) -> &'static str {
-    match passed {
-        passed if passed.is_dropped() => "dropped",
-        passed if passed.is_changed() => "changed",
-        Passed { came: None, .. } => "sent",
-        Passed { went: None, .. } => "received",
+pub(crate) fn outcome(observation: &TapEvent) -> &'static str {
+    match observation {
+        observation if observation.is_dropped() => "dropped",
+        observation if observation.is_changed() => "changed",
+        TapEvent { input: None, .. } => "sent",
+        TapEvent { output: None, .. } => "received",
         _ => "passed",
     }
 }
 
 /// As one line of text.
-pub(crate) fn line(seen: &Seen) -> String {
-    let Passed { came, went, by } = &seen.passed;
-    let items = came.iter().chain(went.iter().flatten().filter(|went| Some(*went) != came.as_ref()));
-    let items: Vec<String> = items.map(written).collect();
+pub(crate) fn line(event: &DebugEvent) -> String {
+    let TapEvent { input, output: outputs, dropped_by: by } = &event.observation;
+    let items =
+        input.iter().chain(outputs.iter().flatten().filter(|outputs| Some(*outputs) != input.as_ref()));
+    let items: Vec<String> = items.map(format_item).collect();
     let by = by.iter().map(|by| format!(" by {by}")).collect::<String>();
-    format!("{}{by} {}", word(&seen.passed), items.join(" → "))
+    format!("{}{by} {}", outcome(&event.observation), items.join(" → "))
 }
 
 /// Formats an item: `up{job="a"} 1`, `{job="a"} GET /`.
-pub(crate) fn written(item: &Item) -> String {
-    let item = shown(item);
+pub(crate) fn format_item(item: &Item) -> String {
+    let item = redact(item);
     let name = item.labels.get(METRIC_NAME).unwrap_or_default();
     let labels = item.labels.iter().filter(|(label, _)| *label != METRIC_NAME);
     let metadata = item.metadata.iter().map(|(name, value)| (&**name, &**value));
@@ -333,37 +344,41 @@ mod tests {
 
     #[test]
     fn items_use_the_exposition_syntax() {
-        assert_eq!(written(&item(&[("__name__", "up")], "1")), "up 1");
-        assert_eq!(written(&item(&[("instance", "me:hunter2@db")], "1")), "{instance=\"me:xxxxxxx@db\"} 1");
-        assert_eq!(written(&item(&[("__name__", "up"), ("job", "a")], "1")), "up{job=\"a\"} 1");
-        assert_eq!(written(&item(&[], "GET /")), "{} GET /");
+        assert_eq!(format_item(&item(&[("__name__", "up")], "1")), "up 1");
+        assert_eq!(
+            format_item(&item(&[("instance", "me:hunter2@db")], "1")),
+            "{instance=\"me:xxxxxxx@db\"} 1"
+        );
+        assert_eq!(format_item(&item(&[("__name__", "up"), ("job", "a")], "1")), "up{job=\"a\"} 1");
+        assert_eq!(format_item(&item(&[], "GET /")), "{} GET /");
     }
 
     #[test]
     fn passwords_in_structured_metadata_are_redacted() {
         let item = Item { metadata: vec![("dsn".into(), "me:hunter2@db".into())], ..item(&[], "a") };
-        assert_eq!(written(&item), "{dsn=\"me:xxxxxxx@db\"} a");
-        let passed = Passed { came: Some(item), ..Passed::default() };
-        let json = json(&Seen { at: SystemTime::now(), passed, steps: vec![] });
+        assert_eq!(format_item(&item), "{dsn=\"me:xxxxxxx@db\"} a");
+        let observation = TapEvent { input: Some(item), ..TapEvent::default() };
+        let json = json(&DebugEvent { at: SystemTime::now(), observation, steps: vec![] });
         assert_eq!(json["received"]["structuredMetadata"]["dsn"], "me:xxxxxxx@db");
     }
 
     #[test]
     fn search_does_not_match_passwords() {
         let sent = item(&[("instance", "me:hunter2@db")], "1");
-        let passed = Passed { went: Some(vec![sent]), ..Passed::default() };
-        let found = ["", "@db", "instance=me:", "me:h", "instance=hunter"].map(|text| shows(&passed, text));
+        let observation = TapEvent { output: Some(vec![sent]), ..TapEvent::default() };
+        let found = ["", "@db", "instance=me:", "me:h", "instance=hunter"]
+            .map(|text| matches_redacted(&observation, text));
         assert_eq!(found, [true, true, true, false, false]);
     }
 
     #[test]
     fn line_starts_with_the_outcome() {
         let (a, b) = (item(&[("job", "a")], "1"), item(&[("job", "b")], "1"));
-        let line = |came: Option<&Item>, went: Option<&[&Item]>| {
-            let went = went.map(|went| went.iter().map(|item| (*item).clone()).collect());
-            let by = went.as_ref().filter(|went: &&Vec<_>| went.is_empty()).map(|_| "x".to_owned());
-            let passed = Passed { came: came.cloned(), went, by };
-            line(&Seen { at: SystemTime::now(), passed, steps: vec![] })
+        let line = |input: Option<&Item>, outputs: Option<&[&Item]>| {
+            let outputs = outputs.map(|outputs| outputs.iter().map(|item| (*item).clone()).collect());
+            let by = outputs.as_ref().filter(|outputs: &&Vec<_>| outputs.is_empty()).map(|_| "x".to_owned());
+            let observation = TapEvent { input: input.cloned(), output: outputs, dropped_by: by };
+            line(&DebugEvent { at: SystemTime::now(), observation, steps: vec![] })
         };
         assert_eq!(line(Some(&a), Some(&[&b])), "changed {job=\"a\"} 1 → {job=\"b\"} 1");
         assert_eq!(line(Some(&a), Some(&[])), "dropped by x {job=\"a\"} 1");

@@ -155,27 +155,27 @@ pub struct Gate {
 #[derive(Default)]
 struct Rules {
     is_open: bool,
-    login: Option<Login>,
+    credentials: Option<BasicAuth>,
     tls: Option<TlsSource>,
 }
 
 /// The paths served while the gate is closed, because they expose nothing sensitive.
-const OPEN: [&str; 2] = ["/-/ready", "/-/healthy"];
+const ALWAYS_OPEN_PATHS: [&str; 2] = ["/-/ready", "/-/healthy"];
 
-struct Login {
+struct BasicAuth {
     /// A hash of the credentials, so that comparison time leaks nothing.
     expected: [u8; 32],
     filter: Option<Filter>,
 }
 
-impl Login {
-    fn of(auth: &Auth) -> Option<Self> {
+impl BasicAuth {
+    fn from_block(auth: &Auth) -> Option<Self> {
         let Basic { username, password } = auth.basic.as_ref()?;
         let expected = Sha256::digest(format!("{username}:{}", password.expose())).into();
         Some(Self { expected, filter: auth.filter.clone() })
     }
 
-    fn guards(&self, path: &str, base: &str) -> bool {
+    fn requires_auth(&self, path: &str, base: &str) -> bool {
         let Some(filter) = &self.filter else { return true };
         // The encoded and the decoded path reach the same handler.
         let decoded = percent_decode_str(path).decode_utf8_lossy();
@@ -186,13 +186,14 @@ impl Login {
         [path, &decoded, &collapsed].into_iter().any(|path| filter.protects(path, base))
     }
 
-    fn knows<B>(&self, request: &Request<B>) -> bool {
-        let given = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let basic = given
+    fn is_authorized<B>(&self, request: &Request<B>) -> bool {
+        let authorization =
+            request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+        let basic = authorization
             .and_then(|value| value.split_once(' '))
             .filter(|(kind, _)| kind.eq_ignore_ascii_case("basic"));
-        let login = basic.and_then(|(_, login)| STANDARD.decode(login.trim()).ok());
-        login.is_some_and(|login| <[u8; 32]>::from(Sha256::digest(login)) == self.expected)
+        let credentials = basic.and_then(|(_, credentials)| STANDARD.decode(credentials.trim()).ok());
+        credentials.is_some_and(|credentials| <[u8; 32]>::from(Sha256::digest(credentials)) == self.expected)
     }
 }
 
@@ -216,10 +217,10 @@ impl Gate {
 
     /// Opens the gate if the running configuration has no `http` block, and closes it if the block failed to
     /// build.
-    pub fn settle(&self, controller: &Controller) {
+    pub fn sync_with_config(&self, controller: &Controller) {
         let has_block = controller.components().iter().any(|component| component.id == Http::NAME);
-        let is_in_force = controller.arguments(Http::NAME).is_some();
-        match (has_block, is_in_force) {
+        let is_active = controller.arguments(Http::NAME).is_some();
+        match (has_block, is_active) {
             (true, true) => {}
             (true, false) => {
                 tracing::warn!("failed to build the http block; responding with 503 until it is fixed");
@@ -230,29 +231,34 @@ impl Gate {
     }
 
     /// Updates the gate after each load.
-    pub async fn follow(self, controller: Controller) {
+    pub async fn watch_config(self, controller: Controller) {
         let mut loads = controller.loads();
         while loads.changed().await.is_ok() {
-            self.settle(&controller);
+            self.sync_with_config(&controller);
         }
     }
 
-    /// Returns the response for a rejected request. `is_fit` is whether its connection meets the block's TLS
+    /// Returns the response for a rejected request. `meets_tls_policy` is whether its connection meets the block's TLS
     /// requirements.
-    pub fn refusal<B, A: Default>(&self, request: &Request<B>, is_fit: bool) -> Option<Response<A>> {
+    pub fn rejection<B, A: Default>(
+        &self,
+        request: &Request<B>,
+        meets_tls_policy: bool,
+    ) -> Option<Response<A>> {
         let rules = self.rules.load();
         if !rules.is_open {
-            let is_harmless = OPEN.contains(&request.uri().path());
-            return (!is_harmless).then(|| refusal(StatusCode::SERVICE_UNAVAILABLE));
+            let is_harmless = ALWAYS_OPEN_PATHS.contains(&request.uri().path());
+            return (!is_harmless).then(|| rejection(StatusCode::SERVICE_UNAVAILABLE));
         }
-        if rules.tls.is_some() && !is_fit {
-            return Some(refusal(StatusCode::BAD_REQUEST));
+        if rules.tls.is_some() && !meets_tls_policy {
+            return Some(rejection(StatusCode::BAD_REQUEST));
         }
-        let login = rules.login.as_ref()?;
-        if !login.guards(request.uri().path(), &self.base) || login.knows(request) {
+        let credentials = rules.credentials.as_ref()?;
+        if !credentials.requires_auth(request.uri().path(), &self.base) || credentials.is_authorized(request)
+        {
             return None;
         }
-        let mut response = refusal(StatusCode::UNAUTHORIZED);
+        let mut response = rejection(StatusCode::UNAUTHORIZED);
         response.headers_mut().insert(header::WWW_AUTHENTICATE, CHALLENGE);
         Some(response)
     }
@@ -260,13 +266,13 @@ impl Gate {
     fn set(&self, arguments: &Arguments) -> Result<(), String> {
         let tls = arguments.tls.as_ref().map(|tls| TlsSource::new(&tls.config())).transpose();
         let tls = tls.map_err(|error| error.to_string())?;
-        let login = arguments.auth.as_ref().and_then(Login::of);
-        self.rules.store(Arc::new(Rules { is_open: true, login, tls }));
+        let credentials = arguments.auth.as_ref().and_then(BasicAuth::from_block);
+        self.rules.store(Arc::new(Rules { is_open: true, credentials, tls }));
         Ok(())
     }
 }
 
-fn refusal<A: Default>(status: StatusCode) -> Response<A> {
+fn rejection<A: Default>(status: StatusCode) -> Response<A> {
     let mut response = Response::new(A::default());
     *response.status_mut() = status;
     response
@@ -291,7 +297,7 @@ impl Component for Http {
             match context.next().await {
                 Event::Update(arguments) => match self.0.set(&arguments) {
                     Ok(()) => context.health().healthy(""),
-                    Err(error) => context.health().refused(error),
+                    Err(error) => context.health().reject_update(error),
                 },
                 Event::Debug(reply) => reply.send(&NoExports {}),
                 Event::Stop(reason) => {
@@ -315,12 +321,13 @@ mod tests {
         gate
     }
 
-    fn status(gate: &Gate, path: &str, login: Option<&str>) -> Option<u16> {
+    fn status(gate: &Gate, path: &str, credentials: Option<&str>) -> Option<u16> {
         let mut request = Request::get(path);
-        if let Some(login) = login {
-            request = request.header(header::AUTHORIZATION, format!("basic {}", STANDARD.encode(login)));
+        if let Some(credentials) = credentials {
+            request =
+                request.header(header::AUTHORIZATION, format!("basic {}", STANDARD.encode(credentials)));
         }
-        gate.refusal::<_, ()>(&request.body(()).unwrap(), false).map(|response| response.status().as_u16())
+        gate.rejection::<_, ()>(&request.body(()).unwrap(), false).map(|response| response.status().as_u16())
     }
 
     const BASIC: &str = "basic {\nusername = \"a\"\npassword = \"b:c\"\n}\n";
@@ -329,7 +336,7 @@ mod tests {
     fn all_paths_require_auth_unless_filtered() {
         let all = gate(&format!("auth {{\n{BASIC}}}"));
         assert_eq!(
-            [None, Some("a:b"), Some("a:b:c")].map(|login| status(&all, "/", login)),
+            [None, Some("a:b"), Some("a:b:c")].map(|credentials| status(&all, "/", credentials)),
             [Some(401), Some(401), None]
         );
         let filter = |matching: bool| {
@@ -346,12 +353,12 @@ mod tests {
 
     #[test]
     fn invalid_credentials_and_tls_files_are_rejected() {
-        let wrong = |body: &str| {
+        let error_of = |body: &str| {
             syntax::decode_str::<Arguments>(body, &syntax::Scope::new()).unwrap_err().to_string()
         };
         let empty = "auth {\nbasic {\nusername = \"a\"\npassword = \"\"\n}\n}";
-        assert!(wrong(empty).contains("password must not be empty"));
-        assert!(wrong("tls {\ncert_file = \"c\"\n}").contains("key_pem or key_file"));
+        assert!(error_of(empty).contains("password must not be empty"));
+        assert!(error_of("tls {\ncert_file = \"c\"\n}").contains("key_pem or key_file"));
         let tls = "tls {\ncert_file = \"/nowhere/c\"\nkey_file = \"/nowhere/k\"\n}";
         let arguments = syntax::decode_str(tls, &syntax::Scope::new()).unwrap();
         assert!(Gate::default().set(&arguments).unwrap_err().contains("/nowhere/c"));

@@ -1,8 +1,8 @@
 //! Serves HTTP/1.1 and HTTP/2 (with prior knowledge) on one port. The number of connections is bounded, and
 //! none can delay another.
 
+pub(crate) mod connection_limit;
 pub mod gate;
-pub(crate) mod places;
 pub(crate) mod traced;
 
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use net::server::canonical;
-use net::{MutualTls, OwnConnections};
+use net::{InternalConnections, MutualTls};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -26,8 +26,8 @@ use tokio_rustls::server::TlsStream;
 use tokio_rustls::{LazyConfigAcceptor, StartHandshake};
 use tower::ServiceExt as _;
 
+use crate::listener::connection_limit::{ConnectionLimiter, ConnectionPermit, GuardedBody, RequestKind};
 use crate::listener::gate::Gate;
-use crate::listener::places::{Held, Place, Places, Purpose};
 use crate::membership::Clustering;
 
 /// The timeout for the TLS handshake, and separately for the request headers.
@@ -40,9 +40,9 @@ const LINGER: (Duration, u64) = (Duration::from_secs(1), 64 << 10);
 /// Streams in one HTTP/2 connection: a peer needs two.
 const MAX_STREAMS: u32 = 64;
 /// The delay after a failed accept, usually caused by a lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// The minimum interval between log messages about failed accepts.
-const QUIET: Duration = Duration::from_secs(60);
+const ACCEPT_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Binds the address synchronously, before anything else starts.
 ///
@@ -56,11 +56,11 @@ pub fn bind(address: &str) -> Result<std::net::TcpListener> {
 
 /// The listener's access control.
 #[derive(Clone, Default)]
-pub struct Door {
+pub struct AccessControl {
     /// The rules of the `http` block.
     pub gate: Gate,
     /// Connections from the collector's own components, which are always allowed.
-    pub own: OwnConnections,
+    pub own: InternalConnections,
 }
 
 /// Serves connections until it is stopped.
@@ -68,16 +68,21 @@ pub struct Listener {
     router: Router,
     cluster: Option<cluster::Cluster>,
     tls: Option<Arc<MutualTls>>,
-    places: Places,
-    door: Door,
+    limiter: ConnectionLimiter,
+    access: AccessControl,
 }
 
 impl Listener {
     /// A listener for these routes and, if clustering is on, the cluster's streams.
-    pub fn new(router: Router, clustering: Option<Clustering>, places: Places, door: Door) -> Arc<Self> {
+    pub fn new(
+        router: Router,
+        clustering: Option<Clustering>,
+        limiter: ConnectionLimiter,
+        access: AccessControl,
+    ) -> Arc<Self> {
         let (cluster, tls) =
             clustering.map_or((None, None), |clustering| (Some(clustering.cluster), clustering.tls));
-        Arc::new(Self { router, cluster, tls, places, door })
+        Arc::new(Self { router, cluster, tls, limiter, access })
     }
 
     /// Accepts connections until `stop` becomes true. Must run on the control runtime.
@@ -90,7 +95,7 @@ impl Listener {
         mut stop: watch::Receiver<bool>,
     ) -> Result<()> {
         let socket = TcpListener::from_std(socket)?;
-        let mut told: Option<Instant> = None;
+        let mut last_logged: Option<Instant> = None;
         loop {
             let accepted = tokio::select! {
                 accepted = socket.accept() => accepted,
@@ -99,94 +104,108 @@ impl Listener {
             match accepted {
                 Ok((stream, from)) => {
                     let from = canonical(from);
-                    match self.places.enter() {
-                        Some(place) => {
-                            tokio::spawn(self.clone().admitted(stream, from, place, stop.clone()));
+                    match self.limiter.acquire() {
+                        Some(permit) => {
+                            tokio::spawn(self.clone().serve_until_evicted(
+                                stream,
+                                from,
+                                permit,
+                                stop.clone(),
+                            ));
                             // Lets an evicted connection close before the next descriptor is taken.
                             tokio::task::yield_now().await;
                         }
                         // The connection is closed, and another may reuse its address.
-                        None => self.door.own.closed(from),
+                        None => self.access.own.unregister(from),
                     }
                 }
                 Err(error) => {
-                    if told.is_none_or(|told| told.elapsed() >= QUIET) {
-                        told = Some(Instant::now());
+                    if last_logged.is_none_or(|last_logged| last_logged.elapsed() >= ACCEPT_LOG_INTERVAL) {
+                        last_logged = Some(Instant::now());
                         tracing::warn!(%error, "failed to accept a connection");
                     }
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
     }
 
     /// Serves a connection until it ends or is evicted.
-    async fn admitted(
+    async fn serve_until_evicted(
         self: Arc<Self>,
         stream: TcpStream,
         from: SocketAddr,
-        place: Arc<Place>,
+        permit: Arc<ConnectionPermit>,
         stop: watch::Receiver<bool>,
     ) {
-        let own = self.door.own.clone();
+        let own = self.access.own.clone();
         tokio::select! {
-            () = self.connection(stream, from, &place, stop) => {}
-            () = place.lost() => tracing::debug!(%from, "connection evicted at the connection limit"),
+            () = self.serve_connection(stream, from, &permit, stop) => {}
+            () = permit.evicted() => tracing::debug!(%from, "connection evicted at the connection limit"),
         }
-        own.closed(from);
+        own.unregister(from);
     }
 
-    async fn connection(
+    async fn serve_connection(
         self: Arc<Self>,
         stream: TcpStream,
         from: SocketAddr,
-        place: &Arc<Place>,
+        permit: &Arc<ConnectionPermit>,
         mut stop: watch::Receiver<bool>,
     ) {
         let _ = stream.set_nodelay(true); // a failure only adds latency
-        let greeting = tokio::time::timeout(HEADER_TIMEOUT, self.greet(stream, from));
-        let greeted = tokio::select! {
-            greeted = greeting => greeted,
+        let negotiation = tokio::time::timeout(HEADER_TIMEOUT, self.negotiate(stream, from));
+        let negotiated = tokio::select! {
+            negotiated = negotiation => negotiated,
             () = stopping(&mut stop) => return,
         };
-        match greeted {
-            Ok(Greeted::Plain(stream)) => {
-                self.requests(stream, (from, cluster::Channel::Plain, Fit(false)), place, stop).await
+        match negotiated {
+            Ok(Negotiated::Plain(stream)) => {
+                self.serve_requests(
+                    stream,
+                    (from, cluster::Channel::Plain, MeetsTlsPolicy(false)),
+                    permit,
+                    stop,
+                )
+                .await
             }
-            Ok(Greeted::Tls(stream, is_as_node)) => {
+            Ok(Negotiated::Tls(stream, uses_cluster_tls)) => {
                 // With the cluster's TLS configuration, a client certificate was verified against its CA.
-                let is_known = is_as_node && stream.get_ref().1.peer_certificates().is_some();
-                let channel = if is_known { cluster::Channel::Verified } else { cluster::Channel::Encrypted };
-                let fit = Fit(is_known || !is_as_node);
-                self.requests(*stream, (from, channel, fit), place, stop).await;
+                let is_verified = uses_cluster_tls && stream.get_ref().1.peer_certificates().is_some();
+                let channel =
+                    if is_verified { cluster::Channel::Verified } else { cluster::Channel::Encrypted };
+                let tls_policy = MeetsTlsPolicy(is_verified || !uses_cluster_tls);
+                self.serve_requests(*stream, (from, channel, tls_policy), permit, stop).await;
             }
             // A silent client must not hold a connection slot.
-            Ok(Greeted::Gone) | Err(_) => {}
+            Ok(Negotiated::Closed) | Err(_) => {}
         }
     }
 
     /// Detects the protocol from the first byte, and performs the handshake if it is TLS.
-    async fn greet(&self, stream: TcpStream, from: SocketAddr) -> Greeted {
+    async fn negotiate(&self, stream: TcpStream, from: SocketAddr) -> Negotiated {
         let mut byte = [0];
         if !matches!(stream.peek(&mut byte).await, Ok(1)) {
-            return Greeted::Gone;
+            return Negotiated::Closed;
         }
         if byte[0] != TLS_HANDSHAKE {
-            return Greeted::Plain(stream);
+            return Negotiated::Plain(stream);
         }
-        let Some((hello, config, is_as_node)) = self.hello(stream, from).await else { return Greeted::Gone };
+        let Some((hello, config, uses_cluster_tls)) = self.hello(stream, from).await else {
+            return Negotiated::Closed;
+        };
         match hello.into_stream(config).into_fallible().await {
-            Ok(stream) => Greeted::Tls(Box::new(stream), is_as_node),
+            Ok(stream) => Negotiated::Tls(Box::new(stream), uses_cluster_tls),
             Err((error, stream)) => {
                 // Other failures usually come from tools that do not trust the cluster's CA. A peer logs its
                 // own errors.
                 let cause = error.get_ref().and_then(|error| error.downcast_ref());
                 if let Some(rustls::Error::InvalidCertificate(problem)) = cause {
-                    self.refuse_tls(from, &format!("its certificate was rejected: {problem}"));
+                    self.reject_tls(from, &format!("its certificate was rejected: {problem}"));
                 }
                 tracing::debug!(%from, %error, "TLS handshake failed");
                 linger(stream).await;
-                Greeted::Gone
+                Negotiated::Closed
             }
         }
     }
@@ -201,52 +220,52 @@ impl Listener {
         let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await;
         let hello = hello.inspect_err(|error| tracing::debug!(%from, %error, "TLS handshake failed")).ok()?;
         let is_peer = hello.client_hello().alpn().is_some_and(|names| names.eq([b"h2"]));
-        let of_block = self.door.gate.tls().filter(|_| !is_peer || self.tls.is_none());
-        let is_as_node = of_block.is_none();
-        let config = of_block.or_else(|| Some(self.tls.as_ref()?.server()));
+        let block_config = self.access.gate.tls().filter(|_| !is_peer || self.tls.is_none());
+        let uses_cluster_tls = block_config.is_none();
+        let config = block_config.or_else(|| Some(self.tls.as_ref()?.server()));
         if config.is_none() {
-            self.refuse_tls(from, "it uses TLS, but this node does not have --cluster.enable-tls");
+            self.reject_tls(from, "it uses TLS, but this node does not have --cluster.enable-tls");
         }
-        Some((hello, config?, is_as_node))
+        Some((hello, config?, uses_cluster_tls))
     }
 
-    fn refuse_tls(&self, from: SocketAddr, cause: &str) {
+    fn reject_tls(&self, from: SocketAddr, cause: &str) {
         if let Some(cluster) = &self.cluster {
-            cluster.refuse_tls(from, cause);
+            cluster.reject_tls(from, cause);
         }
     }
 
     /// Serves requests until the connection ends.
-    async fn requests<S>(
+    async fn serve_requests<S>(
         self: Arc<Self>,
         stream: S,
-        (from, channel, fit): (SocketAddr, cluster::Channel, Fit),
-        place: &Arc<Place>,
+        (from, channel, tls_policy): (SocketAddr, cluster::Channel, MeetsTlsPolicy),
+        permit: &Arc<ConnectionPermit>,
         mut stop: watch::Receiver<bool>,
     ) where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let place = place.clone();
+        let permit = permit.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             let this = self.clone();
-            let place = place.clone();
+            let permit = permit.clone();
             request.extensions_mut().insert(from);
             request.extensions_mut().insert(channel);
-            request.extensions_mut().insert(fit);
-            async move { Ok::<_, std::convert::Infallible>(this.answer(request, &place).await) }
+            request.extensions_mut().insert(tls_policy);
+            async move { Ok::<_, std::convert::Infallible>(this.handle(request, &permit).await) }
         });
         let builder = builder();
-        let connection = builder.serve_connection(TokioIo::new(stream), service);
-        tokio::pin!(connection);
+        let serve_connection = builder.serve_connection(TokioIo::new(stream), service);
+        tokio::pin!(serve_connection);
         let ended = tokio::select! {
-            outcome = connection.as_mut() => Some(outcome),
+            outcome = serve_connection.as_mut() => Some(outcome),
             () = stopping(&mut stop) => None,
         };
         let outcome = match ended {
             Some(outcome) => outcome,
             None => {
-                connection.as_mut().graceful_shutdown();
-                connection.await
+                serve_connection.as_mut().graceful_shutdown();
+                serve_connection.await
             }
         };
         if let Err(error) = outcome {
@@ -254,51 +273,56 @@ impl Listener {
         }
     }
 
-    async fn answer(&self, request: Request<Incoming>, place: &Arc<Place>) -> Response<Body> {
-        if let Some(cluster) = self.cluster.as_ref().filter(|_| cluster::takes(request.uri().path())) {
+    async fn handle(&self, request: Request<Incoming>, permit: &Arc<ConnectionPermit>) -> Response<Body> {
+        if let Some(cluster) =
+            self.cluster.as_ref().filter(|_| cluster::is_cluster_path(request.uri().path()))
+        {
             let response = cluster.serve(request);
-            let purpose = if response.status().is_success() { Purpose::Stream } else { Purpose::Answer };
-            let answering = place.answering(purpose);
-            return response.map(|body| Body::new(Held::new(Body::new(body), answering)));
+            let purpose =
+                if response.status().is_success() { RequestKind::Stream } else { RequestKind::Response };
+            let guard = permit.begin_request(purpose);
+            return response.map(|body| Body::new(GuardedBody::new(Body::new(body), guard)));
         }
         let from = request.extensions().get::<SocketAddr>();
-        let is_own = || from.is_some_and(|from| self.door.own.has(*from));
-        let is_fit = request.extensions().get().is_some_and(|Fit(is_fit)| *is_fit);
-        if let Some(refusal) = self.door.gate.refusal(&request, is_fit).filter(|_| !is_own()) {
-            return explained(refusal);
+        let is_own = || from.is_some_and(|from| self.access.own.contains(*from));
+        let meets_tls_policy =
+            request.extensions().get().is_some_and(|MeetsTlsPolicy(meets_tls_policy)| *meets_tls_policy);
+        if let Some(rejection) = self.access.gate.rejection(&request, meets_tls_policy).filter(|_| !is_own())
+        {
+            return explain_unavailable(rejection);
         }
-        let answering = place.answering(Purpose::Answer);
+        let guard = permit.begin_request(RequestKind::Response);
         match self.router.clone().oneshot(request.map(Body::new)).await {
-            Ok(response) => response.map(|body| Body::new(Held::new(body, answering))),
+            Ok(response) => response.map(|body| Body::new(GuardedBody::new(body, guard))),
             Err(never) => match never {},
         }
     }
 }
 
 /// Adds an explanation and a refresh header to the 503 response of a closed gate.
-fn explained(mut refusal: Response<Body>) -> Response<Body> {
-    if refusal.status() == StatusCode::SERVICE_UNAVAILABLE {
-        refusal.headers_mut().insert(REFRESH, HeaderValue::from_static("2"));
-        *refusal.body_mut() =
+fn explain_unavailable(mut rejection: Response<Body>) -> Response<Body> {
+    if rejection.status() == StatusCode::SERVICE_UNAVAILABLE {
+        rejection.headers_mut().insert(REFRESH, HeaderValue::from_static("2"));
+        *rejection.body_mut() =
             "Service unavailable: the configuration is still loading, or its http block is invalid. See \
              /-/ready.\n"
                 .into();
     }
-    refusal
+    rejection
 }
 
 /// Whether a connection meets the TLS requirements of the `http` block. A connection with the cluster's TLS
 /// configuration does if the client presented a node certificate.
 #[derive(Clone, Copy)]
-struct Fit(bool);
+struct MeetsTlsPolicy(bool);
 
 /// A connection after its first bytes.
-enum Greeted {
+enum Negotiated {
     Plain(TcpStream),
     /// A TLS stream, and whether it uses the cluster's TLS configuration.
     Tls(Box<TlsStream<TcpStream>>, bool),
     /// The connection was closed or rejected.
-    Gone,
+    Closed,
 }
 
 fn builder() -> auto::Builder<TokioExecutor> {
@@ -316,8 +340,8 @@ fn builder() -> auto::Builder<TokioExecutor> {
 async fn linger(mut stream: TcpStream) {
     let (time, bytes) = LINGER;
     let _ = stream.shutdown().await; // may be closed already
-    let away = async { tokio::io::copy(&mut stream.take(bytes), &mut tokio::io::sink()).await };
-    let _ = tokio::time::timeout(time, away).await; // best effort
+    let drain = async { tokio::io::copy(&mut stream.take(bytes), &mut tokio::io::sink()).await };
+    let _ = tokio::time::timeout(time, drain).await; // best effort
 }
 
 /// Waits for the stop signal. A dropped sender counts as one.

@@ -8,7 +8,7 @@ use tracing::Instrument as _;
 use tracing::field::Empty;
 
 /// Handles a request within its span.
-pub async fn answer(request: Request, next: Next) -> Response {
+pub async fn trace_request(request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>().map(|path| path.as_str().to_owned());
     let method = request.method().as_str();
     let name = route.as_ref().map_or_else(|| method.to_owned(), |route| format!("{method} {route}"));
@@ -23,11 +23,11 @@ pub async fn answer(request: Request, next: Next) -> Response {
         http.response.status_code = Empty,
         error = Empty
     );
-    let answer = next.run(request).instrument(span.clone()).await;
-    let status = answer.status();
+    let response = next.run(request).instrument(span.clone()).await;
+    let status = response.status();
     span.record("http.response.status_code", status.as_u16());
     if status.is_server_error() {
         span.record("error", status.as_str());
     }
-    answer
+    response
 }

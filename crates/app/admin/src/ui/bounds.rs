@@ -2,36 +2,38 @@
 
 use std::fmt::Write as _;
 
-use super::page::{Bit, Control, Line, Part, Table, count, number};
+use super::page::{Control, Inline, Line, Part, Table, count, number};
 
 /// The maximum number of table rows, which fits one row per node of the largest cluster.
 const MAX_ROWS: usize = 1_000;
 /// The text budget of a column in bytes. Its rows share it, so a short table shows full texts.
-const COLUMN: usize = 80_000;
+const COLUMN_BUDGET: usize = 80_000;
 const MIN_CELL: usize = 200;
 /// The maximum size of any other text.
 pub(super) const MAX_TEXT: usize = 16_000;
 /// The maximum size of an error, which may quote several lines of configuration.
 const MAX_ERROR: usize = 2_000;
 /// The maximum number of pieces in a line, such as a list of components.
-const MAX_BITS: usize = 200;
+const MAX_INLINES: usize = 200;
 const MAX_NOTES: usize = 3;
 /// A selection with more or longer options becomes a text field.
 const MAX_CHOICES: usize = 300;
 const MAX_CHOICE: usize = 300;
 
 /// Truncates oversized content.
-pub(super) fn keep(parts: &mut [Part]) {
+pub(super) fn truncate_parts(parts: &mut [Part]) {
     for part in parts {
         match part {
-            Part::Answer { title, more } => {
+            Part::Summary { title, details: more } => {
                 text(title, MIN_CELL);
                 more.iter_mut().for_each(|more| line(more, MAX_ERROR));
             }
             Part::Notes(all) => notes(all),
-            Part::Problems(problems, _) => problems.iter_mut().for_each(|one| text(&mut one.why, MAX_ERROR)),
-            Part::Section(_, parts) | Part::Columns(parts) => keep(parts),
-            Part::Split(halves) => halves.iter_mut().for_each(|half| keep(half)),
+            Part::Problems(problems, _) => {
+                problems.iter_mut().for_each(|one| text(&mut one.error, MAX_ERROR))
+            }
+            Part::Section(_, parts) | Part::Columns(parts) => truncate_parts(parts),
+            Part::Split(halves) => halves.iter_mut().for_each(|half| truncate_parts(half)),
             Part::Text(one) | Part::Pages(one) => line(one, MAX_TEXT),
             Part::Table(one) => table(one),
             Part::List(_, items) => items.iter_mut().for_each(|(_, value)| line(value, MAX_TEXT)),
@@ -53,51 +55,52 @@ fn notes(notes: &mut Vec<String>) {
 fn table(table: &mut Table) {
     let rest = table.rows.len().saturating_sub(MAX_ROWS);
     table.rows.truncate(MAX_ROWS);
-    let most = (COLUMN / table.rows.len().max(1)).clamp(MIN_CELL, MAX_TEXT);
-    table.rows.iter_mut().flatten().for_each(|cell| line(cell, most));
+    let max_bytes = (COLUMN_BUDGET / table.rows.len().max(1)).clamp(MIN_CELL, MAX_TEXT);
+    table.rows.iter_mut().flatten().for_each(|cell| line(cell, max_bytes));
     if rest > 0 {
-        table.rows.push(vec![vec![Bit::Soft(format!("… and {}", count(rest, "more row")))]]);
+        table.rows.push(vec![vec![Inline::Muted(format!("… and {}", count(rest, "more row")))]]);
     }
 }
 
 fn control(control: &mut Control) {
-    if let Control::Choice(choices) = control
+    if let Control::Select(choices) = control
         && (choices.len() > MAX_CHOICES || choices.iter().any(|(value, _)| value.len() > MAX_CHOICE))
     {
         *control = Control::Search("");
     }
 }
 
-fn line(line: &mut Line, most: usize) {
-    if line.len() > MAX_BITS {
-        line.truncate(MAX_BITS);
-        line.push(Bit::Soft(" … and more".to_owned()));
+fn line(line: &mut Line, max_bytes: usize) {
+    if line.len() > MAX_INLINES {
+        line.truncate(MAX_INLINES);
+        line.push(Inline::Muted(" … and more".to_owned()));
     }
     for bit in line {
-        if let Bit::Text(one)
-        | Bit::Soft(one)
-        | Bit::Bad(one)
-        | Bit::Code(one)
-        | Bit::Link { text: one, .. } = bit
+        if let Inline::Text(one)
+        | Inline::Muted(one)
+        | Inline::Alert(one)
+        | Inline::Code(one)
+        | Inline::Link { text: one, .. } = bit
         {
-            text(one, most);
+            text(one, max_bytes);
         }
     }
 }
 
 /// Truncates a text, and escapes bidirectional control characters (Unicode annex 9, sections 2.1 to 2.5).
 /// Right-to-left letters are unchanged.
-pub(super) fn text(text: &mut String, most: usize) {
-    let end = text.floor_char_boundary(most);
+pub(super) fn text(text: &mut String, max_bytes: usize) {
+    let end = text.floor_char_boundary(max_bytes);
     let rest = text[end..].chars().count();
     if rest > 0 {
         text.truncate(end);
         let _ = write!(text, "… ({})", count(rest, "more character"));
     }
-    let turns = |char: char| matches!(char, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    if text.contains(turns) {
-        let spelled = |char: char| if turns(char) { char.escape_unicode().to_string() } else { char.into() };
-        *text = text.chars().map(spelled).collect();
+    let is_bidi_control = |char: char| matches!(char, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    if text.contains(is_bidi_control) {
+        let escape =
+            |char: char| if is_bidi_control(char) { char.escape_unicode().to_string() } else { char.into() };
+        *text = text.chars().map(escape).collect();
     }
 }
 
@@ -106,10 +109,10 @@ mod tests {
     use super::super::page::{self, Page};
     use super::*;
 
-    fn shown(part: Part) -> String {
+    fn render(part: Part) -> String {
         let mut page = Page { title: String::new(), parts: vec![Part::Split([vec![part], Vec::new()])] };
-        keep(&mut page.parts);
-        super::super::text::whole(&page)
+        truncate_parts(&mut page.parts);
+        super::super::text::render(&page)
     }
 
     fn rows(rows: usize, cell: &str) -> Part {
@@ -123,15 +126,15 @@ mod tests {
     #[test]
     fn truncation_reports_the_omitted_amount() {
         let long = "ש".repeat(5_000);
-        assert!(shown(rows(1, &long)).contains(&long));
-        assert!(shown(rows(100, &long)).ends_with("ש… (4,600 more characters)\n"));
-        assert!(shown(rows(10_000, "a")).ends_with("\na\n… and 9,000 more rows\n"));
-        let notes = shown(Part::Notes(vec!["silent".to_owned(); 149]));
+        assert!(render(rows(1, &long)).contains(&long));
+        assert!(render(rows(100, &long)).ends_with("ש… (4,600 more characters)\n"));
+        assert!(render(rows(10_000, "a")).ends_with("\na\n… and 9,000 more rows\n"));
+        let notes = render(Part::Notes(vec!["silent".to_owned(); 149]));
         assert!(notes.ends_with("And 146 more like these.\n") && notes.matches("silent").count() == 3);
     }
 
     #[test]
     fn bidi_control_characters_are_escaped() {
-        assert_eq!(shown(rows(1, "قياس\u{202e}a")), "Label\nقياس\\u{202e}a\n");
+        assert_eq!(render(rows(1, "قياس\u{202e}a")), "Label\nقياس\\u{202e}a\n");
     }
 }

@@ -6,36 +6,36 @@ use cluster::ownership::Name;
 use cluster::{Cluster, Peer};
 
 use super::page::{
-    Bit, Control, Field, Form, Line, Page, Part, State, Table, UNEVEN, at, component, count, link, number,
-    since, span, text,
+    Control, Field, Form, Inline, Line, Page, Part, State, Table, UNEVEN, component, count, format_duration,
+    link, number, since, text, time_from_millis,
 };
 use super::query;
-use super::{Asked, without};
+use super::{PageRequest, partial_data_notes};
 use crate::Api;
-use crate::api::moves::{self, Move};
-use crate::api::nodes::{self as figures, Figures};
+use crate::api::moves::{self, TargetMove};
+use crate::api::nodes::{self as figures, NodeStats};
 use crate::api::simulate;
 
 /// With more nodes than this, the page adds a load chart above the table.
-const FEW: usize = 12;
+const LOAD_CHART_THRESHOLD: usize = 12;
 /// The number of listed moves. The JSON API has more.
-const MOVES: usize = 20;
+const MAX_LISTED_MOVES: usize = 20;
 
-pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
+pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let Some(cluster) = &api.cluster else {
         let command = "collector join --peers 10.0.0.1:12345,10.0.0.2:12345 config.alloy";
         let more = vec![text("It scrapes all of its targets. To share them with other nodes, run:")];
-        let answer = Part::Answer { title: "Clustering is disabled".to_owned(), more };
+        let summary = Part::Summary { title: "Clustering is disabled".to_owned(), details: more };
         return Page {
             title: "Standalone".to_owned(),
-            parts: vec![answer, Part::Code("command", vec![text(command)])],
+            parts: vec![summary, Part::Code("command", vec![text(command)])],
         };
     };
     let peers = cluster.peers();
     let mean = peers.iter().map(|peer| peer.load).sum::<u64>() as f64 / peers.len().max(1) as f64;
-    let ((figures, silent), (moves, _)) = tokio::join!(figures::everywhere(api), moves::everywhere(api));
-    let notes = Part::Notes(lost(api).into_iter().chain(without(silent)).collect());
-    let mut parts = vec![answer(&peers, &figures, mean), notes];
+    let ((stats, warnings), (moves, _)) = tokio::join!(figures::cluster_wide(api), moves::cluster_wide(api));
+    let notes = Part::Notes(lost(api).into_iter().chain(partial_data_notes(warnings)).collect());
+    let mut parts = vec![summary(&peers, &stats, mean), notes];
     let find = Field {
         name: "q",
         label: "Find a target",
@@ -43,13 +43,13 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
         control: Control::Search("address, label, job"),
     };
     parts.push(Part::Form(Form { action: Some("/targets"), fields: vec![find], button: "Find" }));
-    let work = "Load is the quantity that nodes balance: samples, plus 100 for each scrape.";
-    let work = Part::Text(vec![Bit::Soft(work.to_owned())]);
-    parts.push(Part::Section("Nodes", vec![Part::Table(nodes(&peers, &figures, mean)), work]));
-    let moved = Part::Section("Recent moves", vec![Part::Table(moved(&moves))]);
+    let load_note = "Load is the quantity that nodes balance: samples, plus 100 for each scrape.";
+    let load_note = Part::Text(vec![Inline::Muted(load_note.to_owned())]);
+    parts.push(Part::Section("Nodes", vec![Part::Table(nodes(&peers, &stats, mean)), load_note]));
+    let moves_table = Part::Section("Recent moves", vec![Part::Table(moves_table(&moves))]);
     parts.push(Part::Split([
-        vec![moved],
-        vec![Part::Section("Simulate scaling", plan(cluster, &peers, asked).await)],
+        vec![moves_table],
+        vec![Part::Section("Simulate scaling", simulation(cluster, &peers, request).await)],
     ]));
     Page { title: count(peers.len(), "node"), parts }
 }
@@ -58,45 +58,54 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
 pub(super) fn lost(api: &Api) -> Vec<String> {
     let lost = api.cluster.iter().flat_map(Cluster::lost_nodes);
     lost.map(|lost| {
-        format!("{} was lost {} ago. The remaining nodes scrape its targets.", lost.name, span(lost.ago))
+        format!(
+            "{} was lost {} ago. The remaining nodes scrape its targets.",
+            lost.name,
+            format_duration(lost.ago)
+        )
     })
     .collect()
 }
 
-fn answer(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Part {
+fn summary(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Part {
     let busiest = peers.iter().max_by_key(|peer| peer.load);
-    let most = busiest.map_or(0.0, |peer| peer.load as f64 / mean.max(1.0));
-    let how = if most > UNEVEN { "unevenly" } else { "evenly" };
-    let targets = figures.values().map(|of| of.shared as usize).sum();
+    let max_ratio = busiest.map_or(0.0, |peer| peer.load as f64 / mean.max(1.0));
+    let evenness = if max_ratio > UNEVEN { "unevenly" } else { "evenly" };
+    let targets = stats.values().map(|node| node.shared as usize).sum();
     let title = match peers.len() {
         1 => "This is the only node in its cluster".to_owned(),
-        nodes if figures.len() < nodes => format!("Only {} of {nodes} nodes responded", figures.len()),
+        nodes if stats.len() < nodes => format!("Only {} of {nodes} nodes responded", stats.len()),
         nodes if targets == 0 => format!("{nodes} nodes, no clustered targets"),
-        nodes => format!("{nodes} nodes share {} {how}", count(targets, "target")),
+        nodes => format!("{nodes} nodes share {} {evenness}", count(targets, "target")),
     };
     let mut more = Vec::new();
     if let Some(busiest) = busiest.filter(|_| mean > 0.0 && peers.len() > 1) {
-        more.push(text(format!("The busiest node, {}, has {most:.2} times the average load.", busiest.name)));
+        more.push(text(format!(
+            "The busiest node, {}, has {max_ratio:.2} times the average load.",
+            busiest.name
+        )));
     }
     let hashes: std::collections::BTreeSet<&str> =
         peers.iter().map(|peer| &*peer.config_hash).filter(|hash| !hash.is_empty()).collect();
     if hashes.len() > 1 {
-        more.push(vec![Bit::Bad(format!("The nodes run {} different configurations.", hashes.len()))]);
+        more.push(vec![Inline::Alert(format!("The nodes run {} different configurations.", hashes.len()))]);
     }
-    if peers.len() > FEW {
-        more.push(vec![Bit::Loads(peers.iter().map(|peer| peer.load as f64 / mean.max(1.0)).collect())]);
+    if peers.len() > LOAD_CHART_THRESHOLD {
+        more.push(vec![Inline::LoadBars(
+            peers.iter().map(|peer| peer.load as f64 / mean.max(1.0)).collect(),
+        )]);
     }
-    Part::Answer { title, more }
+    Part::Summary { title, details: more }
 }
 
-fn nodes(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Table {
+fn nodes(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Table {
     let row = |peer: &Peer| -> Vec<Line> {
         let mut name = vec![link(query("/targets", [("node", &*peer.name)]), &*peer.name)];
         if peer.is_self {
-            name.push(Bit::Soft(" this node".to_owned()));
+            name.push(Inline::Muted(" this node".to_owned()));
         }
-        let figures = figures.get(&peer.name);
-        let (mark, state) = match (figures, peer.state.to_string()) {
+        let stats = stats.get(&peer.name);
+        let (mark, state) = match (stats, peer.state.to_string()) {
             (None, _) => (State::Unknown, "no response".to_owned()),
             (_, state) if state == "participant" => (State::Healthy, state),
             (_, state) => (State::Unknown, state),
@@ -105,9 +114,9 @@ fn nodes(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Tabl
         let clock = peer.clock_ahead_ms.map(|ahead| format!("{ahead:+} ms")).unwrap_or_default();
         vec![
             name,
-            vec![Bit::Mark(mark), Bit::Text(state)],
-            text(figures.map(|of| number(of.targets)).unwrap_or_default()),
-            match figures.map(|of| of.down) {
+            vec![Inline::StateIcon(mark), Inline::Text(state)],
+            text(stats.map(|node| number(node.targets)).unwrap_or_default()),
+            match stats.map(|node| node.down) {
                 None => Line::new(),
                 Some(0) => text("0"),
                 Some(down) => {
@@ -116,15 +125,15 @@ fn nodes(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Tabl
             },
             text(number(peer.load / 60)),
             text(format!("{load:.2} ×")),
-            vec![Bit::Loads(vec![load])],
-            text(figures.map(|of| format!("{} s", of.behind_seconds)).unwrap_or_default()),
-            text(figures.map(|of| format!("{} MiB", number(of.memory_bytes >> 20))).unwrap_or_default()),
+            vec![Inline::LoadBars(vec![load])],
+            text(stats.map(|node| format!("{} s", node.behind_seconds)).unwrap_or_default()),
+            text(stats.map(|node| format!("{} MiB", number(node.memory_bytes >> 20))).unwrap_or_default()),
             text(clock),
-            match figures.map_or(0, |of| of.in_other_zones) {
+            match stats.map_or(0, |node| node.in_other_zones) {
                 0 => text(&peer.zone),
                 others => text(format!("{}, {} in other zones", peer.zone, count(others as usize, "target"))),
             },
-            vec![Bit::Code(peer.config_hash.chars().take(8).collect())],
+            vec![Inline::Code(peer.config_hash.chars().take(8).collect())],
             text(&peer.version),
             since(peer.started),
         ]
@@ -153,8 +162,8 @@ fn nodes(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Tabl
 }
 
 /// The last moves of targets between nodes.
-fn moved(moves: &[Move]) -> Table {
-    let row = |one: &Move| {
+fn moves_table(moves: &[TargetMove]) -> Table {
+    let row = |one: &TargetMove| {
         let missed = match (one.missed_scrapes, one.unknown) {
             (0, 0) => "none".to_owned(),
             (missed, 0) => number(missed),
@@ -162,7 +171,7 @@ fn moved(moves: &[Move]) -> Table {
             (missed, unknown) => format!("{}, unknown for {}", number(missed), number(unknown)),
         };
         vec![
-            at(one.at_ms).map(since).unwrap_or_default(),
+            time_from_millis(one.at_ms).map(since).unwrap_or_default(),
             text(number(one.targets)),
             text(&one.from),
             text(&one.to),
@@ -174,13 +183,13 @@ fn moved(moves: &[Move]) -> Table {
     Table {
         id: "moves",
         columns: &["Time", "Targets#", "From", "To", "Reason", "Missed scrapes", "Component"],
-        rows: moves.iter().take(MOVES).map(row).collect(),
+        rows: moves.iter().take(MAX_LISTED_MOVES).map(row).collect(),
         empty: text("No targets have moved since the nodes started."),
     }
 }
 
 /// Renders the simulation of adding or removing nodes.
-async fn plan(cluster: &Cluster, peers: &[Peer], asked: &Asked) -> Vec<Part> {
+async fn simulation(cluster: &Cluster, peers: &[Peer], request: &PageRequest) -> Vec<Part> {
     let names = peers.iter().map(|peer| (peer.name.clone(), peer.name.clone()));
     let names = std::iter::once((String::new(), "none".to_owned())).chain(names).collect();
     let form = Form {
@@ -190,30 +199,30 @@ async fn plan(cluster: &Cluster, peers: &[Peer], asked: &Asked) -> Vec<Part> {
             Field {
                 name: "add",
                 label: "Add nodes",
-                value: asked.get("add").to_owned(),
+                value: request.get("add").to_owned(),
                 control: Control::Number,
             },
             Field {
                 name: "remove",
                 label: "Remove node",
-                value: asked.get("remove").to_owned(),
-                control: Control::Choice(names),
+                value: request.get("remove").to_owned(),
+                control: Control::Select(names),
             },
         ],
     };
     let mut parts = vec![Part::Form(form)];
     let remove: Vec<String> =
-        asked.query.iter().filter(|(name, _)| name == "remove").map(|(_, value)| value.clone()).collect();
+        request.query.iter().filter(|(name, _)| name == "remove").map(|(_, value)| value.clone()).collect();
     let known: Vec<String> = peers.iter().map(|peer| peer.name.clone()).collect();
-    let add = match simulate::added(asked.get("add"), &known) {
+    let add = match simulate::added_nodes(request.get("add"), &known) {
         Ok(add) => add,
         Err(error) => {
-            parts.push(Part::Text(vec![Bit::Bad(error)]));
+            parts.push(Part::Text(vec![Inline::Alert(error)]));
             return parts;
         }
     };
     if add.is_empty() && remove.is_empty() {
-        parts.push(Part::Text(vec![Bit::Soft(
+        parts.push(Part::Text(vec![Inline::Muted(
             "Previews the target distribution with the current loads. The cluster is not changed.".to_owned(),
         )]));
         return parts;
@@ -221,7 +230,7 @@ async fn plan(cluster: &Cluster, peers: &[Peer], asked: &Asked) -> Vec<Part> {
     let forecast = match cluster.forecast(&add, &remove).await {
         Ok(forecast) => forecast,
         Err(error) => {
-            parts.push(Part::Text(vec![Bit::Bad(error.to_string())]));
+            parts.push(Part::Text(vec![Inline::Alert(error.to_string())]));
             return parts;
         }
     };
@@ -235,8 +244,8 @@ async fn plan(cluster: &Cluster, peers: &[Peer], asked: &Asked) -> Vec<Part> {
     names.dedup();
     let row = |name: &Name| {
         let [targets, load] = side(forecast.before.get(name));
-        let [later, later_load] = side(forecast.after.get(name));
-        vec![text(name.to_string()), text(targets), text(later), text(load), text(later_load)]
+        let [targets_after, load_after] = side(forecast.after.get(name));
+        vec![text(name.to_string()), text(targets), text(targets_after), text(load), text(load_after)]
     };
     parts.push(Part::Table(Table {
         id: "plan",

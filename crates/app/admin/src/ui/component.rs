@@ -3,16 +3,16 @@
 use std::collections::HashSet;
 
 use ::cluster::domain_without_rank;
-use ::component::is_part;
+use ::component::is_same_or_subcomponent;
 use runtime::{ComponentDetail, ComponentInfo};
 use syntax::Statement;
 
-use super::page::{self, Bit, Line, Page, Part, State, Table, link};
-use super::{Asked, graph, overview, query, targets, value, without, written};
+use super::page::{self, Inline, Line, Page, Part, State, Table, link};
+use super::{PageRequest, graph, overview, partial_data_notes, query, source, targets, value};
 use crate::Api;
-use crate::api::listing::{self, Wanted};
+use crate::api::listing::{self, TargetFilter};
 use crate::api::problems;
-use self_telemetry::logging::Said;
+use self_telemetry::logging::LogEntry;
 
 /// The maximum number of displayed lines, since a component may have ten thousand targets. The JSON API has
 /// all of them.
@@ -20,27 +20,30 @@ const MAX_LINES: usize = 200;
 /// The maximum number of links to a component's module graphs.
 const MAX_GRAPHS: usize = 20;
 /// The number of log lines on the page.
-const SHOWN: usize = 20;
+const LOG_LINES: usize = 20;
 
-pub(super) async fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
-    if let Some(place) = value::place(id) {
-        return value::page(api, place, asked).await;
+pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<Page> {
+    if let Some(location) = value::parse_path(id) {
+        return value::page(api, location, request).await;
     }
     if let Some(id) = id.strip_suffix("/log") {
         return log(api, id);
     }
     // A part of a component, such as a job of `prometheus.operator.podmonitors`, shows its parent's page.
-    let whole = whole(api, id)?;
-    let id = &*whole;
+    let owning_component = owning_component(api, id)?;
+    let id = &*owning_component;
     let component = api.controller.component(id).await?;
     let info = &component.info;
-    let ((mut problems, silent), scraped) = tokio::join!(problems::everywhere(api), scraped(api, id));
-    problems.retain(|one| one.component.as_deref().is_some_and(|of| is_part(domain_without_rank(of), id)));
-    let is_here = problems.iter().flat_map(|problem| &problem.nodes).any(|node| **node == *api.name);
-    let said = api.logging.of_component(id);
+    let ((mut problems, warnings), scraped) = tokio::join!(problems::cluster_wide(api), scraped(api, id));
+    problems.retain(|one| {
+        one.component.as_deref().is_some_and(|of| is_same_or_subcomponent(domain_without_rank(of), id))
+    });
+    let affects_this_node =
+        problems.iter().flat_map(|problem| &problem.nodes).any(|node| **node == *api.name);
+    let entries = api.logging.component_entries(id);
     let mut left = Vec::new();
     if !component.original.is_empty() {
-        left.push(Part::Section("Source", vec![Part::Code("original", written::lines(&component))]));
+        left.push(Part::Section("Source", vec![Part::Code("original", source::lines(&component))]));
     }
     left.extend(scraped);
     let endpoints = overview::endpoints(api, Some(id));
@@ -49,32 +52,32 @@ pub(super) async fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
     }
     let all = api.controller.components();
     left.extend(inside(&all, &info.modules));
-    left.extend(neighbours(&all, info));
+    left.extend(connections(&all, info));
     let mut right = Vec::new();
-    for (title, place, body) in [
+    for (title, location, body) in [
         ("Arguments", "arguments", &component.arguments),
         ("Exports", "exports", &component.exports),
         ("Debug info", "debug", &component.debug_info),
     ] {
         if !body.is_empty() {
-            right.push(Part::Section(title, body_of(id, place, body)));
+            right.push(Part::Section(title, body_of(id, location, body)));
         }
     }
-    let mut log = vec![Part::Table(lines_of(&said, SHOWN))];
-    if said.len() > SHOWN {
+    let mut log = vec![Part::Table(log_table(&entries, LOG_LINES))];
+    if entries.len() > LOG_LINES {
         log.push(Part::Text(vec![link(format!("/component/{id}/log"), "More lines")]));
     }
     left.push(Part::Section("Log", log));
     let parts = vec![
-        answer(api, &component, is_here, &said),
-        Part::Notes(without(silent)),
-        overview::listed(api, &problems),
+        summary(api, &component, affects_this_node, &entries),
+        Part::Notes(partial_data_notes(warnings)),
+        overview::problem_list(api, &problems),
         Part::Split([left, right]),
     ];
     Some(Page { title: id.to_owned(), parts })
 }
 
-fn answer(api: &Api, component: &ComponentDetail, has_problems: bool, said: &[Said]) -> Part {
+fn summary(api: &Api, component: &ComponentDetail, has_problems: bool, entries: &[LogEntry]) -> Part {
     let info = &component.info;
     let state = match State::from(&info.health) {
         State::Healthy if has_problems => State::Degraded,
@@ -82,33 +85,37 @@ fn answer(api: &Api, component: &ComponentDetail, has_problems: bool, said: &[Sa
     };
     let on = if api.cluster.is_some() { format!(" on {}", api.name) } else { String::new() };
     let mut health = page::state(state);
-    health.push(Bit::Text(format!("{on} since ")));
+    health.push(Inline::Text(format!("{on} since ")));
     health.extend(page::since(info.health.since));
-    health.push(Bit::Text(format!(": {}", info.health.message)));
+    health.push(Inline::Text(format!(": {}", info.health.message)));
     let mut more = vec![health];
-    if let Some(last) = said.iter().find(|said| is_bad(said)).filter(|_| state == State::Healthy) {
+    if let Some(last) =
+        entries.iter().find(|entries| is_warning_or_error(entries)).filter(|_| state == State::Healthy)
+    {
         let (before, error) = ("Last error at ".to_owned(), format!(": {}", last.text));
-        more.push(vec![Bit::Text(before), Bit::Time(last.at), Bit::Text(error)]);
+        more.push(vec![Inline::Text(before), Inline::Time(last.at), Inline::Text(error)]);
     }
-    let mut place = vec![Bit::Text("Declared in ".to_owned()), Bit::Code(info.place.clone())];
+    let mut location = vec![Inline::Text("Declared in ".to_owned()), Inline::Code(info.location.clone())];
     if !info.module_id.is_empty() {
-        place.extend([Bit::Text(", inside ".to_owned()), page::component(graph::owner(&info.module_id))]);
+        location
+            .extend([Inline::Text(", inside ".to_owned()), page::component(graph::owner(&info.module_id))]);
     }
-    more.push(place);
-    more.extend(component.definition.as_ref().map(defined));
+    more.push(location);
+    more.extend(component.definition.as_ref().map(definition_line));
     more.push(links(info));
-    Part::Answer { title: info.id.clone(), more }
+    Part::Summary { title: info.id.clone(), details: more }
 }
 
 /// Summarizes a scraping component's targets on all nodes.
 async fn scraped(api: &Api, id: &str) -> Option<Part> {
-    api.targets.pools().iter().find(|pool| is_part(domain_without_rank(&pool.pool), id))?;
-    let (listing, _) = listing::everywhere(api, &Wanted { pool: id.to_owned(), ..Wanted::default() }).await;
-    let counted = |name: &str, count: usize, health| {
+    api.targets.pools().iter().find(|pool| is_same_or_subcomponent(domain_without_rank(&pool.pool), id))?;
+    let (listing, _) =
+        listing::cluster_wide(api, &TargetFilter { pool: id.to_owned(), ..TargetFilter::default() }).await;
+    let count_link = |name: &str, count: usize, health| {
         let to = query("/targets", [("pool", id), ("health", health)]);
         (name.to_owned(), vec![link(to, page::count(count, "target"))])
     };
-    let counts = vec![counted("Scraped", listing.found, ""), counted("Down", listing.down, "down")];
+    let counts = vec![count_link("Scraped", listing.found, ""), count_link("Down", listing.down, "down")];
     Some(Part::Section(
         "Targets",
         vec![Part::List("scraped", counts), Part::Table(targets::causes(&listing))],
@@ -127,10 +134,14 @@ fn links(ComponentInfo { id, name, modules, live_debugging, .. }: &ComponentInfo
 }
 
 /// Describes the origin and version of a custom component's definition.
-pub(super) fn defined(runtime::Definition { place, import, version }: &runtime::Definition) -> Line {
-    let mut line = vec![Bit::Text("Defined in ".to_owned()), Bit::Code(place.clone())];
-    line.extend(import.iter().flat_map(|import| [Bit::Text(", from ".to_owned()), page::component(import)]));
-    line.extend([Bit::Text(", ".to_owned()), Bit::Code(version.clone())]);
+pub(super) fn definition_line(
+    runtime::Definition { location, import, version }: &runtime::Definition,
+) -> Line {
+    let mut line = vec![Inline::Text("Defined in ".to_owned()), Inline::Code(location.clone())];
+    line.extend(
+        import.iter().flat_map(|import| [Inline::Text(", from ".to_owned()), page::component(import)]),
+    );
+    line.extend([Inline::Text(", ".to_owned()), Inline::Code(version.clone())]);
     line
 }
 
@@ -139,8 +150,9 @@ fn inside(all: &[ComponentInfo], modules: &[String]) -> Option<Part> {
     if modules.is_empty() {
         return None;
     }
-    let made: HashSet<&String> = modules.iter().collect();
-    let mut inside: Vec<_> = all.iter().filter(|component| made.contains(&component.module_id)).collect();
+    let module_ids: HashSet<&String> = modules.iter().collect();
+    let mut inside: Vec<_> =
+        all.iter().filter(|component| module_ids.contains(&component.module_id)).collect();
     inside.sort_by_key(|component| State::from(&component.health));
     let row = |component: &ComponentInfo| {
         let state = page::state(State::from(&component.health));
@@ -160,43 +172,43 @@ fn inside(all: &[ComponentInfo], modules: &[String]) -> Option<Part> {
 }
 
 /// The component that an ID belongs to.
-fn whole(api: &Api, id: &str) -> Option<String> {
+fn owning_component(api: &Api, id: &str) -> Option<String> {
     let all = api.controller.components().into_iter().map(|component| component.id);
-    all.filter(|known| is_part(domain_without_rank(id), known)).max_by_key(String::len)
+    all.filter(|known| is_same_or_subcomponent(domain_without_rank(id), known)).max_by_key(String::len)
 }
 
 /// `/component/{id}/log`: all retained log lines.
 fn log(api: &Api, id: &str) -> Option<Page> {
     api.controller.components().iter().find(|component| component.id == id)?;
-    let said = api.logging.of_component(id);
-    let answer = Part::Answer { title: format!("Log of {id}"), more: vec![vec![page::component(id)]] };
-    Some(Page { title: id.to_owned(), parts: vec![answer, Part::Table(lines_of(&said, said.len()))] })
+    let entries = api.logging.component_entries(id);
+    let summary = Part::Summary { title: format!("Log of {id}"), details: vec![vec![page::component(id)]] };
+    Some(Page { title: id.to_owned(), parts: vec![summary, Part::Table(log_table(&entries, entries.len()))] })
 }
 
-fn is_bad(said: &Said) -> bool {
-    ["warn", "error"].contains(&said.level)
+fn is_warning_or_error(entries: &LogEntry) -> bool {
+    ["warn", "error"].contains(&entries.level)
 }
 
 /// The last lines of the log.
-fn lines_of(said: &[Said], most: usize) -> Table {
-    let row = |said: &Said| {
-        let level = said.level.to_owned();
+fn log_table(entries: &[LogEntry], max: usize) -> Table {
+    let row = |entries: &LogEntry| {
+        let level = entries.level.to_owned();
         vec![
-            vec![Bit::Time(said.at)],
-            vec![if is_bad(said) { Bit::Bad(level) } else { Bit::Soft(level) }],
-            vec![Bit::Code(said.text.clone())],
+            vec![Inline::Time(entries.at)],
+            vec![if is_warning_or_error(entries) { Inline::Alert(level) } else { Inline::Muted(level) }],
+            vec![Inline::Code(entries.text.clone())],
         ]
     };
     Table {
         id: "log",
         columns: &["Time", "Level", "Message"],
-        rows: said.iter().take(most).map(row).collect(),
+        rows: entries.iter().take(max).map(row).collect(),
         empty: page::text("This component has logged nothing since startup."),
     }
 }
 
 /// Lists the components connected to this one, if there are any.
-fn neighbours(all: &[ComponentInfo], info: &ComponentInfo) -> Option<Part> {
+fn connections(all: &[ComponentInfo], info: &ComponentInfo) -> Option<Part> {
     let from = all.iter().filter(|other| other.data_flow_edges_to.contains(&info.id));
     let from: Vec<String> = from.map(|other| other.id.clone()).collect();
     let lists = [
@@ -213,17 +225,17 @@ fn neighbours(all: &[ComponentInfo], info: &ComponentInfo) -> Option<Part> {
 }
 
 /// Renders statements, and links to long lists instead of including them.
-fn body_of(id: &str, place: &'static str, body: &[Statement]) -> Vec<Part> {
-    let has_pages = place != "debug";
+fn body_of(id: &str, location: &'static str, body: &[Statement]) -> Vec<Part> {
+    let has_pages = location != "debug";
     let short: Vec<Statement> =
-        body.iter().filter(|one| !has_pages || value::long(one).is_none()).cloned().collect();
+        body.iter().filter(|one| !has_pages || value::long_list(one).is_none()).cloned().collect();
     let mut parts = Vec::new();
     if !short.is_empty() {
-        parts.push(Part::Code(place, lines(&short).into_iter().map(page::text).collect()));
+        parts.push(Part::Code(location, lines(&short).into_iter().map(page::text).collect()));
     }
-    for (name, elements) in body.iter().filter(|_| has_pages).filter_map(value::long) {
+    for (name, elements) in body.iter().filter(|_| has_pages).filter_map(value::long_list) {
         let text = format!("{name}: {}", page::count(elements.len(), "element"));
-        parts.push(Part::Text(vec![link(format!("/component/{id}/{place}/{name}"), text)]));
+        parts.push(Part::Text(vec![link(format!("/component/{id}/{location}/{name}"), text)]));
     }
     parts
 }

@@ -8,102 +8,104 @@ use futures_util::StreamExt as _;
 use std::convert::Infallible;
 
 use super::html::{Escaped, timestamp};
-use super::page::{self, Bit, Control, Field, Form, Page, Part, Table, link, text};
-use super::{Asked, bounds, live};
+use super::page::{self, Control, Field, Form, Inline, Page, Part, Table, link, text};
+use super::{PageRequest, bounds, live};
 use crate::Api;
 use crate::api::origin;
-use crate::api::watch::{self, Question, Seen};
+use crate::api::watch::{self, DebugEvent, DebugQuery};
 
 /// Rows that a page keeps.
-const ROWS: usize = 500;
+const MAX_ROWS: usize = 500;
 
-pub(super) fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
+pub(super) fn page(api: &Api, id: &str, request: &PageRequest) -> Option<Page> {
     if id.is_empty() {
-        return Some(choice(api));
+        return Some(component_list(api));
     }
     let component = api.controller.components().into_iter().find(|component| component.id == id)?;
-    let says = |text: &str| vec![page::text(text)];
+    let paragraph = |text: &str| vec![page::text(text)];
     let (more, parts) = if !component.live_debugging {
-        (says("This component does not support live debugging: no data passes through it."), vec![])
-    } else if watch::is_on(api, &asked.host) {
-        let stream = Part::Stream { rows: ROWS };
-        let mut form = filter(asked);
+        (paragraph("This component does not support live debugging: no data passes through it."), vec![])
+    } else if watch::is_enabled(api, &request.host) {
+        let stream = Part::Stream { rows: MAX_ROWS };
+        let mut form = filter(request);
         if component.name.starts_with("otelcol.") {
             // These components report received and sent data separately, not the outcome of each item.
             form.fields.retain(|field| field.name != "show");
         }
-        (says("Shows up to 20 items per second, newest first."), vec![Part::Form(form), stream])
+        (paragraph("Shows up to 20 items per second, newest first."), vec![Part::Form(form), stream])
     } else {
-        let switch = watch::SWITCH.lines().map(text).collect();
-        let why = "Live debugging exposes telemetry data, and this page is reachable from other machines. To \
+        let switch = watch::ENABLE_SNIPPET.lines().map(text).collect();
+        let explanation = "Live debugging exposes telemetry data, and this page is reachable from other machines. To \
              enable it, add this to the configuration:";
-        (says(why), vec![Part::Code("switch", switch)])
+        (paragraph(explanation), vec![Part::Code("switch", switch)])
     };
     let mut more = more;
-    more.push(vec![page::component(id), Bit::Text(" · ".to_owned()), link("/debug", "Other components")]);
-    let answer = Part::Answer { title: format!("Live data of {id}"), more };
-    Some(Page { title: id.to_owned(), parts: std::iter::once(answer).chain(parts).collect() })
+    more.push(vec![page::component(id), Inline::Text(" · ".to_owned()), link("/debug", "Other components")]);
+    let summary = Part::Summary { title: format!("Live data of {id}"), details: more };
+    Some(Page { title: id.to_owned(), parts: std::iter::once(summary).chain(parts).collect() })
 }
 
 /// Lists the components that support live debugging.
-fn choice(api: &Api) -> Page {
-    let mut watched: Vec<String> = api
+fn component_list(api: &Api) -> Page {
+    let mut debuggable: Vec<String> = api
         .controller
         .components()
         .into_iter()
         .filter(|component| component.live_debugging)
         .map(|component| component.id)
         .collect();
-    watched.sort_unstable();
-    let rates = api.rates.now();
+    debuggable.sort_unstable();
+    let rates = api.rates.current();
     let row = |id: &String| {
-        let link = Bit::Link { to: format!("/debug/{id}"), text: id.clone(), is_code: true };
+        let link = Inline::Link { to: format!("/debug/{id}"), text: id.clone(), is_code: true };
         vec![vec![link], text(page::rate(rates.get(id)))]
     };
     let table = Table {
         id: "choice",
         columns: &["Component", "Output#"],
-        rows: watched.iter().map(row).collect(),
+        rows: debuggable.iter().map(row).collect(),
         empty: text("No component supports live debugging."),
     };
     let more = vec![text("See the data that passes through a component in real time.")];
-    let answer = Part::Answer { title: "Select a component".to_owned(), more };
-    Page { title: "Live debugging".to_owned(), parts: vec![answer, Part::Table(table)] }
+    let summary = Part::Summary { title: "Select a component".to_owned(), details: more };
+    Page { title: "Live debugging".to_owned(), parts: vec![summary, Part::Table(table)] }
 }
 
-fn filter(asked: &Asked) -> Form {
+fn filter(request: &PageRequest) -> Form {
     let choices = [("", "all items"), ("changed", "changed items"), ("dropped", "dropped items")];
     let choices = choices.map(|(value, text)| (value.to_owned(), text.to_owned())).into();
-    let value = |name| asked.get(name).to_owned();
+    let value = |name| request.get(name).to_owned();
     let example = Control::Search("text, or a label like job=cart");
     Form {
         action: None,
         button: "Filter",
         fields: vec![
             Field { name: "q", label: "Contains", value: value("q"), control: example },
-            Field { name: "show", label: "Show", value: value("show"), control: Control::Choice(choices) },
+            Field { name: "show", label: "Show", value: value("show"), control: Control::Select(choices) },
         ],
     }
 }
 
 /// Streams items as HTML rows if `is_page` is set, and otherwise as lines of text.
-pub(super) fn stream(api: &Api, id: &str, asked: &Asked, is_page: bool) -> Response {
-    let seen = match watch::watch(api, id, Question::new(asked.get("q"), asked.get("show")), &asked.host) {
-        Ok(seen) => seen,
-        Err(refused) => return refused.into_response(),
-    };
+pub(super) fn stream(api: &Api, id: &str, request: &PageRequest, is_page: bool) -> Response {
+    let event =
+        match watch::watch(api, id, DebugQuery::new(request.get("q"), request.get("show")), &request.host) {
+            Ok(event) => event,
+            Err(rejected) => return rejected.into_response(),
+        };
     if !is_page {
-        let lines =
-            seen.map(|seen| format!("{} {}\n", timestamp(seen.at), super::text::clean(&watch::line(&seen))));
-        return watch::flowing("text/plain; charset=utf-8", lines);
+        let lines = event.map(|event| {
+            format!("{} {}\n", timestamp(event.at), super::text::sanitize(&watch::line(&event)))
+        });
+        return watch::streaming_response("text/plain; charset=utf-8", lines);
     }
-    let rows = seen.map(|seen| Ok::<_, Infallible>(Event::default().event("row").data(row(&seen))));
-    Sse::new(rows).keep_alive(live::beat()).into_response()
+    let rows = event.map(|event| Ok::<_, Infallible>(Event::default().event("row").data(row(&event))));
+    Sse::new(rows).keep_alive(live::heartbeat()).into_response()
 }
 
 /// Formats an item with its line or span name before its labels, because a row shows only the start.
-fn written(item: &model::Item) -> String {
-    let mut text = watch::written(item);
+fn format_item(item: &model::Item) -> String {
+    let mut text = watch::format_item(item);
     if let Some(labels) = text.strip_suffix(&item.text).filter(|labels| labels.starts_with('{')) {
         text = format!("{} {}", item.text, labels.trim_end());
     }
@@ -112,34 +114,34 @@ fn written(item: &model::Item) -> String {
 }
 
 /// Renders an expandable row.
-fn row(seen: &Seen) -> String {
-    let (at, word) = (timestamp(seen.at), watch::word(&seen.passed));
-    let class = match word {
+fn row(event: &DebugEvent) -> String {
+    let (index, outcome) = (timestamp(event.at), watch::outcome(&event.observation));
+    let class = match outcome {
         "dropped" => "t-warning",
         "changed" => "",
         _ => "soft",
     };
-    let came = seen.passed.came.as_ref();
-    let went = seen.passed.went.iter().flatten();
-    let shown = came.or(went.clone().next()).map(written).unwrap_or_default();
+    let input = event.observation.input.as_ref();
+    let outputs = event.observation.output.iter().flatten();
+    let summary_text = input.or(outputs.clone().next()).map(format_item).unwrap_or_default();
     let mut out = format!(
-        "<details><summary><span class=\"soft\"><time datetime=\"{at}\">{}</time></span><span class=\"{class}\">{word}</span>\
+        "<details><summary><span class=\"soft\"><time datetime=\"{index}\">{}</time></span><span class=\"{class}\">{outcome}</span>\
          <span>{}</span></summary><ol class=\"steps\">",
-        at.get(11..19).unwrap_or_default(),
-        Escaped(&shown),
+        index.get(11..19).unwrap_or_default(),
+        Escaped(&summary_text),
     );
-    seen.steps.iter().for_each(|step| write_step(step, &mut out));
-    if let Some(by) = &seen.passed.by {
+    event.steps.iter().for_each(|step| write_step(step, &mut out));
+    if let Some(by) = &event.observation.dropped_by {
         let _ = write!(out, "<li><span></span><div><b>dropped</b> by {}</div></li>", Escaped(by));
     }
-    for went in went.filter(|went| came.is_some() && Some(*went) != came) {
+    for outputs in outputs.filter(|outputs| input.is_some() && Some(*outputs) != input) {
         let _ = write!(
             out,
             "<li><span></span><div>forwarded as <span class=\"id wrap\">{}</span></div></li>",
-            Escaped(&written(went))
+            Escaped(&format_item(outputs))
         );
     }
-    if word == "passed" && seen.steps.is_empty() {
+    if outcome == "passed" && event.steps.is_empty() {
         out.push_str("<li><span></span><div class=\"soft\">Unchanged.</div></li>");
     }
     out + "</ol></details>"

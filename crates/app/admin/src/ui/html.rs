@@ -3,13 +3,13 @@
 use std::fmt::{Display, Write as _};
 use std::time::{Duration, SystemTime};
 
-use super::drawings::{course, loads};
+use super::charts::{load_bars, sparkline};
 use super::page::{
-    ALL_PROBLEMS, Bit, Column, Control, Field, Form, Line, Page, Part, Problem, State, Table, count,
+    ALL_PROBLEMS, Column, Control, Field, Form, Inline, Line, Page, Part, ProblemView, State, Table, count,
 };
 
 /// The header and footer data of a page.
-pub struct Frame<'a> {
+pub struct PageFrame<'a> {
     /// The UI path prefix, without a trailing slash.
     pub base: &'a str,
     /// The path of the page, below the base.
@@ -17,11 +17,11 @@ pub struct Frame<'a> {
     /// This node's name.
     pub name: &'a str,
     /// The footer.
-    pub foot: Vec<Line>,
+    pub footer: Vec<Line>,
     /// The command that fetches the page as text.
     pub command: String,
     /// The numbers of failures and of warnings.
-    pub trouble: (usize, usize),
+    pub problem_counts: (usize, usize),
     /// The base name of the style sheet and script.
     pub assets: &'a str,
 }
@@ -36,15 +36,16 @@ const PAGES: [(&str, &str); 6] = [
 ];
 
 /// The maximum length of a cell that is not wrapped.
-const SHORT: usize = 30;
+const MAX_UNWRAPPED_LEN: usize = 30;
 /// Older timestamps are shown as a date instead of a time.
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// The whole page.
-pub fn whole(page: &Page, frame: &Frame<'_>) -> String {
-    let writer = Writer { base: frame.base };
-    let Frame { base, assets, name, .. } = frame;
-    let failures = if frame.trouble.0 > 0 { format!("({}) ", frame.trouble.0) } else { String::new() };
+pub fn render(page: &Page, frame: &PageFrame<'_>) -> String {
+    let writer = HtmlWriter { base: frame.base };
+    let PageFrame { base, assets, name, .. } = frame;
+    let failures =
+        if frame.problem_counts.0 > 0 { format!("({}) ", frame.problem_counts.0) } else { String::new() };
     let mut out = format!(
         "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
          <title>{failures}{} · {}</title><link rel=\"stylesheet\" href=\"{base}/ui/{assets}.css\"><script src=\"{base}/ui/{assets}.js\"></script></head>\
@@ -55,11 +56,11 @@ pub fn whole(page: &Page, frame: &Frame<'_>) -> String {
     );
     for (to, title) in PAGES {
         // A target's page highlights Targets, and a component's page highlights Overview.
-        let is_here = match to {
+        let is_current = match to {
             "/" => frame.path == "/" || frame.path.starts_with("/component/"),
             to => frame.path.starts_with(to.trim_end_matches('s')),
         };
-        let current = if is_here { " aria-current=\"page\"" } else { "" };
+        let current = if is_current { " aria-current=\"page\"" } else { "" };
         let _ = write!(out, "<a href=\"{base}{to}\"{current}>{title}</a>");
     }
     let _ = write!(out, "</nav>{}</header><main id=\"main\" tabindex=\"-1\">", health(frame));
@@ -71,7 +72,7 @@ pub fn whole(page: &Page, frame: &Frame<'_>) -> String {
         tables.join(" "),
         Escaped(&frame.command)
     );
-    for line in &frame.foot {
+    for line in &frame.footer {
         let _ = write!(out, "<span>{}</span>", writer.line(line));
     }
     let _ = write!(
@@ -84,7 +85,7 @@ pub fn whole(page: &Page, frame: &Frame<'_>) -> String {
 
 /// Returns the IDs of the parts that can be copied as text.
 fn tables(parts: &[Part]) -> Vec<&'static str> {
-    let of = |part: &Part| match part {
+    let collect = |part: &Part| match part {
         Part::Table(table) => vec![table.id],
         Part::Code(id, _) => vec![*id],
         Part::Stream { .. } => vec!["stream"],
@@ -92,23 +93,25 @@ fn tables(parts: &[Part]) -> Vec<&'static str> {
         Part::Split(halves) => halves.iter().flat_map(|half| tables(half)).collect(),
         _ => Vec::new(),
     };
-    parts.iter().flat_map(of).collect()
+    parts.iter().flat_map(collect).collect()
 }
 
 /// Renders the parts that update live, with their IDs.
-pub fn regions(page: &Page, frame: &Frame<'_>) -> Vec<(&'static str, String)> {
-    fn of(part: &Part, writer: &Writer<'_>, found: &mut Vec<(&'static str, String)>) {
+pub fn regions(page: &Page, frame: &PageFrame<'_>) -> Vec<(&'static str, String)> {
+    fn collect(part: &Part, writer: &HtmlWriter<'_>, found: &mut Vec<(&'static str, String)>) {
         let id = match part {
-            Part::Answer { .. } => "answer",
+            Part::Summary { .. } => "answer",
             Part::Problems(..) => "problems",
             Part::Notes(_) => "notes",
             Part::Pages(_) => "pages",
             Part::Table(table) => table.id,
             Part::List(id, _) => id,
             Part::Section(_, parts) | Part::Columns(parts) => {
-                return parts.iter().for_each(|part| of(part, writer, found));
+                return parts.iter().for_each(|part| collect(part, writer, found));
             }
-            Part::Split(halves) => return halves.iter().flatten().for_each(|part| of(part, writer, found)),
+            Part::Split(halves) => {
+                return halves.iter().flatten().for_each(|part| collect(part, writer, found));
+            }
             _ => return,
         };
         let mut html = String::new();
@@ -116,24 +119,24 @@ pub fn regions(page: &Page, frame: &Frame<'_>) -> Vec<(&'static str, String)> {
         found.push((id, html));
     }
     let mut found = vec![("health", health(frame))];
-    page.parts.iter().for_each(|part| of(part, &Writer { base: frame.base }, &mut found));
+    page.parts.iter().for_each(|part| collect(part, &HtmlWriter { base: frame.base }, &mut found));
     found
 }
 
 /// Renders this node's health for the page header.
-fn health(frame: &Frame<'_>) -> String {
-    let (failures, warnings) = frame.trouble;
+fn health(frame: &PageFrame<'_>) -> String {
+    let (failures, warnings) = frame.problem_counts;
     let mut out =
         format!("<p id=\"health\" data-live data-failures=\"{failures}\"><a href=\"{}/\">", frame.base);
-    for (state, number, word) in
+    for (state, number, noun) in
         [(State::Unhealthy, failures, "failure"), (State::Degraded, warnings, "warning")]
     {
         if number > 0 {
             let end = if number == 1 { "" } else { "s" };
-            let _ = write!(out, "{}{number}<span> {word}{end}</span>", mark(state));
+            let _ = write!(out, "{}{number}<span> {noun}{end}</span>", mark(state));
         }
     }
-    if frame.trouble == (0, 0) {
+    if frame.problem_counts == (0, 0) {
         let _ = write!(out, "{}this node is healthy", mark(State::Healthy));
     } else {
         out.push_str("<span> on this node</span>");
@@ -142,7 +145,7 @@ fn health(frame: &Frame<'_>) -> String {
 }
 
 fn mark(state: State) -> String {
-    let class = if state == State::Degraded { "warning" } else { state.word() };
+    let class = if state == State::Degraded { "warning" } else { state.name() };
     format!("<i class=\"h {class}\"></i>")
 }
 
@@ -163,62 +166,63 @@ impl Display for Escaped<'_> {
 }
 
 /// `2026-12-22T10:00:00Z`
-pub fn timestamp(at: SystemTime) -> String {
-    let at = jiff::Timestamp::try_from(at).unwrap_or_default();
-    at.round(jiff::Unit::Second).unwrap_or(at).to_string()
+pub fn timestamp(time: SystemTime) -> String {
+    let time = jiff::Timestamp::try_from(time).unwrap_or_default();
+    time.round(jiff::Unit::Second).unwrap_or(time).to_string()
 }
 
 /// Returns the CSS class of a cell. Short cells do not wrap.
-fn width(cell: &[Bit]) -> &'static str {
+fn cell_class(cell: &[Inline]) -> &'static str {
     match cell {
-        [Bit::Time(_)] => "short",
-        [Bit::Text(text) | Bit::Bad(text) | Bit::Soft(text)]
-        | [Bit::Mark(_), Bit::Text(text) | Bit::Bad(text)]
-            if text.len() <= SHORT =>
+        [Inline::Time(_)] => "short",
+        [Inline::Text(text) | Inline::Alert(text) | Inline::Muted(text)]
+        | [Inline::StateIcon(_), Inline::Text(text) | Inline::Alert(text)]
+            if text.len() <= MAX_UNWRAPPED_LEN =>
         {
             "short"
         }
-        [Bit::Mark(_), Bit::Link { .. }] => "wrap url",
+        [Inline::StateIcon(_), Inline::Link { .. }] => "wrap url",
         _ => "wrap",
     }
 }
 
 /// Whether a cell needs its column's name when rows are laid out as paragraphs. A lone number or word does.
-fn needs_name(cell: &[Bit], column: &Column) -> bool {
-    let is_word = matches!(cell, [Bit::Text(text) | Bit::Code(text)] if text.len() <= SHORT);
+fn needs_name(cell: &[Inline], column: &Column) -> bool {
+    let is_word =
+        matches!(cell, [Inline::Text(text) | Inline::Code(text)] if text.len() <= MAX_UNWRAPPED_LEN);
     column.is_number
-        || (is_word && column.at > 0 && (1..=2).contains(&column.head.split_whitespace().count()))
+        || (is_word && column.index > 0 && (1..=2).contains(&column.heading.split_whitespace().count()))
 }
 
-struct Writer<'a> {
+struct HtmlWriter<'a> {
     base: &'a str,
 }
 
-impl Writer<'_> {
+impl HtmlWriter<'_> {
     fn href(&self, to: &str) -> String {
         Escaped(&format!("{}{to}", self.base)).to_string()
     }
 
-    fn line(&self, line: &[Bit]) -> String {
+    fn line(&self, line: &[Inline]) -> String {
         let mut out = String::new();
-        for bit in line {
-            let _ = match bit {
-                Bit::Text(text) => write!(out, "{}", Escaped(text)),
-                Bit::Soft(text) => write!(out, "<span class=\"soft\">{}</span>", Escaped(text)),
-                Bit::Bad(text) => write!(out, "<span class=\"t-unhealthy\">{}</span>", Escaped(text)),
-                Bit::Code(text) => write!(out, "<span class=\"id wrap\">{}</span>", Escaped(text)),
-                Bit::Link { to, text, is_code } => {
+        for inline in line {
+            let _ = match inline {
+                Inline::Text(text) => write!(out, "{}", Escaped(text)),
+                Inline::Muted(text) => write!(out, "<span class=\"soft\">{}</span>", Escaped(text)),
+                Inline::Alert(text) => write!(out, "<span class=\"t-unhealthy\">{}</span>", Escaped(text)),
+                Inline::Code(text) => write!(out, "<span class=\"id wrap\">{}</span>", Escaped(text)),
+                Inline::Link { to, text, is_code } => {
                     let class = if *is_code { " class=\"id wrap\"" } else { "" };
                     write!(out, "<a href=\"{}\"{class}>{}</a>", self.href(to), Escaped(text))
                 }
-                Bit::Mark(state) => write!(out, "{}", mark(*state)),
-                Bit::Time(at) => {
-                    let part = if at.elapsed().is_ok_and(|ago| ago > DAY) { 0..10 } else { 11..16 };
-                    let at = timestamp(*at);
-                    write!(out, "<time datetime=\"{at}\">{}</time>", at.get(part).unwrap_or_default())
+                Inline::StateIcon(state) => write!(out, "{}", mark(*state)),
+                Inline::Time(time) => {
+                    let part = if time.elapsed().is_ok_and(|ago| ago > DAY) { 0..10 } else { 11..16 };
+                    let time = timestamp(*time);
+                    write!(out, "<time datetime=\"{time}\">{}</time>", time.get(part).unwrap_or_default())
                 }
-                Bit::Course(values) => write!(out, "{}", course(values)),
-                Bit::Loads(values) => write!(out, "{}", loads(values)),
+                Inline::Sparkline(values) => write!(out, "{}", sparkline(values)),
+                Inline::LoadBars(values) => write!(out, "{}", load_bars(values)),
             };
         }
         out
@@ -226,7 +230,7 @@ impl Writer<'_> {
 
     fn part(&self, part: &Part, out: &mut String) {
         let _ = match part {
-            Part::Answer { title, more } => {
+            Part::Summary { title, details: more } => {
                 let _ = write!(
                     out,
                     "<div class=\"answer\" id=\"answer\" data-live><h1 class=\"wrap\">{}</h1>",
@@ -319,8 +323,17 @@ impl Writer<'_> {
         };
     }
 
-    fn problem(&self, problem: &Problem, out: &mut String) {
-        let Problem { state, what, on, why, since, meanwhile, advice, see } = problem;
+    fn problem(&self, problem: &ProblemView, out: &mut String) {
+        let ProblemView {
+            state,
+            title: what,
+            subject: on,
+            error: why,
+            since,
+            impact: meanwhile,
+            advice,
+            details_link: see,
+        } = problem;
         let class = if *state == State::Degraded { "warning" } else { "unhealthy" };
         let _ = write!(
             out,
@@ -329,7 +342,7 @@ impl Writer<'_> {
             Escaped(what),
             self.line(on),
             Escaped(why),
-            since.map(|at| format!("since {}", self.line(&super::page::since(at)))).unwrap_or_default(),
+            since.map(|time| format!("since {}", self.line(&super::page::since(time)))).unwrap_or_default(),
             [meanwhile, advice]
                 .into_iter()
                 .filter(|more| !more.is_empty())
@@ -350,20 +363,20 @@ impl Writer<'_> {
             table.id,
             if is_hidden { " hidden" } else { "" }
         );
-        let columns = table.shown();
+        let columns = table.visible_columns();
         let extra = |column: &Column| if column.is_extra { " extra" } else { "" };
         for column in &columns {
             let class = if column.is_number { "n" } else { "" };
-            let _ = write!(out, "<th class=\"{class}{}\">{}", extra(column), column.head);
+            let _ = write!(out, "<th class=\"{class}{}\">{}", extra(column), column.heading);
         }
         out.push_str("</thead><tbody>");
         for row in &table.rows {
             out.push_str("<tr>");
-            for (column, cell) in columns.iter().filter_map(|column| Some((column, row.get(column.at)?))) {
-                let class = if column.is_number { "n" } else { width(cell) };
+            for (column, cell) in columns.iter().filter_map(|column| Some((column, row.get(column.index)?))) {
+                let class = if column.is_number { "n" } else { cell_class(cell) };
                 let _ = write!(out, "<td class=\"{class}{}\"", extra(column));
                 if needs_name(cell, column) {
-                    let _ = write!(out, " data-l=\"{}\"", column.head.to_lowercase());
+                    let _ = write!(out, " data-l=\"{}\"", column.heading.to_lowercase());
                 }
                 let _ = write!(out, ">{}", self.line(cell));
             }
@@ -392,14 +405,14 @@ impl Writer<'_> {
                     )
                 }
                 Control::Hidden => write!(out, "<input type=\"hidden\" name=\"{name}\" value=\"{value}\">"),
-                Control::Check => {
+                Control::Checkbox => {
                     let checked = if value.0.is_empty() { "" } else { " checked" };
                     write!(
                         out,
                         "<label class=\"check\"><input type=\"checkbox\" name=\"{name}\" value=\"1\"{checked}>{label}</label>"
                     )
                 }
-                Control::Choice(choices) => {
+                Control::Select(choices) => {
                     let _ = write!(out, "<label>{label}<select name=\"{name}\">");
                     for (choice, text) in choices {
                         let selected = if choice == value.0 { " selected" } else { "" };

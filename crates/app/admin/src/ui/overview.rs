@@ -5,47 +5,47 @@ use std::time::{Duration, SystemTime};
 
 use runtime::ComponentInfo;
 
-use super::page::{self, Bit, Control, Field, Form, Line, Page, Part, State, Table, count, link, text};
+use super::page::{self, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text};
 use super::targets::pages;
-use super::{Asked, query, without};
+use super::{PageRequest, partial_data_notes, query};
 use crate::api::delivery;
-use crate::api::flows::{self, Flow, Summary};
+use crate::api::flows::{self, Flow, FlowSummary};
 use crate::api::problems::{self, Problem, Severity};
 use crate::api::rates::Rate;
-use crate::{Api, why_not_ready};
+use crate::{Api, not_ready_reason};
 
 /// The maximum number of listed problems.
-const PROBLEMS: usize = 20;
+const MAX_PROBLEMS: usize = 20;
 /// The maximum number of nodes listed for a problem.
-const NODES: usize = 5;
+const MAX_NODES: usize = 5;
 /// Components on a page.
-const ROWS: usize = 100;
+const PAGE_SIZE: usize = 100;
 
 /// Returns the numbers of failures and of warnings on this node.
-pub(super) fn trouble(api: &Api) -> (usize, usize) {
-    let problems = problems::own(api);
+pub(super) fn problem_counts(api: &Api) -> (usize, usize) {
+    let problems = problems::local_problems(api);
     let failures = problems.iter().filter(|problem| problem.state == Severity::Unhealthy).count();
     (failures, problems.len() - failures)
 }
 
-pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
+pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let components = api.controller.components();
-    let ((problems, mut warnings), (flows, silent)) =
-        tokio::join!(problems::everywhere(api), flows::everywhere(api));
+    let ((problems, mut warnings), (flows, unresponsive)) =
+        tokio::join!(problems::cluster_wide(api), flows::cluster_wide(api));
     // The same nodes usually miss both requests.
     if warnings.is_empty() {
-        warnings = silent;
+        warnings = unresponsive;
     }
     let lost = super::cluster::lost(api);
     let is_partial = !warnings.is_empty() || !lost.is_empty();
-    let answer = match why_not_ready(api) {
-        Some(why) => {
-            let more = vec![text(capital(&why) + ".")];
-            Part::Answer { title: "This node is not ready".to_owned(), more }
+    let summary = match not_ready_reason(api) {
+        Some(reason) => {
+            let more = vec![text(capitalize(&reason) + ".")];
+            Part::Summary { title: "This node is not ready".to_owned(), details: more }
         }
         None => {
-            let title = answer(components.len(), &problems, is_partial);
-            Part::Answer { title, more: vec![text(load(api))] }
+            let title = headline(components.len(), &problems, is_partial);
+            Part::Summary { title, details: vec![text(describe_workload(api))] }
         }
     };
     let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
@@ -54,19 +54,19 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
         _ => ["Cluster throughput", "Destinations of this node", "Components on this node"],
     };
     let left = vec![
-        answer,
-        Part::Notes(without(warnings).into_iter().chain(lost).collect()),
-        listed(api, &problems),
-        Part::Section(titles[0], vec![Part::Table(flowing(&flows))]),
+        summary,
+        Part::Notes(partial_data_notes(warnings).into_iter().chain(lost).collect()),
+        problem_list(api, &problems),
+        Part::Section(titles[0], vec![Part::Table(throughput_table(&flows))]),
         Part::Section(titles[1], vec![Part::Table(endpoints(api, None))]),
     ];
-    let (table, pages) = table(api, &components, &problems, asked);
+    let (table, pages) = table(api, &components, &problems, request);
     let right =
-        Part::Section(titles[2], vec![Part::Form(filter(asked)), Part::Table(table), Part::Pages(pages)]);
+        Part::Section(titles[2], vec![Part::Form(filter(request)), Part::Table(table), Part::Pages(pages)]);
     Page { title: "Overview".to_owned(), parts: vec![Part::Split([left, vec![right]])] }
 }
 
-fn answer(components: usize, problems: &[Problem], is_partial: bool) -> String {
+fn headline(components: usize, problems: &[Problem], is_partial: bool) -> String {
     let failures = problems.iter().filter(|problem| problem.state == Severity::Unhealthy);
     let broken: HashSet<_> = failures.filter_map(|problem| problem.component.as_ref()).collect();
     // Other nodes may have components that this one lacks.
@@ -82,7 +82,7 @@ fn answer(components: usize, problems: &[Problem], is_partial: bool) -> String {
     }
 }
 
-fn capital(text: &str) -> String {
+fn capitalize(text: &str) -> String {
     match text.split_once(' ') {
         // IDs stay as they are.
         Some((first, _)) if !first.bytes().all(|byte| byte.is_ascii_lowercase()) => text.to_owned(),
@@ -93,7 +93,7 @@ fn capital(text: &str) -> String {
 }
 
 /// Describes this node's workload.
-fn load(api: &Api) -> String {
+fn describe_workload(api: &Api) -> String {
     let (targets, _) = api.targets.counts();
     let nodes = api.cluster.as_ref().map(|cluster| cluster.peers().len());
     match nodes {
@@ -110,68 +110,68 @@ fn load(api: &Api) -> String {
 }
 
 /// Problems with the nodes that have them.
-pub(super) fn listed(api: &Api, problems: &[Problem]) -> Part {
+pub(super) fn problem_list(api: &Api, problems: &[Problem]) -> Part {
     let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
-    let first = problems.iter().take(PROBLEMS).map(|problem| shown(problem, nodes));
-    Part::Problems(first.collect(), problems.len().saturating_sub(PROBLEMS))
+    let first = problems.iter().take(MAX_PROBLEMS).map(|problem| to_page_problem(problem, nodes));
+    Part::Problems(first.collect(), problems.len().saturating_sub(MAX_PROBLEMS))
 }
 
-fn shown(problem: &Problem, nodes: usize) -> page::Problem {
+fn to_page_problem(problem: &Problem, nodes: usize) -> page::ProblemView {
     let state = if problem.state == Severity::Unhealthy { State::Unhealthy } else { State::Degraded };
     let mut on: Line = problem.component.iter().map(|id| page::component(id)).collect();
-    on.push(Bit::Text(match problem.nodes.len() {
+    on.push(Inline::Text(match problem.nodes.len() {
         _ if nodes == 1 => String::new(),
         all if all == nodes => format!(" on all {nodes} nodes"),
-        some if some > NODES => {
-            format!(" on {} and {} more", problem.nodes[..NODES].join(", "), some - NODES)
+        some if some > MAX_NODES => {
+            format!(" on {} and {} more", problem.nodes[..MAX_NODES].join(", "), some - MAX_NODES)
         }
         _ => format!(" on {}", problem.nodes.join(", ")),
     }));
     let down = problem.component.as_ref().filter(|_| problem.down.is_some());
-    page::Problem {
+    page::ProblemView {
         state,
-        what: problem.what.clone(),
-        on,
-        why: problem.error.clone(),
+        title: problem.what.clone(),
+        subject: on,
+        error: problem.error.clone(),
         since: problem.since(),
-        meanwhile: meanwhile(problem),
+        impact: data_impact(problem),
         advice: problem.advice.clone().unwrap_or_default(),
-        see: down
+        details_link: down
             .map(|id| link(query("/targets", [("pool", &**id), ("health", "down")]), "Show down targets")),
     }
 }
 
 /// Describes the queued and lost data of a failing writer.
-fn meanwhile(problem: &Problem) -> String {
+fn data_impact(problem: &Problem) -> String {
     let (Some(waiting), Some(lost)) = (problem.waiting, problem.lost) else { return String::new() };
     let lost = if lost == 0 { "none lost".to_owned() } else { format!("{} lost", page::number(lost)) };
     let full = problem.disk_full_in.filter(|_| problem.lost == Some(0)).map(|seconds| {
         format!(
             " At this rate, the disk queue will be full in about {}.",
-            page::span(Duration::from_secs(seconds))
+            page::format_duration(Duration::from_secs(seconds))
         )
     });
     format!("{} pending, {lost}.{}", page::number(waiting), full.unwrap_or_default())
 }
 
 /// Renders the received, sent and lost items of all nodes, by kind.
-fn flowing(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
+fn throughput_table(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
     let row = |(kind, steps): (&String, &BTreeMap<u64, Flow>)| {
-        let flow = Summary::of(steps)?;
+        let flow = FlowSummary::from_steps(steps)?;
         let rate = |per_second| text(Rate { items: "", per_second }.short());
         let is_otlp = flows::OPEN_TELEMETRY.contains(&&**kind);
-        let of = is_otlp.then(|| Bit::Soft(" (OpenTelemetry)".to_owned()));
+        let suffix = is_otlp.then(|| Inline::Muted(" (OpenTelemetry)".to_owned()));
         Some(vec![
-            text(capital(kind)).into_iter().chain(of).collect(),
-            rate(flow.came),
+            text(capitalize(kind)).into_iter().chain(suffix).collect(),
+            rate(flow.received),
             rate(flow.sent),
-            vec![Bit::Course(flow.history)],
-            text(page::number(flow.waiting)),
+            vec![Inline::Sparkline(flow.history)],
+            text(page::number(flow.pending)),
             match is_otlp {
-                true => vec![Bit::Soft("not measured".to_owned())],
-                false => text(page::number(flow.left_out)),
+                true => vec![Inline::Muted("not measured".to_owned())],
+                false => text(page::number(flow.dropped)),
             },
-            if flow.lost > 0 { vec![Bit::Bad(page::number(flow.lost))] } else { text("0") },
+            if flow.lost > 0 { vec![Inline::Alert(page::number(flow.lost))] } else { text("0") },
         ])
     };
     Table {
@@ -193,36 +193,36 @@ fn size(bytes: u64) -> String {
 fn endpoint_of(url: &str, items: &str) -> Line {
     let is_one_of_several = flows::OPEN_TELEMETRY.contains(&items);
     let items = if is_one_of_several { format!(" {items}") } else { String::new() };
-    vec![Bit::Code(url.to_owned()), Bit::Soft(items)]
+    vec![Inline::Code(url.to_owned()), Inline::Muted(items)]
 }
 
 /// Lists the endpoints of all components, or of one.
 pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
-    let figure = |endpoint: &serde_json::Value, name: &str| {
+    let count_cell = |endpoint: &serde_json::Value, name: &str| {
         text(endpoint[name].as_u64().map(page::number).unwrap_or_else(|| "?".to_owned()))
     };
     let row = |endpoint: serde_json::Value| {
-        let word = |name: &str| endpoint[name].as_str().unwrap_or_default().to_owned();
-        let behind = endpoint["behindSeconds"]
+        let text_of = |name: &str| endpoint[name].as_str().unwrap_or_default().to_owned();
+        let lag = endpoint["behindSeconds"]
             .as_u64()
             .map(|seconds| format!("{seconds} s"))
             .unwrap_or_else(|| if endpoint["sentSamples"] == 0 { "nothing sent yet" } else { "" }.to_owned());
         vec![
-            endpoint_of(&word("url"), &word("items")),
-            vec![page::component(&word("component"))],
-            figure(&endpoint, "waitingSamples"),
+            endpoint_of(&text_of("url"), &text_of("items")),
+            vec![page::component(&text_of("component"))],
+            count_cell(&endpoint, "waitingSamples"),
             match endpoint["diskBytes"].as_u64() {
                 Some(bytes @ 1..) => text(size(bytes)),
                 _ => Line::new(),
             },
-            text(behind),
-            figure(&endpoint, "lostSamples"),
+            text(lag),
+            count_cell(&endpoint, "lostSamples"),
         ]
     };
     Table {
         id: "endpoints",
         columns: &["Endpoint", "Component", "Pending#", "On disk#", "Lag#", "Lost#"],
-        rows: delivery::own(&api.controller, &api.flows)
+        rows: delivery::local_endpoints(&api.controller, &api.flows)
             .into_iter()
             .filter(|endpoint| component.is_none_or(|id| endpoint["component"] == id))
             .map(row)
@@ -231,7 +231,7 @@ pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
     }
 }
 
-fn filter(asked: &Asked) -> Form {
+fn filter(request: &PageRequest) -> Form {
     let states = [("", "all"), ("trouble", "only with problems")];
     Form {
         action: None,
@@ -240,14 +240,14 @@ fn filter(asked: &Asked) -> Form {
             Field {
                 name: "q",
                 label: "Name or message",
-                value: asked.get("q").to_owned(),
+                value: request.get("q").to_owned(),
                 control: Control::Search(""),
             },
             Field {
                 name: "health",
                 label: "Show",
-                value: asked.get("health").to_owned(),
-                control: Control::Choice(
+                value: request.get("health").to_owned(),
+                control: Control::Select(
                     states.map(|(value, text)| (value.to_owned(), text.to_owned())).into(),
                 ),
             },
@@ -255,25 +255,35 @@ fn filter(asked: &Asked) -> Form {
     }
 }
 
-fn table(api: &Api, components: &[ComponentInfo], problems: &[Problem], asked: &Asked) -> (Table, Line) {
-    let rates = api.rates.now();
-    let here = problems.iter().filter(|problem| problem.nodes.iter().any(|node| **node == *api.name));
-    let troubled: HashSet<&String> = here.filter_map(|problem| problem.component.as_ref()).collect();
+fn table(
+    api: &Api,
+    components: &[ComponentInfo],
+    problems: &[Problem],
+    request: &PageRequest,
+) -> (Table, Line) {
+    let rates = api.rates.current();
+    let local = problems.iter().filter(|problem| problem.nodes.iter().any(|node| **node == *api.name));
+    let with_problems: HashSet<&String> = local.filter_map(|problem| problem.component.as_ref()).collect();
     // Alloy's API reports a degraded component as healthy.
     let state = |component: &ComponentInfo| match State::from(&component.health) {
-        State::Healthy if troubled.contains(&component.id) => State::Degraded,
+        State::Healthy if with_problems.contains(&component.id) => State::Degraded,
         state => state,
     };
-    let wanted = asked.get("q").to_lowercase();
-    let is_wanted = |component: &&ComponentInfo| {
-        let is_well = state(component) == State::Healthy;
+    let search = request.get("q").to_lowercase();
+    let matches_filter = |component: &&ComponentInfo| {
+        let is_healthy = state(component) == State::Healthy;
         let words = format!("{} {}", component.id, component.health.message).to_lowercase();
-        words.contains(&wanted) && (asked.get("health").is_empty() || !is_well)
+        words.contains(&search) && (request.get("health").is_empty() || !is_healthy)
     };
-    let mut shown: Vec<&ComponentInfo> = components.iter().filter(is_wanted).collect();
-    shown.sort_by_cached_key(|component| (state(component), component.id.clone()));
-    let at = asked.get("page").parse().unwrap_or(1).clamp(1, shown.len().div_ceil(ROWS).max(1));
-    let pages = if shown.len() > ROWS { pages(at, shown.len(), ROWS, asked) } else { Line::new() };
+    let mut visible: Vec<&ComponentInfo> = components.iter().filter(matches_filter).collect();
+    visible.sort_by_cached_key(|component| (state(component), component.id.clone()));
+    let page_number =
+        request.get("page").parse().unwrap_or(1).clamp(1, visible.len().div_ceil(PAGE_SIZE).max(1));
+    let pages = if visible.len() > PAGE_SIZE {
+        pages(page_number, visible.len(), PAGE_SIZE, request)
+    } else {
+        Line::new()
+    };
     let row = |component: &ComponentInfo| {
         vec![
             vec![page::component(&component.id)],
@@ -286,10 +296,10 @@ fn table(api: &Api, components: &[ComponentInfo], problems: &[Problem], asked: &
     let table = Table {
         id: "components",
         columns: &["Component", "State", "Message", "Output#", "Since#"],
-        rows: shown.into_iter().skip((at - 1) * ROWS).take(ROWS).map(row).collect(),
+        rows: visible.into_iter().skip((page_number - 1) * PAGE_SIZE).take(PAGE_SIZE).map(row).collect(),
         empty: match components {
             [] => text("None."),
-            _ => vec![Bit::Text("No components match. ".to_owned()), link("/", "Show all")],
+            _ => vec![Inline::Text("No components match. ".to_owned()), link("/", "Show all")],
         },
     };
     (table, pages)

@@ -8,29 +8,29 @@ use crate::api::rates::Rate;
 
 /// A piece of a line.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Bit {
+pub enum Inline {
     /// Plain text.
     Text(String),
     /// De-emphasized text.
-    Soft(String),
+    Muted(String),
     /// Text that indicates a problem.
-    Bad(String),
+    Alert(String),
     /// IDs, URLs and code.
     Code(String),
     /// A link to a path of this collector.
     Link { to: String, text: String, is_code: bool },
     /// An icon for a state, shown next to its name.
-    Mark(State),
+    StateIcon(State),
     /// A point in time.
     Time(SystemTime),
     /// A sparkline.
-    Course(Vec<u64>),
+    Sparkline(Vec<u64>),
     /// A bar chart of loads, each relative to the mean.
-    Loads(Vec<f64>),
+    LoadBars(Vec<f64>),
 }
 
 /// A sequence of inline pieces.
-pub type Line = Vec<Bit>;
+pub type Line = Vec<Inline>;
 
 /// A displayed health state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +49,7 @@ pub enum State {
 
 impl State {
     /// The state's name.
-    pub fn word(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Unhealthy => "unhealthy",
             Self::Exited => "exited",
@@ -63,7 +63,7 @@ impl State {
 impl From<&Health> for State {
     fn from(health: &Health) -> Self {
         match health.state {
-            HealthState::Healthy if health.is_flawed => Self::Degraded,
+            HealthState::Healthy if health.is_degraded => Self::Degraded,
             HealthState::Healthy => Self::Healthy,
             HealthState::Unknown => Self::Unknown,
             HealthState::Unhealthy => Self::Unhealthy,
@@ -85,13 +85,13 @@ pub struct Page {
 #[derive(Debug)]
 pub enum Part {
     /// The page's headline and supporting lines.
-    Answer { title: String, more: Vec<Line> },
+    Summary { title: String, details: Vec<Line> },
     /// Caveats about the page's data, often empty.
     Notes(Vec<String>),
     /// Pagination links.
     Pages(Line),
     /// Problems, most severe first, and the number of omitted ones.
-    Problems(Vec<Problem>, usize),
+    Problems(Vec<ProblemView>, usize),
     /// A heading and its content.
     Section(&'static str, Vec<Part>),
     /// Sections that are shown side by side if they fit.
@@ -116,23 +116,23 @@ pub enum Part {
 
 /// A displayed problem.
 #[derive(Debug)]
-pub struct Problem {
+pub struct ProblemView {
     /// The severity.
     pub state: State,
     /// A short summary.
-    pub what: String,
+    pub title: String,
     /// The affected component and nodes.
-    pub on: Line,
+    pub subject: Line,
     /// The original error message.
-    pub why: String,
+    pub error: String,
     /// When it started.
     pub since: Option<SystemTime>,
     /// The effect on data.
-    pub meanwhile: String,
+    pub impact: String,
     /// A remedy.
     pub advice: String,
     /// A link to details.
-    pub see: Option<Bit>,
+    pub details_link: Option<Inline>,
 }
 
 /// Rows of cells.
@@ -152,24 +152,26 @@ pub struct Table {
 /// A column of a table.
 pub struct Column {
     /// Its index in a row.
-    pub at: usize,
-    pub head: &'static str,
+    pub index: usize,
+    pub heading: &'static str,
     pub is_number: bool,
     pub is_extra: bool,
 }
 
 impl Table {
     /// Returns the columns that have any content.
-    pub fn shown(&self) -> Vec<Column> {
-        let is_said = |bit: &Bit| !matches!(bit, Bit::Text(text) | Bit::Code(text) if text.is_empty());
-        let is_used = |at: usize| self.rows.iter().filter_map(|row| row.get(at)).flatten().any(is_said);
-        let column = |(at, head): (usize, &&'static str)| Column {
-            at,
-            head: head.trim_matches(['~', '#']),
-            is_number: head.ends_with('#'),
-            is_extra: head.starts_with('~'),
+    pub fn visible_columns(&self) -> Vec<Column> {
+        let has_content =
+            |inline: &Inline| !matches!(inline, Inline::Text(text) | Inline::Code(text) if text.is_empty());
+        let is_used =
+            |index: usize| self.rows.iter().filter_map(|row| row.get(index)).flatten().any(has_content);
+        let column = |(index, heading): (usize, &&'static str)| Column {
+            index,
+            heading: heading.trim_matches(['~', '#']),
+            is_number: heading.ends_with('#'),
+            is_extra: heading.starts_with('~'),
         };
-        self.columns.iter().enumerate().filter(|(at, _)| is_used(*at)).map(column).collect()
+        self.columns.iter().enumerate().filter(|(index, _)| is_used(*index)).map(column).collect()
     }
 }
 
@@ -205,9 +207,9 @@ pub enum Control {
     /// A non-negative number.
     Number,
     /// A selection, as pairs of value and label.
-    Choice(Vec<(String, String)>),
+    Select(Vec<(String, String)>),
     /// A checkbox.
-    Check,
+    Checkbox,
     /// A hidden field that preserves its value.
     Hidden,
 }
@@ -219,38 +221,41 @@ pub const UNEVEN: f64 = 1.3;
 
 /// Plain text as a line.
 pub fn text(text: impl Into<String>) -> Line {
-    vec![Bit::Text(text.into())]
+    vec![Inline::Text(text.into())]
 }
 
 /// A link.
-pub fn link(to: impl Into<String>, text: impl Into<String>) -> Bit {
-    Bit::Link { to: to.into(), text: text.into(), is_code: false }
+pub fn link(to: impl Into<String>, text: impl Into<String>) -> Inline {
+    Inline::Link { to: to.into(), text: text.into(), is_code: false }
 }
 
 /// A link to a component, under its ID.
-pub fn component(id: &str) -> Bit {
-    Bit::Link { to: format!("/component/{id}"), text: id.to_owned(), is_code: true }
+pub fn component(id: &str) -> Inline {
+    Inline::Link { to: format!("/component/{id}"), text: id.to_owned(), is_code: true }
 }
 
 /// Joins pieces with a separator.
-pub fn joined(bits: impl IntoIterator<Item = Bit>, between: &str) -> Line {
-    bits.into_iter().flat_map(|bit| [Bit::Text(between.to_owned()), bit]).skip(1).collect()
+pub fn joined(inlines: impl IntoIterator<Item = Inline>, separator: &str) -> Line {
+    inlines.into_iter().flat_map(|inline| [Inline::Text(separator.to_owned()), inline]).skip(1).collect()
 }
 
 /// Renders a state as an icon and its name.
 pub fn state(state: State) -> Line {
-    let word = state.word().to_owned();
-    let is_bad = matches!(state, State::Unhealthy | State::Exited);
-    vec![Bit::Mark(state), if is_bad { Bit::Bad(word) } else { Bit::Text(word) }]
+    let label = state.name().to_owned();
+    let is_failure = matches!(state, State::Unhealthy | State::Exited);
+    vec![Inline::StateIcon(state), if is_failure { Inline::Alert(label) } else { Inline::Text(label) }]
 }
 
 /// A point in time and how long ago that is.
-pub fn since(at: SystemTime) -> Line {
-    vec![Bit::Time(at), Bit::Text(format!(", {}", span(at.elapsed().unwrap_or_default())))]
+pub fn since(time: SystemTime) -> Line {
+    vec![
+        Inline::Time(time),
+        Inline::Text(format!(", {}", format_duration(time.elapsed().unwrap_or_default()))),
+    ]
 }
 
 /// Converts milliseconds since the epoch to a time. Returns `None` for 0.
-pub fn at(ms: i64) -> Option<SystemTime> {
+pub fn time_from_millis(ms: i64) -> Option<SystemTime> {
     let ms = u64::try_from(ms).ok().filter(|ms| *ms > 0)?;
     Some(SystemTime::UNIX_EPOCH + Duration::from_millis(ms))
 }
@@ -259,8 +264,8 @@ pub fn at(ms: i64) -> Option<SystemTime> {
 pub fn number(number: u64) -> String {
     let digits = number.to_string();
     let mut grouped = String::with_capacity(digits.len() + digits.len() / 3);
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             grouped.push(',');
         }
         grouped.push(digit);
@@ -269,8 +274,8 @@ pub fn number(number: u64) -> String {
 }
 
 /// `1 target`, `2 targets`
-pub fn count(count: usize, one: &str) -> String {
-    format!("{} {one}{}", number(count as u64), if count == 1 { "" } else { "s" })
+pub fn count(count: usize, noun: &str) -> String {
+    format!("{} {noun}{}", number(count as u64), if count == 1 { "" } else { "s" })
 }
 
 /// Formats a component's throughput, such as `1,200 samples/s`. Empty if it has none.
@@ -283,7 +288,7 @@ pub fn rate(rates: Option<&Vec<Rate>>) -> String {
 }
 
 /// Formats a duration in a single unit.
-pub fn span(time: Duration) -> String {
+pub fn format_duration(time: Duration) -> String {
     let seconds = time.as_secs();
     match seconds {
         0 => format!("{} ms", time.as_millis()),
@@ -302,7 +307,8 @@ mod tests {
     fn numbers_and_durations_are_human_readable() {
         assert_eq!([0, 999, 1000, 1_234_567].map(number), ["0", "999", "1,000", "1,234,567"]);
         assert_eq!((count(1, "target"), count(0, "target")), ("1 target".to_owned(), "0 targets".to_owned()));
-        let spans = [7, 119_000, 120_000, 7_200_000, 200_000_000].map(Duration::from_millis).map(span);
+        let spans =
+            [7, 119_000, 120_000, 7_200_000, 200_000_000].map(Duration::from_millis).map(format_duration);
         assert_eq!(spans, ["7 ms", "119 s", "2 min", "2 h", "2 d"]);
     }
 }

@@ -12,11 +12,11 @@ use axum::http::header::ACCEPT_ENCODING;
 use model::{Labels, LabelsBuilder};
 use prometheus::Registry;
 use runtime::{Controller, Source};
-use scrape::{Health, Place, PoolTargets, Status, Target, TargetBoard, TargetSource};
+use scrape::{Health, PoolTargets, Registration, Status, Target, TargetRegistry, TargetSource};
 use syntax::Stability;
 use tokio::runtime::Handle;
 
-use super::{Asked, frame, html, packed, page, text};
+use super::{PageRequest, compression, frame, html, page, text};
 use crate::{Api, Flows, Metrics, Phase, Rates};
 
 const NODES: u8 = 150;
@@ -28,9 +28,9 @@ const MAX_BYTES: usize = 100 << 10;
 static FAMILIES: [&[::component::Registration]; 1] = [prometheus_components::COMPONENTS];
 
 /// The share of one node.
-struct Share(PoolTargets);
+struct NodeShare(PoolTargets);
 
-impl TargetSource for Share {
+impl TargetSource for NodeShare {
     fn targets(&self) -> PoolTargets {
         self.0.clone()
     }
@@ -63,7 +63,7 @@ fn target(number: usize) -> Arc<Target> {
 
 struct Member {
     api: Api,
-    _targets: Place,
+    _targets: Registration,
 }
 
 fn member(network: &Network, clock: &Clock, last: u8) -> Member {
@@ -80,8 +80,8 @@ fn member(network: &Network, clock: &Clock, last: u8) -> Member {
         targets: numbers.map(target).collect(),
         ..PoolTargets::default()
     };
-    let targets = TargetBoard::default();
-    let place = targets.put(&share.pool.clone(), Arc::new(Share(share)));
+    let targets = TargetRegistry::default();
+    let registration = targets.register(&share.pool.clone(), Arc::new(NodeShare(share)));
     let controller = Controller::start(runtime::Options {
         families: &FAMILIES,
         services: ::component::Services::default(),
@@ -97,9 +97,9 @@ fn member(network: &Network, clock: &Clock, last: u8) -> Member {
     let api = Api {
         registrations: Arc::default(),
         name: name.into(),
-        reloads: crate::Reloads::new(controller.clone(), Path::new("")),
+        reloader: crate::Reloader::new(controller.clone(), Path::new("")),
         controller,
-        logging: self_telemetry::logging::Logging::silent(),
+        logging: self_telemetry::logging::Logging::uninstalled(),
         cluster: Some(cluster.clone()),
         node: self_telemetry::scale::Node::new(targets.clone(), true, None, None),
         targets,
@@ -108,12 +108,12 @@ fn member(network: &Network, clock: &Clock, last: u8) -> Member {
         metrics: Arc::new(Metrics::new("", "", "").unwrap()),
         phase: Phase::default(),
         is_private: true,
-        patience: crate::PATIENCE,
-        has_support: true,
+        peer_timeout: crate::PEER_QUERY_TIMEOUT,
+        support_bundle_enabled: true,
         data,
     };
-    crate::answer_peers(&api, &cluster);
-    Member { api, _targets: place }
+    crate::register_peer_handlers(&api, &cluster);
+    Member { api, _targets: registration }
 }
 
 /// Chains of components that relabel.
@@ -148,14 +148,14 @@ async fn large_cluster_pages_stay_small() {
         ("/graph", "300 components"),
         ("/debug", "prometheus.relabel.r299"),
     ] {
-        let begun = Instant::now();
-        let asked = Asked::new(&path.parse().unwrap(), "");
-        let page = page(api, &asked, Duration::from_secs(1)).await.unwrap();
-        let html = html::whole(&page, &frame(api, "", &asked.path, String::new()));
-        assert!(html.contains(part), "{path} lacks {part}: {}", text::whole(&page));
+        let started = Instant::now();
+        let request = PageRequest::new(&path.parse().unwrap(), "");
+        let page = page(api, &request, Duration::from_secs(1)).await.unwrap();
+        let html = html::render(&page, &frame(api, "", &request.path, String::new()));
+        assert!(html.contains(part), "{path} lacks {part}: {}", text::render(&page));
         let browser = HeaderMap::from_iter([(ACCEPT_ENCODING, "gzip".parse().unwrap())]);
-        let (_, sent) = packed::packed(html, &browser);
-        println!("{path}: {} KB in {:?}", sent.len() >> 10, begun.elapsed());
+        let (_, sent) = compression::compress(html, &browser);
+        println!("{path}: {} KB in {:?}", sent.len() >> 10, started.elapsed());
         assert!(sent.len() <= MAX_BYTES, "{path} has {} bytes", sent.len());
     }
 }

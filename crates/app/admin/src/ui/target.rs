@@ -4,35 +4,35 @@ use std::time::SystemTime;
 
 use serde_json::Value;
 
-use super::page::{self, Bit, Line, Page, Part, Table, link, text};
-use super::{Asked, query, without};
+use super::page::{self, Inline, Line, Page, Part, Table, link, text};
+use super::{PageRequest, partial_data_notes, query};
 use crate::api::explain;
-use crate::api::listing::{self, Row, Wanted};
-use crate::{Api, zones_in_words};
+use crate::api::listing::{self, TargetFilter, TargetRow};
+use crate::{Api, describe_zones};
 
-pub(super) async fn page(api: &Api, place: &str, asked: &Asked) -> Option<Page> {
-    let (pool, key) = place.rsplit_once('/')?;
+pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Option<Page> {
+    let (pool, key) = location.rsplit_once('/')?;
     // Only the owner knows the target's status, and it may be another node.
-    let word = |name: &str| asked.get(name).to_owned();
-    let wanted = Wanted {
+    let text_of = |name: &str| request.get(name).to_owned();
+    let filter = TargetFilter {
         pool: pool.to_owned(),
         key: key.to_owned(),
-        node: word("node"),
-        url: word("url"),
+        node: text_of("node"),
+        url: text_of("url"),
         rows: 1,
-        ..Wanted::default()
+        ..TargetFilter::default()
     };
     let explained = explain::by_key(api, pool, u64::from_str_radix(key, 16).ok()?);
-    let ((found, mut silent), explained) = tokio::join!(listing::everywhere(api, &wanted), explained);
+    let ((found, mut unresponsive), explained) = tokio::join!(listing::cluster_wide(api, &filter), explained);
     let mut row = found.rows.into_iter().next();
-    if row.is_none() && !wanted.node.is_empty() {
+    if row.is_none() && !filter.node.is_empty() {
         // The target may have moved to another node.
-        let wanted = Wanted { node: String::new(), ..wanted };
-        let (found, warnings) = listing::everywhere(api, &wanted).await;
-        (row, silent) = (found.rows.into_iter().next(), warnings);
+        let filter = TargetFilter { node: String::new(), ..filter };
+        let (found, warnings) = listing::cluster_wide(api, &filter).await;
+        (row, unresponsive) = (found.rows.into_iter().next(), warnings);
     }
     let row = match (row, &explained) {
-        (None, None) if silent.is_empty() => return None,
+        (None, None) if unresponsive.is_empty() => return None,
         // The target may currently have no owner.
         (row, _) => row.unwrap_or_default(),
     };
@@ -40,24 +40,26 @@ pub(super) async fn page(api: &Api, place: &str, asked: &Asked) -> Option<Page> 
     let known = target["scrapeUrl"].as_str().unwrap_or_default();
     let url = if row.url.is_empty() { known } else { &row.url };
     let mut health = match (&*row.health, &row.error) {
-        ("down", error) => vec![Bit::Bad(format!("Down: {error}"))],
+        ("down", error) => vec![Inline::Alert(format!("Down: {error}"))],
         ("up", _) => text("Up"),
-        _ if !silent.is_empty() => text("Unknown: its owner may be a node that did not respond"),
+        _ if !unresponsive.is_empty() => text("Unknown: its owner may be a node that did not respond"),
         _ => text("Not scraped yet"),
     };
-    if let Some(since) = page::at(row.since_ms) {
-        health.push(Bit::Text(" since ".to_owned()));
+    if let Some(since) = page::time_from_millis(row.since_ms) {
+        health.push(Inline::Text(" since ".to_owned()));
         health.extend(page::since(since));
     }
     let title = if url.is_empty() { key } else { url };
-    let mut parts =
-        vec![Part::Answer { title: title.to_owned(), more: vec![health] }, Part::Notes(without(silent))];
+    let mut parts = vec![
+        Part::Summary { title: title.to_owned(), details: vec![health] },
+        Part::Notes(partial_data_notes(unresponsive)),
+    ];
     parts.push(Part::Columns(vec![
         Part::Section("Ownership", vec![Part::List("owner", owner(&target, &row, pool))]),
-        Part::Section("Last scrape", vec![Part::List("last", last(&row, url))]),
+        Part::Section("Last scrape", vec![Part::List("last", last_scrape(&row, url))]),
         Part::Section("Target labels", vec![Part::List("labels", labels(&target["labels"]))]),
     ]));
-    parts.push(Part::Section("Origin", vec![Part::Table(way(&target, pool))]));
+    parts.push(Part::Section("Origin", vec![Part::Table(origin_table(&target, pool))]));
     parts.push(Part::Section(
         "Discovered labels",
         vec![Part::List("discovered", labels(&target["discoveredLabels"]))],
@@ -66,7 +68,7 @@ pub(super) async fn page(api: &Api, place: &str, asked: &Asked) -> Option<Page> 
 }
 
 /// Keeps the items with a non-empty value.
-fn said(items: Vec<(&str, String)>) -> Vec<(String, Line)> {
+fn non_empty(items: Vec<(&str, String)>) -> Vec<(String, Line)> {
     items
         .into_iter()
         .filter(|(_, value)| !value.is_empty())
@@ -78,49 +80,49 @@ fn time(value: &Value) -> Option<SystemTime> {
     Some(value.as_str()?.parse::<jiff::Timestamp>().ok()?.into())
 }
 
-fn owner(target: &Value, row: &Row, pool: &str) -> Vec<(String, Line)> {
-    let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+fn owner(target: &Value, row: &TargetRow, pool: &str) -> Vec<(String, Line)> {
+    let text_of = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let node = row.node.clone();
     let views = target["views"].as_array().into_iter().flatten();
-    let holder = views.filter(|view| view["stands"] == "held").find(|view| view["node"] == node);
+    let owner_view = views.filter(|view| view["stands"] == "held").find(|view| view["node"] == node);
     let mut list = Vec::new();
     if !node.is_empty() {
         list.push(("Node".to_owned(), vec![link(query("/targets", [("node", &*node)]), &*node)]));
     }
     if !node.is_empty() && target["views"].as_array().is_none_or(Vec::is_empty) {
-        let why = "clustering is disabled for its component, so every node scrapes all of its targets";
-        list.push(("Reason".to_owned(), text(why)));
+        let reason = "clustering is disabled for its component, so every node scrapes all of its targets";
+        list.push(("Reason".to_owned(), text(reason)));
     }
-    if let Some(holder) = holder {
-        list.extend(time(&holder["since"]).map(|at| ("Since".to_owned(), page::since(at))));
-        list.extend(said(vec![("Reason", word(&holder["reason"]))]));
+    if let Some(owner_view) = owner_view {
+        list.extend(time(&owner_view["since"]).map(|at| ("Since".to_owned(), page::since(at))));
+        list.extend(non_empty(vec![("Reason", text_of(&owner_view["reason"]))]));
     }
     if node.is_empty() {
         list.push(("Node".to_owned(), text("currently unassigned")));
     }
     let is_shared = target["views"].as_array().is_some_and(|views| !views.is_empty());
-    let next = target["candidates"].as_array().into_iter().flatten().map(|next| word(&next["node"]));
+    let next = target["candidates"].as_array().into_iter().flatten().map(|next| text_of(&next["node"]));
     let next: Vec<String> = next.filter(|next| is_shared && *next != node).take(3).collect();
     // This node has no schedule for a target that only other nodes know.
     let when = target["slots"]["phaseMs"].as_u64().map(|phase| {
-        let interval = word(&target["scrapeInterval"]);
+        let interval = text_of(&target["scrapeInterval"]);
         format!("every {interval} at offset {phase} ms, on any node")
     });
     let wait = time(&target["slots"]["next"]).and_then(|at| at.duration_since(SystemTime::now()).ok());
-    list.extend(said(vec![
-        ("Zone", zones_in_words(target).unwrap_or_default()),
+    list.extend(non_empty(vec![
+        ("Zone", describe_zones(target).unwrap_or_default()),
         ("Next candidates", next.join(", then ")),
         ("Schedule", when.unwrap_or_default()),
-        ("Next scrape", wait.map(|wait| format!("in {}", page::span(wait))).unwrap_or_default()),
+        ("Next scrape", wait.map(|wait| format!("in {}", page::format_duration(wait))).unwrap_or_default()),
     ]));
     list.push(("Component".to_owned(), vec![page::component(pool)]));
     list
 }
 
-fn last(row: &Row, url: &str) -> Vec<(String, Line)> {
-    let ago = page::at(row.last_ms).map(|at| at.elapsed().unwrap_or_default());
-    said(vec![
-        ("Time", ago.map_or("not yet".to_owned(), |ago| format!("{} ago", page::span(ago)))),
+fn last_scrape(row: &TargetRow, url: &str) -> Vec<(String, Line)> {
+    let ago = page::time_from_millis(row.last_ms).map(|time| time.elapsed().unwrap_or_default());
+    non_empty(vec![
+        ("Time", ago.map_or("not yet".to_owned(), |ago| format!("{} ago", page::format_duration(ago)))),
         ("Duration", format!("{} ms", row.took_ms)),
         ("Result", page::count(row.samples, "sample")),
         ("Try it", format!("curl '{}'", url.replace('\'', "%27"))),
@@ -130,19 +132,21 @@ fn last(row: &Row, url: &str) -> Vec<(String, Line)> {
 fn labels(labels: &Value) -> Vec<(String, Line)> {
     let labels = labels.as_object().into_iter().flatten();
     labels
-        .map(|(name, value)| (name.clone(), vec![Bit::Code(value.as_str().unwrap_or_default().to_owned())]))
+        .map(|(name, value)| {
+            (name.clone(), vec![Inline::Code(value.as_str().unwrap_or_default().to_owned())])
+        })
         .collect()
 }
 
 /// Lists the components that the target passed through, with the changes that their rules made.
-fn way(target: &Value, pool: &str) -> Table {
+fn origin_table(target: &Value, pool: &str) -> Table {
     let mut rows: Vec<Vec<Line>> = Vec::new();
     for hop in target["way"].as_array().into_iter().flatten() {
         let component = vec![page::component(hop["component"].as_str().unwrap_or_default())];
         let steps = hop["steps"].as_array().map_or(&[][..], Vec::as_slice);
-        let idle: Vec<String> =
+        let unused_rules: Vec<String> =
             hop["rulesWithoutEffect"].as_array().into_iter().flatten().map(Value::to_string).collect();
-        if steps.is_empty() && idle.is_empty() {
+        if steps.is_empty() && unused_rules.is_empty() {
             rows.push(vec![component, Line::new(), text("provides the target")]);
             continue;
         }
@@ -154,11 +158,11 @@ fn way(target: &Value, pool: &str) -> Table {
                 text(changes.collect::<Vec<_>>().join(", ")),
             ]);
         }
-        if !idle.is_empty() {
+        if !unused_rules.is_empty() {
             rows.push(vec![
                 component,
                 Line::new(),
-                vec![Bit::Soft(format!("no effect: rule {}", idle.join(", ")))],
+                vec![Inline::Muted(format!("no effect: rule {}", unused_rules.join(", ")))],
             ]);
         }
     }
@@ -168,6 +172,7 @@ fn way(target: &Value, pool: &str) -> Table {
 
 /// `job: "" → "a"`
 fn change(change: &Value) -> String {
-    let word = |field: &str| change[field].as_str().map_or("none".to_owned(), |value| format!("{value:?}"));
-    format!("{}: {} → {}", change["label"].as_str().unwrap_or_default(), word("before"), word("after"))
+    let text_of =
+        |field: &str| change[field].as_str().map_or("none".to_owned(), |value| format!("{value:?}"));
+    format!("{}: {} → {}", change["label"].as_str().unwrap_or_default(), text_of("before"), text_of("after"))
 }

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use super::page::{
-    self, Bit, Control, Field, Form, Line, Page, Part, State, Table, count, link, number, span, text,
+    self, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, format_duration, link, number,
+    text,
 };
-use super::{Asked, query, without};
+use super::{PageRequest, partial_data_notes, query};
 use crate::Api;
-use crate::api::dropped::{self, Dropped, Question};
-use crate::api::listing::{self, Listing, Order, Row, Wanted};
+use crate::api::dropped::{self, DroppedQuery, DroppedTarget};
+use crate::api::listing::{self, SortOrder, TargetFilter, TargetListing, TargetRow};
 
 /// Rows of a page.
-const ROWS: usize = 100;
+const PAGE_SIZE: usize = 100;
 /// The value of the `health` parameter that selects dropped targets.
 const DROPPED: &str = "dropped";
 /// Causes that are listed.
@@ -23,45 +24,45 @@ const MAX_LINKED: usize = 500;
 /// The last reachable page. Further targets require a filter.
 const MAX_PAGE: usize = 1_000;
 
-pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
-    let at = asked.get("page").parse::<usize>().unwrap_or(1).clamp(1, MAX_PAGE);
-    if asked.get("health") == DROPPED {
-        return left_out(api, asked, at);
+pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
+    let page_number = request.get("page").parse::<usize>().unwrap_or(1).clamp(1, MAX_PAGE);
+    if request.get("health") == DROPPED {
+        return dropped_page(api, request, page_number);
     }
-    let word = |name: &str| asked.get(name).to_owned();
-    let wanted = Wanted {
-        q: asked.get("q").to_lowercase(),
-        job: word("job"),
-        node: word("node"),
-        pool: word("pool"),
-        health: word("health"),
-        rows: at * ROWS,
-        order: Order::named(asked.get("sort")).unwrap_or_default(),
-        ..Wanted::default()
+    let text_of = |name: &str| request.get(name).to_owned();
+    let target_filter = TargetFilter {
+        q: request.get("q").to_lowercase(),
+        job: text_of("job"),
+        node: text_of("node"),
+        pool: text_of("pool"),
+        health: text_of("health"),
+        rows: page_number * PAGE_SIZE,
+        order: SortOrder::from_param(request.get("sort")).unwrap_or_default(),
+        ..TargetFilter::default()
     };
-    let (listing, warnings) = listing::everywhere(api, &wanted).await;
+    let (listing, warnings) = listing::cluster_wide(api, &target_filter).await;
     let title = match (listing.found, listing.down) {
-        (0, _) if listing.all == 0 && asked.query.is_empty() => "No targets".to_owned(),
+        (0, _) if listing.all == 0 && request.query.is_empty() => "No targets".to_owned(),
         (0, _) => "No targets match".to_owned(),
         (found, 0) => format!("{}, none down", count(found, "target")),
         (found, 1) => format!("1 of {} is down", count(found, "target")),
         (found, down) => format!("{} of {} are down", number(down as u64), count(found, "target")),
     };
     let title = if warnings.is_empty() { title } else { format!("{title}, on the nodes that responded") };
-    let more = match (asked.query.is_empty(), listing.all) {
+    let more = match (request.query.is_empty(), listing.all) {
         (true, 0) => sources(api),
         (true, _) => {
             vec![vec![link(query("/targets", [("health", DROPPED)]), "Show dropped targets")]]
         }
         (false, _) => vec![vec![link("/targets", "Show all")]],
     };
-    let more = if listing.found == 0 && !asked.get("q").is_empty() {
-        let among = query("/targets", [("health", DROPPED), ("q", asked.get("q"))]);
-        more.into_iter().chain([vec![link(among, "Search dropped targets")]]).collect()
+    let more = if listing.found == 0 && !request.get("q").is_empty() {
+        let dropped_search = query("/targets", [("health", DROPPED), ("q", request.get("q"))]);
+        more.into_iter().chain([vec![link(dropped_search, "Search dropped targets")]]).collect()
     } else {
         more
     };
-    let at = at.min(listing.shown.div_ceil(ROWS).max(1));
+    let page_number = page_number.min(listing.shown.div_ceil(PAGE_SIZE).max(1));
     let table = Table {
         id: "targets",
         columns: &[
@@ -73,17 +74,17 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
             "~Duration#",
             "Samples#",
         ],
-        rows: listing.rows.iter().skip((at - 1) * ROWS).take(ROWS).map(row).collect(),
+        rows: listing.rows.iter().skip((page_number - 1) * PAGE_SIZE).take(PAGE_SIZE).map(row).collect(),
         empty: text("None."),
     };
     let parts = vec![
-        Part::Answer { title, more },
-        Part::Notes(without(warnings)),
-        Part::Form(filter(api, &listing, asked)),
+        Part::Summary { title, details: more },
+        Part::Notes(partial_data_notes(warnings)),
+        Part::Form(filter(api, &listing, request)),
         Part::Table(causes(&listing)),
         Part::Section(
             "Targets",
-            vec![Part::Table(table), Part::Pages(pages(at, listing.shown, ROWS, asked))],
+            vec![Part::Table(table), Part::Pages(pages(page_number, listing.shown, PAGE_SIZE, request))],
         ),
     ];
     Page { title: count(listing.shown, "target"), parts }
@@ -95,24 +96,29 @@ fn sources(api: &Api) -> Vec<Line> {
         return vec![text("No scrape components are configured.")];
     }
     let all = api.controller.components().into_iter().filter(|one| one.name.starts_with("discovery."));
-    let says = all.map(|one| vec![page::component(&one.id), Bit::Text(format!(": {}", one.health.message))]);
+    let messages =
+        all.map(|one| vec![page::component(&one.id), Inline::Text(format!(": {}", one.health.message))]);
     let dropped = vec![link(query("/targets", [("health", DROPPED)]), "Show dropped targets")];
-    says.take(MAX_SOURCES).chain([dropped]).collect()
+    messages.take(MAX_SOURCES).chain([dropped]).collect()
 }
 
 /// Lists the discovered targets that are not scraped.
-fn left_out(api: &Api, asked: &Asked, at: usize) -> Page {
-    let question = Question { q: asked.get("q").to_owned(), limit: ROWS, after: (at - 1) * ROWS };
-    let (count, all) = dropped::all(api, &question);
+fn dropped_page(api: &Api, request: &PageRequest, page_number: usize) -> Page {
+    let query = DroppedQuery {
+        q: request.get("q").to_owned(),
+        limit: PAGE_SIZE,
+        after: (page_number - 1) * PAGE_SIZE,
+    };
+    let (count, all) = dropped::all(api, &query);
     let title = match count {
-        0 if !question.q.is_empty() => "No dropped targets match".to_owned(),
+        0 if !query.q.is_empty() => "No dropped targets match".to_owned(),
         0 => "All discovered targets are scraped".to_owned(),
         _ => format!("{} not scraped", page::count(count, "discovered target")),
     };
-    let row = |one: Dropped| {
-        let why = one.rule.map_or(one.why.clone(), |rule| format!("rule {rule}: {}", one.why));
-        let labels = vec![Bit::Soft(one.labels.to_string())];
-        vec![vec![Bit::Code(one.address)], vec![page::component(&one.component)], text(why), labels]
+    let row = |one: DroppedTarget| {
+        let reason = one.rule.map_or(one.why.clone(), |rule| format!("rule {rule}: {}", one.why));
+        let labels = vec![Inline::Muted(one.labels.to_string())];
+        vec![vec![Inline::Code(one.address)], vec![page::component(&one.component)], text(reason), labels]
     };
     let table = Table {
         id: "dropped",
@@ -121,10 +127,10 @@ fn left_out(api: &Api, asked: &Asked, at: usize) -> Page {
         empty: text("None."),
     };
     let more = vec![vec![link("/targets", "Show active targets")]];
-    let pages = Part::Pages(pages(at, count, ROWS, asked));
-    let mut filter = filter(api, &Listing::default(), asked);
+    let pages = Part::Pages(pages(page_number, count, PAGE_SIZE, request));
+    let mut filter = filter(api, &TargetListing::default(), request);
     filter.fields.retain(|field| ["q", "health"].contains(&field.name));
-    let parts = vec![Part::Answer { title, more }, Part::Form(filter), Part::Table(table), pages];
+    let parts = vec![Part::Summary { title, details: more }, Part::Form(filter), Part::Table(table), pages];
     Page { title: "Dropped targets".to_owned(), parts }
 }
 
@@ -137,45 +143,52 @@ pub(super) fn state(health: &str) -> State {
     }
 }
 
-fn row(target: &Row) -> Vec<Line> {
-    let ago = page::at(target.last_ms).map(|at| at.elapsed().unwrap_or_default());
+fn row(target: &TargetRow) -> Vec<Line> {
+    let ago = page::time_from_millis(target.last_ms).map(|time| time.elapsed().unwrap_or_default());
     // Pools of replicas end in `#1` and so on.
-    let place = format!("/target/{}/{}", target.pool.replace('#', "%23"), target.key);
+    let location = format!("/target/{}/{}", target.pool.replace('#', "%23"), target.key);
     let url = if target.url.len() <= MAX_LINKED { &*target.url } else { "" };
-    let to = query(&place, [("node", &*target.node), ("url", url)]);
+    let to = query(&location, [("node", &*target.node), ("url", url)]);
     vec![
-        vec![Bit::Mark(state(&target.health)), Bit::Link { to, text: target.url.clone(), is_code: true }],
+        vec![
+            Inline::StateIcon(state(&target.health)),
+            Inline::Link { to, text: target.url.clone(), is_code: true },
+        ],
         vec![match target.error.is_empty() {
-            true => Bit::Soft(target.labels.clone()),
-            false => Bit::Bad(target.error.clone()),
+            true => Inline::Muted(target.labels.clone()),
+            false => Inline::Alert(target.error.clone()),
         }]
         .into_iter()
-        .chain(name(target).map(Bit::Soft))
+        .chain(name(target).map(Inline::Muted))
         .collect(),
         text(&target.job),
         text(&target.node),
         text(ago.map_or("not yet".to_owned(), |ago| format!("{} s ago", ago.as_secs()))),
-        text(span(Duration::from_millis(target.took_ms))),
+        text(format_duration(Duration::from_millis(target.took_ms))),
         text(number(target.samples as u64)),
     ]
 }
 
 /// Returns the instance of a failing target, if its URL does not contain it.
-fn name(target: &Row) -> Option<String> {
+fn name(target: &TargetRow) -> Option<String> {
     let is_new =
         !target.error.is_empty() && !target.instance.is_empty() && !target.url.contains(&target.instance);
     is_new.then(|| format!(" instance {}", target.instance))
 }
 
 /// Failures by job and cause, the commonest first.
-pub(super) fn causes(listing: &Listing) -> Table {
+pub(super) fn causes(listing: &TargetListing) -> Table {
     let mut causes: Vec<(usize, &String, &String)> = Vec::new();
-    for (job, of_job) in &listing.causes {
-        causes.extend(of_job.iter().map(|(cause, count)| (*count, job, cause)));
+    for (job, job_causes) in &listing.causes {
+        causes.extend(job_causes.iter().map(|(cause, count)| (*count, job, cause)));
     }
     causes.sort_by_key(|(count, ..)| std::cmp::Reverse(*count));
     let row = |(count, job, cause): (usize, &String, &String)| {
-        vec![vec![link(like(job, cause), job)], text(number(count as u64)), vec![Bit::Bad(cause.clone())]]
+        vec![
+            vec![link(cause_link(job, cause), job)],
+            text(number(count as u64)),
+            vec![Inline::Alert(cause.clone())],
+        ]
     };
     causes.truncate(MAX_CAUSES);
     let rest = listing.down.saturating_sub(causes.iter().map(|(count, ..)| count).sum()) as u64;
@@ -186,18 +199,18 @@ pub(super) fn causes(listing: &Listing) -> Table {
 }
 
 /// Links to a job's targets with this failure cause, by searching for its longest address-free part.
-fn like(job: &str, cause: &str) -> String {
+fn cause_link(job: &str, cause: &str) -> String {
     let shared = cause.split('…').max_by_key(|part| part.len()).unwrap_or_default();
     let shared = &shared[..shared.floor_char_boundary(MAX_LINKED)];
     let job = if job.len() <= MAX_LINKED { job } else { "" };
     query("/targets", [("job", job), ("health", "down"), ("q", shared.trim_matches([':', ' ']))])
 }
 
-fn filter(api: &Api, listing: &Listing, asked: &Asked) -> Form {
+fn filter(api: &Api, listing: &TargetListing, request: &PageRequest) -> Form {
     let choice = |name, label, choices: Vec<(String, String)>| {
         let all = (String::new(), "all".to_owned());
-        let control = Control::Choice(std::iter::once(all).chain(choices).collect());
-        Field { name, label, value: asked.get(name).to_owned(), control }
+        let control = Control::Select(std::iter::once(all).chain(choices).collect());
+        Field { name, label, value: request.get(name).to_owned(), control }
     };
     let same = |text: &String| (text.clone(), text.clone());
     let peers = api.cluster.as_ref().map(|cluster| cluster.peers()).unwrap_or_default();
@@ -206,7 +219,7 @@ fn filter(api: &Api, listing: &Listing, asked: &Asked) -> Form {
     let owned = |(value, text): (&str, &str)| (value.to_owned(), text.to_owned());
     let orders =
         [("", "down first"), ("duration", "slowest first"), ("samples", "largest first")].map(owned).into();
-    let q = asked.get("q").to_owned();
+    let q = request.get("q").to_owned();
     Form {
         action: None,
         button: "Filter",
@@ -219,25 +232,30 @@ fn filter(api: &Api, listing: &Listing, asked: &Asked) -> Form {
             Field {
                 name: "sort",
                 label: "Sort by",
-                value: asked.get("sort").to_owned(),
-                control: Control::Choice(orders),
+                value: request.get("sort").to_owned(),
+                control: Control::Select(orders),
             },
         ],
     }
 }
 
 /// `1 to 100 of 512`, and links to the pages around.
-pub(super) fn pages(at: usize, all: usize, rows: usize, asked: &Asked) -> Line {
+pub(super) fn pages(page_number: usize, all: usize, rows: usize, request: &PageRequest) -> Line {
     if all == 0 {
         return Line::new();
     }
-    let (from, to) = ((at - 1) * rows + 1, (at * rows).min(all));
+    let (from, to) = ((page_number - 1) * rows + 1, (page_number * rows).min(all));
     let mut line =
         text(format!("{} to {} of {}", number(from as u64), number(to as u64), number(all as u64)));
-    for (page, name, is_there) in [(at - 1, "Previous", at > 1), (at + 1, "Next", to < all && at < MAX_PAGE)]
-    {
-        if is_there {
-            line.extend([Bit::Text(" · ".to_owned()), link(asked.with("page", &page.to_string()), name)]);
+    for (page, name, exists) in [
+        (page_number - 1, "Previous", page_number > 1),
+        (page_number + 1, "Next", to < all && page_number < MAX_PAGE),
+    ] {
+        if exists {
+            line.extend([
+                Inline::Text(" · ".to_owned()),
+                link(request.with("page", &page.to_string()), name),
+            ]);
         }
     }
     line
@@ -249,16 +267,23 @@ mod tests {
 
     #[test]
     fn unlisted_causes_are_counted() {
-        let of = |job: usize| (job.to_string(), [("refused".to_owned(), 2)].into());
-        let rows =
-            causes(&Listing { down: 60, causes: (0..30).map(of).collect(), ..Listing::default() }).rows;
+        let job_causes_of = |job: usize| (job.to_string(), [("refused".to_owned(), 2)].into());
+        let rows = causes(&TargetListing {
+            down: 60,
+            causes: (0..30).map(job_causes_of).collect(),
+            ..TargetListing::default()
+        })
+        .rows;
         assert_eq!((rows.len(), &rows[MAX_CAUSES][1]), (MAX_CAUSES + 1, &text("20")));
     }
 
     #[test]
     fn pagination_links_to_adjacent_pages() {
-        let asked = Asked::new(&"/targets?job=a".parse().unwrap(), "");
-        let shown = |at| pages(at, 250, 100, &asked).len();
-        assert_eq!((shown(1), shown(2), shown(3), pages(1, 0, 100, &asked).len()), (3, 5, 3, 0));
+        let request = PageRequest::new(&"/targets?job=a".parse().unwrap(), "");
+        let link_count = |page_number| pages(page_number, 250, 100, &request).len();
+        assert_eq!(
+            (link_count(1), link_count(2), link_count(3), pages(1, 0, 100, &request).len()),
+            (3, 5, 3, 0)
+        );
     }
 }

@@ -3,64 +3,67 @@
 use std::fmt::Write as _;
 
 use super::html::timestamp;
-use super::page::{ALL_PROBLEMS, Bit, Column, Line, Page, Part, Problem, Table, count};
+use super::page::{ALL_PROBLEMS, Column, Inline, Line, Page, Part, ProblemView, Table, count};
 
 /// A longer cell does not widen its column.
-const WIDE: usize = 120;
+const MAX_COLUMN_WIDTH: usize = 120;
 
 /// The whole page.
-pub fn whole(page: &Page) -> String {
+pub fn render(page: &Page) -> String {
     let mut out = String::new();
     page.parts.iter().for_each(|part| write_part(part, &mut out));
     out
 }
 
 fn line(line: &Line) -> String {
-    clean(&joined(line))
+    sanitize(&joined(line))
 }
 
 fn joined(line: &Line) -> String {
     let mut out = String::new();
-    for bit in line {
-        match bit {
-            Bit::Text(text) | Bit::Soft(text) | Bit::Bad(text) | Bit::Code(text) | Bit::Link { text, .. } => {
+    for inline in line {
+        match inline {
+            Inline::Text(text)
+            | Inline::Muted(text)
+            | Inline::Alert(text)
+            | Inline::Code(text)
+            | Inline::Link { text, .. } => {
                 out.push_str(text);
             }
-            Bit::Mark(_) | Bit::Loads(_) => {}
-            Bit::Time(at) => out.push_str(&timestamp(*at)),
-            Bit::Course(values) => out.extend(course(values)),
+            Inline::StateIcon(_) | Inline::LoadBars(_) => {}
+            Inline::Time(index) => out.push_str(&timestamp(*index)),
+            Inline::Sparkline(values) => out.extend(sparkline(values)),
         }
     }
     out
 }
 
 /// Draws a sparkline of at most 20 bars.
-fn course(values: &[u64]) -> impl Iterator<Item = char> {
+fn sparkline(values: &[u64]) -> impl Iterator<Item = char> {
     const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-    let stretches = values.chunks(values.len().div_ceil(20).max(1));
-    let sums: Vec<u64> =
-        stretches.map(|stretch| stretch.iter().sum::<u64>() / stretch.len() as u64).collect();
-    let most = sums.iter().copied().max().unwrap_or_default().max(1);
-    sums.into_iter().map(move |sum| BARS[(sum * 7 / most) as usize])
+    let buckets = values.chunks(values.len().div_ceil(20).max(1));
+    let sums: Vec<u64> = buckets.map(|bucket| bucket.iter().sum::<u64>() / bucket.len() as u64).collect();
+    let max = sums.iter().copied().max().unwrap_or_default().max(1);
+    sums.into_iter().map(move |sum| BARS[(sum * 7 / max) as usize])
 }
 
 /// Replaces control characters, so that untrusted text cannot add lines or control the terminal.
-pub fn clean(text: &str) -> String {
+pub fn sanitize(text: &str) -> String {
     text.chars().map(|char| if char.is_control() { ' ' } else { char }).collect()
 }
 
 fn write_part(part: &Part, out: &mut String) {
     // Writing to a string can't fail.
     match part {
-        Part::Answer { title, more } => {
-            let _ = writeln!(out, "{}", clean(title));
+        Part::Summary { title, details: more } => {
+            let _ = writeln!(out, "{}", sanitize(title));
             for more in more {
                 let _ = writeln!(out, "{}", line(more));
             }
         }
         Part::Notes(notes) => {
             for note in notes {
-                let _ = writeln!(out, "\n{}", clean(note));
+                let _ = writeln!(out, "\n{}", sanitize(note));
             }
         }
         Part::Text(text) | Part::Pages(text) => {
@@ -81,7 +84,7 @@ fn write_part(part: &Part, out: &mut String) {
         Part::Table(table) => write_table(table, out),
         Part::List(_, items) => {
             for (name, text) in items {
-                let _ = writeln!(out, "  {}: {}", clean(name), line(text));
+                let _ = writeln!(out, "  {}: {}", sanitize(name), line(text));
             }
         }
         Part::Code(_, lines) => {
@@ -94,13 +97,14 @@ fn write_part(part: &Part, out: &mut String) {
     }
 }
 
-fn write_problem(problem: &Problem, out: &mut String) {
-    let Problem { state, what, on, why, since, meanwhile, advice, .. } = problem;
-    let what = clean(what);
-    let since = since.map(|at| format!(" since {}", timestamp(at))).unwrap_or_default();
-    let _ = writeln!(out, "\n{}: {what}{since}\n  {}\n  {}", state.word(), line(on), clean(why));
+fn write_problem(problem: &ProblemView, out: &mut String) {
+    let ProblemView { state, title: what, subject: on, error: why, since, impact: meanwhile, advice, .. } =
+        problem;
+    let what = sanitize(what);
+    let since = since.map(|index| format!(" since {}", timestamp(index))).unwrap_or_default();
+    let _ = writeln!(out, "\n{}: {what}{since}\n  {}\n  {}", state.name(), line(on), sanitize(why));
     for more in [meanwhile, advice].into_iter().filter(|more| !more.is_empty()) {
-        let _ = writeln!(out, "  {}", clean(more));
+        let _ = writeln!(out, "  {}", sanitize(more));
     }
 }
 
@@ -112,14 +116,15 @@ fn write_table(table: &Table, out: &mut String) {
         }
         return;
     }
-    let mut columns = table.shown();
-    columns.retain(|column| !column.head.is_empty() || !column.is_extra); // charts
-    let heads: Vec<String> = columns.iter().map(|column| column.head.to_owned()).collect();
-    let cells = |row: &Vec<Line>| columns.iter().filter_map(|column| row.get(column.at)).map(line).collect();
-    let rows: Vec<Vec<String>> = std::iter::once(heads).chain(table.rows.iter().map(cells)).collect();
-    let width = |at: usize| {
-        let widths = rows.iter().filter_map(|row| row.get(at)).map(|cell| cell.chars().count());
-        widths.filter(|width| *width <= WIDE).max().unwrap_or(0)
+    let mut columns = table.visible_columns();
+    columns.retain(|column| !column.heading.is_empty() || !column.is_extra); // charts
+    let headings: Vec<String> = columns.iter().map(|column| column.heading.to_owned()).collect();
+    let cells =
+        |row: &Vec<Line>| columns.iter().filter_map(|column| row.get(column.index)).map(line).collect();
+    let rows: Vec<Vec<String>> = std::iter::once(headings).chain(table.rows.iter().map(cells)).collect();
+    let width = |index: usize| {
+        let widths = rows.iter().filter_map(|row| row.get(index)).map(|cell| cell.chars().count());
+        widths.filter(|width| *width <= MAX_COLUMN_WIDTH).max().unwrap_or(0)
     };
     let widths: Vec<usize> = (0..columns.len()).map(width).collect();
     for row in &rows {

@@ -7,20 +7,20 @@ use axum::response::{IntoResponse, Response};
 use serde_json::json;
 use syntax::{Statement, Value};
 
-use super::Asked;
-use super::page::{self, Bit, Control, Field, Form, Page, Part, Table, count, text};
+use super::PageRequest;
+use super::page::{self, Control, Field, Form, Inline, Page, Part, Table, count, text};
 use super::targets::pages;
-use crate::api::dropped::Question;
-use crate::{Api, answered, failed, success};
+use crate::api::dropped::DroppedQuery;
+use crate::{Api, error_response, respond_on_data_runtime, success};
 
 /// Elements of a page.
-const ROWS: usize = 50;
+const PAGE_SIZE: usize = 50;
 /// A longer list gets its own page.
-const LONG: usize = 10;
+const MAX_INLINE_ELEMENTS: usize = 10;
 
 /// The elements of an attribute, if it is a long list.
-pub(super) fn long(statement: &Statement) -> Option<(&str, &[Value])> {
-    list(statement).filter(|(_, elements)| elements.len() > LONG)
+pub(super) fn long_list(statement: &Statement) -> Option<(&str, &[Value])> {
+    list(statement).filter(|(_, elements)| elements.len() > MAX_INLINE_ELEMENTS)
 }
 
 fn list(statement: &Statement) -> Option<(&str, &[Value])> {
@@ -31,7 +31,7 @@ fn list(statement: &Statement) -> Option<(&str, &[Value])> {
 }
 
 /// Parses the path of a value into the component, `arguments` or `exports`, and the name.
-pub(super) fn place(path: &str) -> Option<(&str, &str, &str)> {
+pub(super) fn parse_path(path: &str) -> Option<(&str, &str, &str)> {
     let (before, name) = path.rsplit_once('/')?;
     let (id, kind) = before.rsplit_once('/')?;
     ["arguments", "exports"].contains(&kind).then_some((id, kind, name))
@@ -46,12 +46,12 @@ async fn find(
     let component = api.controller.component(id).await?;
     let body = if kind == "arguments" { component.arguments } else { component.exports };
     let (_, elements) = body.iter().filter_map(list).find(|(known, _)| *known == name)?;
-    let wanted = q.to_lowercase();
+    let search = q.to_lowercase();
     let found: Vec<(usize, String)> = elements
         .iter()
         .map(Value::to_string)
         .enumerate()
-        .filter(|(_, element)| wanted.is_empty() || element.to_lowercase().contains(&wanted))
+        .filter(|(_, element)| search.is_empty() || element.to_lowercase().contains(&search))
         .collect();
     Some((elements.len(), found))
 }
@@ -60,43 +60,52 @@ async fn find(
 pub(crate) async fn as_json(
     State(api): State<Api>,
     Path(path): Path<String>,
-    Query(asked): Query<Question>,
+    Query(request): Query<DroppedQuery>,
 ) -> Response {
     let data = api.data.clone();
-    let answer = async move {
-        let Some((_, found)) = find(&api, place(&path).unwrap_or_default(), &asked.q).await else {
-            return failed(StatusCode::NOT_FOUND, "not_found", &format!("no list exists at {path:?}"));
+    let response = async move {
+        let Some((_, found)) = find(&api, parse_path(&path).unwrap_or_default(), &request.q).await else {
+            return error_response(
+                StatusCode::NOT_FOUND,
+                "not_found",
+                &format!("no list exists at {path:?}"),
+            );
         };
-        let shown: Vec<_> = found.iter().skip(asked.after).take(asked.limit).map(|(_, text)| text).collect();
-        Json(success(json!({ "count": found.len(), "elements": shown }), Vec::new())).into_response()
+        let elements: Vec<_> =
+            found.iter().skip(request.after).take(request.limit).map(|(_, text)| text).collect();
+        Json(success(json!({ "count": found.len(), "elements": elements }), Vec::new())).into_response()
     };
-    answered(&data, answer).await
+    respond_on_data_runtime(&data, response).await
 }
 
-pub(super) async fn page(api: &Api, (id, kind, name): (&str, &str, &str), asked: &Asked) -> Option<Page> {
-    let (all, found) = find(api, (id, kind, name), asked.get("q")).await?;
-    let last = found.len().div_ceil(ROWS).max(1);
-    let at = asked.get("page").parse().unwrap_or(1).clamp(1, last);
+pub(super) async fn page(
+    api: &Api,
+    (id, kind, name): (&str, &str, &str),
+    request: &PageRequest,
+) -> Option<Page> {
+    let (all, found) = find(api, (id, kind, name), request.get("q")).await?;
+    let last = found.len().div_ceil(PAGE_SIZE).max(1);
+    let page_number = request.get("page").parse().unwrap_or(1).clamp(1, last);
     let row = |(number, element): &(usize, String)| {
-        vec![text(page::number(*number as u64 + 1)), vec![Bit::Code(element.clone())]]
+        vec![text(page::number(*number as u64 + 1)), vec![Inline::Code(element.clone())]]
     };
     let table = Table {
         id: "value",
         columns: &["No.#", "Element"],
-        rows: found.iter().skip((at - 1) * ROWS).take(ROWS).map(row).collect(),
+        rows: found.iter().skip((page_number - 1) * PAGE_SIZE).take(PAGE_SIZE).map(row).collect(),
         empty: text("No elements match."),
     };
     let field = Field {
         name: "q",
         label: "Contains",
-        value: asked.get("q").to_owned(),
+        value: request.get("q").to_owned(),
         control: Control::Search(""),
     };
     let form = Form { action: None, button: "Filter", fields: vec![field] };
     let title = format!("{name}: {}", count(all, "element"));
-    let answer = Part::Answer { title, more: vec![vec![page::component(id)]] };
-    let pages = Part::Pages(pages(at, found.len(), ROWS, asked));
-    Some(Page { title: id.to_owned(), parts: vec![answer, Part::Form(form), Part::Table(table), pages] })
+    let summary = Part::Summary { title, details: vec![vec![page::component(id)]] };
+    let pages = Part::Pages(pages(page_number, found.len(), PAGE_SIZE, request));
+    Some(Page { title: id.to_owned(), parts: vec![summary, Part::Form(form), Part::Table(table), pages] })
 }
 
 #[cfg(test)]
@@ -105,7 +114,10 @@ mod tests {
 
     #[test]
     fn parses_value_paths() {
-        assert_eq!(place("m/a.b.c/exports/targets"), Some(("m/a.b.c", "exports", "targets")));
-        assert_eq!((place("a.b.c"), place("a.b.c/log"), place("a.b.c/x/y")), (None, None, None));
+        assert_eq!(parse_path("m/a.b.c/exports/targets"), Some(("m/a.b.c", "exports", "targets")));
+        assert_eq!(
+            (parse_path("a.b.c"), parse_path("a.b.c/log"), parse_path("a.b.c/x/y")),
+            (None, None, None)
+        );
     }
 }

@@ -10,7 +10,7 @@ use super::super::yaml::{self, Node, Section, Value};
 use super::Report;
 
 /// Renamed keys: the exporter, the Agent's key, and the argument, prefixed with its block if it is in one.
-const NAMES: [[&str; 3]; 30] = [
+const RENAMED_KEYS: [[&str; 3]; 30] = [
     ["blackbox", "blackbox_targets", "targets"],
     ["cadvisor", "containerd", "containerd_host"],
     ["cadvisor", "docker", "docker_host"],
@@ -52,7 +52,7 @@ pub fn write(
     report: &mut Report,
 ) -> String {
     let name = format!("prometheus.exporter.{exporter}");
-    for [_, from, to] in NAMES.iter().filter(|[of, ..]| *of == exporter) {
+    for [_, from, to] in RENAMED_KEYS.iter().filter(|[owner, ..]| *owner == exporter) {
         config.rename(from, to);
     }
     match exporter {
@@ -67,14 +67,20 @@ pub fn write(
             drop(config.take("instance")); // set by a rule of the job
         }
         split_lists(&mut config, schema);
-        body.fill(schema, in_blocks(config, schema), &DIALECT, &format!("integrations {exporter}"), report);
+        body.fill(
+            schema,
+            nest_prefixed_keys(config, schema),
+            &DIALECT,
+            &format!("integrations {exporter}"),
+            report,
+        );
     }
     out.extend(block::component(&name, label, &body, report));
     format!("{name}.{label}.targets")
 }
 
 /// Converts the exporter's embedded configuration to a YAML string.
-fn as_text(config: &mut Section, key: &str) {
+fn embed_config_as_text(config: &mut Section, key: &str) {
     if let Some(node) = config.take(key) {
         config.put("config", Value::text(yaml::write(&node)));
     }
@@ -84,7 +90,7 @@ fn as_text(config: &mut Section, key: &str) {
 /// margin that every scrape has here.
 fn blackbox(config: &mut Section, id: &str, report: &mut Report) {
     const OFFSET: &str = "probe_timeout_offset";
-    as_text(config, "blackbox_config");
+    embed_config_as_text(config, "blackbox_config");
     let line = config.get(OFFSET).map_or(0, |node| node.line);
     let text = config.take_text(OFFSET).unwrap_or("0".to_owned());
     let Ok(seconds) = text.parse::<f64>() else { return report.unsupported(OFFSET, line) };
@@ -96,7 +102,7 @@ fn blackbox(config: &mut Section, id: &str, report: &mut Report) {
 
 /// Moves each target's labels next to its address.
 fn snmp(config: &mut Section) {
-    as_text(config, "snmp_config");
+    embed_config_as_text(config, "snmp_config");
     let targets = config.take_list("targets").into_iter().map(|node| {
         let mut target = node.section();
         target.lift("labels");
@@ -126,7 +132,7 @@ fn cloudwatch(config: &mut Section, report: &mut Report) {
         });
         config.put(key, Value::List(jobs.collect()));
     }
-    report.rest("integrations cloudwatch discovery", discovery);
+    report.unsupported_keys("integrations cloudwatch discovery", discovery);
 }
 
 /// Splits comma-separated strings, which the Agent accepts for lists.
@@ -143,8 +149,8 @@ fn split_lists(config: &mut Section, schema: &Schema) {
 }
 
 /// Moves prefixed keys into blocks: `filesystem_mount_timeout` becomes `mount_timeout` in `filesystem`.
-fn in_blocks(config: Section, schema: &Schema) -> Section {
-    let mut sorted = Section::default();
+fn nest_prefixed_keys(config: Section, schema: &Schema) -> Section {
+    let mut nested = Section::default();
     for (key, node) in config.0 {
         let mut blocks = schema.fields.iter().filter(|field| field.kind == FieldKind::Block);
         let found = blocks.find_map(|block| {
@@ -153,12 +159,12 @@ fn in_blocks(config: Section, schema: &Schema) -> Section {
         });
         match found.filter(|_| schema.field(&key).is_none()) {
             Some((block, argument)) => {
-                let mut inner = sorted.take_section(block);
+                let mut inner = nested.take_section(block);
                 inner.0.push((argument.clone(), node));
-                sorted.put(block, Value::Map(inner));
+                nested.put(block, Value::Map(inner));
             }
-            None => sorted.0.push((key, node)),
+            None => nested.0.push((key, node)),
         }
     }
-    sorted
+    nested
 }

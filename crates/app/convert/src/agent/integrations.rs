@@ -1,10 +1,10 @@
 //! Converts both versions of the Agent's integrations. Each becomes an exporter and a job that scrapes it.
 
 use super::super::expression::label_of;
-use super::super::extra::Extra;
+use super::super::extra::ExtraArgs;
 use super::super::prometheus::{self, TARGETS};
 use super::super::yaml::{Node, Section, Value};
-use super::{Metrics, Report, exporters, receivers};
+use super::{MetricsDefaults, Report, exporters, receivers};
 
 /// Each integration's name, its name in `integrations-next`, and its exporter, in output order.
 const KINDS: [[&str; 3]; 26] = [
@@ -43,28 +43,38 @@ const SCRAPE: [&str; 4] = ["scrape_interval", "scrape_timeout", "relabel_configs
 const PREFIX: &str = "integrations";
 
 /// Converts the whole section.
-pub fn convert(mut all: Section, metrics: &Metrics, extra: Extra, report: &mut Report) -> Vec<String> {
+pub fn convert(
+    mut integrations: Section,
+    metrics: &MetricsDefaults,
+    extra: ExtraArgs,
+    report: &mut Report,
+) -> Vec<String> {
     // Only the newer form has lists of integrations.
-    let is_next = extra.has_next_integrations || all.0.iter().any(|(key, _)| key.ends_with("_configs"));
-    let blocks = if is_next { next(&mut all, metrics, report) } else { first(&mut all, metrics, report) };
-    report.rest(PREFIX, all);
+    let is_next =
+        extra.has_next_integrations || integrations.0.iter().any(|(key, _)| key.ends_with("_configs"));
+    let blocks = if is_next {
+        convert_next(&mut integrations, metrics, report)
+    } else {
+        convert_v1(&mut integrations, metrics, report)
+    };
+    report.unsupported_keys(PREFIX, integrations);
     blocks
 }
 
-fn first(all: &mut Section, metrics: &Metrics, report: &mut Report) -> Vec<String> {
-    let mut writes = all.take("prometheus_remote_write").or_else(|| metrics.writes.clone());
+fn convert_v1(integrations: &mut Section, metrics: &MetricsDefaults, report: &mut Report) -> Vec<String> {
+    let mut writes = integrations.take("prometheus_remote_write").or_else(|| metrics.writes.clone());
     let receiver = if writes.is_some() { "[prometheus.remote_write.integrations.receiver]" } else { "[]" };
-    let (tls, scrapes) = (all.take("http_tls_config"), all.take("scrape_integrations"));
+    let (tls, scrapes) = (integrations.take("http_tls_config"), integrations.take("scrape_integrations"));
     let unused = ["integration_restart_backoff", "replace_instance_label", "use_hostname_label"];
-    report.without_effect(PREFIX, all, &unused);
+    report.ignore_keys(PREFIX, integrations, &unused);
     let mut blocks = Vec::new();
     for [name, _, exporter] in KINDS {
-        let mut config = all.take_section(name);
-        if config.take("enabled").and_then(|node| node.truth()) != Some(true) {
+        let mut config = integrations.take_section(name);
+        if config.take("enabled").and_then(|node| node.as_bool()) != Some(true) {
             continue;
         }
         let scraped = config.take("scrape_integration").or_else(|| scrapes.clone());
-        if let Some(node) = scraped.filter(|node| node.truth() == Some(false)) {
+        if let Some(node) = scraped.filter(|node| node.as_bool() == Some(false)) {
             report.unsupported(&format!("integrations {name}, which is scraped externally,"), node.line);
             continue;
         }
@@ -73,7 +83,7 @@ fn first(all: &mut Section, metrics: &Metrics, report: &mut Report) -> Vec<Strin
         add_rules(&mut job, name, Vec::new(), config.get("instance").cloned());
         let is_first = blocks.is_empty();
         let targets = exporters::write(exporter, &format!("{PREFIX}_{name}"), config, &mut blocks, report);
-        let mut instance = instance_of(job, name, targets, metrics.global.clone());
+        let mut instance = single_job_instance(job, name, targets, metrics.global.clone());
         if is_first {
             instance.insert("remote_write", writes.take());
             blocks.extend(prometheus::instance(instance, PREFIX, report));
@@ -84,29 +94,35 @@ fn first(all: &mut Section, metrics: &Metrics, report: &mut Report) -> Vec<Strin
     blocks
 }
 
-fn next(all: &mut Section, metrics: &Metrics, report: &mut Report) -> Vec<String> {
-    let mut shared = all.take_section("metrics");
+fn convert_next(integrations: &mut Section, metrics: &MetricsDefaults, report: &mut Report) -> Vec<String> {
+    let mut shared = integrations.take_section("metrics");
     let defaults = shared.take_section("autoscrape");
-    report.rest("integrations metrics", shared);
-    let mut blocks = receivers::convert(all, report);
+    report.unsupported_keys("integrations metrics", shared);
+    let mut blocks = receivers::convert(integrations, report);
     for [old, name, exporter] in [&KINDS[4..22], &KINDS[..4], &KINDS[22..]].concat() {
-        for node in all.take_each(&[name, &format!("{name}_configs")]) {
+        for node in integrations.take_each(&[name, &format!("{name}_configs")]) {
             let (line, mut config) = (node.line, report.section(name, node));
             let mut job = config.take_section("autoscrape");
             job.inherit(defaults.clone());
             let writer = job.take_text("metrics_instance").unwrap_or("default".to_owned());
-            let is_scraped = job.take("enable").and_then(|node| node.truth()) != Some(false);
+            let is_scraped = job.take("enable").and_then(|node| node.as_bool()) != Some(false);
             if !is_scraped || !metrics.instances.contains(&writer) {
-                let why = format!("integrations {name}, which is not scraped for the metrics of {writer:?},");
-                report.unsupported(&why, line);
+                let description =
+                    format!("integrations {name}, which is not scraped for the metrics of {writer:?},");
+                report.unsupported(&description, line);
                 continue;
             }
             let instance = config.get("instance").cloned();
-            let own = instance.clone().and_then(Node::text);
+            let instance_name = instance.clone().and_then(Node::text);
             add_rules(&mut job, name, label_rules(config.take_section("extra_labels")), instance);
-            let label = label_of(&format!("{PREFIX}_{}", own.as_deref().unwrap_or(old)));
+            let label = label_of(&format!("{PREFIX}_{}", instance_name.as_deref().unwrap_or(old)));
             let targets = exporters::write(exporter, &label, config, &mut blocks, report);
-            let instance = instance_of(job, own.as_deref().unwrap_or(name), targets, metrics.global.clone());
+            let instance = single_job_instance(
+                job,
+                instance_name.as_deref().unwrap_or(name),
+                targets,
+                metrics.global.clone(),
+            );
             let receiver =
                 format!("[prometheus.remote_write.{}.receiver]", label_of(&format!("metrics_{writer}")));
             blocks.extend(prometheus::jobs(without_labels(instance), PREFIX, &receiver, report));
@@ -116,10 +132,10 @@ fn next(all: &mut Section, metrics: &Metrics, report: &mut Report) -> Vec<String
 }
 
 /// Builds a Prometheus configuration with a single job.
-fn instance_of(mut job: Section, name: &str, targets: String, global: Section) -> Section {
+fn single_job_instance(mut job: Section, name: &str, targets: String, global: Section) -> Section {
     job.put("job_name", Value::text(format!("{PREFIX}/{name}")));
     job.put(TARGETS, Value::Expression(targets));
-    Section::of([("global", Value::Map(global)), ("scrape_configs", Value::Map(job))])
+    Section::from_pairs([("global", Value::Map(global)), ("scrape_configs", Value::Map(job))])
 }
 
 /// Removes `external_labels`, which the writer already has.

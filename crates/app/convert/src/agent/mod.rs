@@ -10,7 +10,7 @@ mod traces;
 use super::Report;
 use super::block::{self, Body};
 use super::expression::expression;
-use super::extra::Extra;
+use super::extra::ExtraArgs;
 use super::yaml::{Node, Section, Value};
 use super::{prometheus, promtail};
 
@@ -30,7 +30,7 @@ const TLS: [&str; 8] = [
 const WINDOWS_FILTER: &str = "windows_certificate_filter";
 
 /// The settings that integrations inherit from the `metrics` section.
-struct Metrics {
+struct MetricsDefaults {
     global: Section,
     writes: Option<Node>,
     /// The instances that have a `remote_write`.
@@ -38,18 +38,18 @@ struct Metrics {
 }
 
 /// Converts a whole configuration.
-pub fn convert(mut config: Section, extra: Extra, report: &mut Report) -> Vec<String> {
+pub fn convert(mut config: Section, extra: ExtraArgs, report: &mut Report) -> Vec<String> {
     let mut blocks = Vec::new();
     let metrics = metrics(config.take_section("metrics"), &mut blocks, report);
     blocks.extend(logs(config.take_section("logs"), report));
     blocks.extend(server(config.take_section("server"), report));
     blocks.extend(integrations::convert(config.take_section("integrations"), &metrics, extra, report));
     blocks.extend(traces::convert(config.take_section("traces"), report));
-    report.rest("", config);
+    report.unsupported_keys("", config);
     blocks
 }
 
-fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> Metrics {
+fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> MetricsDefaults {
     let mut global = metrics.take_section("global");
     let mut writes = global.take("remote_write");
     let mut instances = Vec::new();
@@ -57,11 +57,11 @@ fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> 
         let mut instance = report.section("metrics configs", instance);
         let name = instance.take_text("name").unwrap_or_default();
         // Host filtering is unsupported, so only `false` can be ignored.
-        instance.0.retain(|(key, node)| key != "host_filter" || node.truth() != Some(false));
+        instance.0.retain(|(key, node)| key != "host_filter" || node.as_bool() != Some(false));
         // Global endpoints keep the names generated for the first instance that uses them.
-        let mut own = instance.take("remote_write");
-        let endpoints = own.as_mut().or(writes.as_mut()).map(|endpoints| {
-            names::give(endpoints, &name);
+        let mut own_endpoints = instance.take("remote_write");
+        let endpoints = own_endpoints.as_mut().or(writes.as_mut()).map(|endpoints| {
+            names::assign_names(endpoints, &name);
             endpoints.clone()
         });
         instance.insert("remote_write", endpoints);
@@ -78,19 +78,19 @@ fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> 
             report.unsupported(&format!("metrics {key}"), node.line);
         }
     }
-    Metrics { global, writes, instances }
+    MetricsDefaults { global, writes, instances }
 }
 
 fn logs(mut logs: Section, report: &mut Report) -> Vec<String> {
-    let folder = logs.take_text("positions_directory");
+    let dir = logs.take_text("positions_directory");
     let mut global = logs.take_section("global");
     let clients = global.take("clients");
     let mut blocks = Vec::new();
     for instance in logs.take_list("configs") {
         let mut instance = report.section("logs configs", instance);
         let name = instance.take_text("name").unwrap_or_default();
-        if let Some(folder) = folder.as_ref().filter(|_| !instance.has("positions")) {
-            let file = format!("{}/{name}.yml", folder.trim_end_matches('/'));
+        if let Some(dir) = dir.as_ref().filter(|_| !instance.has("positions")) {
+            let file = format!("{}/{name}.yml", dir.trim_end_matches('/'));
             instance.put("positions", Value::map([("filename", Value::text(file))]));
         }
         if !instance.has("clients") {
@@ -99,25 +99,25 @@ fn logs(mut logs: Section, report: &mut Report) -> Vec<String> {
         instance.put("global", Value::Map(global.clone()));
         blocks.extend(promtail::instance(instance, &format!("logs_{name}"), false, report));
     }
-    report.rest("logs", logs);
+    report.unsupported_keys("logs", logs);
     blocks
 }
 
 fn server(mut server: Section, report: &mut Report) -> Vec<String> {
     let mut blocks = Vec::from_iter(block::logging(server.take("log_level"), server.take("log_format")));
-    let (mut given, mut tls) = (server.take_section("http_tls_config"), Body::default());
-    let known = given.take_all(&TLS).0;
-    for (key, node) in &known {
+    let (mut source, mut tls) = (server.take_section("http_tls_config"), Body::default());
+    let supported = source.take_all(&TLS).0;
+    for (key, node) in &supported {
         tls.set(key, expression(node, "any"));
     }
-    let filter = given.take(WINDOWS_FILTER).map(|node| windows_filter(node, report));
+    let filter = source.take(WINDOWS_FILTER).map(|node| windows_filter(node, report));
     if let Some(filter) = &filter {
         tls.add(WINDOWS_FILTER, filter.clone());
     }
-    if !known.is_empty() || filter.is_some() {
+    if !supported.is_empty() || filter.is_some() {
         blocks.push(block::setting("http", Body::default().add("tls", tls)));
     }
-    report.rest("server http_tls_config", given);
+    report.unsupported_keys("server http_tls_config", source);
     for (key, node) in server.0 {
         report.warning(&format!("server {key}"), node.line, "see the flags --server.http.*");
     }
@@ -132,21 +132,21 @@ fn windows_filter(node: Node, report: &mut Report) -> Body {
         "line {}: {WINDOWS_FILTER} is specific to Alloy on Windows; use cert_file and key_file instead",
         node.line
     ));
-    let (mut given, mut filter) = (report.section(WINDOWS_FILTER, node), Body::default());
+    let (mut source, mut filter) = (report.section(WINDOWS_FILTER, node), Body::default());
     for (side, keys) in [("server", SERVER), ("client", CLIENT)] {
-        let (mut section, mut body) = (given.take_section(side), Body::default());
+        let (mut section, mut body) = (source.take_section(side), Body::default());
         if section.0.is_empty() {
             continue;
         }
         if side == "server" {
-            section.inherit(Section::of([("refresh_interval", Value::text("0s"))]));
+            section.inherit(Section::from_pairs([("refresh_interval", Value::text("0s"))]));
         }
         for (key, node) in section.take_all(keys).0 {
             body.set(&key, expression(&node, if key == "refresh_interval" { "duration" } else { "string" }));
         }
-        report.rest(WINDOWS_FILTER, section);
+        report.unsupported_keys(WINDOWS_FILTER, section);
         filter.add(side, body);
     }
-    report.rest(WINDOWS_FILTER, given);
+    report.unsupported_keys(WINDOWS_FILTER, source);
     filter
 }

@@ -89,13 +89,13 @@ const SECRETS: [&str; 8] = [
 ];
 
 /// Names the unnamed endpoints of a list.
-pub fn give(endpoints: &mut Node, instance: &str) {
+pub fn assign_names(endpoints: &mut Node, instance: &str) {
     let Value::List(items) = &mut endpoints.value else { return };
     for item in items {
         let Value::Map(endpoint) = &mut item.value else { continue };
         if endpoint.get("name").is_none_or(|name| name.clone().text().as_deref() == Some("")) {
             drop(endpoint.take("name"));
-            let sum = Md5::digest(of_struct("remote_write", &with_authorization(endpoint.clone())));
+            let sum = Md5::digest(encode_struct("remote_write", &with_authorization(endpoint.clone())));
             let sum: String = sum.iter().take(3).map(|byte| format!("{byte:02x}")).collect();
             endpoint.put("name", Value::text(format!("{instance}-{sum}")));
         }
@@ -103,22 +103,22 @@ pub fn give(endpoints: &mut Node, instance: &str) {
 }
 
 fn fields_of(key: &str) -> Option<&'static str> {
-    STRUCTS.iter().find(|(known, _)| *known == key).map(|(_, fields)| *fields)
+    STRUCTS.iter().find(|(name, _)| *name == key).map(|(_, fields)| *fields)
 }
 
-fn of_struct(key: &str, section: &Section) -> String {
+fn encode_struct(key: &str, section: &Section) -> String {
     let field = |field: &str| {
-        let (names, absent) = field.split_once('=').unwrap_or((field, ""));
+        let (names, default_json) = field.split_once('=').unwrap_or((field, ""));
         let (name, key) = names.split_once(':').unwrap_or((names, names));
         let json = match section.get(key) {
-            _ if key == "." => of_struct(key, section),
-            Some(node) => of_value(key, node, absent),
-            None if absent == "{}" => of_struct(key, &Section::default()),
-            None => absent.to_owned(),
+            _ if key == "." => encode_struct(key, section),
+            Some(node) => encode_value(key, node, default_json),
+            None if default_json == "{}" => encode_struct(key, &Section::default()),
+            None => default_json.to_owned(),
         };
         let is_zero = ["", "\"\"", "0", "false", "[]"].contains(&&*json);
-        let is_left_out = is_zero && (absent.is_empty() || ["separator", "replacement"].contains(&name));
-        (!is_left_out).then(|| format!("\"{name}\":{json}"))
+        let is_omitted = is_zero && (default_json.is_empty() || ["separator", "replacement"].contains(&name));
+        (!is_omitted).then(|| format!("\"{name}\":{json}"))
     };
     let fields: Vec<String> =
         fields_of(key).unwrap_or_default().split_whitespace().filter_map(field).collect();
@@ -126,30 +126,30 @@ fn of_struct(key: &str, section: &Section) -> String {
 }
 
 /// Encodes a value as JSON. Its type is inferred from its key or its default.
-fn of_value(key: &str, node: &Node, absent: &str) -> String {
+fn encode_value(key: &str, node: &Node, default_json: &str) -> String {
     match &node.value {
         Value::List(items) => {
-            let items: Vec<String> = items.iter().map(|item| of_value(key, item, "")).collect();
+            let items: Vec<String> = items.iter().map(|item| encode_value(key, item, "")).collect();
             format!("[{}]", items.join(","))
         }
-        Value::Map(section) if fields_of(key).is_some() => of_struct(key, section),
+        Value::Map(section) if fields_of(key).is_some() => encode_struct(key, section),
         Value::Map(section) => {
             let inner = if key == "http_headers" { "http_header" } else { key };
             let mut pairs: Vec<&(String, Node)> = section.0.iter().collect();
             pairs.sort_by_key(|(name, _)| name.clone());
             let pair =
-                |(name, node): &(String, Node)| format!("{}:{}", quoted(name), of_value(inner, node, ""));
+                |(name, node): &(String, Node)| format!("{}:{}", quoted(name), encode_value(inner, node, ""));
             format!("{{{}}}", pairs.into_iter().map(pair).collect::<Vec<_>>().join(","))
         }
         Value::Scalar(text, _) | Value::Expression(text) => {
             let is_number = |text: &str| text.starts_with(|first: char| first.is_ascii_digit());
             match key {
                 _ if SECRETS.contains(&key) && !text.is_empty() => quoted("<secret>"),
-                _ if key == "proxy_from_environment" || ["true", "false"].contains(&absent) => {
-                    node.truth().unwrap_or_default().to_string()
+                _ if key == "proxy_from_environment" || ["true", "false"].contains(&default_json) => {
+                    node.as_bool().unwrap_or_default().to_string()
                 }
-                _ if key == "modulus" || is_number(absent) => text.clone(),
-                _ if absent.strip_prefix('"').is_some_and(is_number) => {
+                _ if key == "modulus" || is_number(default_json) => text.clone(),
+                _ if default_json.strip_prefix('"').is_some_and(is_number) => {
                     quoted(&model::duration::format(model::duration::parse(text).unwrap_or_default()))
                 }
                 "action" => quoted(&text.to_lowercase()),

@@ -13,27 +13,28 @@ const PROCESSORS: [&str; 3] = ["attributes", "tail_sampling", "batch"];
 /// Converts the whole section.
 pub fn convert(mut traces: Section, report: &mut Report) -> Vec<String> {
     let instances = traces.take_list("configs");
-    report.rest("traces", traces);
-    let are_several = instances.len() > 1;
+    report.unsupported_keys("traces", traces);
+    let has_multiple = instances.len() > 1;
     let mut blocks = Vec::new();
     for node in instances {
         let mut instance = report.section("traces configs", node);
-        let prefix = instance.take_text("name").filter(|_| are_several).unwrap_or_default();
-        let config = collector_of(&mut instance, report);
+        let prefix = instance.take_text("name").filter(|_| has_multiple).unwrap_or_default();
+        let config = to_collector_config(&mut instance, report);
         blocks.extend(opentelemetry::instance(config, &prefix, report));
-        report.rest("traces", instance);
+        report.unsupported_keys("traces", instance);
     }
     blocks
 }
 
-fn collector_of(instance: &mut Section, report: &mut Report) -> Section {
+fn to_collector_config(instance: &mut Section, report: &mut Report) -> Section {
     let mut receivers = instance.take_section("receivers");
     for (_, node) in receivers.0.iter_mut().filter(|(id, _)| id.starts_with("otlp")) {
         node.edit(|otlp| {
             otlp.edit("protocols", |all| {
                 for (_, protocol) in &mut all.0 {
-                    protocol
-                        .edit(|one| one.inherit(Section::of([("include_metadata", Value::plain("true"))])));
+                    protocol.edit(|one| {
+                        one.inherit(Section::from_pairs([("include_metadata", Value::plain("true"))]))
+                    });
                 }
             })
         });
@@ -41,17 +42,17 @@ fn collector_of(instance: &mut Section, report: &mut Report) -> Section {
     instance.edit("tail_sampling", sampling);
     let processors = instance.take_all(&PROCESSORS);
     let (mut exporters, mut extensions) = (Section::default(), Section::default());
-    for (at, node) in instance.take_list("remote_write").into_iter().enumerate() {
+    for (index, node) in instance.take_list("remote_write").into_iter().enumerate() {
         let mut write = report.section("traces remote_write", node);
         let kind = if write.take_text("protocol").as_deref() == Some("http") { "otlphttp" } else { "otlp" };
-        log_in(&mut write, &format!("{kind}{at}"), &mut extensions);
-        exporters.put(&format!("{kind}/{at}"), Value::Map(exporter(write)));
+        convert_auth(&mut write, &format!("{kind}{index}"), &mut extensions);
+        exporters.put(&format!("{kind}/{index}"), Value::Map(exporter(write)));
     }
     let ids = |all: &Section| Value::List(all.0.iter().map(|(id, _)| Value::text(id).node()).collect());
     let pipeline =
         [("receivers", ids(&receivers)), ("processors", ids(&processors)), ("exporters", ids(&exporters))];
     let pipelines = Value::map([("traces", Value::map(pipeline))]);
-    Section::of([
+    Section::from_pairs([
         ("service", Value::map([("extensions", ids(&extensions)), ("pipelines", pipelines)])),
         ("receivers", Value::Map(receivers)),
         ("processors", Value::Map(processors)),
@@ -62,12 +63,12 @@ fn collector_of(instance: &mut Section, report: &mut Report) -> Section {
 
 /// Applies the Agent's shorter `decision_wait` default and its policy names.
 fn sampling(config: &mut Section) {
-    config.inherit(Section::of([("decision_wait", Value::text("5s"))]));
+    config.inherit(Section::from_pairs([("decision_wait", Value::text("5s"))]));
     let mut policies = config.take_list("policies");
-    for (at, node) in policies.iter_mut().enumerate() {
+    for (index, node) in policies.iter_mut().enumerate() {
         node.edit(|policy| {
             let kind = policy.get("type").cloned().and_then(Node::text).unwrap_or_default();
-            policy.inherit(Section::of([("name", Value::text(format!("{kind}/{at}")))]));
+            policy.inherit(Section::from_pairs([("name", Value::text(format!("{kind}/{index}")))]));
         });
     }
     config.put("policies", Value::List(policies));
@@ -81,17 +82,17 @@ fn exporter(mut write: Section) -> Section {
         write.put("tls", Value::Map(tls));
     }
     let mut retries = write.take_section("retry_on_failure");
-    retries.inherit(Section::of([("max_elapsed_time", Value::text("60s"))]));
+    retries.inherit(Section::from_pairs([("max_elapsed_time", Value::text("60s"))]));
     write.put("retry_on_failure", Value::Map(retries));
     write
 }
 
 /// Converts an inline user name and password to a header, as the Agent does. Credentials that are resolved at
 /// run time need an extension.
-fn log_in(write: &mut Section, name: &str, extensions: &mut Section) {
+fn convert_auth(write: &mut Section, name: &str, extensions: &mut Section) {
     let basic = write.take_section("basic_auth");
-    let known = |key| basic.get(key).cloned().and_then(Node::text);
-    let (id, config) = if let Some((user, password)) = known("username").zip(known("password")) {
+    let literal = |key| basic.get(key).cloned().and_then(Node::text);
+    let (id, config) = if let Some((user, password)) = literal("username").zip(literal("password")) {
         let mut headers = write.take_section("headers");
         headers.put(
             "authorization",

@@ -6,14 +6,14 @@ mod settings;
 use std::collections::{BTreeMap, HashSet};
 
 use super::Report;
-use super::block::{self, Body, Dialect};
+use super::block::{self, Body, KeyMapping};
 use super::catalog::Catalog;
 use super::expression::{expression, list};
 use super::prometheus;
-use super::variables::with_variables;
+use super::variables::convert_variables;
 use super::yaml::{Node, Section, Value};
 
-const DIALECT: Dialect = Dialect {
+const DIALECT: KeyMapping = KeyMapping {
     names: &[("policies", "policy"), ("pass_through", "passthrough"), ("libraries", "library")],
     inner: &["client"],
 };
@@ -41,14 +41,14 @@ const EXTENSIONS: [(&str, &str); 6] = [
 ];
 
 /// Extensions that serve pages about the process, or tune Go's memory.
-const OF_THE_PROCESS: [&str; 4] = ["health_check", "memory_ballast", "pprof", "zpages"];
+const PROCESS_EXTENSIONS: [&str; 4] = ["health_check", "memory_ballast", "pprof", "zpages"];
 
 /// The signals in the order of the block `output`.
 const SIGNALS: [&str; 3] = ["metrics", "logs", "traces"];
 
 /// Converts a whole configuration.
 pub fn convert(mut config: Section, report: &mut Report) -> Vec<String> {
-    config.0.iter_mut().for_each(|(_, node)| with_variables(node, false));
+    config.0.iter_mut().for_each(|(_, node)| convert_variables(node, false));
     instance(config, "", report)
 }
 
@@ -65,21 +65,21 @@ pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<S
         config,
         blocks: Vec::from_iter(logging(service.take_section("telemetry"), report)),
     };
-    report.rest("service", service);
+    report.unsupported_keys("service", service);
     converter.extensions(report);
     converter.pipelines(report);
     converter.unused(report);
-    report.rest("", converter.config);
+    report.unsupported_keys("", converter.config);
     converter.blocks
 }
 
 fn logging(mut telemetry: Section, report: &mut Report) -> Option<String> {
     let mut logs = telemetry.take_section("logs");
     let block = block::logging(logs.take("level"), logs.take("encoding"));
-    for (place, rest) in [("service telemetry logs", logs), ("service telemetry", telemetry)] {
+    for (location, rest) in [("service telemetry logs", logs), ("service telemetry", telemetry)] {
         for (key, node) in rest.0 {
             report.warning(
-                &format!("{place} {key}"),
+                &format!("{location} {key}"),
                 node.line,
                 "see the logging and tracing blocks, and /metrics",
             );
@@ -113,7 +113,7 @@ fn groups(pipelines: Section, report: &mut Report) -> BTreeMap<String, Group> {
             processors: ids("processors"),
             exporters: ids("exporters"),
         };
-        report.rest(&format!("pipeline {key}"), section);
+        report.unsupported_keys(&format!("pipeline {key}"), section);
         groups.entry(name.to_owned()).or_default().insert(signal, pipeline);
     }
     groups
@@ -141,7 +141,7 @@ impl Converter {
                     self.token_file(&label, &mut config, report);
                     self.write(component, &label, config, Body::default(), report);
                 }
-                None if OF_THE_PROCESS.contains(&type_of(&id)) => {
+                None if PROCESS_EXTENSIONS.contains(&type_of(&id)) => {
                     report.warning(
                         &format!("extension {id}"),
                         line,
@@ -186,7 +186,7 @@ impl Converter {
     }
 
     /// Returns the group that defines a connector. It is written once, however many pipelines send to it.
-    fn home(&self, connector: &str) -> Option<&str> {
+    fn defining_group(&self, connector: &str) -> Option<&str> {
         let sends = |pipeline: &Pipeline| pipeline.exporters.iter().any(|id| id == connector);
         self.groups.iter().find(|(_, group)| group.values().any(sends)).map(|(name, _)| &**name)
     }
@@ -205,18 +205,18 @@ impl Converter {
         let mut known_receivers = HashSet::new();
         let names: Vec<String> = self.groups.keys().cloned().collect();
         for name in names {
-            let receivers = self.used(&name, |pipeline| &pipeline.receivers);
+            let receivers = self.used_ids(&name, |pipeline| &pipeline.receivers);
             for id in receivers.into_iter().filter(|id| known_receivers.insert(id.clone())) {
                 self.component(RECEIVER, &name, &id, report);
             }
-            for id in self.used(&name, |pipeline| &pipeline.processors) {
+            for id in self.used_ids(&name, |pipeline| &pipeline.processors) {
                 self.component(PROCESSOR, &name, &id, report);
             }
-            for id in self.used(&name, |pipeline| &pipeline.exporters) {
+            for id in self.used_ids(&name, |pipeline| &pipeline.exporters) {
                 self.component(EXPORTER, &name, &id, report);
             }
             for id in self.connectors.keys().cloned().collect::<Vec<_>>() {
-                if self.home(&id) == Some(&name) {
+                if self.defining_group(&id) == Some(&name) {
                     self.component(CONNECTOR, &name, &id, report);
                 }
             }
@@ -224,7 +224,7 @@ impl Converter {
     }
 
     /// Returns the distinct IDs that a group's pipelines use, excluding connectors.
-    fn used(&self, group: &str, part: impl Fn(&Pipeline) -> &Vec<String>) -> Vec<String> {
+    fn used_ids(&self, group: &str, part: impl Fn(&Pipeline) -> &Vec<String>) -> Vec<String> {
         let mut ids = Vec::new();
         for signal in SIGNALS {
             let Some(pipeline) = self.groups[group].get(signal) else { continue };
@@ -263,7 +263,7 @@ impl Converter {
                 self.write(&name, &label, Section::default(), body, report);
                 let mut config = node.section();
                 self.blocks.extend(prometheus::jobs(config.take_section("config"), "", &receiver, report));
-                report.rest(&format!("receivers {id}"), config);
+                report.unsupported_keys(&format!("receivers {id}"), config);
             }
             "prometheusremotewrite" => self.remote_write(&name, &label, node.section(), report),
             _ => self.write(&name, &label, node.section(), body, report),
@@ -281,13 +281,13 @@ impl Converter {
             let mut next = Vec::new();
             for (name, pipelines) in &self.groups {
                 let Some(pipeline) = pipelines.get(signal) else { continue };
-                let is_here = name == group || kind.section != "processors";
+                let applies = name == group || kind.section != "processors";
                 let part =
                     if kind.section == "processors" { &pipeline.processors } else { &pipeline.receivers };
-                let Some(at) = part.iter().position(|known| known == id).filter(|_| is_here) else {
+                let Some(index) = part.iter().position(|known| known == id).filter(|_| applies) else {
                     continue;
                 };
-                let after = if kind.section == "processors" { at + 1 } else { 0 };
+                let after = if kind.section == "processors" { index + 1 } else { 0 };
                 next.extend(match pipeline.processors.get(after) {
                     Some(processor) => vec![self.input(PROCESSOR, name, processor)],
                     None => pipeline.exporters.iter().map(|id| self.input(EXPORTER, name, id)).collect(),
@@ -304,7 +304,7 @@ impl Converter {
     /// Returns the expression for a component's input, or `None` if the component is not implemented.
     fn input(&self, kind: Kind, group: &str, id: &str) -> Option<String> {
         let is_connector = kind.section == "exporters" && self.connectors.contains_key(id);
-        let (kind, group) = if is_connector { (CONNECTOR, self.home(id)?) } else { (kind, group) };
+        let (kind, group) = if is_connector { (CONNECTOR, self.defining_group(id)?) } else { (kind, group) };
         Some(format!("{}.{}.input", component_of(self.catalog, kind, id)?, self.label(group, id)))
     }
 
@@ -347,7 +347,7 @@ impl Converter {
         let mut own = Section::default();
         let mut conversion = config.take_section("resource_to_telemetry_conversion");
         own.insert("resource_to_telemetry_conversion", conversion.take("enabled"));
-        report.rest("prometheusremotewrite resource_to_telemetry_conversion", conversion);
+        report.unsupported_keys("prometheusremotewrite resource_to_telemetry_conversion", conversion);
         own.0.extend(config.take("add_metric_suffixes").map(|node| ("add_metric_suffixes".to_owned(), node)));
         self.write(name, label, own, body, report);
         let mut body = Body::default();
@@ -364,7 +364,7 @@ impl Converter {
         ] {
             endpoint.0.extend(config.take(from).map(|node| (to.to_owned(), node)));
         }
-        report.rest("prometheusremotewrite", config);
+        report.unsupported_keys("prometheusremotewrite", config);
         let mut outer = Section::default();
         outer.put("endpoint", Value::Map(endpoint));
         self.write("prometheus.remote_write", label, outer, body, report);

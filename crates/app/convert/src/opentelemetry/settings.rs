@@ -32,7 +32,7 @@ pub fn adapt(component: &str, config: &mut Section) {
         config.edit(key, name_severity);
     }
     match component {
-        "otelcol.auth.basic" => lift_login(config),
+        "otelcol.auth.basic" => lift_credentials(config),
         "otelcol.connector.count" => complete_counts(config),
         "otelcol.connector.spanmetrics" => {
             choose_histogram(config);
@@ -46,20 +46,21 @@ pub fn adapt(component: &str, config: &mut Section) {
 
 /// Moves a plain user name and password to the top level, unless there is an `htpasswd`: they would then also
 /// be accepted from clients.
-fn lift_login(config: &mut Section) {
-    let login = config.get("client_auth").cloned().map(Node::section).unwrap_or_default();
-    if !config.has("htpasswd") && login.0.iter().all(|(key, _)| key == "username" || key == "password") {
+fn lift_credentials(config: &mut Section) {
+    let credentials = config.get("client_auth").cloned().map(Node::section).unwrap_or_default();
+    if !config.has("htpasswd") && credentials.0.iter().all(|(key, _)| key == "username" || key == "password")
+    {
         config.lift("client_auth");
     }
 }
 
 fn complete_counts(config: &mut Section) {
-    for [kind, metric, what] in COUNTS {
+    for [kind, metric, noun] in COUNTS {
         let mut metrics = config.take_section(kind);
         if metrics.0.is_empty() {
             metrics.put(
                 metric,
-                Value::map([("description", Value::text(format!("The number of {what} observed.")))]),
+                Value::map([("description", Value::text(format!("The number of {noun} observed.")))]),
             );
         }
         metrics.0.sort_by(|one, other| one.0.cmp(&other.0));
@@ -112,15 +113,19 @@ fn gather_statements(config: &mut Section) {
         [("trace_statements", "trace"), ("metric_statements", "metric"), ("log_statements", "log")]
     {
         let line = config.0.iter().find(|(known, _)| known == key).map_or(0, |(_, node)| node.line);
-        let (mut without, mut with) = (Vec::new(), Vec::new());
+        let (mut without_context, mut with_context) = (Vec::new(), Vec::new());
         for item in config.take_list(key) {
             match &item.value {
-                Value::Map(group) if group.0.iter().any(|(key, _)| key != "statements") => with.push(item),
-                Value::Map(_) => without.extend(item.section().take_list("statements")),
-                _ => without.push(item),
+                Value::Map(group) if group.0.iter().any(|(key, _)| key != "statements") => {
+                    with_context.push(item)
+                }
+                Value::Map(_) => without_context.extend(item.section().take_list("statements")),
+                _ => without_context.push(item),
             }
         }
-        for (section, key, items) in [(&mut *config, key, with), (&mut gathered, signal, without)] {
+        for (section, key, items) in
+            [(&mut *config, key, with_context), (&mut gathered, signal, without_context)]
+        {
             if !items.is_empty() {
                 section.0.push((key.to_owned(), Node { line, value: Value::List(items) }));
             }

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use clap::Parser;
 use loadtest::clock::parse_duration;
-use loadtest::load::{Basis, Load};
+use loadtest::load::{Load, LoadDefaults};
 use loadtest::measure::{Agent, CASES, Case, CompareError, CompareOptions, Outcome, cases_table, compare};
 use loadtest::process::interrupted;
 
 /// The default load.
-const BASIS: Basis = Basis { targets: 200, series: 1000, interval: Duration::from_secs(2) };
+const BASIS: LoadDefaults = LoadDefaults { targets: 200, series: 1000, interval: Duration::from_secs(2) };
 
 /// Runs the collector on each case in turn.
 /// Without options: 200 targets of 1000 series every 2 s.
@@ -59,11 +59,11 @@ async fn main() -> ExitCode {
 
 /// Runs the cases and returns whether all are within their bounds.
 async fn run(options: &Options) -> Result<bool, CompareError> {
-    let wanted = |case: &&Case| {
+    let is_selected = |case: &&Case| {
         case.name == "plain" || options.only.is_empty() || options.only.iter().any(|name| name == case.name)
     };
     let mut outcomes = Vec::new();
-    for case in CASES.iter().filter(wanted) {
+    for case in CASES.iter().filter(is_selected) {
         eprintln!("{}: {}", case.name, case.about);
         let plain = CompareOptions::new(
             options.load.targets(BASIS),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use loadtest::measure::{LogAgent, LogLoad, read_logs};
+use loadtest::measure::{LogAgent, LogLoad, measure_logs};
 use loadtest::process::until_interrupted;
 
 /// Runs each agent in turn to tail log files and send their lines.
@@ -29,8 +29,8 @@ async fn measure(options: &Options) -> Result<(), String> {
     agents.extend(options.vlagent.as_deref().map(LogAgent::vlagent));
     agents.extend(options.alloy.as_deref().map(LogAgent::alloy));
     for agent in &agents {
-        let figures = read_logs(agent, &options.load).await?;
-        println!("{}", serde_json::to_string_pretty(&figures).map_err(|error| error.to_string())?);
+        let results = measure_logs(agent, &options.load).await?;
+        println!("{}", serde_json::to_string_pretty(&results).map_err(|error| error.to_string())?);
     }
     Ok(())
 }

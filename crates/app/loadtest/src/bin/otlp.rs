@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use loadtest::measure::{OtlpAgent, OtlpCase, OtlpLoad, pass_otlp};
+use loadtest::measure::{OtlpAgent, OtlpCase, OtlpLoad, measure_otlp};
 use loadtest::process::until_interrupted;
 
 /// Runs each agent in turn to forward spans and log records.
@@ -26,8 +26,8 @@ async fn measure(options: &Options) -> Result<(), String> {
     agents.extend(options.otelcol.as_deref().map(OtlpAgent::otelcol));
     for case in OtlpCase::ALL {
         for agent in &agents {
-            let figures = pass_otlp(agent, case, &options.load).await?;
-            println!("{}", serde_json::to_string(&figures).map_err(|error| error.to_string())?);
+            let results = measure_otlp(agent, case, &options.load).await?;
+            println!("{}", serde_json::to_string(&results).map_err(|error| error.to_string())?);
         }
     }
     Ok(())

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use clap::Parser;
 use loadtest::clock::parse_duration;
-use loadtest::load::{Basis, Load};
-use loadtest::measure::{Agent, CompareOptions, withstand};
+use loadtest::load::{Load, LoadDefaults};
+use loadtest::measure::{Agent, CompareOptions, measure_outage};
 use loadtest::process::until_interrupted;
 
 /// The default load.
-const BASIS: Basis = Basis { targets: 500, series: 1000, interval: Duration::from_secs(10) };
+const BASIS: LoadDefaults = LoadDefaults { targets: 500, series: 1000, interval: Duration::from_secs(10) };
 
 /// Runs the collector through an outage of its receiver.
 /// Without options: 500 targets of 1000 series every 10 s.
@@ -45,8 +45,8 @@ async fn run(options: &Options) -> Result<(), String> {
         Duration::ZERO,
     );
     let agent = Agent::collector(&options.collector);
-    let figures = withstand(&agent, &load, outage, |line| eprintln!("{line}")).await;
-    let figures = figures.map_err(|error| error.to_string())?;
-    println!("{}", serde_json::to_string_pretty(&figures).map_err(|error| error.to_string())?);
+    let results = measure_outage(&agent, &load, outage, |line| eprintln!("{line}")).await;
+    let results = results.map_err(|error| error.to_string())?;
+    println!("{}", serde_json::to_string_pretty(&results).map_err(|error| error.to_string())?);
     Ok(())
 }

@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::history::{BadRequest, Metric, Outcome, Write};
 use crate::receiver::wire::{self, Counts, Series};
-use crate::receiver::{Accept, Accepted, Refused};
+use crate::receiver::{Accept, Accepted, WriteRejection};
 use crate::targets::PROBE_SEQ;
 
 /// Mimir's default `-distributor.ha-tracker.failover-timeout`.
@@ -64,17 +64,19 @@ impl Backend {
 }
 
 impl Accept for Backend {
-    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, Refused> {
+    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, WriteRejection> {
         self.accept_from("", request, arrival_ms).map(|accepted| accepted.counts)
     }
 
-    fn accept_from(&self, sender: &str, request: &[u8], arrival_ms: i64) -> Result<Accepted, Refused> {
+    fn accept_from(&self, sender: &str, request: &[u8], arrival_ms: i64) -> Result<Accepted, WriteRejection> {
         let sender = Arc::from(sender);
         let mut state = self.0.lock();
         let (mut writes, ha_labels) = decode(request, &sender, arrival_ms)
             .and_then(|decoded| match state.writes.len() + decoded.0.len() {
                 ..=MAX_WRITES => Ok(decoded),
-                _ => Err(Refused::Samples(format!("the run has written more than {MAX_WRITES} samples"))),
+                _ => Err(WriteRejection::Samples(format!(
+                    "the run has written more than {MAX_WRITES} samples"
+                ))),
             })
             .inspect_err(|error| state.bad_request(&sender, arrival_ms, error.to_string()))?;
         if writes.iter().any(|write| write.replica != writes[0].replica) {
@@ -93,7 +95,7 @@ impl Accept for Backend {
             *newest = write.timestamp_ms.max(*newest);
         }
         state.writes.append(&mut writes);
-        appended.map_err(|reason| Refused::Samples(reason.to_owned()))?;
+        appended.map_err(|reason| WriteRejection::Samples(reason.to_owned()))?;
         Ok(Accepted { counts: wire::count(request)?, deduplicated })
     }
 }
@@ -150,7 +152,7 @@ fn decode<'a>(
     request: &'a [u8],
     sender: &Arc<str>,
     arrival_ms: i64,
-) -> Result<(Vec<Write>, HaLabels<'a>), Refused> {
+) -> Result<(Vec<Write>, HaLabels<'a>), WriteRejection> {
     let (mut writes, mut first) = (Vec::new(), None);
     for series in wire::series(request) {
         let series = series?;
@@ -174,10 +176,12 @@ fn decode<'a>(
     Ok((writes, first.flatten()))
 }
 
-fn identify<'a>(series: &Series<'a>) -> Result<Identity<'a>, Refused> {
+fn identify<'a>(series: &Series<'a>) -> Result<Identity<'a>, WriteRejection> {
     let number = |name: &str, value: &str, prefix: &str| {
         let number = value.strip_prefix(prefix).and_then(|digits| digits.parse::<usize>().ok());
-        number.ok_or_else(|| Refused::Samples(format!("a series has the unexpected label {name}={value:?}")))
+        number.ok_or_else(|| {
+            WriteRejection::Samples(format!("a series has the unexpected label {name}={value:?}"))
+        })
     };
     let mut hash = Xxh3::new();
     let (mut target, mut metric, mut cluster, mut replica) = (None, Metric::Other, None, None);
@@ -200,6 +204,7 @@ fn identify<'a>(series: &Series<'a>) -> Result<Identity<'a>, Refused> {
             hash.update(&[0xff]);
         }
     }
-    let target = target.ok_or_else(|| Refused::Samples("a series has no instance label".to_owned()))?;
+    let target =
+        target.ok_or_else(|| WriteRejection::Samples("a series has no instance label".to_owned()))?;
     Ok(Identity { series: hash.digest(), target, metric, cluster, replica })
 }

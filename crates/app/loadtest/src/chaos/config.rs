@@ -7,7 +7,7 @@ use crate::targets::NODE_HEADER;
 /// Renders the configuration. Each node names itself in a request header, taken from its environment so that
 /// the text is the same on all nodes.
 pub(super) fn render(schedule: &Schedule, sd_url: &str, write_url: &str, change: Option<Change>) -> String {
-    let changed = |wanted, before, after| if change == Some(wanted) { after } else { before };
+    let changed = |expected, before, after| if change == Some(expected) { after } else { before };
     let label = changed(Change::ComponentLabel, "chaos", "renamed");
     let sample_limit = changed(Change::SampleLimit, "1000", "2000");
     let revision = changed(Change::Params, "1", "2");

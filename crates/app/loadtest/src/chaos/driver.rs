@@ -13,12 +13,12 @@ use super::backend::Backend;
 use super::history::{History, Kill, Span, Stop};
 use super::report::{self, Observed, SeedReport};
 use super::schedule::{Change, Event, Schedule, Step};
-use super::verify::{Kind, Verdict, Violation, verify};
+use super::verify::{Kind, Verification, Violation, verify};
 use super::{Options, config, seed_dir, stalls};
 use crate::clock::{millis, now_ms};
 use crate::http::Client;
 use crate::local_cluster::{ClusterOptions, LocalCluster, Node, State};
-use crate::receiver::{Failure, Lasts, Receiver};
+use crate::receiver::{Failure, FaultDuration, Receiver};
 use crate::targets::{TargetOptions, Targets};
 
 /// Released versions do not have this flag.
@@ -32,9 +32,9 @@ const SAMPLES_PER_SCRAPE: usize = SERIES + 5;
 /// A node goes down only while this many others are ready: one per replica, and two to confirm a crash.
 const MIN_READY: usize = 2;
 /// The timeout for a start, a stop, a reload and the final delivery. It only bounds a run that hangs.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The run continues for this long after the last step, to cover the moves that the step triggers.
-const SETTLE: Duration = Duration::from_secs(3);
+const COOLDOWN: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(100);
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
@@ -78,7 +78,7 @@ pub(super) async fn run(options: Arc<Options>, schedule: Schedule, has_backlog_w
         seconds: 0,
         start_ms: now_ms(),
         observed: Vec::new(),
-        verdict: Verdict::default(),
+        verdict: Verification::default(),
         dir: None,
     };
     if let Err(error) = run_seed(&options, has_backlog_wait, &mut report).await {
@@ -109,7 +109,7 @@ async fn run_seed(options: &Options, has_backlog_wait: bool, report: &mut SeedRe
     for node in driver.cluster.nodes() {
         node.kill();
         if let Some(process) = node.process() {
-            process.ended().await;
+            process.exited().await;
         }
     }
     report.start_ms = history.start_ms;
@@ -140,8 +140,8 @@ impl Driver {
             runner: options.runner.clone(),
             cluster_name: format!("chaos-{}", schedule.seed),
             arguments: wait.into_iter().chain(options.arguments.iter().cloned()).collect(),
-            ready_within: PATIENCE,
-            stop_within: PATIENCE,
+            ready_timeout: TIMEOUT,
+            stop_timeout: TIMEOUT,
             dir: Some(dir.to_owned()),
             ..ClusterOptions::new(options.binary.clone(), config)
         })
@@ -178,7 +178,7 @@ impl Driver {
             self.start(number).await?;
         }
         if !self.delivered_since(0).await {
-            return Err(format!("not all targets were delivered within {PATIENCE:?} of the start").into());
+            return Err(format!("not all targets were delivered within {TIMEOUT:?} of the start").into());
         }
         self.history.lock().start_ms = now_ms();
         let mut steps = JoinSet::new();
@@ -195,7 +195,7 @@ impl Driver {
                 return Err(error);
             }
         }
-        sleep(SETTLE).await;
+        sleep(COOLDOWN).await;
         let end_ms = self.observe("all steps are complete".to_owned());
         self.history.lock().end_ms = end_ms;
         // Once every series has passed the end, an older sample can no longer be stored. After a timeout, the
@@ -215,7 +215,7 @@ impl Driver {
                 sleep(POLL).await;
             }
         };
-        timeout(PATIENCE, delivered).await.is_ok()
+        timeout(TIMEOUT, delivered).await.is_ok()
     }
 
     fn snapshot(&self) -> History {
@@ -251,8 +251,8 @@ impl Driver {
             Event::RollingReload { change, apart_ms } => {
                 self.reload(change, Duration::from_millis(apart_ms)).await
             }
-            Event::Outage { refuse_connections, for_ms } => {
-                self.outage(refuse_connections, Duration::from_millis(for_ms)).await
+            Event::Outage { refuse_connections: reject_connections, for_ms } => {
+                self.outage(reject_connections, Duration::from_millis(for_ms)).await
             }
             Event::SlowTargets { for_ms } => {
                 // Every third target stays fast, so that fast and slow targets move together.
@@ -359,7 +359,7 @@ impl Driver {
         };
         let from_ms = self.observe(format!("SIGKILL to {}", node.name()));
         node.kill();
-        process.ended().await;
+        process.exited().await;
         let span = Span::new(from_ms, self.exited(&node));
         let mut returned_ms = None;
         if let Some((downtime, keep_storage)) = restart {
@@ -399,7 +399,7 @@ impl Driver {
     async fn reload(&self, change: Change, apart: Duration) -> Result<(), Error> {
         let text = config::render(&self.schedule, &self.targets.sd_url(), &self.receiver.url(), Some(change));
         self.cluster.set_config(&text);
-        let client = Client::new(PATIENCE);
+        let client = Client::new(TIMEOUT);
         for number in self.members() {
             let Some(since_ms) = self.acquire(number, Status::Reloading).await else { continue };
             let node = self.cluster.node(number - 1)?;
@@ -413,14 +413,16 @@ impl Driver {
         Ok(())
     }
 
-    async fn outage(&self, refuse_connections: bool, length: Duration) -> Result<(), Error> {
+    async fn outage(&self, reject_connections: bool, length: Duration) -> Result<(), Error> {
         let _exclusive = self.outage.lock().await;
         let from_ms = self.observe("receiver is down".to_owned());
-        if refuse_connections {
-            self.receiver.shut().await?;
+        if reject_connections {
+            self.receiver.suspend().await?;
             self.history.lock().aborts.push(Span::new(from_ms, now_ms()));
         } else {
-            self.receiver.faults().fail(Failure { status: 503, retry_after: None }, Lasts::UntilHealed);
+            self.receiver
+                .faults()
+                .fail(Failure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
         }
         sleep(length).await;
         self.receiver.faults().heal();

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::history::{History, Metric};
 use super::schedule::Schedule;
-use super::verify::Verdict;
+use super::verify::Verification;
 use crate::targets::Targets;
 
 /// The text report shows this many violations of each kind. JSON has all of them.
@@ -34,7 +34,7 @@ pub struct SeedReport {
     pub(super) start_ms: i64,
     pub(super) observed: Vec<Observed>,
     #[serde(flatten)]
-    pub(super) verdict: Verdict,
+    pub(super) verdict: Verification,
     /// The directory with the logs, unless it was removed.
     pub(super) dir: Option<PathBuf>,
 }
@@ -63,7 +63,7 @@ fn name(variant: impl Serialize) -> String {
 
 impl fmt::Display for SeedReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Verdict { delivered, allowed, violations } = &self.verdict;
+        let Verification { delivered, allowed, violations } = &self.verdict;
         let (seed, result) = (self.schedule.seed, if self.passed { "passed" } else { "FAILED" });
         write!(f, "seed {seed} {result} in {}s: {delivered} scrapes delivered", self.seconds)?;
         let allowed: Vec<_> =

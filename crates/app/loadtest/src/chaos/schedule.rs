@@ -193,8 +193,8 @@ impl fmt::Display for Event {
                 };
                 write!(f, "rolling reload that changes {change}, {} apart", seconds(apart_ms))
             }
-            Self::Outage { refuse_connections, for_ms } => {
-                let behavior = if refuse_connections { "refuses connections" } else { "responds with 503" };
+            Self::Outage { refuse_connections: reject_connections, for_ms } => {
+                let behavior = if reject_connections { "refuses connections" } else { "responds with 503" };
                 write!(f, "receiver {behavior} for {}", seconds(for_ms))
             }
             Self::SlowTargets { for_ms } => write!(f, "targets are slow for {}", seconds(for_ms)),

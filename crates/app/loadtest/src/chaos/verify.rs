@@ -38,7 +38,7 @@ pub(super) struct Violation {
 
 /// The result of verification. All counts are scrapes, not samples.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(super) struct Verdict {
+pub(super) struct Verification {
     /// Scrapes that the receiver got completely.
     pub(super) delivered: usize,
     pub(super) allowed: BTreeMap<Allowance, usize>,
@@ -67,24 +67,25 @@ struct Deviation {
     allowance: Option<Allowance>,
 }
 
-pub(super) fn verify(history: &History) -> Verdict {
+pub(super) fn verify(history: &History) -> Verification {
     let mut deviations = Vec::new();
     let mut streams = deliveries(history, &mut deviations);
-    let mut verdict = Verdict::default();
+    let mut verification = Verification::default();
     for target in 0..history.scrapes.len() {
         let replicas: Vec<Deliveries<'_>> = (0..history.replicas)
             .map(|replica| streams.remove(&(target, replica)).unwrap_or_default())
             .collect();
         let lost = check_losses(history, target, &replicas, &mut deviations);
         for (replica, deliveries) in replicas.iter().enumerate() {
-            verdict.delivered += deliveries.values().filter(|delivery| delivery.is_complete(history)).count();
+            verification.delivered +=
+                deliveries.values().filter(|delivery| delivery.is_complete(history)).count();
             check_values(history, deliveries, &mut deviations);
             deviations.extend(check_slots(history, (target, replica), deliveries, &lost));
         }
     }
     for delivery in streams.values().filter_map(|deliveries| deliveries.values().next()) {
         let detail = "this target or replica is not configured".to_owned();
-        deviations.push(Deviation::of(delivery.first, Kind::BadRequest, detail, None));
+        deviations.push(Deviation::from_write(delivery.first, Kind::BadRequest, detail, None));
     }
     // The samples of one scrape deviate together and are reported once.
     let mut reported = BTreeSet::new();
@@ -93,25 +94,29 @@ pub(super) fn verify(history: &History) -> Verdict {
             continue;
         }
         if let Some(allowance) = allowance {
-            *verdict.allowed.entry(allowance).or_default() += 1;
+            *verification.allowed.entry(allowance).or_default() += 1;
             continue;
         }
         let replica =
             stream.1.filter(|_| history.replicas > 1).map_or_else(String::new, |r| format!(" r{r}"));
         let message = format!("{}{replica}: {detail}", Targets::instance(stream.0));
-        verdict.violations.push(Violation { kind, at_ms: at_ms.saturating_sub(history.start_ms), message });
+        verification.violations.push(Violation {
+            kind,
+            at_ms: at_ms.saturating_sub(history.start_ms),
+            message,
+        });
     }
-    verdict.violations.extend(history.bad_requests.iter().map(|request| Violation {
+    verification.violations.extend(history.bad_requests.iter().map(|request| Violation {
         kind: Kind::BadRequest,
         at_ms: request.arrival_ms - history.start_ms,
         message: format!("request from {}: {}", request.sender, request.reason),
     }));
-    verdict.violations.sort();
-    verdict
+    verification.violations.sort();
+    verification
 }
 
 impl Deviation {
-    fn of(write: &Write, kind: Kind, detail: String, allowance: Option<Allowance>) -> Self {
+    fn from_write(write: &Write, kind: Kind, detail: String, allowance: Option<Allowance>) -> Self {
         Self {
             kind,
             stream: (write.target, Some(write.replica)),
@@ -142,7 +147,7 @@ fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTre
         let sent = |write: &Write| format!("{} at {}", write.sender, history.time(write.arrival_ms));
         match seen.range(write.timestamp_ms..).next().map(|(_, earlier)| *earlier) {
             Some(earlier) if earlier.timestamp_ms == write.timestamp_ms => {
-                let (what, allowance) = if earlier.bits != write.bits {
+                let (description, allowance) = if earlier.bits != write.bits {
                     ("different values", allowance::freeze(history, write.timestamp_ms))
                 } else if earlier.outcome == Outcome::Rejected {
                     // The sender splits a rejected request and retries its parts.
@@ -153,8 +158,8 @@ fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTre
                         allowance::resent(history, Span::new(earlier.arrival_ms, write.arrival_ms)),
                     )
                 };
-                let detail = format!("{what} from {} and {}", sent(earlier), sent(write));
-                deviations.push(Deviation::of(write, Kind::Duplicate, detail, allowance));
+                let detail = format!("{description} from {} and {}", sent(earlier), sent(write));
+                deviations.push(Deviation::from_write(write, Kind::Duplicate, detail, allowance));
                 continue;
             }
             Some(newer) => {
@@ -165,7 +170,7 @@ fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTre
                     sent(newer)
                 );
                 let allowance = allowance::out_of_order(history, write.timestamp_ms, write.arrival_ms);
-                deviations.push(Deviation::of(write, Kind::OutOfOrder, detail, allowance));
+                deviations.push(Deviation::from_write(write, Kind::OutOfOrder, detail, allowance));
             }
             None => {}
         }
@@ -197,11 +202,11 @@ fn check_values(history: &History, deliveries: &Deliveries<'_>, deviations: &mut
         if *failed {
             let allowance = allowance::failed_scrape(history, timestamp_ms, &first.sender);
             let detail = format!("up is 0, sent by {}", first.sender);
-            deviations.push(Deviation::of(first, Kind::FailedScrape, detail, allowance));
+            deviations.push(Deviation::from_write(first, Kind::FailedScrape, detail, allowance));
         } else if *markers > 0 {
             let detail = format!("{markers} series marked stale, sent by {}", first.sender);
             let allowance = allowance::freeze(history, timestamp_ms);
-            deviations.push(Deviation::of(first, Kind::StalenessMarker, detail, allowance));
+            deviations.push(Deviation::from_write(first, Kind::StalenessMarker, detail, allowance));
         }
     }
 }
@@ -299,7 +304,7 @@ fn slot_deviations(
         };
         if slot(from_ms) == slot(to_ms) {
             let detail = format!("scraped twice in one interval, by {}", neighbors());
-            deviations.push(Deviation::of(
+            deviations.push(Deviation::from_write(
                 next.first,
                 Kind::Duplicate,
                 detail,

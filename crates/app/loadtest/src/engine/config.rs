@@ -29,7 +29,7 @@ pub(super) fn refresh(scenario: &Scenario) -> Duration {
 }
 
 /// Generates the configuration for a scenario.
-pub(super) fn written(targets: &Targets, receiver: &Receiver, scenario: &Scenario) -> String {
+pub(super) fn generate(targets: &Targets, receiver: &Receiver, scenario: &Scenario) -> String {
     let interval = scenario.interval();
     Pipeline {
         refresh: refresh(scenario),
@@ -41,11 +41,11 @@ pub(super) fn written(targets: &Targets, receiver: &Receiver, scenario: &Scenari
 
 /// Reads a template.
 pub(super) fn template(file: &Path) -> Result<String, EngineError> {
-    let wrong = |reason| EngineError::Template { file: file.to_owned(), reason };
-    let text = read_text(file).map_err(wrong)?;
+    let template_error = |reason| EngineError::Template { file: file.to_owned(), reason };
+    let text = read_text(file).map_err(template_error)?;
     match [SD_URL, WRITE_URL].into_iter().find(|placeholder| !text.contains(placeholder)) {
         None => Ok(text),
-        Some(missing) => Err(wrong(format!(
+        Some(missing) => Err(template_error(format!(
             "missing {missing}: a template uses {SD_URL} for the URL of discovery.http, {WRITE_URL} for \
              the URL of prometheus.remote_write and {INTERVAL} for the scrape interval"
         ))),
@@ -54,11 +54,11 @@ pub(super) fn template(file: &Path) -> Result<String, EngineError> {
 
 /// Reads the templates of all steps that have one. Called before anything starts.
 pub(super) fn templates(scenario: &Scenario) -> Result<Vec<Option<String>>, EngineError> {
-    let of = |action: &Action| match action {
+    let template_of = |action: &Action| match action {
         Action::Configure(Change::Template(file), _) => template(file).map(Some),
         _ => Ok(None),
     };
-    scenario.steps.iter().map(|step| of(&step.action)).collect()
+    scenario.steps.iter().map(|step| template_of(&step.action)).collect()
 }
 
 /// Replaces the placeholders of a template.

@@ -5,9 +5,9 @@ use std::io::IsTerminal as _;
 
 use parking_lot::Mutex;
 
-use super::story::Event;
-use super::watch::{Row, View};
-use crate::report::{clock, short};
+use super::monitor::{ClusterView, Row};
+use super::timeline::Event;
+use crate::report::{mm_ss, short_rate};
 
 /// The maximum line width. Wrapped lines would break redrawing.
 const COLUMNS: usize = 79;
@@ -23,22 +23,22 @@ pub(crate) struct Screen {
     redraw: bool,
     /// Whether to print the report to standard output as JSON, and everything else to standard error.
     json: bool,
-    shown: Mutex<Shown>,
+    state: Mutex<DisplayState>,
 }
 
 #[derive(Default)]
-struct Shown {
+struct DisplayState {
     /// The number of table lines currently on the screen.
     lines: usize,
     /// The number of events already printed as lines.
     events: usize,
-    looks: u64,
+    updates: u64,
 }
 
 impl Screen {
     pub(crate) fn new(plain: bool, json: bool) -> Self {
         let terminal = if json { std::io::stderr().is_terminal() } else { std::io::stdout().is_terminal() };
-        Self { redraw: !plain && terminal, json, shown: Mutex::default() }
+        Self { redraw: !plain && terminal, json, state: Mutex::default() }
     }
 
     /// Prints a permanent line.
@@ -47,30 +47,30 @@ impl Screen {
     }
 
     /// Displays the latest status.
-    pub(crate) fn show(&self, view: &View, events: &[Event]) {
-        let mut shown = self.shown.lock();
+    pub(crate) fn update(&self, view: &ClusterView, events: &[Event]) {
+        let mut state = self.state.lock();
         let text = if self.redraw {
             let text = table(view, events);
-            let back = if shown.lines > 0 { format!("\x1b[{}F\x1b[J", shown.lines) } else { String::new() };
-            shown.lines = text.lines().count();
-            back + &text
+            let erase = if state.lines > 0 { format!("\x1b[{}F\x1b[J", state.lines) } else { String::new() };
+            state.lines = text.lines().count();
+            erase + &text
         } else {
             let mut text: String =
-                events[shown.events.min(events.len())..].iter().map(|e| event(e) + "\n").collect();
-            shown.events = events.len();
-            if shown.looks.is_multiple_of(PLAIN_EVERY) {
+                events[state.events.min(events.len())..].iter().map(|e| event(e) + "\n").collect();
+            state.events = events.len();
+            if state.updates.is_multiple_of(PLAIN_EVERY) {
                 text += &plain(view);
             }
-            shown.looks += 1;
+            state.updates += 1;
             text
         };
-        drop(shown);
+        drop(state);
         self.write(&text);
     }
 
     /// Prints the final text below the table, leaving the table in place.
     pub(crate) fn finish(&self, text: &str) {
-        self.shown.lock().lines = 0;
+        self.state.lock().lines = 0;
         self.write(&format!("\n{text}\n"));
     }
 
@@ -98,9 +98,9 @@ fn print(out: &mut impl std::io::Write, text: &str) {
 }
 
 /// Renders the table and the latest events.
-fn table(view: &View, events: &[Event]) -> String {
+fn table(view: &ClusterView, events: &[Event]) -> String {
     let mut lines = vec![
-        format!("{}   {} of {}", view.load, clock(view.elapsed), clock(view.whole)),
+        format!("{}   {} of {}", view.load, mm_ss(view.elapsed), mm_ss(view.total_duration)),
         String::new(),
         cells(["node", "state", "targets", "samples/s", "gaps", "duplicates", "RSS"].map(str::to_owned)),
     ];
@@ -108,12 +108,12 @@ fn table(view: &View, events: &[Event]) -> String {
     if let Some(more) = view.rows.len().checked_sub(ROWS).filter(|more| *more > 0) {
         lines.push(format!("{more} more nodes"));
     }
-    let total = View::targets(view);
+    let total = ClusterView::targets(view);
     lines.push(cells([
         "total".to_owned(),
         String::new(),
         total.to_string(),
-        short(view.samples_per_second),
+        short_rate(view.samples_per_second),
         view.gaps.to_string(),
         view.duplicates.to_string(),
         String::new(),
@@ -132,7 +132,7 @@ fn row(row: &Row) -> String {
         row.name.clone(),
         row.state.clone(),
         row.targets.map_or_else(dash, |t| t.to_string()),
-        row.samples_per_second.map_or_else(dash, short),
+        row.samples_per_second.map_or_else(dash, short_rate),
         row.gaps.to_string(),
         row.duplicates.to_string(),
         row.rss_bytes.map_or_else(dash, |b| format!("{} MiB", b >> 20)),
@@ -146,14 +146,14 @@ fn cells([node, state, targets, rate, gaps, duplicates, rss]: [String; 7]) -> St
 }
 
 /// Renders a single status line.
-fn plain(view: &View) -> String {
+fn plain(view: &ClusterView) -> String {
     let states: Vec<String> =
         view.rows.iter().map(|r| format!("{} {} {}", r.name, r.state, r.targets.unwrap_or(0))).collect();
     format!(
         "{}  targets {}  samples/s {}  gaps {}  duplicates {}  late {}  [{}]\n",
-        clock(view.elapsed),
+        mm_ss(view.elapsed),
         view.targets(),
-        short(view.samples_per_second),
+        short_rate(view.samples_per_second),
         view.gaps,
         view.duplicates,
         view.late,
@@ -162,10 +162,10 @@ fn plain(view: &View) -> String {
 }
 
 fn event(event: &Event) -> String {
-    format!("{}  {}", clock(event.at()), event.text)
+    format!("{}  {}", mm_ss(event.at()), event.text)
 }
 
-impl View {
+impl ClusterView {
     fn targets(&self) -> usize {
         self.rows.iter().filter_map(|r| r.targets).sum()
     }
@@ -177,7 +177,7 @@ mod tests {
 
     use super::*;
 
-    fn view() -> View {
+    fn view() -> ClusterView {
         let one = Row {
             name: "node-1".to_owned(),
             state: "participant".to_owned(),
@@ -188,10 +188,10 @@ mod tests {
             rss_bytes: Some(21 << 20),
         };
         let two = Row { name: "node-2".to_owned(), state: "killed".to_owned(), gaps: 3, ..Row::default() };
-        View {
+        ClusterView {
             load: "60 targets × 500 series every 2s".to_owned(),
             elapsed: Duration::from_secs(65),
-            whole: Duration::from_secs(90),
+            total_duration: Duration::from_secs(90),
             rows: vec![one, two],
             gaps: 3,
             duplicates: 0,

@@ -9,8 +9,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::process::Command;
 
-use super::status::Pages;
-use super::{ClusterError, Launch, NODE_VARIABLE, Plan, system};
+use super::status::NodeClient;
+use super::{ClusterError, Launch, NODE_VARIABLE, SharedState, system};
 use crate::process::{Port, Process, ProcessError, Signal, Stopped};
 use crate::relay::Relay;
 
@@ -39,11 +39,11 @@ pub enum State {
 /// One node.
 #[derive(Debug)]
 pub struct Node {
-    plan: Arc<Plan>,
+    shared: Arc<SharedState>,
     name: String,
     dir: PathBuf,
     inner: Mutex<Inner>,
-    pages: Pages,
+    client: NodeClient,
     relay: Option<Relay>,
 }
 
@@ -51,7 +51,7 @@ pub struct Node {
 struct Inner {
     port: u16,
     /// Reserves the port until the process starts.
-    held: Option<Port>,
+    reserved_port: Option<Port>,
     state: State,
     process: Option<Arc<Process>>,
     /// The binary that replaces the cluster's binary until the node has been ready once.
@@ -59,29 +59,29 @@ struct Inner {
 }
 
 impl Node {
-    pub(crate) fn new(plan: &Arc<Plan>, number: usize) -> Result<Self, ClusterError> {
+    pub(crate) fn new(shared: &Arc<SharedState>, number: usize) -> Result<Self, ClusterError> {
         let name = &format!("node-{number}");
-        let dir = plan.dir.join(name);
+        let dir = shared.dir.join(name);
         std::fs::create_dir_all(&dir)
             .map_err(|source| system(format!("failed to create {}", dir.display()), source))?;
-        let held =
-            Port::hold().map_err(|source| system(format!("failed to reserve a port for {name}"), source))?;
-        let relay = plan.options.relays.then(|| Relay::start(name, &plan.cuts)).transpose();
+        let reserved_port = Port::reserve()
+            .map_err(|source| system(format!("failed to reserve a port for {name}"), source))?;
+        let relay = shared.options.relays.then(|| Relay::start(name, &shared.cuts)).transpose();
         let relay = relay.map_err(|source| system(format!("failed to start a relay for {name}"), source))?;
-        let first_binary = plan.options.upgrade_from.clone().filter(|_| number <= plan.options.nodes);
+        let first_binary = shared.options.upgrade_from.clone().filter(|_| number <= shared.options.nodes);
         let inner = Inner {
-            port: held.number(),
-            held: Some(held),
+            port: reserved_port.number(),
+            reserved_port: Some(reserved_port),
             state: State::Starting,
             process: None,
             first_binary,
         };
         Ok(Self {
-            plan: Arc::clone(plan),
+            shared: Arc::clone(shared),
             name: name.to_owned(),
             dir,
             inner: Mutex::new(inner),
-            pages: Pages::default(),
+            client: NodeClient::default(),
             relay,
         })
     }
@@ -165,8 +165,8 @@ impl Node {
         self.process().map(|p| p.log_tail()).unwrap_or_default()
     }
 
-    pub(crate) fn pages(&self) -> &Pages {
-        &self.pages
+    pub(crate) fn client(&self) -> &NodeClient {
+        &self.client
     }
 
     fn signal(&self, signal: Signal, state: State) {
@@ -184,7 +184,7 @@ impl Node {
         let mut tries = PORT_TRIES;
         loop {
             let process = self.spawn(&peers)?;
-            let ready = process.ready(&self.url("/-/ready"), self.plan.options.ready_within).await;
+            let ready = process.ready(&self.url("/-/ready"), self.shared.options.ready_timeout).await;
             tries -= 1;
             match ready {
                 Ok(()) => {
@@ -192,10 +192,10 @@ impl Node {
                     (inner.state, inner.first_binary) = (State::Running, None);
                     return Ok(());
                 }
-                Err(ProcessError::Ended { log, .. })
+                Err(ProcessError::Exited { log, .. })
                     if tries > 0 && log.contains("ddress already in use") =>
                 {
-                    self.another_port()?
+                    self.reserve_new_port()?
                 }
                 Err(error) => {
                     self.inner.lock().state = State::Failed;
@@ -208,12 +208,12 @@ impl Node {
     fn spawn(&self, peers: &[String]) -> Result<Arc<Process>, ClusterError> {
         let mut inner = self.inner.lock();
         inner.state = State::Starting;
-        self.write_config(&self.plan.config.lock())?;
+        self.write_config(&self.shared.config.lock())?;
         if let Some(relay) = &self.relay {
-            relay.lead_to((Ipv4Addr::LOCALHOST, inner.port).into());
+            relay.set_upstream((Ipv4Addr::LOCALHOST, inner.port).into());
         }
-        drop(inner.held.take());
-        let binary = inner.first_binary.as_ref().unwrap_or(&self.plan.options.binary);
+        drop(inner.reserved_port.take());
+        let binary = inner.first_binary.as_ref().unwrap_or(&self.shared.options.binary);
         let command = self.command(binary, inner.port, peers);
         let process = Arc::new(Process::spawn(&self.name, command, &self.dir.join("log"))?);
         inner.process = Some(Arc::clone(&process));
@@ -242,17 +242,17 @@ impl Node {
             .map_err(|source| system(format!("failed to write {}", config.display()), source))
     }
 
-    fn another_port(&self) -> Result<(), ClusterError> {
-        let held = Port::hold()
+    fn reserve_new_port(&self) -> Result<(), ClusterError> {
+        let reserved_port = Port::reserve()
             .map_err(|source| system(format!("failed to reserve a port for {}", self.name), source))?;
         let mut inner = self.inner.lock();
-        inner.port = held.number();
-        inner.held = Some(held);
+        inner.port = reserved_port.number();
+        inner.reserved_port = Some(reserved_port);
         Ok(())
     }
 
     fn command(&self, binary: &Path, port: u16, peers: &[String]) -> Command {
-        let options = &self.plan.options;
+        let options = &self.shared.options;
         let mut words = options.runner.iter().map(OsString::from).chain([binary.into()]);
         let mut command = Command::new(words.next().unwrap_or_default());
         command.args(words);
@@ -292,7 +292,7 @@ impl Node {
             self.resume();
         }
         let Some(process) = self.process() else {
-            return Err(ProcessError::Ended {
+            return Err(ProcessError::Exited {
                 name: self.name.clone(),
                 status: "never started".to_owned(),
                 log: String::new(),
@@ -300,7 +300,7 @@ impl Node {
             .into());
         };
         if let Some(status) = process.exit_status() {
-            return Err(ProcessError::Ended {
+            return Err(ProcessError::Exited {
                 name: self.name.clone(),
                 status: status.to_string(),
                 log: process.log_tail(),
@@ -308,7 +308,7 @@ impl Node {
             .into());
         }
         self.inner.lock().state = State::Stopping;
-        let stopped = process.stop(self.plan.options.stop_within).await;
+        let stopped = process.stop(self.shared.options.stop_timeout).await;
         self.inner.lock().state = stopped.as_ref().map_or(State::Killed, |s| State::Stopped(s.took));
         Ok(stopped?)
     }

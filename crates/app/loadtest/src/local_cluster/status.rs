@@ -10,7 +10,7 @@ use crate::http::Client;
 pub use crate::http::FetchError;
 
 /// The request timeout, so that a suspended node does not block the caller.
-const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A target that a node scrapes (`/api/v1/targets`, the fields that are used here).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -56,11 +56,11 @@ struct TargetsData {
 
 /// The connections to one node.
 #[derive(Debug)]
-pub(crate) struct Pages(Client);
+pub(crate) struct NodeClient(Client);
 
-impl Default for Pages {
+impl Default for NodeClient {
     fn default() -> Self {
-        Self(Client::new(PAGE_TIMEOUT))
+        Self(Client::new(REQUEST_TIMEOUT))
     }
 }
 
@@ -71,7 +71,7 @@ impl Node {
     ///
     /// Fails on an unexpected response, or if there is none within two seconds.
     pub async fn targets(&self) -> Result<Vec<ActiveTarget>, FetchError> {
-        let all: Targets = self.pages().0.get_json(&self.url("/api/v1/targets?state=active")).await?;
+        let all: Targets = self.client().0.get_json(&self.url("/api/v1/targets?state=active")).await?;
         Ok(all.data.active_targets)
     }
 
@@ -82,7 +82,7 @@ impl Node {
     /// Fails on an unexpected response, or if there is none within two seconds.
     pub async fn cluster_targets(&self) -> Result<Vec<ActiveTarget>, FetchError> {
         let all: Targets =
-            self.pages().0.get_json(&self.url("/api/v1/targets?state=active&scope=cluster")).await?;
+            self.client().0.get_json(&self.url("/api/v1/targets?state=active&scope=cluster")).await?;
         Ok(all.data.active_targets)
     }
 
@@ -92,7 +92,7 @@ impl Node {
     ///
     /// Fails on an unexpected response, or if there is none within two seconds.
     pub async fn peers(&self) -> Result<Vec<Peer>, FetchError> {
-        self.pages().0.get_json(&self.url("/api/v0/web/peers")).await
+        self.client().0.get_json(&self.url("/api/v0/web/peers")).await
     }
 
     /// Returns the node's metrics as text.
@@ -101,7 +101,7 @@ impl Node {
     ///
     /// Fails unless the node responds with 200 within two seconds.
     pub async fn metrics(&self) -> Result<String, FetchError> {
-        let body = self.pages().0.get_ok(&self.url("/metrics")).await?;
+        let body = self.client().0.get_ok(&self.url("/metrics")).await?;
         Ok(String::from_utf8_lossy(&body).into_owned())
     }
 
@@ -111,12 +111,12 @@ impl Node {
     ///
     /// Fails if the node rejects the configuration or does not respond within two seconds.
     pub async fn reload(&self) -> Result<(), FetchError> {
-        self.pages().0.get_ok(&self.url("/-/reload")).await.map(|_| ())
+        self.client().0.get_ok(&self.url("/-/reload")).await.map(|_| ())
     }
 
     /// Returns whether `/-/ready` responds with 200.
     pub async fn is_ready(&self) -> bool {
-        self.pages().0.get_ok(&self.url("/-/ready")).await.is_ok()
+        self.client().0.get_ok(&self.url("/-/ready")).await.is_ok()
     }
 }
 

@@ -10,9 +10,9 @@ use serde::{Deserialize, Deserializer};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use super::judge::Judge;
 use super::report::LogReport;
-use super::writer::{self, Plan, Progress};
+use super::verifier::LogVerifier;
+use super::writer::{self, Progress, WritePlan};
 use crate::engine::EngineError;
 use crate::local_cluster::{Node, system};
 use crate::receiver::Receiver;
@@ -20,9 +20,9 @@ use crate::receiver::Receiver;
 /// The maximum number of lines in a run. The judge keeps 16 bytes per line.
 const MAX_LINES: usize = 200_000_000;
 /// How long the final drain waits without progress while lines are missing.
-const PATIENCE: Duration = Duration::from_secs(30);
+const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The poll interval while waiting for delivery to complete.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The log load of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -66,34 +66,34 @@ impl LogLoad {
 }
 
 /// Writer, receiver and judge of a run.
-pub(crate) struct Flow {
-    plan: Plan,
-    judge: Arc<Judge>,
+pub(crate) struct LogFlow {
+    plan: WritePlan,
+    verifier: Arc<LogVerifier>,
     receiver: Receiver,
     progress: Arc<Progress>,
     writing: Mutex<Option<JoinHandle<io::Result<()>>>>,
-    doubled_before_kill: OnceLock<usize>,
+    duplicates_before_kill: OnceLock<usize>,
 }
 
-impl Drop for Flow {
+impl Drop for LogFlow {
     fn drop(&mut self) {
         self.progress.stop.store(true, Ordering::Relaxed);
     }
 }
 
-impl Flow {
+impl LogFlow {
     pub(crate) async fn new(load: LogLoad, length: Duration) -> Result<Self, EngineError> {
         let plan =
-            Plan { files: load.files, lines: load.lines(length), rate: load.rate, rotate: load.rotate };
-        let judge = Arc::new(Judge::new(plan.files, plan.lines));
-        let receiver = Receiver::start(judge.clone()).await.map_err(EngineError::Receiver)?;
+            WritePlan { files: load.files, lines: load.lines(length), rate: load.rate, rotate: load.rotate };
+        let verifier = Arc::new(LogVerifier::new(plan.files, plan.lines));
+        let receiver = Receiver::start(verifier.clone()).await.map_err(EngineError::Receiver)?;
         Ok(Self {
             plan,
-            judge,
+            verifier,
             receiver,
             progress: Arc::default(),
             writing: Mutex::default(),
-            doubled_before_kill: OnceLock::new(),
+            duplicates_before_kill: OnceLock::new(),
         })
     }
 
@@ -109,12 +109,12 @@ impl Flow {
 
     /// Starts writing, with the files distributed across these nodes.
     pub(crate) fn begin(&self, nodes: &[Arc<Node>]) {
-        let folders: Vec<_> = nodes.iter().map(|node| node.dir().join("logs")).collect();
+        let dirs: Vec<_> = nodes.iter().map(|node| node.dir().join("logs")).collect();
         let (plan, progress) = (self.plan, self.progress.clone());
         *self.writing.lock() = Some(tokio::task::spawn_blocking(move || {
-            let written = writer::write(&folders, plan, &progress);
+            let written = writer::write(&dirs, plan, &progress);
             progress.stop.fetch_or(written.is_err(), Ordering::Relaxed);
-            written.map_err(|error| io::Error::other(format!("{}: {error}", folders[0].display())))
+            written.map_err(|error| io::Error::other(format!("{}: {error}", dirs[0].display())))
         }));
     }
 
@@ -129,13 +129,13 @@ impl Flow {
     /// Completes when the writer fails.
     pub(super) async fn failed(&self) {
         while !self.progress.stop.load(Ordering::Relaxed) {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Records the duplicate count before the first kill. Identical duplicates are allowed afterwards.
     pub(crate) fn before_kill(&self) {
-        self.doubled_before_kill.get_or_init(|| self.judge.tally().doubled);
+        self.duplicates_before_kill.get_or_init(|| self.verifier.tally().duplicates);
     }
 
     /// Stops writing and waits for the lines in flight.
@@ -145,9 +145,9 @@ impl Flow {
         writing.await?.map_err(|source| system("failed to write log lines".to_owned(), source))?;
         self.receiver.faults().heal();
         let (mut last, mut since) = (0, Instant::now());
-        while last < self.written() && since.elapsed() < PATIENCE {
-            sleep(LOOK_EVERY).await;
-            let received = self.judge.tally().received;
+        while last < self.written() && since.elapsed() < DRAIN_IDLE_TIMEOUT {
+            sleep(POLL_INTERVAL).await;
+            let received = self.verifier.tally().received;
             if received != last {
                 (last, since) = (received, Instant::now());
             }
@@ -160,7 +160,7 @@ impl Flow {
         let seconds = self.written() as f64 / self.plan.rate as f64;
         let mut report = LogReport { files: self.plan.files, seconds, ..LogReport::default() };
         let rotated = self.progress.rotated.load(Ordering::Relaxed);
-        report.count(self.written(), rotated, self.doubled_before_kill.get().copied(), &self.judge);
+        report.count(self.written(), rotated, self.duplicates_before_kill.get().copied(), &self.verifier);
         report
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 /// The prefix before the line number.
-const BEGINNING: &str = "level=info line=";
+const PREFIX: &str = "level=info line=";
 
 /// Writes a line of about 150 bytes.
 pub(super) fn write(line: &mut String, number: usize) {
@@ -11,7 +11,7 @@ pub(super) fn write(line: &mut String, number: usize) {
     let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let _ = write!(
         line,
-        "{BEGINNING}{number} trace={mixed:016x} msg=\"GET /api/v1/items/{} took {} ms\" status={} agent=\"Mozilla/5.0 (X11; Linux x86_64)\"",
+        "{PREFIX}{number} trace={mixed:016x} msg=\"GET /api/v1/items/{} took {} ms\" status={} agent=\"Mozilla/5.0 (X11; Linux x86_64)\"",
         mixed % 100_000,
         mixed % 977,
         [200, 200, 200, 404][mixed % 4],
@@ -20,7 +20,7 @@ pub(super) fn write(line: &mut String, number: usize) {
 
 /// Returns the number of a line, or `None` if the line is unknown or was modified.
 pub(super) fn number(line: &str, scratch: &mut String) -> Option<usize> {
-    let number = line.strip_prefix(BEGINNING)?.split(' ').next()?.parse().ok()?;
+    let number = line.strip_prefix(PREFIX)?.split(' ').next()?.parse().ok()?;
     write(scratch, number);
     (line == scratch).then_some(number)
 }

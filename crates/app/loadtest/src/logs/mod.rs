@@ -2,9 +2,9 @@
 //! duplicates are allowed only after the kill.
 
 pub mod flow;
-mod judge;
 mod line;
 mod report;
+mod verifier;
 mod writer;
 
 use std::time::Duration;
@@ -16,9 +16,9 @@ use crate::clock::parse_duration;
 use crate::engine::{EngineError, EngineOptions};
 use crate::local_cluster::{ClusterError, ClusterOptions, LocalCluster, Node};
 use crate::process::interrupted;
-use crate::receiver::{Failure, Lasts};
+use crate::receiver::{Failure, FaultDuration};
 use crate::stats::ProcessStats;
-use flow::{Flow, LogLoad};
+use flow::{LogFlow, LogLoad};
 pub use report::LogReport;
 
 /// Options for the log load test.
@@ -65,16 +65,16 @@ impl LogLines {
     }
 
     /// Returns the steps, scheduled at fractions of the run's duration.
-    fn story(&self) -> [(Duration, Step); 7] {
-        let away = self.length.mul_f64(0.3);
+    fn schedule(&self) -> [(Duration, Step); 7] {
+        let outage_start = self.length.mul_f64(0.3);
         [
             (self.length.mul_f64(0.1), Step::Reload),
             (self.length.mul_f64(0.2), Step::Restart),
-            (away, Step::Away),
-            (away + self.outage / 2, Step::Restart),
-            (away + self.outage, Step::Back),
+            (outage_start, Step::OutageStart),
+            (outage_start + self.outage / 2, Step::Restart),
+            (outage_start + self.outage, Step::OutageEnd),
             (self.length.mul_f64(0.85), Step::Kill),
-            (self.length, Step::Over),
+            (self.length, Step::End),
         ]
     }
 }
@@ -83,16 +83,16 @@ impl LogLines {
 enum Step {
     Reload,
     Restart,
-    Away,
-    Back,
+    OutageStart,
+    OutageEnd,
     Kill,
-    Over,
+    End,
 }
 
 /// The running test environment.
 struct Run<'a> {
     cluster: LocalCluster,
-    flow: &'a Flow,
+    flow: &'a LogFlow,
     /// The CPU time of the collector processes that have exited.
     cpu_seconds: f64,
     peak_rss_bytes: u64,
@@ -104,7 +104,7 @@ struct Run<'a> {
 ///
 /// Fails if the test environment cannot be started, or the collector does not stop or become ready.
 pub async fn run(options: &EngineOptions, lines: &LogLines) -> Result<LogReport, EngineError> {
-    let flow = &Flow::new(lines.load(), lines.length).await?;
+    let flow = &LogFlow::new(lines.load(), lines.length).await?;
     let cluster = ClusterOptions {
         nodes: 1,
         runner: options.runner.clone(),
@@ -118,12 +118,12 @@ pub async fn run(options: &EngineOptions, lines: &LogLines) -> Result<LogReport,
     flow.begin(&cluster.nodes());
     let mut run = Run { cluster, flow, cpu_seconds: 0.0, peak_rss_bytes: 0 };
     let interrupted = tokio::select! {
-        played = run.play(lines, Instant::now()) => played.map(|()| false)?,
+        result = run.run_steps(lines, Instant::now()) => result.map(|()| false)?,
         () = interrupted() => true,
         () = flow.failed() => true,
     };
     flow.drain().await?;
-    run.spent(&*run.cluster.node(0)?);
+    run.add_usage(&*run.cluster.node(0)?);
     run.cluster.stop(0).await?;
     Ok(LogReport {
         interrupted,
@@ -134,9 +134,9 @@ pub async fn run(options: &EngineOptions, lines: &LogLines) -> Result<LogReport,
 }
 
 impl Run<'_> {
-    async fn play(&mut self, lines: &LogLines, begun: Instant) -> Result<(), ClusterError> {
-        for (at, step) in lines.story() {
-            sleep_until(begun + at).await;
+    async fn run_steps(&mut self, lines: &LogLines, started: Instant) -> Result<(), ClusterError> {
+        for (at, step) in lines.schedule() {
+            sleep_until(started + at).await;
             self.perform(step).await?;
         }
         Ok(())
@@ -145,49 +145,49 @@ impl Run<'_> {
     async fn perform(&mut self, step: Step) -> Result<(), ClusterError> {
         let node = self.cluster.node(0)?;
         let written = self.flow.written();
-        let tell = |text: &str| eprintln!("after {written} lines: {text}");
+        let log_step = |text: &str| eprintln!("after {written} lines: {text}");
         match step {
             Step::Reload => {
-                tell("reloading the collector's configuration");
+                log_step("reloading the collector's configuration");
                 node.reload().await.map_err(|error| ClusterError::Reload {
                     name: node.name().to_owned(),
                     reason: error.to_string(),
                 })?;
             }
             Step::Restart => {
-                tell("restarting the collector (SIGTERM)");
-                self.spent(&node);
+                log_step("restarting the collector (SIGTERM)");
+                self.add_usage(&node);
                 self.cluster.stop(0).await?;
                 self.cluster.restart(0).await?;
             }
-            Step::Away => {
-                tell("the receiver responds with 503");
+            Step::OutageStart => {
+                log_step("the receiver responds with 503");
                 self.flow
                     .receiver()
                     .faults()
-                    .fail(Failure { status: 503, retry_after: None }, Lasts::UntilHealed);
+                    .fail(Failure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
             }
-            Step::Back => {
-                tell("the receiver has recovered");
+            Step::OutageEnd => {
+                log_step("the receiver has recovered");
                 self.flow.receiver().faults().heal();
             }
             Step::Kill => {
-                tell("killing (SIGKILL) and restarting the collector");
+                log_step("killing (SIGKILL) and restarting the collector");
                 self.flow.before_kill();
-                self.spent(&node);
+                self.add_usage(&node);
                 node.kill();
                 if let Some(process) = node.process() {
-                    process.ended().await;
+                    process.exited().await;
                 }
                 self.cluster.restart(0).await?;
             }
-            Step::Over => {}
+            Step::End => {}
         }
         Ok(())
     }
 
     /// Adds the resource usage of a process that is about to exit.
-    fn spent(&mut self, node: &Node) {
+    fn add_usage(&mut self, node: &Node) {
         let stats = node.process().and_then(|process| ProcessStats::read(process.pid()).ok());
         if let Some(stats) = stats {
             self.cpu_seconds += stats.cpu_seconds;

@@ -4,11 +4,11 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::judge::{Judge, Missing};
+use super::verifier::{LogVerifier, Missing};
 use crate::report::columns;
 
 /// The maximum number of files listed with missing lines.
-const NAMED: usize = 10;
+const MAX_LISTED_FILES: usize = 10;
 
 /// The results of a log load test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -53,17 +53,17 @@ impl LogReport {
         written: usize,
         rotated: usize,
         before_kill: Option<usize>,
-        judge: &Judge,
+        verifier: &LogVerifier,
     ) {
-        let tally = judge.tally();
+        let tally = verifier.tally();
         (self.written, self.rotated) = (written, rotated);
         (self.received, self.lost) = (tally.received, written - tally.received.min(written));
-        self.missing = judge.missing(written);
-        (self.doubled, self.doubled_otherwise) = (tally.doubled, tally.doubled_otherwise);
-        self.doubled_before_kill = before_kill.unwrap_or(tally.doubled);
+        self.missing = verifier.missing(written);
+        (self.doubled, self.doubled_otherwise) = (tally.duplicates, tally.retimed_duplicates);
+        self.doubled_before_kill = before_kill.unwrap_or(tally.duplicates);
         (self.out_of_order, self.foreign) = (tally.out_of_order, tally.foreign);
-        let wrong = [self.lost, self.doubled_before_kill, self.doubled_otherwise, self.foreign];
-        self.passed = written > 0 && wrong == [0; 4];
+        let violations = [self.lost, self.doubled_before_kill, self.doubled_otherwise, self.foreign];
+        self.passed = written > 0 && violations == [0; 4];
     }
 
     /// Renders the counts and the locations of missing lines.
@@ -77,32 +77,32 @@ impl LogReport {
             self.out_of_order,
         ];
         let mut rows = columns(&[names, counts.map(|count| count.to_string())]);
-        for Missing { file, lines, first, last } in self.missing.iter().take(NAMED) {
+        for Missing { file, lines, first, last } in self.missing.iter().take(MAX_LISTED_FILES) {
             rows.push(format!("{file}.log: {lines} missing, from line {first} to {last}"));
         }
-        if self.missing.len() > NAMED {
-            rows.push(format!("and in {} more files", self.missing.len() - NAMED));
+        if self.missing.len() > MAX_LISTED_FILES {
+            rows.push(format!("and in {} more files", self.missing.len() - MAX_LISTED_FILES));
         }
         rows.join("\n") + "\n"
     }
 
-    pub(crate) fn verdict(&self) -> String {
-        let far = if self.interrupted { " (interrupted)" } else { "" };
-        let found = [
+    pub(crate) fn result_line(&self) -> String {
+        let suffix = if self.interrupted { " (interrupted)" } else { "" };
+        let failures = [
             (self.lost, "are missing"),
             (self.doubled_before_kill, "were duplicated without a kill"),
             (self.doubled_otherwise, "were duplicated with different timestamps"),
             (self.foreign, "do not match any written line"),
         ];
-        let found: Vec<_> = found
+        let failures: Vec<_> = failures
             .iter()
             .filter(|(lines, _)| *lines > 0)
             .map(|(lines, what)| format!("{lines} lines {what}"))
             .collect();
-        match (self.written, found.is_empty()) {
-            (0, _) => format!("FAILED: nothing was written{far}"),
-            (_, true) => format!("PASSED: no line is missing{far}"),
-            (_, false) => format!("FAILED: {}{far}", found.join(", ")),
+        match (self.written, failures.is_empty()) {
+            (0, _) => format!("FAILED: nothing was written{suffix}"),
+            (_, true) => format!("PASSED: no line is missing{suffix}"),
+            (_, false) => format!("FAILED: {}{suffix}", failures.join(", ")),
         }
     }
 }
@@ -120,6 +120,6 @@ impl fmt::Display for LogReport {
             self.cpu_seconds * 1e6 / self.written.max(1) as f64,
             self.peak_rss_bytes >> 20
         )?;
-        write!(f, "{}\n{}", self.table(), self.verdict())
+        write!(f, "{}\n{}", self.table(), self.result_line())
     }
 }

@@ -16,13 +16,13 @@ use super::line;
 /// The interval between writes.
 const TICK: Duration = Duration::from_millis(50);
 /// How long the writer keeps writing to a file after it is renamed.
-const REOPENS: Duration = Duration::from_millis(300);
+const REOPEN_DELAY: Duration = Duration::from_millis(300);
 /// The number of rotated files kept per log.
-const KEPT: usize = 9;
+const MAX_ROTATED_FILES: usize = 9;
 
 /// The parameters of the writer.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Plan {
+pub(super) struct WritePlan {
     pub files: usize,
     pub lines: usize,
     pub rate: usize,
@@ -42,32 +42,32 @@ struct Log {
     path: PathBuf,
     file: BufWriter<File>,
     /// When it is rotated next.
-    rotates: Instant,
+    rotate_at: Instant,
     /// When the writer reopens the file after a rename.
-    reopens: Option<Instant>,
-    kind: Kind,
+    reopen_at: Option<Instant>,
+    kind: RotationKind,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Kind {
+enum RotationKind {
     Renamed,
     Copied,
-    Packed,
+    Compressed,
 }
 
 /// Writes all lines of a plan, blocking until it is done.
-pub(super) fn write(folders: &[PathBuf], plan: Plan, progress: &Arc<Progress>) -> io::Result<()> {
-    let begun = Instant::now();
-    folders.iter().try_for_each(fs::create_dir_all)?;
+pub(super) fn write(dirs: &[PathBuf], plan: WritePlan, progress: &Arc<Progress>) -> io::Result<()> {
+    let started = Instant::now();
+    dirs.iter().try_for_each(fs::create_dir_all)?;
     // Each directory gets files with all three kinds of rotation.
-    let folder = |file: usize| &folders[file / 3 % folders.len()];
+    let dir = |file: usize| &dirs[file / 3 % dirs.len()];
     let mut logs = (0..plan.files)
-        .map(|file| Log::new(folder(file), file, plan, begun))
+        .map(|file| Log::new(dir(file), file, plan, started))
         .collect::<Result<Vec<_>, _>>()?;
     let mut text = String::new();
     let mut written = 0;
     while written < plan.lines && !progress.stop.load(Ordering::Relaxed) {
-        let due = (begun.elapsed().as_secs_f64() * plan.rate as f64) as usize;
+        let due = (started.elapsed().as_secs_f64() * plan.rate as f64) as usize;
         for number in written..due.min(plan.lines) {
             line::write(&mut text, number);
             writeln!(logs[number % plan.files].file, "{text}")?;
@@ -75,66 +75,66 @@ pub(super) fn write(folders: &[PathBuf], plan: Plan, progress: &Arc<Progress>) -
         written = due.min(plan.lines);
         for log in &mut logs {
             log.file.flush()?;
-            log.turn(plan.rotate, progress)?;
+            log.rotate_if_due(plan.rotate, progress)?;
         }
         progress.written.store(written, Ordering::Relaxed);
         std::thread::sleep(TICK);
     }
     // An idle writer still reopens its file after a rename.
-    logs.iter_mut().filter(|log| log.reopens.is_some()).try_for_each(Log::reopen)
+    logs.iter_mut().filter(|log| log.reopen_at.is_some()).try_for_each(Log::reopen)
 }
 
 impl Log {
-    fn new(folder: &Path, file: usize, plan: Plan, begun: Instant) -> io::Result<Self> {
-        let path = folder.join(format!("{file}.log"));
+    fn new(dir: &Path, file: usize, plan: WritePlan, started: Instant) -> io::Result<Self> {
+        let path = dir.join(format!("{file}.log"));
         // Stagger the rotations.
-        let rotates = begun + plan.rotate + plan.rotate.mul_f64(file as f64 / plan.files as f64);
-        let kind = [Kind::Renamed, Kind::Copied, Kind::Packed][file % 3];
-        Ok(Self { file: open(&path)?, path, rotates, reopens: None, kind })
+        let rotate_at = started + plan.rotate + plan.rotate.mul_f64(file as f64 / plan.files as f64);
+        let kind = [RotationKind::Renamed, RotationKind::Copied, RotationKind::Compressed][file % 3];
+        Ok(Self { file: open(&path)?, path, rotate_at, reopen_at: None, kind })
     }
 
     /// Performs any rotation or reopening that is due.
-    fn turn(&mut self, every: Duration, progress: &Progress) -> io::Result<()> {
+    fn rotate_if_due(&mut self, every: Duration, progress: &Progress) -> io::Result<()> {
         let now = Instant::now();
-        if self.reopens.is_some_and(|reopens| reopens <= now) {
+        if self.reopen_at.is_some_and(|reopen_at| reopen_at <= now) {
             self.reopen()?;
         }
-        if self.rotates > now {
+        if self.rotate_at > now {
             return Ok(());
         }
-        self.rotates += every;
-        for number in (1..=KEPT).rev() {
+        self.rotate_at += every;
+        for number in (1..=MAX_ROTATED_FILES).rev() {
             for end in ["", ".gz"] {
-                match fs::rename(self.older(number, end), self.older(number + 1, end)) {
+                match fs::rename(self.rotated_path(number, end), self.rotated_path(number + 1, end)) {
                     Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                     _ => {}
                 }
             }
         }
         for end in ["", ".gz"] {
-            let _ = fs::remove_file(self.older(KEPT + 1, end));
+            let _ = fs::remove_file(self.rotated_path(MAX_ROTATED_FILES + 1, end));
         }
-        if self.kind == Kind::Copied {
-            fs::copy(&self.path, self.older(1, ""))?;
+        if self.kind == RotationKind::Copied {
+            fs::copy(&self.path, self.rotated_path(1, ""))?;
             self.file.get_ref().set_len(0)?;
         } else {
-            fs::rename(&self.path, self.older(1, ""))?;
-            self.reopens = Some(now + REOPENS.min(every / 2));
+            fs::rename(&self.path, self.rotated_path(1, ""))?;
+            self.reopen_at = Some(now + REOPEN_DELAY.min(every / 2));
         }
         progress.rotated.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
 
     fn reopen(&mut self) -> io::Result<()> {
-        self.reopens = None;
+        self.reopen_at = None;
         self.file = open(&self.path)?;
-        if self.kind == Kind::Packed {
-            pack(&self.older(1, ""), &self.older(1, ".gz"))?;
+        if self.kind == RotationKind::Compressed {
+            compress(&self.rotated_path(1, ""), &self.rotated_path(1, ".gz"))?;
         }
         Ok(())
     }
 
-    fn older(&self, number: usize, end: &str) -> PathBuf {
+    fn rotated_path(&self, number: usize, end: &str) -> PathBuf {
         PathBuf::from(format!("{}.{number}{end}", self.path.display()))
     }
 }
@@ -143,9 +143,9 @@ fn open(path: &Path) -> io::Result<BufWriter<File>> {
     Ok(BufWriter::new(File::options().create(true).append(true).open(path)?))
 }
 
-fn pack(from: &Path, to: &Path) -> io::Result<()> {
-    let mut packed = GzEncoder::new(File::create(to)?, Compression::fast());
-    io::copy(&mut File::open(from)?, &mut packed)?;
-    packed.finish()?;
+fn compress(from: &Path, to: &Path) -> io::Result<()> {
+    let mut encoder = GzEncoder::new(File::create(to)?, Compression::fast());
+    io::copy(&mut File::open(from)?, &mut encoder)?;
+    encoder.finish()?;
     fs::remove_file(from)
 }

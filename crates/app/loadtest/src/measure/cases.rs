@@ -1,7 +1,7 @@
 //! Benchmark cases that each differ from the plain load in one respect, with cost bounds relative to it. They
 //! run on the collector only, one at a time.
 
-use super::compare::{CompareOptions, Measured};
+use super::compare::{CompareOptions, Measurement};
 use crate::targets::Churn;
 
 /// One respect in which a load differs from the plain one.
@@ -32,7 +32,7 @@ pub static CASES: &[Case] = &[
         name: "labels",
         about: "pod-style label sets of 200 bytes",
         bound: 1.5,
-        change: |options| options.targets.more_label_bytes = 150,
+        change: |options| options.targets.extra_label_bytes = 150,
     },
     Case {
         name: "relabel",
@@ -95,7 +95,7 @@ pub struct Outcome {
     /// The case.
     pub case: &'static Case,
     /// The measurements, per received sample.
-    pub measured: Measured,
+    pub measured: Measurement,
     /// How many endpoints received each sample.
     pub endpoints: usize,
 }
@@ -116,8 +116,9 @@ pub fn cases_table(outcomes: &[Outcome]) -> String {
         "case       CPU µs/sample  × plain  bound  RSS B/series  wire B/sample  samples/scrape\n",
     );
     for outcome in outcomes {
-        let Measured { rss_bytes_per_series: rss, wire_bytes_per_sample: wire, samples_per_scrape, .. } =
-            outcome.measured;
+        let Measurement {
+            rss_bytes_per_series: rss, wire_bytes_per_sample: wire, samples_per_scrape, ..
+        } = outcome.measured;
         let cpu = outcome.cpu_us();
         let per_scrape = samples_per_scrape / outcome.endpoints as f64;
         text.push_str(&format!(
@@ -144,9 +145,9 @@ mod tests {
             second,
             second,
         );
-        let shown = |case: &Case| format!("{:?}", case.load(plain.clone()));
+        let describe = |case: &Case| format!("{:?}", case.load(plain.clone()));
         for (at, case) in CASES.iter().enumerate().skip(1) {
-            assert_ne!(shown(case), shown(&CASES[0]), "{}", case.name);
+            assert_ne!(describe(case), describe(&CASES[0]), "{}", case.name);
             assert!(CASES[..at].iter().all(|other| other.name != case.name));
             assert!(std::ptr::eq(Case::named(case.name).unwrap(), case));
         }
@@ -154,7 +155,7 @@ mod tests {
 
     #[test]
     fn cost_is_per_scraped_sample() {
-        let measured = Measured {
+        let measured = Measurement {
             agent: "collector".to_owned(),
             seconds: 10.0,
             scrapes: 100,
@@ -171,7 +172,7 @@ mod tests {
         };
         let one = |name, endpoints, cpu| Outcome {
             case: Case::named(name).unwrap(),
-            measured: Measured { cpu_us_per_sample: cpu, ..measured.clone() },
+            measured: Measurement { cpu_us_per_sample: cpu, ..measured.clone() },
             endpoints,
         };
         let text = cases_table(&[one("plain", 1, 0.2), one("endpoints", 3, 0.1)]);

@@ -16,9 +16,9 @@ use crate::stats::ProcessStats;
 use crate::targets::{TargetOptions, Targets, TargetsError};
 
 /// The timeout for an agent to become ready.
-pub(super) const READY_WITHIN: Duration = Duration::from_secs(60);
+pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for an agent to exit.
-pub(super) const STOP_WITHIN: Duration = Duration::from_secs(60);
+pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The load and timing of a comparison.
 #[derive(Clone, Debug)]
@@ -57,10 +57,10 @@ pub enum CompareError {
     #[error(transparent)]
     Process(#[from] ProcessError),
     /// A file, port or `/proc` operation failed.
-    #[error("{what}: {source}")]
+    #[error("{operation}: {source}")]
     System {
         /// The operation.
-        what: String,
+        operation: String,
         /// The underlying I/O error.
         source: std::io::Error,
     },
@@ -74,7 +74,7 @@ pub enum CompareError {
 
 /// The work and cost of one agent during the measurement.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Measured {
+pub struct Measurement {
     /// The agent.
     pub agent: String,
     /// Length of the measurement in seconds.
@@ -112,17 +112,17 @@ pub async fn compare(
     agents: &[Agent],
     options: &CompareOptions,
     progress: fn(&str),
-) -> Result<Vec<Measured>, CompareError> {
+) -> Result<Vec<Measurement>, CompareError> {
     if agents.is_empty() {
         return Err(CompareError::NoAgent);
     }
     let targets = Arc::new(Targets::start(options.targets.clone()).await?);
     let mut all = JoinSet::new();
     let mut measured = Vec::new();
-    for (place, agent) in agents.iter().enumerate() {
+    for (index, agent) in agents.iter().enumerate() {
         let share = if options.parallel { agents.len() as u64 } else { 1 };
         let one = measure(agent.clone(), options.clone(), Arc::clone(&targets), share, progress);
-        all.spawn(async move { (place, one.await) });
+        all.spawn(async move { (index, one.await) });
         while let Some(done) = if options.parallel { None } else { all.join_next().await } {
             measured.push(done?);
         }
@@ -130,7 +130,7 @@ pub async fn compare(
     while let Some(done) = all.join_next().await {
         measured.push(done?);
     }
-    measured.sort_by_key(|(place, _)| *place);
+    measured.sort_by_key(|(index, _)| *index);
     measured.into_iter().map(|(_, one)| one).collect()
 }
 
@@ -141,7 +141,7 @@ async fn measure(
     targets: Arc<Targets>,
     share: u64,
     progress: fn(&str),
-) -> Result<Measured, CompareError> {
+) -> Result<Measurement, CompareError> {
     let dir =
         tempfile::tempdir().map_err(|source| system("failed to create a temporary directory", source))?;
     let receiver =
@@ -150,17 +150,17 @@ async fn measure(
     progress(&format!("{}: ready, warming up for {:?}", agent.name, options.warmup));
     tokio::time::sleep(options.warmup).await;
     progress(&format!("{}: measuring for {:?}", agent.name, options.measure));
-    let before = Figures::take(&process, &receiver, &targets)?;
+    let before = Counters::take(&process, &receiver, &targets)?;
     let rss_bytes = mean_rss(&process, options.measure).await?;
-    let after = Figures::take(&process, &receiver, &targets)?;
-    let figures = after.since(&before, &agent.name, &options, share, rss_bytes);
-    let stopped = process.stop(STOP_WITHIN).await?;
+    let after = Counters::take(&process, &receiver, &targets)?;
+    let results = after.since(&before, &agent.name, &options, share, rss_bytes);
+    let stopped = process.stop(STOP_TIMEOUT).await?;
     progress(&format!("{}: exited after {:?} with {}", agent.name, stopped.took, stopped.status));
-    Ok(figures)
+    Ok(results)
 }
 
-pub(super) fn system(what: &str, source: std::io::Error) -> CompareError {
-    CompareError::System { what: what.to_owned(), source }
+pub(super) fn system(operation: &str, source: std::io::Error) -> CompareError {
+    CompareError::System { operation: operation.to_owned(), source }
 }
 
 pub(super) async fn start(
@@ -170,7 +170,7 @@ pub(super) async fn start(
     receiver: &Receiver,
     options: &CompareOptions,
 ) -> Result<Process, CompareError> {
-    let port = Port::hold().map_err(|source| system("failed to reserve a port for the agent", source))?;
+    let port = Port::reserve().map_err(|source| system("failed to reserve a port for the agent", source))?;
     let config = dir.join(agent.config_file);
     let log = dir.join("log");
     let job = Job {
@@ -190,26 +190,26 @@ pub(super) async fn start(
     let number = port.number();
     drop(port);
     let process = Process::spawn(&agent.name, command, &log)?;
-    process.ready(&format!("http://127.0.0.1:{number}{}", agent.ready), READY_WITHIN).await?;
+    process.ready(&format!("http://127.0.0.1:{number}{}", agent.ready), READY_TIMEOUT).await?;
     Ok(process)
 }
 
 /// Returns the mean resident memory, sampled every second.
 async fn mean_rss(process: &Process, during: Duration) -> Result<u64, CompareError> {
     let end = Instant::now() + during;
-    let (mut sum, mut looks) = (0, 0);
+    let (mut sum, mut readings) = (0, 0);
     while Instant::now() < end {
         tokio::time::sleep(Duration::from_secs(1).min(end.saturating_duration_since(Instant::now()))).await;
         sum += stats(process)?.rss_bytes;
-        looks += 1;
+        readings += 1;
     }
-    Ok(sum.checked_div(looks).unwrap_or(0))
+    Ok(sum.checked_div(readings).unwrap_or(0))
 }
 
 /// Reads the resource usage of a process. If it has exited, the error includes the end of its log.
 pub(super) fn stats(process: &Process) -> Result<ProcessStats, CompareError> {
     ProcessStats::read(process.pid()).map_err(|source| match process.exit_status() {
-        Some(status) => ProcessError::Ended {
+        Some(status) => ProcessError::Exited {
             name: process.name().to_owned(),
             status: status.to_string(),
             log: process.log_tail(),
@@ -220,7 +220,7 @@ pub(super) fn stats(process: &Process) -> Result<ProcessStats, CompareError> {
 }
 
 /// All counters at one moment.
-struct Figures {
+struct Counters {
     at: Instant,
     stats: ProcessStats,
     received: Received,
@@ -229,7 +229,7 @@ struct Figures {
     series: u64,
 }
 
-impl Figures {
+impl Counters {
     fn take(process: &Process, receiver: &Receiver, targets: &Targets) -> Result<Self, CompareError> {
         let series = (0..targets.len()).map(|t| targets.series(t) as u64).sum();
         Ok(Self {
@@ -248,13 +248,13 @@ impl Figures {
         options: &CompareOptions,
         share: u64,
         rss_bytes: u64,
-    ) -> Measured {
+    ) -> Measurement {
         let seconds = (self.at - before.at).as_secs_f64();
         let samples = self.received.samples - before.received.samples;
         let scrapes = (self.served - before.served) / share;
         let cpu_seconds = self.stats.cpu_seconds - before.stats.cpu_seconds;
         let per = |value: f64, count: u64| if count == 0 { f64::NAN } else { value / count as f64 };
-        Measured {
+        Measurement {
             agent: agent.to_owned(),
             seconds,
             scrapes,

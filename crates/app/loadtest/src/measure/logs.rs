@@ -21,9 +21,9 @@ use crate::process::{Port, Process};
 use crate::stats::ProcessStats;
 
 /// The timeout for an agent to read the existing lines.
-const READ_WITHIN: Duration = Duration::from_secs(300);
+const READ_TIMEOUT: Duration = Duration::from_secs(300);
 /// The idle time after which an agent is considered done. Agents discover new files every second.
-const QUIET: Duration = Duration::from_secs(4);
+const IDLE_TIME: Duration = Duration::from_secs(4);
 
 /// The log load: a backlog of existing lines, then a steady rate, then many idle files.
 #[derive(Debug, Args)]
@@ -47,7 +47,7 @@ pub struct LogLoad {
 
 /// The measured cost.
 #[derive(Debug, Serialize)]
-pub struct LogFigures {
+pub struct LogMeasurement {
     agent: &'static str,
     lines_per_second_and_core: f64,
     peak_rss_mib: u64,
@@ -60,7 +60,7 @@ pub struct LogFigures {
 
 /// Files with lines of 200 bytes on average.
 struct Files {
-    folder: PathBuf,
+    dir: PathBuf,
     open: Vec<BufWriter<File>>,
     written: usize,
 }
@@ -100,7 +100,7 @@ pub struct LogAgent {
 #[derive(Debug)]
 struct LogJob {
     /// The agent's own directory.
-    folder: PathBuf,
+    dir: PathBuf,
     /// The files to read.
     glob: String,
     /// The port on 127.0.0.1 for its own HTTP server.
@@ -144,7 +144,7 @@ impl LogAgent {
                     format!("-fileCollector.glob={}", job.glob),
                     "-fileCollector.refreshInterval=1s".to_owned(),
                     format!("-remoteWrite.url={}/insert/native", job.sink),
-                    format!("-tmpDataPath={}", job.folder.join("data").display()),
+                    format!("-tmpDataPath={}", job.dir.join("data").display()),
                     format!("-httpListenAddr=127.0.0.1:{}", job.port),
                 ])
             },
@@ -153,12 +153,12 @@ impl LogAgent {
 }
 
 fn run_arguments(job: &LogJob) -> std::io::Result<Vec<String>> {
-    let file = job.folder.join("config.alloy");
+    let file = job.dir.join("config.alloy");
     std::fs::write(&file, alloy_configuration(job))?;
     Ok(vec![
         "run".to_owned(),
         format!("--server.http.listen-addr=127.0.0.1:{}", job.port),
-        format!("--storage.path={}", job.folder.join("data").display()),
+        format!("--storage.path={}", job.dir.join("data").display()),
         file.display().to_string(),
     ])
 }
@@ -194,12 +194,12 @@ struct Reader {
 }
 
 impl Reader {
-    async fn start(agent: &LogAgent, folder: &Path, glob: String, sink: String) -> Result<Self, String> {
-        let port = Port::hold().map_err(|error| error.to_string())?.number();
-        let job = LogJob { folder: folder.to_owned(), glob, port, sink };
+    async fn start(agent: &LogAgent, dir: &Path, glob: String, sink: String) -> Result<Self, String> {
+        let port = Port::reserve().map_err(|error| error.to_string())?.number();
+        let job = LogJob { dir: dir.to_owned(), glob, port, sink };
         let mut command = Command::new(&agent.binary);
         command.args((agent.arguments)(&job).map_err(|error| error.to_string())?);
-        let process = Process::spawn(agent.name, command, &folder.join("output"));
+        let process = Process::spawn(agent.name, command, &dir.join("output"));
         let process = process.map_err(|error| error.to_string())?;
         let ready = format!("http://127.0.0.1:{port}{}", agent.ready);
         process.ready(&ready, Duration::from_secs(30)).await.map_err(|error| error.to_string())?;
@@ -212,26 +212,26 @@ impl Reader {
 
     /// Waits until the sink is idle, and returns the agent's resource usage at the last request. The agent is
     /// not polled meanwhile, because rendering metrics for 10,000 files costs more than reading them.
-    async fn is_done(&self, sink: &Sink) -> Result<ProcessStats, String> {
-        let begun = Instant::now();
-        let (mut heard, mut stats) = (begun, self.stats()?);
-        while heard == begun || heard.elapsed() < QUIET {
-            if begun.elapsed() > READ_WITHIN {
+    async fn wait_until_idle(&self, sink: &Sink) -> Result<ProcessStats, String> {
+        let started = Instant::now();
+        let (mut last_request, mut stats) = (started, self.stats()?);
+        while last_request == started || last_request.elapsed() < IDLE_TIME {
+            if started.elapsed() > READ_TIMEOUT {
                 return Err(format!(
                     "the agent sent nothing or did not finish in time: {}",
                     self.process.log_tail()
                 ));
             }
             sleep(Duration::from_millis(100)).await;
-            if let Some(last) = sink.0.lock().filter(|last| *last > heard) {
-                (heard, stats) = (last, self.stats()?);
+            if let Some(last) = sink.0.lock().filter(|last| *last > last_request) {
+                (last_request, stats) = (last, self.stats()?);
             }
         }
         Ok(stats)
     }
 
     /// Verifies that the agent has sent at least `lines` lines in total.
-    async fn has_sent(&self, lines: usize) -> Result<(), String> {
+    async fn ensure_sent(&self, lines: usize) -> Result<(), String> {
         let client = Client::new(Duration::from_secs(10));
         let metrics = client.get(&format!("http://127.0.0.1:{}/metrics", self.port)).await;
         let (_, metrics) = metrics.map_err(|error| error.to_string())?;
@@ -248,22 +248,22 @@ impl Reader {
 /// # Errors
 ///
 /// Fails if the agent does not run or does not send all lines.
-pub async fn read_logs(agent: &LogAgent, options: &LogLoad) -> Result<LogFigures, String> {
+pub async fn measure_logs(agent: &LogAgent, options: &LogLoad) -> Result<LogMeasurement, String> {
     let io = |error: std::io::Error| error.to_string();
-    let folder = tempfile::tempdir().map_err(io)?;
-    let logs = folder.path().join("logs");
+    let dir = tempfile::tempdir().map_err(io)?;
+    let logs = dir.path().join("logs");
     std::fs::create_dir(&logs).map_err(io)?;
     let glob = logs.join("*.log").display().to_string();
     let open = |file| File::create(logs.join(format!("{file}.log"))).map(BufWriter::new);
     let open = (0..options.files).map(open).collect::<Result<_, _>>().map_err(io)?;
-    let mut files = Files { folder: logs, open, written: 0 };
+    let mut files = Files { dir: logs, open, written: 0 };
     eprintln!("{}: writing {} lines", agent.name, options.lines);
     files.write(options.lines).map_err(io)?;
 
     let sink = Arc::new(Sink::default());
     let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io)?;
-    let reader = Reader::start(agent, folder.path(), glob, format!("http://{}", server.address())).await?;
-    let read = reader.is_done(&sink).await?;
+    let reader = Reader::start(agent, dir.path(), glob, format!("http://{}", server.address())).await?;
+    let read = reader.wait_until_idle(&sink).await?;
 
     eprintln!("{}: {} lines per second for {} s", agent.name, options.rate, options.seconds);
     let before = reader.stats()?;
@@ -278,13 +278,13 @@ pub async fn read_logs(agent: &LogAgent, options: &LogLoad) -> Result<LogFigures
 
     eprintln!("{}: {} more files", agent.name, options.quiet);
     for file in 0..options.quiet {
-        std::fs::write(files.folder.join(format!("quiet-{file}.log")), "2026-01-02T03:04:05Z stdout F one\n")
+        std::fs::write(files.dir.join(format!("quiet-{file}.log")), "2026-01-02T03:04:05Z stdout F one\n")
             .map_err(io)?;
     }
-    reader.is_done(&sink).await?;
+    reader.wait_until_idle(&sink).await?;
     let quiet = reader.stats()?;
-    reader.has_sent(files.written + options.quiet).await?;
-    Ok(LogFigures {
+    reader.ensure_sent(files.written + options.quiet).await?;
+    Ok(LogMeasurement {
         agent: agent.name,
         lines_per_second_and_core: (options.lines as f64 / read.cpu_seconds).round(),
         peak_rss_mib: read.peak_rss_bytes >> 20,

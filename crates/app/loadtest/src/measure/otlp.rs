@@ -23,11 +23,11 @@ use crate::process::{Port, Process};
 use crate::stats::ProcessStats;
 
 /// Items per request: the default batch size of the SDKs.
-const REQUEST: u64 = 512;
+const ITEMS_PER_REQUEST: u64 = 512;
 /// The maximum number of items in flight, so that the pipeline is measured rather than the queue.
-const UNDER_WAY: u64 = 200_000;
+const MAX_IN_FLIGHT: u64 = 200_000;
 /// The timeout for items in flight to arrive.
-const WITHIN: Duration = Duration::from_secs(60);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The load of spans or log records.
 #[derive(Debug, Args)]
@@ -45,7 +45,7 @@ pub struct OtlpLoad {
 
 /// The measured cost.
 #[derive(Debug, Serialize)]
-pub struct OtlpFigures {
+pub struct OtlpMeasurement {
     agent: &'static str,
     case: &'static str,
     items_per_second_and_core: f64,
@@ -124,7 +124,7 @@ impl OtlpCase {
             });
             write::message(2, out, |out| {
                 write::message(1, out, |out| write::bytes(1, b"bench", out));
-                (0..REQUEST).for_each(|number| write::message(2, out, |out| item(number, out)));
+                (0..ITEMS_PER_REQUEST).for_each(|number| write::message(2, out, |out| item(number, out)));
             });
         });
         out.into()
@@ -149,8 +149,8 @@ impl OtlpAgent {
             name: "collector",
             binary: binary.to_owned(),
             configuration: alloy,
-            arguments: |folder, file| {
-                let storage = format!("--storage.path={}", folder.join("data").display());
+            arguments: |dir, file| {
+                let storage = format!("--storage.path={}", dir.join("data").display());
                 ["run", "--server.http.listen-addr=127.0.0.1:0", &storage, file].map(str::to_owned).to_vec()
             },
         }
@@ -209,17 +209,17 @@ impl Handler for Sink {
 
 /// Counts items by descending through request, resource and scope. Items are field 2 of a scope.
 fn count(content: &[u8], depth: usize) -> u64 {
-    let (mut rest, mut found) = (Reader::new(content), 0);
-    let wanted = if depth == 0 { 1 } else { 2 };
+    let (mut rest, mut items) = (Reader::new(content), 0);
+    let expected = if depth == 0 { 1 } else { 2 };
     while let Ok(Some((number, value))) = rest.field() {
-        if let (true, Value::Bytes(inner)) = (number == wanted, value) {
-            found += if depth == 2 { 1 } else { count(inner.rest(), depth + 1) };
+        if let (true, Value::Bytes(inner)) = (number == expected, value) {
+            items += if depth == 2 { 1 } else { count(inner.rest(), depth + 1) };
         }
     }
-    found
+    items
 }
 
-struct Way {
+struct Driver {
     process: Process,
     client: PooledClient<hyper_util::client::legacy::connect::HttpConnector, Full<Bytes>>,
     url: String,
@@ -228,7 +228,7 @@ struct Way {
     sent: u64,
 }
 
-impl Way {
+impl Driver {
     fn stats(&self) -> Result<ProcessStats, String> {
         ProcessStats::read(self.process.pid()).map_err(|error| error.to_string())
     }
@@ -236,25 +236,25 @@ impl Way {
     async fn post(&mut self) -> Result<(), String> {
         let request = Request::post(&self.url).header(header::CONTENT_TYPE, "application/x-protobuf");
         let request = request.body(Full::new(self.body.clone())).map_err(|error| error.to_string())?;
-        let answer = self.client.request(request).await.map_err(|error| error.to_string())?;
-        if answer.status() != StatusCode::OK {
-            return Err(format!("status {}: {}", answer.status(), self.process.log_tail()));
+        let response = self.client.request(request).await.map_err(|error| error.to_string())?;
+        if response.status() != StatusCode::OK {
+            return Err(format!("status {}: {}", response.status(), self.process.log_tail()));
         }
-        self.sent += REQUEST;
+        self.sent += ITEMS_PER_REQUEST;
         Ok(())
     }
 
-    fn under_way(&self) -> u64 {
+    fn in_flight(&self) -> u64 {
         self.sent.saturating_sub(self.sink.0.load(Ordering::Relaxed))
     }
 
-    async fn until_under_way(&self, most: u64) -> Result<(), String> {
-        let begun = Instant::now();
-        while self.under_way() > most {
-            if begun.elapsed() > WITHIN {
+    async fn wait_for_in_flight(&self, max: u64) -> Result<(), String> {
+        let started = Instant::now();
+        while self.in_flight() > max {
+            if started.elapsed() > DELIVERY_TIMEOUT {
                 return Err(format!(
                     "{} items did not arrive: {}",
-                    self.under_way(),
+                    self.in_flight(),
                     self.process.log_tail()
                 ));
             }
@@ -269,54 +269,59 @@ impl Way {
 /// # Errors
 ///
 /// Fails if the agent does not run or does not send all items.
-pub async fn pass_otlp(agent: &OtlpAgent, case: OtlpCase, load: &OtlpLoad) -> Result<OtlpFigures, String> {
+pub async fn measure_otlp(
+    agent: &OtlpAgent,
+    case: OtlpCase,
+    load: &OtlpLoad,
+) -> Result<OtlpMeasurement, String> {
     let io = |error: std::io::Error| error.to_string();
-    let folder = tempfile::tempdir().map_err(io)?;
+    let dir = tempfile::tempdir().map_err(io)?;
     let sink = Arc::new(Sink::default());
     let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io)?;
-    let port = Port::hold().map_err(|error| error.to_string())?.number();
-    let file = folder.path().join("configuration");
+    let port = Port::reserve().map_err(|error| error.to_string())?.number();
+    let file = dir.path().join("configuration");
     let configuration = (agent.configuration)(case, port, &format!("http://{}", server.address()));
     std::fs::write(&file, configuration).map_err(io)?;
     let mut command = Command::new(&agent.binary);
-    command.args((agent.arguments)(folder.path(), &file.display().to_string()));
-    let process = Process::spawn(agent.name, command, &folder.path().join("output"));
+    command.args((agent.arguments)(dir.path(), &file.display().to_string()));
+    let process = Process::spawn(agent.name, command, &dir.path().join("output"));
     let process = process.map_err(|error| error.to_string())?;
     let url = format!("http://127.0.0.1:{port}/v1/{}", case.signal());
     let client = PooledClient::builder(TokioExecutor::new()).build_http();
-    let mut way = Way { process, client, url, body: case.request(), sink, sent: 0 };
-    let begun = Instant::now();
-    while let Err(error) = way.post().await {
-        if begun.elapsed() > Duration::from_secs(30) {
-            return Err(format!("{}: {error}: {}", agent.name, way.process.log_tail()));
+    let mut driver = Driver { process, client, url, body: case.request(), sink, sent: 0 };
+    let started = Instant::now();
+    while let Err(error) = driver.post().await {
+        if started.elapsed() > Duration::from_secs(30) {
+            return Err(format!("{}: {error}: {}", agent.name, driver.process.log_tail()));
         }
         sleep(Duration::from_millis(50)).await;
     }
 
     eprintln!("{}, {}: {} items", agent.name, case.name(), load.items);
-    let before = way.stats()?;
-    while way.sent < load.items {
-        way.post().await?;
-        way.until_under_way(UNDER_WAY).await?;
+    let before = driver.stats()?;
+    while driver.sent < load.items {
+        driver.post().await?;
+        driver.wait_for_in_flight(MAX_IN_FLIGHT).await?;
     }
-    way.until_under_way(0).await?;
-    let passed = way.stats()?;
+    driver.wait_for_in_flight(0).await?;
+    let after_burst = driver.stats()?;
 
     eprintln!("{}, {}: {} per second for {} s", agent.name, case.name(), load.rate, load.seconds);
-    let requests = load.rate / REQUEST;
+    let requests = load.rate / ITEMS_PER_REQUEST;
     let mut ticks = interval(Duration::from_secs(1) / requests.max(1) as u32);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
     for _ in 0..requests * load.seconds {
         ticks.tick().await;
-        way.post().await?;
+        driver.post().await?;
     }
-    way.until_under_way(0).await?;
-    let after = way.stats()?;
-    Ok(OtlpFigures {
+    driver.wait_for_in_flight(0).await?;
+    let after = driver.stats()?;
+    Ok(OtlpMeasurement {
         agent: agent.name,
         case: case.name(),
-        items_per_second_and_core: (load.items as f64 / (passed.cpu_seconds - before.cpu_seconds)).round(),
-        cores_at_rate: (after.cpu_seconds - passed.cpu_seconds) / load.seconds as f64,
+        items_per_second_and_core: (load.items as f64 / (after_burst.cpu_seconds - before.cpu_seconds))
+            .round(),
+        cores_at_rate: (after.cpu_seconds - after_burst.cpu_seconds) / load.seconds as f64,
         rss_mib_at_rate: after.rss_bytes >> 20,
         anonymous_mib_at_rate: after.anonymous_bytes >> 20,
     })

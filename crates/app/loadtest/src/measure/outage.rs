@@ -6,19 +6,19 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::agent::Agent;
-use super::compare::{CompareError, CompareOptions, READY_WITHIN, STOP_WITHIN, start, stats, system};
-use crate::receiver::{Failure, Lasts, Receiver, Sink};
-use crate::stats::bytes_below;
+use super::compare::{CompareError, CompareOptions, READY_TIMEOUT, STOP_TIMEOUT, start, stats, system};
+use crate::receiver::{Failure, FaultDuration, Receiver, Sink};
+use crate::stats::dir_size;
 use crate::targets::Targets;
 
 /// The number of samples that an agent adds to each scrape, such as `up`.
 const REPORT_SAMPLES: u64 = 5;
 /// The poll interval while waiting for delivery to complete.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The results of an outage.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Withstood {
+pub struct OutageMeasurement {
     /// How long the receiver returned 503, in seconds.
     pub outage_seconds: f64,
     /// Samples that were scraped meanwhile.
@@ -45,12 +45,12 @@ pub struct Withstood {
 ///
 /// Fails like [`super::compare()`], or if the agent does not catch up within a minute plus ten times the
 /// outage.
-pub async fn withstand(
+pub async fn measure_outage(
     agent: &Agent,
     options: &CompareOptions,
     outage: Duration,
     progress: fn(&str),
-) -> Result<Withstood, CompareError> {
+) -> Result<OutageMeasurement, CompareError> {
     let targets = Targets::start(options.targets.clone()).await?;
     let dir =
         tempfile::tempdir().map_err(|source| system("failed to create a temporary directory", source))?;
@@ -67,29 +67,29 @@ pub async fn withstand(
     let before = stats(&process)?;
     let scraped_before = scraped();
     progress(&format!("the receiver fails for {outage:?}"));
-    receiver.faults().fail(Failure { status: 503, retry_after: None }, Lasts::UntilHealed);
+    receiver.faults().fail(Failure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
     tokio::time::sleep(outage).await;
     let after = stats(&process)?;
     let samples = scraped() - scraped_before;
-    let disk_bytes = bytes_below(dir.path());
+    let disk_bytes = dir_size(dir.path());
     progress("the receiver has recovered");
     receiver.faults().heal();
     let healed = Instant::now();
     // Allow one second of samples to be in flight.
-    let under_way = (per_scrape.iter().sum::<u64>() as f64 / options.interval.as_secs_f64()) as u64;
-    while receiver.received().samples + under_way < scraped() {
-        if healed.elapsed() > READY_WITHIN + 10 * outage {
+    let in_flight = (per_scrape.iter().sum::<u64>() as f64 / options.interval.as_secs_f64()) as u64;
+    while receiver.received().samples + in_flight < scraped() {
+        if healed.elapsed() > READY_TIMEOUT + 10 * outage {
             let late = std::io::Error::other(format!(
                 "{} samples are missing",
                 scraped() - receiver.received().samples
             ));
             return Err(system("the agent did not catch up", late));
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let recovery_seconds = healed.elapsed().as_secs_f64();
-    process.stop(STOP_WITHIN).await?;
-    Ok(Withstood {
+    process.stop(STOP_TIMEOUT).await?;
+    Ok(OutageMeasurement {
         outage_seconds: outage.as_secs_f64(),
         samples,
         rss_before_bytes: before.rss_bytes,

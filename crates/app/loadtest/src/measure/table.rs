@@ -1,13 +1,13 @@
 //! Renders agent measurements as a text table.
 
-use super::compare::Measured;
+use super::compare::Measurement;
 
 const MIB: f64 = 1024.0 * 1024.0;
 
 /// A table with a row per agent; `-` where nothing was measured.
 #[must_use]
-pub fn table(measured: &[Measured]) -> String {
-    let head = [
+pub fn table(measured: &[Measurement]) -> String {
+    let headings = [
         "agent",
         "CPU µs/sample",
         "RSS B/series",
@@ -19,38 +19,38 @@ pub fn table(measured: &[Measured]) -> String {
         "scrapes",
         "samples/scrape",
     ];
-    let mut rows = vec![head.map(str::to_owned)];
+    let mut rows = vec![headings.map(str::to_owned)];
     rows.extend(measured.iter().map(row));
     let width = |column: usize| rows.iter().map(|r| r[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..head.len()).map(width).collect();
+    let widths: Vec<usize> = (0..headings.len()).map(width).collect();
     let mut text = String::new();
     for row in &rows {
         for (column, (cell, width)) in row.iter().zip(&widths).enumerate() {
             let pad = " ".repeat(width - cell.chars().count());
             // Names are left-aligned and numbers are right-aligned.
             let (before, after) = if column == 0 { ("", pad.as_str()) } else { (pad.as_str(), "") };
-            text.extend([before, cell, after, if column + 1 == head.len() { "\n" } else { "  " }]);
+            text.extend([before, cell, after, if column + 1 == headings.len() { "\n" } else { "  " }]);
         }
     }
     text
 }
 
-fn row(m: &Measured) -> [String; 10] {
-    let figure = |value: f64, digits: usize| {
+fn row(m: &Measurement) -> [String; 10] {
+    let format_number = |value: f64, digits: usize| {
         if value.is_finite() { format!("{value:.digits$}") } else { "-".to_owned() }
     };
     let rate = |value: f64| if m.seconds > 0.0 { value / m.seconds } else { f64::NAN };
     [
         m.agent.clone(),
-        figure(m.cpu_us_per_sample, 3),
-        figure(m.rss_bytes_per_series, 0),
-        figure(m.wire_bytes_per_sample, 1),
-        figure(rate(m.samples as f64), 0),
-        figure(rate(m.cpu_seconds), 3),
-        figure(m.rss_bytes as f64 / MIB, 0),
-        figure(m.peak_rss_bytes as f64 / MIB, 0),
+        format_number(m.cpu_us_per_sample, 3),
+        format_number(m.rss_bytes_per_series, 0),
+        format_number(m.wire_bytes_per_sample, 1),
+        format_number(rate(m.samples as f64), 0),
+        format_number(rate(m.cpu_seconds), 3),
+        format_number(m.rss_bytes as f64 / MIB, 0),
+        format_number(m.peak_rss_bytes as f64 / MIB, 0),
         format!("{}/{}", m.scrapes, m.expected_scrapes),
-        figure(m.samples_per_scrape, 1),
+        format_number(m.samples_per_scrape, 1),
     ]
 }
 
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn columns_are_aligned_and_missing_values_are_dashes() {
-        let some = Measured {
+        let some = Measurement {
             agent: "one".to_owned(),
             seconds: 10.0,
             scrapes: 500,
@@ -75,7 +75,7 @@ mod tests {
             wire_bytes_per_sample: 16.93,
             samples_per_request: 2000.0,
         };
-        let none = Measured {
+        let none = Measurement {
             agent: "another".to_owned(),
             samples: 0,
             cpu_us_per_sample: f64::NAN,

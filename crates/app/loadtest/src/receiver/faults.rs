@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 /// How long a failure lasts.
 #[derive(Clone, Copy, Debug)]
-pub enum Lasts {
+pub enum FaultDuration {
     /// Until [`Faults::heal`].
     UntilHealed,
     /// This long from now on.
@@ -32,26 +32,26 @@ pub struct Faults {
 
 #[derive(Debug, Default)]
 struct Inner {
-    failure: Option<(Failure, Left)>,
+    failure: Option<(Failure, Remaining)>,
     delay: Duration,
 }
 
 #[derive(Debug)]
-enum Left {
+enum Remaining {
     Forever,
     Until(Instant),
     Requests(u32),
 }
 
 impl Faults {
-    /// Responds with `failure` for the period `lasts`. Replaces any earlier failure.
-    pub fn fail(&self, failure: Failure, lasts: Lasts) {
-        let left = match lasts {
-            Lasts::UntilHealed => Left::Forever,
-            Lasts::For(duration) => Left::Until(Instant::now() + duration),
-            Lasts::Requests(requests) => Left::Requests(requests),
+    /// Responds with `failure` for the period `lifetime`. Replaces any earlier failure.
+    pub fn fail(&self, failure: Failure, lifetime: FaultDuration) {
+        let remaining = match lifetime {
+            FaultDuration::UntilHealed => Remaining::Forever,
+            FaultDuration::For(duration) => Remaining::Until(Instant::now() + duration),
+            FaultDuration::Requests(requests) => Remaining::Requests(requests),
         };
-        self.inner.lock().failure = Some((failure, left));
+        self.inner.lock().failure = Some((failure, remaining));
     }
 
     /// Delays every response. The request is processed before the delay, which simulates a lost response.
@@ -72,18 +72,18 @@ impl Faults {
     /// Returns the failure for the next request, if one is active.
     pub(crate) fn next(&self) -> Option<Failure> {
         let mut inner = self.inner.lock();
-        let (failure, left) = inner.failure.as_mut()?;
+        let (failure, remaining) = inner.failure.as_mut()?;
         let failure = *failure;
-        let over = match left {
-            Left::Forever => false,
-            Left::Until(end) => Instant::now() >= *end,
-            Left::Requests(0) => true,
-            Left::Requests(requests) => {
+        let expired = match remaining {
+            Remaining::Forever => false,
+            Remaining::Until(end) => Instant::now() >= *end,
+            Remaining::Requests(0) => true,
+            Remaining::Requests(requests) => {
                 *requests -= 1;
                 false
             }
         };
-        if over {
+        if expired {
             inner.failure = None;
             return None;
         }
@@ -100,16 +100,16 @@ mod tests {
     #[test]
     fn failure_lasts_for_a_number_of_requests() {
         let faults = Faults::default();
-        faults.fail(BUSY, Lasts::Requests(2));
+        faults.fail(BUSY, FaultDuration::Requests(2));
         assert_eq!([faults.next(), faults.next(), faults.next()], [Some(BUSY), Some(BUSY), None]);
     }
 
     #[test]
     fn failure_ends_at_its_deadline_or_when_healed() {
         let faults = Faults::default();
-        faults.fail(BUSY, Lasts::For(Duration::ZERO));
+        faults.fail(BUSY, FaultDuration::For(Duration::ZERO));
         assert_eq!(faults.next(), None);
-        faults.fail(BUSY, Lasts::UntilHealed);
+        faults.fail(BUSY, FaultDuration::UntilHealed);
         faults.delay(Duration::from_secs(1));
         assert_eq!((faults.next(), faults.next()), (Some(BUSY), Some(BUSY)));
         faults.heal();

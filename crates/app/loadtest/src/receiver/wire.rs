@@ -76,9 +76,9 @@ impl<'a> Series<'a> {
     }
 
     /// The embedded messages of one field.
-    fn messages(&self, wanted: u32) -> impl Iterator<Item = Result<Reader<'a>, Malformed>> + use<'a> {
+    fn messages(&self, field_number: u32) -> impl Iterator<Item = Result<Reader<'a>, Malformed>> + use<'a> {
         Fields { rest: self.message }.filter_map(move |field| match field {
-            Ok((number, Value::Bytes(message))) if number == wanted => Some(Ok(message)),
+            Ok((number, Value::Bytes(message))) if number == field_number => Some(Ok(message)),
             Ok(_) => None,
             Err(malformed) => Some(Err(malformed)),
         })

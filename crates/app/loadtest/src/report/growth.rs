@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::local_cluster::{LocalCluster, Node};
-use crate::stats::{ProcessStats, bytes_below};
+use crate::stats::{ProcessStats, dir_size};
 
 /// The growth allowed in addition to 25%. A node's share of the targets varies by an eighth, and in-flight
 /// requests and rotated files also use resources.
@@ -38,14 +38,14 @@ pub struct Growth {
 pub(crate) struct Footprints(Vec<Option<Footprint>>);
 
 impl Footprints {
-    pub(crate) fn of(cluster: &LocalCluster) -> Self {
-        Self(cluster.nodes().iter().map(|node| Footprint::of(node)).collect())
+    pub(crate) fn measure(cluster: &LocalCluster) -> Self {
+        Self(cluster.nodes().iter().map(|node| Footprint::measure(node)).collect())
     }
 
     /// Compares this baseline with the current usage.
     pub(crate) fn growth(&self, cluster: &LocalCluster) -> Vec<Growth> {
         let growth = |before: Footprint, node: &Node| {
-            let after = Footprint::of(node)?;
+            let after = Footprint::measure(node)?;
             Some(Growth { node: node.name().to_owned(), before, after, steady: before.allows(after) })
         };
         self.0.iter().zip(cluster.nodes()).filter_map(|(before, node)| growth((*before)?, &node)).collect()
@@ -53,17 +53,18 @@ impl Footprints {
 }
 
 impl Footprint {
-    fn of(node: &Node) -> Option<Self> {
+    fn measure(node: &Node) -> Option<Self> {
         let pid = node.process().filter(|_| node.is_alive())?.pid();
         Some(Self {
             rss_bytes: ProcessStats::read(pid).ok()?.rss_bytes,
             descriptors: std::fs::read_dir(format!("/proc/{pid}/fd")).ok()?.count() as u64,
-            disk_bytes: bytes_below(&node.dir().join("data")),
+            disk_bytes: dir_size(&node.dir().join("data")),
         })
     }
 
     fn allows(self, later: Self) -> bool {
-        let parts: [fn(Self) -> u64; 3] = [|of| of.rss_bytes, |of| of.descriptors, |of| of.disk_bytes];
+        let parts: [fn(Self) -> u64; 3] =
+            [|measure| measure.rss_bytes, |measure| measure.descriptors, |measure| measure.disk_bytes];
         parts.iter().all(|part| part(later) <= part(self) + part(self) / 4 + part(SLACK))
     }
 }

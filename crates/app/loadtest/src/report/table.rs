@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use super::{Growth, NodeCost, Promise, Report, StepReport};
-use crate::judge::TargetScore;
+use super::{Growth, GuaranteeCheck, NodeCost, Report, StepReport};
+use crate::verifier::TargetScore;
 
 /// The maximum number of targets listed when a guarantee is violated.
-const WORST: usize = 5;
+const MAX_WORST_TARGETS: usize = 5;
 
 /// The whole report as text, without a newline at its end.
 #[must_use]
@@ -24,27 +24,27 @@ pub fn table(report: &Report) -> String {
             report.unjudged_samples
         ));
     }
-    let broken: Vec<String> = report
+    let violations: Vec<String> = report
         .steps
         .iter()
-        .flat_map(|step| step.promises.iter().filter(|p| !p.kept).map(|p| broken(step, p)))
+        .flat_map(|step| step.promises.iter().filter(|p| !p.kept).map(|p| violation_line(step, p)))
         .collect();
-    if !broken.is_empty() {
+    if !violations.is_empty() {
         lines.push(String::new());
-        lines.extend(broken);
-        lines.extend(report.worst.iter().take(WORST).map(worst));
-        lines.extend(standstill(report));
+        lines.extend(violations);
+        lines.extend(report.worst.iter().take(MAX_WORST_TARGETS).map(worst));
+        lines.extend(cpu_stall_warning(report));
     }
-    lines.extend(report.logs.iter().filter(|logs| !logs.passed).map(|logs| logs.verdict()));
-    lines.push(verdict(report));
+    lines.extend(report.logs.iter().filter(|logs| !logs.passed).map(|logs| logs.result_line()));
+    lines.push(result_line(report));
     lines.join("\n")
 }
 
 /// Returns a warning if CPU starvation may explain a violation.
-fn standstill(report: &Report) -> Option<String> {
+fn cpu_stall_warning(report: &Report) -> Option<String> {
     let seconds = seconds(report.stood_still_ms as f64);
-    let much = 3 * report.stood_still_ms as i64 > report.interval_ms && report.stood_still_ms > 0;
-    much.then(|| {
+    let is_significant = 3 * report.stood_still_ms as i64 > report.interval_ms && report.stood_still_ms > 0;
+    is_significant.then(|| {
         format!("this machine was overloaded: a process waited {seconds} for a CPU, which may be the cause")
     })
 }
@@ -76,26 +76,26 @@ fn steps(report: &Report) -> Vec<String> {
 }
 
 fn step(step: &StepReport) -> [String; 12] {
-    let figures = &step.figures;
+    let counts = &step.figures;
     let dash = || "-".to_owned();
-    let who = match &step.nodes[..] {
+    let affected = match &step.nodes[..] {
         [one] => format!(" {one}"),
         [] => String::new(),
         more => format!(" {} nodes", more.len()),
     };
     [
-        step.what.clone() + &who,
-        clock(Duration::from_millis(u64::try_from(step.at_ms).unwrap_or(0))),
+        step.what.clone() + &affected,
+        mm_ss(Duration::from_millis(u64::try_from(step.at_ms).unwrap_or(0))),
         step.took_ms.filter(|_| step.step != "kill").map_or_else(dash, |ms| seconds(ms as f64)),
         step.first_scrape_ms.map_or_else(dash, |ms| seconds(ms as f64)),
-        figures.slots.to_string(),
-        figures.gaps.to_string(),
-        if figures.longest_gap_ms == 0 { dash() } else { seconds(figures.longest_gap_ms as f64) },
-        figures.duplicates.max(figures.duplicate_samples).to_string(),
-        figures.refused_samples.to_string(),
-        (figures.missing_markers + figures.false_markers).to_string(),
-        figures.moved.to_string(),
-        if step.kept() { "held".to_owned() } else { "VIOLATED".to_owned() },
+        counts.slots.to_string(),
+        counts.gaps.to_string(),
+        if counts.longest_gap_ms == 0 { dash() } else { seconds(counts.longest_gap_ms as f64) },
+        counts.duplicates.max(counts.duplicate_samples).to_string(),
+        counts.refused_samples.to_string(),
+        (counts.missing_markers + counts.false_markers).to_string(),
+        counts.moved.to_string(),
+        if step.all_held() { "held".to_owned() } else { "VIOLATED".to_owned() },
     ]
 }
 
@@ -131,7 +131,7 @@ fn node(node: &NodeCost) -> [String; 9] {
         node.name.clone(),
         node.state.clone(),
         node.targets.map_or_else(dash, |t| t.to_string()),
-        node.samples_per_second.map_or_else(dash, short),
+        node.samples_per_second.map_or_else(dash, short_rate),
         format!("{:.2}", node.cpu_seconds),
         node.cpu_us_per_sample.map_or_else(dash, |us| format!("{us:.2}")),
         if node.seconds > 0.0 { format!("{:.3}", node.cpu_seconds / node.seconds) } else { dash() },
@@ -154,16 +154,16 @@ pub(crate) fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
-fn broken(step: &StepReport, promise: &Promise) -> String {
+fn violation_line(step: &StepReport, check: &GuaranteeCheck) -> String {
     format!(
         "{} at {}: {} {}, {} allowed, from {:.1} s to {:.1} s",
         step.what,
-        clock(Duration::from_millis(u64::try_from(step.at_ms).unwrap_or(0))),
-        promise.found,
-        promise.of,
-        promise.limit,
-        promise.from_ms as f64 / 1000.0,
-        promise.to_ms as f64 / 1000.0
+        mm_ss(Duration::from_millis(u64::try_from(step.at_ms).unwrap_or(0))),
+        check.found,
+        check.of,
+        check.limit,
+        check.from_ms as f64 / 1000.0,
+        check.to_ms as f64 / 1000.0
     )
 }
 
@@ -176,24 +176,24 @@ fn worst(score: &TargetScore) -> String {
         score.lost,
         score.duplicates,
         score.partial,
-        score.missing_at_ms.iter().take(WORST).collect::<Vec<_>>()
+        score.missing_at_ms.iter().take(MAX_WORST_TARGETS).collect::<Vec<_>>()
     )
 }
 
-fn verdict(report: &Report) -> String {
-    let promises = report.steps.iter().flat_map(|step| &step.promises);
+fn result_line(report: &Report) -> String {
+    let checks = report.steps.iter().flat_map(|step| &step.promises);
     let others =
         report.growth.iter().map(|node| node.steady).chain(report.logs.iter().map(|logs| logs.passed));
-    let promises = promises.map(|promise| promise.kept).chain(others);
-    let (all, kept) = (promises.clone().count(), promises.filter(|kept| *kept).count());
-    let far = if report.interrupted { " (interrupted)" } else { "" };
+    let checks = checks.map(|check| check.kept).chain(others);
+    let (all, held) = (checks.clone().count(), checks.filter(|held| *held).count());
+    let suffix = if report.interrupted { " (interrupted)" } else { "" };
     if let Some(error) = &report.error {
-        return format!("FAILED: {kept} of {all} guarantees held until the run was aborted: {error}");
+        return format!("FAILED: {held} of {all} guarantees held until the run was aborted: {error}");
     }
     match (report.passed, report.total.slots) {
-        (_, 0) => format!("FAILED: nothing was scraped{far}"),
-        (true, _) => format!("PASSED: {kept} of {all} guarantees held{far}"),
-        (false, _) => format!("FAILED: {kept} of {all} guarantees held{far}"),
+        (_, 0) => format!("FAILED: nothing was scraped{suffix}"),
+        (true, _) => format!("PASSED: {held} of {all} guarantees held{suffix}"),
+        (false, _) => format!("FAILED: {held} of {all} guarantees held{suffix}"),
     }
 }
 
@@ -203,12 +203,12 @@ pub(super) fn seconds(ms: f64) -> String {
 }
 
 /// Formats a duration as `01:05`.
-pub(crate) fn clock(duration: Duration) -> String {
+pub(crate) fn mm_ss(duration: Duration) -> String {
     format!("{:02}:{:02}", duration.as_secs() / 60, duration.as_secs() % 60)
 }
 
 /// Formats a rate compactly.
-pub(crate) fn short(rate: f64) -> String {
+pub(crate) fn short_rate(rate: f64) -> String {
     match rate {
         r if r >= 999_950.0 => format!("{:.1}M", r / 1e6),
         r if r >= 10_000.0 => format!("{:.1}k", r / 1e3),
@@ -219,26 +219,33 @@ pub(crate) fn short(rate: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::Figures;
+    use crate::report::PeriodCounts;
     use crate::scenario::Limit;
 
-    fn promise(of: &'static str, found: u64) -> Promise {
-        Promise { of, from_ms: 45_000, to_ms: 52_000, limit: Limit::AtMost(3), found, kept: found <= 3 }
+    fn check(of: &'static str, found: u64) -> GuaranteeCheck {
+        GuaranteeCheck {
+            of,
+            from_ms: 45_000,
+            to_ms: 52_000,
+            limit: Limit::AtMost(3),
+            found,
+            kept: found <= 3,
+        }
     }
 
     fn report() -> Report {
-        let figures = |gaps| Figures {
+        let counts = |gaps| PeriodCounts {
             slots: 900,
             gaps,
             most_gaps: gaps,
             longest_gap_ms: 2000 * gaps as i64,
             moved: 20,
-            ..Figures::default()
+            ..PeriodCounts::default()
         };
         let start = StepReport {
             what: "start".to_owned(),
-            figures: figures(0),
-            promises: vec![promise("duplicates", 0)],
+            figures: counts(0),
+            promises: vec![check("duplicates", 0)],
             ..StepReport::default()
         };
         let kill = StepReport {
@@ -248,8 +255,8 @@ mod tests {
             nodes: vec!["node-1".to_owned()],
             took_ms: Some(0),
             first_scrape_ms: Some(1340),
-            figures: figures(4),
-            promises: vec![promise("gaps of a target that is hit", 4), promise("duplicates", 0)],
+            figures: counts(4),
+            promises: vec![check("gaps of a target that is hit", 4), check("duplicates", 0)],
             ..StepReport::default()
         };
         let node = NodeCost {
@@ -276,7 +283,7 @@ mod tests {
             seconds: 60.0,
             targets: 60,
             series: 30_300,
-            total: figures(4),
+            total: counts(4),
             steps: vec![start, kill],
             nodes: vec![node],
             worst: vec![worst],
@@ -303,9 +310,9 @@ FAILED: 2 of 3 guarantees held";
         assert_eq!(table(&report()), expected);
         let busy = Report { interval_ms: 1_000, stood_still_ms: 1_234, ..report() };
         let text = table(&busy);
-        let [.., why, _] = &text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
+        let [.., warning, _] = &text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
         assert_eq!(
-            *why,
+            *warning,
             "this machine was overloaded: a process waited 1.2 s for a CPU, which may be the cause"
         );
     }
@@ -316,7 +323,7 @@ FAILED: 2 of 3 guarantees held";
         report.steps.pop();
         (report.passed, report.interrupted) = (true, true);
         assert!(table(&report).ends_with("PASSED: 1 of 1 guarantees held (interrupted)"));
-        (report.passed, report.interrupted, report.total) = (false, false, Figures::default());
+        (report.passed, report.interrupted, report.total) = (false, false, PeriodCounts::default());
         assert!(table(&report).ends_with("FAILED: nothing was scraped"));
         report.error = Some("node-2: still running".to_owned());
         assert!(
@@ -327,6 +334,6 @@ FAILED: 2 of 3 guarantees held";
 
     #[test]
     fn rates_use_unit_prefixes() {
-        assert_eq!([0.0, 9_999.0, 15_120.0, 2_500_000.0].map(short), ["0", "9999", "15.1k", "2.5M"]);
+        assert_eq!([0.0, 9_999.0, 15_120.0, 2_500_000.0].map(short_rate), ["0", "9999", "15.1k", "2.5M"]);
     }
 }

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::choice::{Choice, Picked};
-use super::{Action, BASIS, ReceiverFault, Scenario, Step, TargetChange};
+use super::selector::{NodeSelection, NodeSelector};
+use super::{Action, DEFAULT_LOAD, ReceiverFault, Scenario, Step, TargetChange};
 
 /// The minimum scrape interval. Shorter slots are comparable to the scheduling delays of a busy machine.
-const LEAST_INTERVAL: Duration = Duration::from_millis(100);
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of concurrent nodes. Each is a process.
 const MAX_NODES: usize = 200;
 
@@ -46,54 +46,54 @@ impl fmt::Display for ScenarioError {
 
 /// Returns all problems of a scenario.
 pub(crate) fn check(scenario: &Scenario) -> Vec<Problem> {
-    let mut problems = whole(scenario);
-    let mut cluster = Expected::new(scenario);
+    let mut problems = check_settings(scenario);
+    let mut cluster = PredictedCluster::new(scenario);
     let mut before = Duration::ZERO;
     for step in &scenario.steps {
-        let found = [
-            in_order(step, before),
-            alone(step, scenario),
-            cluster.take(&step.action),
-            in_time(step, scenario),
+        let results = [
+            check_order(step, before),
+            check_action(step, scenario),
+            cluster.apply(&step.action),
+            check_length(step, scenario),
         ];
-        problems.extend(found.into_iter().flatten().map(|text| Problem { line: step.line, text }));
+        problems.extend(results.into_iter().flatten().map(|text| Problem { line: step.line, text }));
         before = before.max(step.at);
     }
     problems
 }
 
-fn whole(scenario: &Scenario) -> Vec<Problem> {
+fn check_settings(scenario: &Scenario) -> Vec<Problem> {
     let nodes = scenario.nodes();
     let mut problems = Vec::new();
     if !(1..=MAX_NODES).contains(&nodes) {
         problems.push(format!("nodes: {nodes}: must be from 1 to {MAX_NODES} on one machine"));
     }
-    if scenario.interval() < LEAST_INTERVAL {
-        problems.push(format!("interval: {:?}: must be at least {LEAST_INTERVAL:?}", scenario.interval()));
+    if scenario.interval() < MIN_INTERVAL {
+        problems.push(format!("interval: {:?}: must be at least {MIN_INTERVAL:?}", scenario.interval()));
     }
     problems.extend(scenario.logs.and_then(|logs| logs.problem(scenario.length(), "logs: ")));
     if scenario.steady_after.is_some_and(|at| at >= scenario.length()) {
         problems.push(format!("steady_after: must be before the end, which is at {:?}", scenario.length()));
     }
-    problems.extend(story_in_time(scenario));
+    problems.extend(check_default_length(scenario));
     problems.into_iter().map(|text| Problem { line: 0, text }).collect()
 }
 
-fn in_order(step: &Step, before: Duration) -> Option<String> {
+fn check_order(step: &Step, before: Duration) -> Option<String> {
     (step.at < before).then(|| {
         format!("at: {:?}: the previous step is at {before:?}; list steps in chronological order", step.at)
     })
 }
 
 /// Validates a step independently of the others.
-fn alone(step: &Step, scenario: &Scenario) -> Option<String> {
-    let word = step.action.word();
+fn check_action(step: &Step, scenario: &Scenario) -> Option<String> {
+    let keyword = step.action.keyword();
     match &step.action {
         Action::Join(0) => Some("join: 0: the number of nodes must be at least 1".to_owned()),
-        Action::Pause(_, lasts) | Action::Cut(_, lasts, _) | Action::Receiver(_, lasts)
-            if lasts.is_zero() =>
+        Action::Pause(_, duration) | Action::Cut(_, duration, _) | Action::Receiver(_, duration)
+            if duration.is_zero() =>
         {
-            Some(format!("{word}: `for` must be longer than 0s: it sets the duration of the fault"))
+            Some(format!("{keyword}: `for` must be longer than 0s: it sets the duration of the fault"))
         }
         Action::Receiver(ReceiverFault::Fails(status), _) if !(400..=599).contains(status) => {
             Some(format!("receiver: status: {status}: must be a status from 400 to 599, such as 503"))
@@ -110,58 +110,59 @@ fn alone(step: &Step, scenario: &Scenario) -> Option<String> {
 }
 
 /// Returns the time by which the effects of a step are over.
-fn seen_by(step: &Step, scenario: &Scenario) -> Duration {
-    (step.at + step.action.lasts()).max(scenario.over(step)) + scenario.interval()
+fn effects_end(step: &Step, scenario: &Scenario) -> Duration {
+    (step.at + step.action.duration()).max(scenario.allowance_end(step)) + scenario.interval()
 }
 
 /// Checks that the scenario is long enough to observe the effects of a step.
-fn in_time(step: &Step, scenario: &Scenario) -> Option<String> {
-    let least = seen_by(step, scenario);
+fn check_length(step: &Step, scenario: &Scenario) -> Option<String> {
+    let min = effects_end(step, scenario);
     let length = scenario.length();
-    (step.line > 0 && length < least).then(|| {
+    (step.line > 0 && length < min).then(|| {
         format!(
-            "{} at {:?}: its effects may last until {least:?}, but the scenario ends after {length:?}; \
+            "{} at {:?}: its effects may last until {min:?}, but the scenario ends after {length:?}; \
              extend it with `for: {}s` (--for)",
-            step.action.word(),
+            step.action.keyword(),
             step.at,
-            least.as_secs_f64().ceil()
+            min.as_secs_f64().ceil()
         )
     })
 }
 
 /// Checks that the default scenario, whose steps are at quarters of the duration, is long enough for all of
 /// them.
-fn story_in_time(scenario: &Scenario) -> Option<String> {
-    let told = || scenario.steps.iter().filter(|step| step.line == 0);
-    told().find(|step| scenario.length() < seen_by(step, scenario))?;
-    let quarter = told().map(|step| scenario.over(step) - step.at).max()? + scenario.interval();
-    let least = (4 * quarter).as_secs_f64().ceil();
+fn check_default_length(scenario: &Scenario) -> Option<String> {
+    let builtin_steps = || scenario.steps.iter().filter(|step| step.line == 0);
+    builtin_steps().find(|step| scenario.length() < effects_end(step, scenario))?;
+    let quarter =
+        builtin_steps().map(|step| scenario.allowance_end(step) - step.at).max()? + scenario.interval();
+    let min = (4 * quarter).as_secs_f64().ceil();
     Some(format!(
-        "--for must be at least {least}s with this interval: each quarter must cover crash detection and \
+        "--for must be at least {min}s with this interval: each quarter must cover crash detection and \
          a few intervals"
     ))
 }
 
 /// The predicted numbers of nodes and targets at a step.
-struct Expected {
+struct PredictedCluster {
     running: usize,
     started: usize,
     targets: usize,
-    gone: Vec<usize>,
+    stopped: Vec<usize>,
 }
 
-impl Expected {
+impl PredictedCluster {
     fn new(scenario: &Scenario) -> Self {
-        let (nodes, targets) = (scenario.nodes(), scenario.load.targets.unwrap_or(BASIS.targets));
-        Self { running: nodes, started: nodes, targets, gone: Vec::new() }
+        let (nodes, targets) = (scenario.nodes(), scenario.load.targets.unwrap_or(DEFAULT_LOAD.targets));
+        Self { running: nodes, started: nodes, targets, stopped: Vec::new() }
     }
 
     /// Applies an action to the prediction and returns any problem with it.
-    fn take(&mut self, action: &Action) -> Option<String> {
+    fn apply(&mut self, action: &Action) -> Option<String> {
         match action {
-            Action::Join(more) => {
-                self.running += more;
-                self.started += more;
+            Action::Join(added) => {
+                self.running += added;
+                self.started += added;
                 (self.running > MAX_NODES).then(|| {
                     format!(
                         "join: there would be {} nodes; the limit on one machine is {MAX_NODES}",
@@ -169,27 +170,27 @@ impl Expected {
                     )
                 })
             }
-            Action::Leave(picked) | Action::Kill(picked) => self.lose(action.word(), *picked),
-            Action::Pause(picked, _) => {
-                self.there(action.word(), picked.node).or_else(|| self.enough(action.word(), picked.count, 0))
-            }
-            Action::Cut(picked, ..) => {
-                self.there(action.word(), picked.node).or_else(|| self.enough(action.word(), picked.count, 1))
-            }
+            Action::Leave(picked) | Action::Kill(picked) => self.remove_nodes(action.keyword(), *picked),
+            Action::Pause(picked, _) => self
+                .check_exists(action.keyword(), picked.node)
+                .or_else(|| self.check_count(action.keyword(), picked.count, 0)),
+            Action::Cut(picked, ..) => self
+                .check_exists(action.keyword(), picked.node)
+                .or_else(|| self.check_count(action.keyword(), picked.count, 1)),
             Action::Start(number) => self.start_again(*number),
-            Action::Targets(TargetChange::Replace(some)) if *some > self.targets => {
-                Some(format!("targets: replace: {some}: there are only {}", self.targets))
+            Action::Targets(TargetChange::Replace(replaced)) if *replaced > self.targets => {
+                Some(format!("targets: replace: {replaced}: there are only {}", self.targets))
             }
-            Action::Restart(Some(node), _) => self.there(action.word(), *node),
-            Action::Targets(TargetChange::Add(more)) => {
-                self.targets += more;
+            Action::Restart(Some(node), _) => self.check_exists(action.keyword(), *node),
+            Action::Targets(TargetChange::Add(added)) => {
+                self.targets += added;
                 None
             }
-            Action::Targets(TargetChange::Remove(fewer)) => {
-                let short = *fewer >= self.targets;
+            Action::Targets(TargetChange::Remove(removed)) => {
+                let short = *removed >= self.targets;
                 let text =
-                    format!("targets: remove: {fewer}: there are {}, and one must remain", self.targets);
-                self.targets = self.targets.saturating_sub(*fewer);
+                    format!("targets: remove: {removed}: there are {}, and one must remain", self.targets);
+                self.targets = self.targets.saturating_sub(*removed);
                 short.then_some(text)
             }
             Action::Restart(None, _) | Action::Receiver(..) | Action::Targets(_) | Action::Configure(..) => {
@@ -198,45 +199,46 @@ impl Expected {
         }
     }
 
-    fn lose(&mut self, word: &str, picked: Picked) -> Option<String> {
-        let problem = self.there(word, picked.node).or_else(|| self.enough(word, picked.count, 1));
+    fn remove_nodes(&mut self, keyword: &str, picked: NodeSelection) -> Option<String> {
+        let problem =
+            self.check_exists(keyword, picked.node).or_else(|| self.check_count(keyword, picked.count, 1));
         self.running = self.running.saturating_sub(picked.count);
-        if let Choice::Node(number) = picked.node {
-            self.gone.push(number);
+        if let NodeSelector::Node(number) = picked.node {
+            self.stopped.push(number);
         }
         problem
     }
 
     fn start_again(&mut self, number: usize) -> Option<String> {
-        let Some(place) = self.gone.iter().position(|gone| *gone == number) else {
+        let Some(index) = self.stopped.iter().position(|stopped| *stopped == number) else {
             return Some(format!(
                 "start_again: no earlier step stops node-{number} by number, as `kill: {number}` does"
             ));
         };
-        self.gone.remove(place);
+        self.stopped.remove(index);
         self.running += 1;
         None
     }
 
-    fn there(&self, word: &str, node: Choice) -> Option<String> {
+    fn check_exists(&self, keyword: &str, node: NodeSelector) -> Option<String> {
         match node {
-            Choice::Node(number) if number > self.started => Some(format!(
-                "{word}: node-{number} does not exist yet: {} have been started by then; nodes are \
+            NodeSelector::Node(number) if number > self.started => Some(format!(
+                "{keyword}: node-{number} does not exist yet: {} have been started by then; nodes are \
                  numbered from 1",
                 self.started
             )),
-            Choice::Node(number) if self.gone.contains(&number) => {
-                Some(format!("{word}: node-{number} has been stopped by then; select another node"))
+            NodeSelector::Node(number) if self.stopped.contains(&number) => {
+                Some(format!("{keyword}: node-{number} has been stopped by then; select another node"))
             }
             _ => None,
         }
     }
 
-    fn enough(&self, word: &str, count: usize, must_stay: usize) -> Option<String> {
-        let enough = count + must_stay <= self.running;
-        (!enough).then(|| match must_stay {
-            0 => format!("{word}: {count} nodes: only {} are running at that time", self.running),
-            _ => format!("{word}: {count} of {} nodes: one must remain to take over", self.running),
+    fn check_count(&self, keyword: &str, count: usize, must_stay: usize) -> Option<String> {
+        let check_count = count + must_stay <= self.running;
+        (!check_count).then(|| match must_stay {
+            0 => format!("{keyword}: {count} nodes: only {} are running at that time", self.running),
+            _ => format!("{keyword}: {count} of {} nodes: one must remain to take over", self.running),
         })
     }
 }

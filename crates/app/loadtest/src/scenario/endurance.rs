@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
-use super::{Action, Change, Choice, Override, Picked, ReceiverFault, Scenario, Step, TargetChange};
+use super::{
+    Action, AllowanceOverride, Change, NodeSelection, NodeSelector, ReceiverFault, Scenario, Step,
+    TargetChange,
+};
 use crate::load::{Load, Share};
 use crate::logs::flow::LogLoad;
 
 const ROUNDS: u32 = 6;
 /// The round with the one SIGKILL.
-const KILL_IN: u32 = 3;
+const KILL_ROUND: u32 = 3;
 /// The number of time units per round. Steps are scheduled in these units.
 const PARTS: u32 = 20;
 const TARGETS: usize = 2_000;
@@ -20,7 +23,7 @@ impl Scenario {
     pub fn endurance(length: Duration, load: &Load, log_rate: usize) -> Self {
         let part = length / ROUNDS / PARTS;
         let interval = Duration::from_millis((part.as_millis() / 4).min(15_000) as u64);
-        let own = Load {
+        let defaults = Load {
             targets: Some(TARGETS),
             series: Some(100),
             interval: Some(interval),
@@ -28,10 +31,15 @@ impl Scenario {
             churn_every: Some(length / ROUNDS / 2),
             ..Load::default()
         };
-        let load = load.over(&own);
+        let load = load.with_fallback(&defaults);
         let pods = load.targets.unwrap_or(TARGETS).div_ceil(20);
-        let step =
-            |at, action| Step { at: part * at, action, allow: Override::default(), detection: None, line: 0 };
+        let step = |at, action| Step {
+            at: part * at,
+            action,
+            allow: AllowanceOverride::default(),
+            detection: None,
+            line: 0,
+        };
         let steps = (0..ROUNDS).flat_map(|number| {
             round(number, part, pods).into_iter().map(move |(at, action)| step(number * PARTS + at, action))
         });
@@ -54,7 +62,7 @@ impl Scenario {
 /// Returns the steps of a round with their time units. A round ends quietly, so that rounds can be compared
 /// at that point.
 fn round(number: u32, part: Duration, pods: usize) -> Vec<(u32, Action)> {
-    let restart = |node| Action::Restart(Some(Choice::Node(node)), Duration::ZERO);
+    let restart = |node| Action::Restart(Some(NodeSelector::Node(node)), Duration::ZERO);
     // A restart would hide a leak, so the first node is restarted only in the first round.
     let mut steps = match number {
         0 => vec![(1, Action::Restart(None, part / 4))],
@@ -66,12 +74,19 @@ fn round(number: u32, part: Duration, pods: usize) -> Vec<(u32, Action)> {
         (4, Action::Targets(TargetChange::Replace(pods))),
         (6, Action::Configure(Change::Append(block), part / 10)),
         (7, Action::Receiver(ReceiverFault::Down, 2 * part)),
-        (11, Action::Leave(Picked { count: 2, apart: part / 4, ..Picked::one(Choice::Newest) })),
+        (
+            11,
+            Action::Leave(NodeSelection {
+                count: 2,
+                apart: part / 4,
+                ..NodeSelection::one(NodeSelector::Newest)
+            }),
+        ),
         (12, Action::Receiver(ReceiverFault::Fails(503), part)),
         (15, Action::Targets(TargetChange::Replace(pods))),
     ]);
-    if number == KILL_IN {
-        steps.extend([(17, Action::Kill(Picked::one(Choice::Node(3)))), (18, Action::Start(3))]);
+    if number == KILL_ROUND {
+        steps.extend([(17, Action::Kill(NodeSelection::one(NodeSelector::Node(3)))), (18, Action::Start(3))]);
     }
     steps
 }

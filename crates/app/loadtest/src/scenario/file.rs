@@ -11,12 +11,12 @@ use serde_saphyr::{Error, Spanned};
 use syntax::nearest;
 
 use super::check::{Problem, ScenarioError, check};
-use super::choice::{Choice, Picked};
-use super::promise::Override;
-use super::{Action, Change, ClusterPart, ReceiverFault, Scenario, Step, TargetChange, read_text};
+use super::guarantee::AllowanceOverride;
+use super::selector::{NodeSelection, NodeSelector};
+use super::{Action, Change, ClusterSpec, ReceiverFault, Scenario, Step, TargetChange, read_text};
 use crate::load::{self, Load};
 use crate::logs::flow::LogLoad;
-use crate::relay::CutMode;
+use crate::relay::PartitionMode;
 
 /// The maximum file size.
 const MAX_BYTES: u64 = 1 << 20;
@@ -28,15 +28,17 @@ const MAX_BYTES: u64 = 1 << 20;
 /// Fails if the file cannot be read, or with all problems found in it.
 pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
     let file = path.display().to_string();
-    let told = |text: String| ScenarioError { file: file.clone(), problems: vec![Problem { line: 0, text }] };
-    let length =
-        std::fs::metadata(path).map_err(|error| told(format!("failed to read the file: {error}")))?.len();
+    let file_error =
+        |text: String| ScenarioError { file: file.clone(), problems: vec![Problem { line: 0, text }] };
+    let length = std::fs::metadata(path)
+        .map_err(|error| file_error(format!("failed to read the file: {error}")))?
+        .len();
     if length > MAX_BYTES {
-        return Err(told(format!(
+        return Err(file_error(format!(
             "the file has {length} bytes, more than the limit of {MAX_BYTES} for a scenario; check the path"
         )));
     }
-    let text = read_text(path).map_err(told)?;
+    let text = read_text(path).map_err(file_error)?;
     let mut scenario = parse(&file, &text)?;
     let from = path.parent().unwrap_or(Path::new(""));
     if scenario.name.is_empty() {
@@ -61,9 +63,9 @@ pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
 pub fn parse(file: &str, text: &str) -> Result<Scenario, ScenarioError> {
     let options = serde_saphyr::options! { with_snippet: false };
     let failed = |problems| ScenarioError { file: file.to_owned(), problems };
-    let whole: Whole =
+    let parsed: ScenarioFile =
         serde_saphyr::from_str_with_options(text, options).map_err(|error| failed(vec![problem(&error)]))?;
-    let scenario = whole.scenario().map_err(failed)?;
+    let scenario = parsed.scenario().map_err(failed)?;
     let problems = check(&scenario);
     if problems.is_empty() { Ok(scenario) } else { Err(failed(problems)) }
 }
@@ -83,25 +85,25 @@ fn problem(error: &Error) -> Problem {
         }
         other => {
             let text = other.to_string();
-            let place = text.rfind(" at line ").unwrap_or(text.len());
-            text[..place].to_owned()
+            let index = text.rfind(" at line ").unwrap_or(text.len());
+            text[..index].to_owned()
         }
     };
     Problem { line, text }
 }
 
-fn unknown(what: &str, found: &str, expected: &[&str]) -> String {
+fn unknown(kind: &str, found: &str, expected: &[&str]) -> String {
     let near = nearest(expected.iter().map(|known| (found, *known)));
     near.map_or_else(
-        || format!("unknown {what} `{found}`; expected one of: {}", expected.join(", ")),
-        |near| format!("unknown {what} `{found}`; {near}"),
+        || format!("unknown {kind} `{found}`; expected one of: {}", expected.join(", ")),
+        |near| format!("unknown {kind} `{found}`; {near}"),
     )
 }
 
 /// The file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Whole {
+struct ScenarioFile {
     #[serde(default)]
     name: String,
     /// The alias keeps scenario files from earlier releases working.
@@ -138,15 +140,15 @@ struct Entry {
     #[serde(default)]
     join: Option<usize>,
     #[serde(default)]
-    leave: Option<Picked>,
+    leave: Option<NodeSelection>,
     #[serde(default)]
-    kill: Option<Picked>,
+    kill: Option<NodeSelection>,
     #[serde(default)]
     start_again: Option<usize>,
     #[serde(default)]
-    pause: Option<Silence>,
+    pause: Option<NodeFault>,
     #[serde(default)]
-    cut: Option<Silence>,
+    cut: Option<NodeFault>,
     #[serde(default)]
     restart: Option<Rolling>,
     #[serde(default)]
@@ -156,19 +158,19 @@ struct Entry {
     #[serde(default)]
     configure: Option<Configure>,
     #[serde(default)]
-    allow: Override,
+    allow: AllowanceOverride,
     #[serde(default, deserialize_with = "load::duration")]
     detection: Option<Duration>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Silence {
-    node: Choice,
+struct NodeFault {
+    node: NodeSelector,
     #[serde(default)]
     count: Option<usize>,
     #[serde(rename = "for", deserialize_with = "load::duration")]
-    lasts: Option<Duration>,
+    length: Option<Duration>,
     #[serde(default)]
     mode: Mode,
 }
@@ -185,7 +187,7 @@ enum Mode {
 #[serde(deny_unknown_fields)]
 struct Rolling {
     #[serde(default)]
-    node: Option<Choice>,
+    node: Option<NodeSelector>,
     #[serde(default, deserialize_with = "load::duration")]
     apart: Option<Duration>,
 }
@@ -193,9 +195,9 @@ struct Rolling {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Fault {
-    fault: FaultWord,
+    fault: FaultKind,
     #[serde(rename = "for", deserialize_with = "load::duration")]
-    lasts: Option<Duration>,
+    length: Option<Duration>,
     #[serde(default)]
     status: Option<u16>,
     #[serde(default, deserialize_with = "load::duration")]
@@ -204,7 +206,7 @@ struct Fault {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum FaultWord {
+enum FaultKind {
     Down,
     Error,
     Slow,
@@ -234,7 +236,7 @@ struct Configure {
     apart: Option<Duration>,
 }
 
-impl Whole {
+impl ScenarioFile {
     fn scenario(self) -> Result<Scenario, Vec<Problem>> {
         let mut problems = Vec::new();
         if self.targets.series.is_some() && self.targets.mix.is_some() {
@@ -253,7 +255,7 @@ impl Whole {
         }
         let Nodes { nodes, arguments, environment, config } = self.cluster;
         let cluster =
-            ClusterPart { nodes, arguments, environment: environment.into_iter().collect(), config };
+            ClusterSpec { nodes, arguments, environment: environment.into_iter().collect(), config };
         let Self { name, targets: load, logs, steady_after, detection, length, .. } = self;
         if problems.is_empty() {
             Ok(Scenario { name, cluster, load, logs, steady_after, detection, length, steps })
@@ -277,7 +279,7 @@ impl Entry {
                     .to_owned())
             }
             (Some(last), _) => {
-                let words: Vec<&str> = actions.iter().chain([&last]).map(Action::word).collect();
+                let words: Vec<&str> = actions.iter().chain([&last]).map(Action::keyword).collect();
                 Err(format!(
                     "the step has several actions, {}: use one step per action; steps may share the same \
                      `at`",
@@ -288,12 +290,16 @@ impl Entry {
     }
 
     fn actions(self) -> Result<Vec<Action>, String> {
-        let silence = |silence: Silence| {
-            let picked = Picked { count: silence.count.unwrap_or(1), ..Picked::one(silence.node) };
-            (picked, silence.lasts.unwrap_or_default(), silence.mode)
+        let node_fault = |node_fault: NodeFault| {
+            let picked =
+                NodeSelection { count: node_fault.count.unwrap_or(1), ..NodeSelection::one(node_fault.node) };
+            (picked, node_fault.length.unwrap_or_default(), node_fault.mode)
         };
-        let pause = self.pause.map(silence).map(|(picked, lasts, _)| Action::Pause(picked, lasts));
-        let cut = self.cut.map(silence).map(|(picked, lasts, mode)| Action::Cut(picked, lasts, mode.into()));
+        let pause = self.pause.map(node_fault).map(|(picked, duration, _)| Action::Pause(picked, duration));
+        let cut = self
+            .cut
+            .map(node_fault)
+            .map(|(picked, duration, mode)| Action::Cut(picked, duration, mode.into()));
         let restart =
             self.restart.map(|rolling| Action::Restart(rolling.node, rolling.apart.unwrap_or_default()));
         let all = [
@@ -312,7 +318,7 @@ impl Entry {
     }
 }
 
-impl From<Mode> for CutMode {
+impl From<Mode> for PartitionMode {
     fn from(mode: Mode) -> Self {
         match mode {
             Mode::Stall => Self::Stall,
@@ -324,10 +330,10 @@ impl From<Mode> for CutMode {
 impl Fault {
     fn action(self) -> Result<Action, String> {
         let fault = match (self.fault, self.status, self.delay) {
-            (FaultWord::Down, None, None) => ReceiverFault::Down,
-            (FaultWord::Error, status, None) => ReceiverFault::Fails(status.unwrap_or(503)),
-            (FaultWord::Slow, None, Some(delay)) => ReceiverFault::Slow(delay),
-            (FaultWord::Slow, ..) => {
+            (FaultKind::Down, None, None) => ReceiverFault::Down,
+            (FaultKind::Error, status, None) => ReceiverFault::Fails(status.unwrap_or(503)),
+            (FaultKind::Slow, None, Some(delay)) => ReceiverFault::Slow(delay),
+            (FaultKind::Slow, ..) => {
                 return Err(
                     "receiver: `fault: slow` needs `delay`, such as delay: 2s, and does not accept `status`"
                         .to_owned(),
@@ -338,16 +344,16 @@ impl Fault {
                     .to_owned());
             }
         };
-        Ok(Action::Receiver(fault, self.lasts.unwrap_or_default()))
+        Ok(Action::Receiver(fault, self.length.unwrap_or_default()))
     }
 }
 
 impl Targets {
     fn action(self) -> Result<Action, String> {
         match (self.add, self.remove, self.replace, self.churn) {
-            (Some(more), None, None, None) => Ok(Action::Targets(TargetChange::Add(more))),
-            (None, Some(fewer), None, None) => Ok(Action::Targets(TargetChange::Remove(fewer))),
-            (None, None, Some(some), None) => Ok(Action::Targets(TargetChange::Replace(some))),
+            (Some(added), None, None, None) => Ok(Action::Targets(TargetChange::Add(added))),
+            (None, Some(removed), None, None) => Ok(Action::Targets(TargetChange::Remove(removed))),
+            (None, None, Some(replaced), None) => Ok(Action::Targets(TargetChange::Replace(replaced))),
             (None, None, None, Some(true)) => Ok(Action::Targets(TargetChange::Churn)),
             _ => Err("targets: set exactly one of `add: 10`, `remove: 10`, `replace: 10` or `churn: true`"
                 .to_owned()),

@@ -12,7 +12,7 @@ const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 
 /// The remainder that many bodies share.
 #[derive(Debug)]
-pub(crate) struct Rest {
+pub(crate) struct SharedBody {
     plain: Bytes,
     compressed: OnceLock<Compressed>,
 }
@@ -24,7 +24,7 @@ struct Compressed {
     crc: Crc,
 }
 
-impl Rest {
+impl SharedBody {
     pub(crate) fn new(text: String) -> Self {
         Self { plain: Bytes::from(text), compressed: OnceLock::new() }
     }
@@ -80,10 +80,10 @@ mod tests {
 
     use super::*;
 
-    fn gunzip(pieces: &[Bytes]) -> String {
+    fn gunzip(chunks: &[Bytes]) -> String {
         let mut text = String::new();
         // `GzDecoder` reads only one member, so complete output proves that there is no second.
-        flate2::read::GzDecoder::new(pieces.concat().as_slice())
+        flate2::read::GzDecoder::new(chunks.concat().as_slice())
             .read_to_string(&mut text)
             .expect("valid gzip");
         text
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn spliced_gzip_decompresses_to_head_and_rest() {
         for rest in ["", "rest 1\n", &"a_long_series{with=\"labels\"} 17\n".repeat(20_000)] {
-            let body = Rest::new(rest.to_owned());
+            let body = SharedBody::new(rest.to_owned());
             for head in ["probe_seq 1\n", "probe_seq 18446744073709551615\n", ""] {
                 assert_eq!(gunzip(&body.gzip(Bytes::from(head))), format!("{head}{rest}"));
             }
@@ -101,12 +101,12 @@ mod tests {
 
     #[test]
     fn decoder_detects_a_wrong_checksum() {
-        let body = Rest::new("rest 1\n".to_owned());
-        let mut pieces = body.gzip(Bytes::from_static(b"head 1\n"));
-        let last = pieces.len() - 1;
-        pieces[last] = Bytes::from_static(&[0; 8]);
+        let body = SharedBody::new("rest 1\n".to_owned());
+        let mut chunks = body.gzip(Bytes::from_static(b"head 1\n"));
+        let last = chunks.len() - 1;
+        chunks[last] = Bytes::from_static(&[0; 8]);
         let mut text = String::new();
-        flate2::read::GzDecoder::new(pieces.concat().as_slice())
+        flate2::read::GzDecoder::new(chunks.concat().as_slice())
             .read_to_string(&mut text)
             .expect_err("checksum is checked");
     }
@@ -116,7 +116,7 @@ mod tests {
         let noise: String = (0..200_000_u64)
             .map(|i| char::from(b'!' + (super::super::render::mix(7, i) % 94) as u8))
             .collect();
-        let body = Rest::new(noise.clone());
+        let body = SharedBody::new(noise.clone());
         assert_eq!(gunzip(&body.gzip(Bytes::new())), noise);
     }
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::body::Rest;
+use super::body::SharedBody;
 use super::options::{Size, TargetOptions};
-use super::render::{Edition, mix, render};
+use super::render::{TextVersion, mix, render};
 use super::shape::Shape;
 
 /// The size classes and their assignment to targets.
@@ -23,13 +23,13 @@ struct Class {
     series: usize,
     shape: Shape,
     /// The newest text of each group.
-    groups: Vec<Mutex<Option<Text>>>,
+    groups: Vec<Mutex<Option<CachedText>>>,
 }
 
 #[derive(Debug)]
-struct Text {
-    of: Edition,
-    rest: Arc<Rest>,
+struct CachedText {
+    version: TextVersion,
+    rest: Arc<SharedBody>,
 }
 
 impl Classes {
@@ -40,12 +40,12 @@ impl Classes {
         let class = |(size, count): (&Size, &usize)| Class {
             series: size.series,
             shape: Shape::new(size.series - 1, options.churn.map_or(0.0, |c| c.fraction))
-                .with_more_labels(options.more_label_bytes),
+                .with_pod_labels(options.extra_label_bytes),
             groups: (0..options.groups.min(*count).max(1)).map(|_| Mutex::new(None)).collect(),
         };
         Self {
             classes: sizes.iter().zip(&counts).map(class).collect(),
-            of_target: deal(&counts, options.seed),
+            of_target: assign(&counts, options.seed),
         }
     }
 
@@ -54,19 +54,19 @@ impl Classes {
         self.of_target.get(target).map_or(0, |(class, _)| self.classes[usize::from(*class)].series)
     }
 
-    /// Returns the text of a target. `edition` receives the target's group number. The first call in a tick
+    /// Returns the text of a target. `version` receives the target's group number. The first call in a tick
     /// renders the text.
-    pub(crate) fn text(&self, target: usize, edition: impl FnOnce(usize) -> Edition) -> Arc<Rest> {
-        let (class, place) = self.of_target.get(target).copied().unwrap_or_default();
+    pub(crate) fn text(&self, target: usize, version: impl FnOnce(usize) -> TextVersion) -> Arc<SharedBody> {
+        let (class, index) = self.of_target.get(target).copied().unwrap_or_default();
         let class = &self.classes[usize::from(class)];
-        let group = place as usize % class.groups.len();
-        let edition = edition(group);
+        let group = index as usize % class.groups.len();
+        let version = version(group);
         let mut cached = class.groups[group].lock();
         match &*cached {
-            Some(text) if text.of == edition => Arc::clone(&text.rest),
+            Some(text) if text.version == version => Arc::clone(&text.rest),
             _ => {
-                let rest = Arc::new(Rest::new(render(&class.shape, edition)));
-                *cached = Some(Text { of: edition, rest: Arc::clone(&rest) });
+                let rest = Arc::new(SharedBody::new(render(&class.shape, version)));
+                *cached = Some(CachedText { version, rest: Arc::clone(&rest) });
                 rest
             }
         }
@@ -75,32 +75,32 @@ impl Classes {
 
 /// Distributes the targets among the sizes by the largest remainder method.
 fn apportion(sizes: &[Size], targets: usize) -> Vec<usize> {
-    let wanted: Vec<f64> = sizes.iter().map(|s| s.share * targets as f64).collect();
-    let mut counts: Vec<usize> = wanted.iter().map(|w| w.floor() as usize).collect();
+    let exact: Vec<f64> = sizes.iter().map(|s| s.share * targets as f64).collect();
+    let mut counts: Vec<usize> = exact.iter().map(|w| w.floor() as usize).collect();
     let mut order: Vec<usize> = (0..sizes.len()).collect();
-    order.sort_by(|a, b| wanted[*b].fract().total_cmp(&wanted[*a].fract()).then(a.cmp(b)));
-    let left = targets.saturating_sub(counts.iter().sum());
-    for at in order.iter().cycle().take(left) {
+    order.sort_by(|a, b| exact[*b].fract().total_cmp(&exact[*a].fract()).then(a.cmp(b)));
+    let remainder = targets.saturating_sub(counts.iter().sum());
+    for at in order.iter().cycle().take(remainder) {
         counts[*at] += 1;
     }
     counts
 }
 
 /// Assigns sizes to targets in a seeded random order, so that large targets are not adjacent.
-fn deal(counts: &[usize], seed: u64) -> Vec<(u8, u32)> {
+fn assign(counts: &[usize], seed: u64) -> Vec<(u8, u32)> {
     let targets = counts.iter().sum();
     let mut order: Vec<usize> = (0..targets).collect();
     if counts.len() > 1 {
         order.sort_by_key(|target| mix(seed, *target as u64));
     }
-    let mut dealt = vec![(0, 0); targets];
+    let mut assigned = vec![(0, 0); targets];
     let mut next = order.into_iter();
     for (class, count) in counts.iter().enumerate() {
-        for (place, target) in next.by_ref().take(*count).enumerate() {
-            dealt[target] = (class as u8, place as u32);
+        for (index, target) in next.by_ref().take(*count).enumerate() {
+            assigned[target] = (class as u8, index as u32);
         }
     }
-    dealt
+    assigned
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ pub struct Scrape {
 
 /// The newest scrapes of one target and how many there were.
 #[derive(Debug, Default)]
-pub(crate) struct Log {
+pub(crate) struct ScrapeLog {
     inner: Mutex<Inner>,
 }
 
@@ -32,9 +32,9 @@ struct Inner {
     newest: VecDeque<(u64, i64, u16)>,
 }
 
-impl Log {
+impl ScrapeLog {
     /// Records a served scrape, retains at most `keep` entries and returns the sequence number.
-    pub(crate) fn answered(&self, at_ms: i64, client: u16, keep: usize) -> u64 {
+    pub(crate) fn record_served(&self, at_ms: i64, client: u16, keep: usize) -> u64 {
         let mut inner = self.inner.lock();
         inner.seq += 1;
         let seq = inner.seq;
@@ -103,11 +103,11 @@ mod tests {
 
     #[test]
     fn counts_all_scrapes_and_keeps_the_newest() {
-        let log = Log::default();
+        let log = ScrapeLog::default();
         let clients = Clients::default();
         let (a, b) = (clients.number("a"), clients.number("b"));
         for (at, client) in [(10, a), (20, b), (30, a)] {
-            log.answered(at, client, 2);
+            log.record_served(at, client, 2);
         }
         log.failed();
         assert_eq!(log.counts(), (3, 1));
@@ -117,9 +117,9 @@ mod tests {
 
     #[test]
     fn counts_scrapes_without_retention() {
-        let log = Log::default();
+        let log = ScrapeLog::default();
         let clients = Clients::default();
-        assert_eq!((log.answered(1, 0, 0), log.answered(2, 0, 0)), (1, 2));
+        assert_eq!((log.record_served(1, 0, 0), log.record_served(2, 0, 0)), (1, 2));
         assert!(log.newest(&clients).is_empty());
     }
 

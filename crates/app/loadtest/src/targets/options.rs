@@ -50,7 +50,7 @@ pub struct TargetOptions {
     /// Whether lines are reordered within their family on each tick.
     pub shuffle: bool,
     /// Bytes of additional pod-style labels on each series, or 0 for none.
-    pub more_label_bytes: usize,
+    pub extra_label_bytes: usize,
     /// The delay before each response.
     pub latency: Duration,
     /// The fraction of scrapes, from 0 to 1, that fail with 503 and do not increment `probe_seq`.
@@ -72,7 +72,7 @@ impl Default for TargetOptions {
             listeners: 1,
             churn: None,
             shuffle: false,
-            more_label_bytes: 0,
+            extra_label_bytes: 0,
             latency: Duration::ZERO,
             failure_rate: 0.0,
             log_per_target: 4096,
@@ -109,32 +109,36 @@ pub enum TargetsError {
 /// Checks that all options are within their ranges.
 pub(crate) fn check(options: &TargetOptions) -> Result<(), TargetsError> {
     let share = |f: f64| (0.0..=1.0).contains(&f);
-    let wrong = |option, value: String, range| Err(TargetsError::Option { option, value, range });
+    let out_of_range = |option, value: String, range| Err(TargetsError::Option { option, value, range });
     let mix =
         || options.mix.iter().map(|s| format!("{}:{}", s.share, s.series)).collect::<Vec<_>>().join(",");
     match options {
         o if !(1..=MAX_TARGETS).contains(&o.targets) => {
-            wrong("targets", o.targets.to_string(), "1 to 1000000")
+            out_of_range("targets", o.targets.to_string(), "1 to 1000000")
         }
-        o if !(1..=MAX_SERIES).contains(&o.series) => wrong("series", o.series.to_string(), "1 to 2000000"),
+        o if !(1..=MAX_SERIES).contains(&o.series) => {
+            out_of_range("series", o.series.to_string(), "1 to 2000000")
+        }
         o if o.mix.iter().any(|s| !(1..=MAX_SERIES).contains(&s.series)) => {
-            wrong("series in the mix", mix(), "1 to 2000000")
+            out_of_range("series in the mix", mix(), "1 to 2000000")
         }
         o if o.mix.iter().any(|s| !share(s.share)) || o.mix.len() > MAX_SIZES => {
-            wrong("mix", mix(), "at most 64 shares of 0 to 1")
+            out_of_range("mix", mix(), "at most 64 shares of 0 to 1")
         }
         o if !o.mix.is_empty() && (o.mix.iter().map(|s| s.share).sum::<f64>() - 1.0).abs() > 0.001 => {
-            wrong("the sum of the mix's shares", mix(), "1, or 100 %")
+            out_of_range("the sum of the mix's shares", mix(), "1, or 100 %")
         }
-        o if o.tick.is_zero() => wrong("tick", "0".to_owned(), "above 0"),
-        o if !(1..=1024).contains(&o.groups) => wrong("groups", o.groups.to_string(), "1 to 1024"),
-        o if !(1..=256).contains(&o.listeners) => wrong("listeners", o.listeners.to_string(), "1 to 256"),
-        o if !share(o.failure_rate) => wrong("failure rate", o.failure_rate.to_string(), "0 to 1"),
+        o if o.tick.is_zero() => out_of_range("tick", "0".to_owned(), "above 0"),
+        o if !(1..=1024).contains(&o.groups) => out_of_range("groups", o.groups.to_string(), "1 to 1024"),
+        o if !(1..=256).contains(&o.listeners) => {
+            out_of_range("listeners", o.listeners.to_string(), "1 to 256")
+        }
+        o if !share(o.failure_rate) => out_of_range("failure rate", o.failure_rate.to_string(), "0 to 1"),
         o if o.churn.is_some_and(|c| !share(c.fraction) || !share(c.targets) || c.every.is_zero()) => {
-            wrong("churn", format!("{:?}", o.churn), "fractions of 0 to 1 and a period above 0")
+            out_of_range("churn", format!("{:?}", o.churn), "fractions of 0 to 1 and a period above 0")
         }
-        o if o.more_label_bytes > 4096 => {
-            wrong("extra label bytes", o.more_label_bytes.to_string(), "0 to 4096")
+        o if o.extra_label_bytes > 4096 => {
+            out_of_range("extra label bytes", o.extra_label_bytes.to_string(), "0 to 4096")
         }
         _ => Ok(()),
     }

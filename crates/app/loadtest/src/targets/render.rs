@@ -3,12 +3,12 @@
 
 use std::fmt::Write as _;
 
-use super::catalogue::UNIT_STATES;
-use super::shape::{Family, Habit, Kind, Series, Shape};
+use super::catalog::UNIT_STATES;
+use super::shape::{Family, Kind, Series, Shape, ValuePattern};
 
 /// Identifies one rendering of a shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Edition {
+pub(crate) struct TextVersion {
     /// The random seed for values.
     pub(crate) seed: u64,
     /// Targets of one group show the same values.
@@ -22,42 +22,42 @@ pub(crate) struct Edition {
 }
 
 /// The text of all families.
-pub(crate) fn render(shape: &Shape, edition: Edition) -> String {
+pub(crate) fn render(shape: &Shape, version: TextVersion) -> String {
     let mut text = String::with_capacity(shape.series() * 100);
     let mut first = 0;
     for family in &shape.families {
-        render_family(&mut text, family, first, edition);
+        render_family(&mut text, family, first, version);
         first += family.series.len() as u64;
     }
     text
 }
 
-fn render_family(text: &mut String, family: &Family, first: u64, edition: Edition) {
+fn render_family(text: &mut String, family: &Family, first: u64, version: TextVersion) {
     let kind = if family.kind == Kind::Counter { "counter" } else { "gauge" };
     for part in ["# HELP ", family.name, " ", family.help, "\n# TYPE ", family.name, " ", kind, "\n"] {
         text.push_str(part);
     }
-    for index in order(family.series.len(), first, edition) {
+    for index in order(family.series.len(), first, version) {
         let series = &family.series[index];
         text.push_str(family.name);
-        push_labels(text, series, edition.generation);
+        push_labels(text, series, version.generation);
         text.push(' ');
-        push_float(text, value(series.habit, index as u64, first, edition));
+        push_float(text, value(series.pattern, index as u64, first, version));
         text.push('\n');
     }
 }
 
 /// Returns the order of a family's series: as declared, or shuffled on each tick (Fisher–Yates).
-fn order(len: usize, first: u64, edition: Edition) -> Vec<usize> {
-    let mut places: Vec<usize> = (0..len).collect();
-    if edition.shuffle {
+fn order(len: usize, first: u64, version: TextVersion) -> Vec<usize> {
+    let mut indices: Vec<usize> = (0..len).collect();
+    if version.shuffle {
         for last in (1..len).rev() {
             let random =
-                mix(edition.seed ^ edition.tick ^ (edition.group << 32), first ^ ((last as u64) << 20));
-            places.swap(last, (random % (last as u64 + 1)) as usize);
+                mix(version.seed ^ version.tick ^ (version.group << 32), first ^ ((last as u64) << 20));
+            indices.swap(last, (random % (last as u64 + 1)) as usize);
         }
     }
-    places
+    indices
 }
 
 fn push_labels(text: &mut String, series: &Series, generation: Option<u64>) {
@@ -76,25 +76,25 @@ fn push_labels(text: &mut String, series: &Series, generation: Option<u64>) {
 
 /// Returns the value of a family's `index`-th series. `first` is the family's offset in the shape. Counters
 /// never decrease between ticks.
-fn value(habit: Habit, index: u64, first: u64, edition: Edition) -> f64 {
-    let Edition { seed, group, tick, .. } = edition;
-    let of_series = mix(seed ^ (group << 32), first + index);
-    let of_tick = mix(of_series, tick);
-    let unit = (of_tick >> 11) as f64 / (1_u64 << 53) as f64;
-    match habit {
-        Habit::Constant(value) => value,
-        Habit::Active => f64::from(u8::from(index.is_multiple_of(UNIT_STATES.len() as u64))),
-        Habit::Counter(rate) => {
+fn value(pattern: ValuePattern, index: u64, first: u64, version: TextVersion) -> f64 {
+    let TextVersion { seed, group, tick, .. } = version;
+    let series_hash = mix(seed ^ (group << 32), first + index);
+    let tick_hash = mix(series_hash, tick);
+    let unit = (tick_hash >> 11) as f64 / (1_u64 << 53) as f64;
+    match pattern {
+        ValuePattern::Constant(value) => value,
+        ValuePattern::Active => f64::from(u8::from(index.is_multiple_of(UNIT_STATES.len() as u64))),
+        ValuePattern::Counter(rate) => {
             let rate = u64::from(rate);
-            (of_series % (rate * 100_000) + tick * rate + of_tick % rate) as f64
+            (series_hash % (rate * 100_000) + tick * rate + tick_hash % rate) as f64
         }
-        Habit::Seconds => (of_series % 10_000_000 + tick * 90 + of_tick % 90) as f64 / 100.0,
-        Habit::Bytes => (of_series % 1_000_000 + 50_000 + of_tick % 10_000) as f64 * 4096.0,
-        Habit::Level(level) => (u64::from(level) + of_tick % (u64::from(level) / 20 + 1)) as f64,
-        Habit::Small => (of_tick % 10) as f64,
-        Habit::Load => (unit * 400.0).round() / 100.0,
-        Habit::Duration => (unit * 1e7).round() / 1e9,
-        Habit::Clock => 1_763_600_000.0 + tick as f64 + (unit * 1e6).round() / 1e6,
+        ValuePattern::Seconds => (series_hash % 10_000_000 + tick * 90 + tick_hash % 90) as f64 / 100.0,
+        ValuePattern::Bytes => (series_hash % 1_000_000 + 50_000 + tick_hash % 10_000) as f64 * 4096.0,
+        ValuePattern::Level(level) => (u64::from(level) + tick_hash % (u64::from(level) / 20 + 1)) as f64,
+        ValuePattern::Small => (tick_hash % 10) as f64,
+        ValuePattern::Load => (unit * 400.0).round() / 100.0,
+        ValuePattern::Duration => (unit * 1e7).round() / 1e9,
+        ValuePattern::Clock => 1_763_600_000.0 + tick as f64 + (unit * 1e6).round() / 1e6,
     }
 }
 
@@ -129,7 +129,7 @@ fn push(text: &mut String, what: std::fmt::Arguments<'_>) {
 mod tests {
     use super::*;
 
-    const FIRST: Edition = Edition { seed: 1, group: 0, tick: 0, generation: None, shuffle: false };
+    const FIRST: TextVersion = TextVersion { seed: 1, group: 0, tick: 0, generation: None, shuffle: false };
 
     fn samples(text: &str) -> Vec<(&str, f64)> {
         let lines = text.lines().filter(|l| !l.starts_with('#'));
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn counters_grow_and_constants_stay() {
         let shape = Shape::new(1000, 0.0);
-        let (now, later) = (render(&shape, FIRST), render(&shape, Edition { tick: 1, ..FIRST }));
+        let (now, later) = (render(&shape, FIRST), render(&shape, TextVersion { tick: 1, ..FIRST }));
         let (now, later) = (samples(&now), samples(&later));
         for (a, b) in now.iter().zip(&later) {
             assert_eq!(a.0, b.0, "same series order");
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn groups_have_the_same_series_with_different_values() {
         let shape = Shape::new(200, 0.0);
-        let (a, b) = (render(&shape, FIRST), render(&shape, Edition { group: 1, ..FIRST }));
+        let (a, b) = (render(&shape, FIRST), render(&shape, TextVersion { group: 1, ..FIRST }));
         assert_ne!(a, b);
         assert!(samples(&a).iter().zip(&samples(&b)).all(|(a, b)| a.0 == b.0));
     }
@@ -194,7 +194,7 @@ mod tests {
     #[test]
     fn churning_series_change_their_identity_with_the_generation() {
         let shape = Shape::new(1000, 0.1);
-        let with = |generation| render(&shape, Edition { generation: Some(generation), ..FIRST });
+        let with = |generation| render(&shape, TextVersion { generation: Some(generation), ..FIRST });
         let (a, b) = (with(0), with(1));
         let differing = samples(&a).iter().zip(&samples(&b)).filter(|(a, b)| a.0 != b.0).count();
         assert!((99..=100).contains(&differing), "{differing} of 1000 churned");
@@ -204,8 +204,9 @@ mod tests {
     #[test]
     fn shuffling_moves_lines_within_their_family_only() {
         let shape = Shape::new(1000, 0.0);
-        let (plain, shuffled) = (render(&shape, FIRST), render(&shape, Edition { shuffle: true, ..FIRST }));
-        let again = render(&shape, Edition { shuffle: true, tick: 1, ..FIRST });
+        let (plain, shuffled) =
+            (render(&shape, FIRST), render(&shape, TextVersion { shuffle: true, ..FIRST }));
+        let again = render(&shape, TextVersion { shuffle: true, tick: 1, ..FIRST });
         let (plain, mut shuffled, again) = (samples(&plain), samples(&shuffled), samples(&again));
         let families = |s: &[(&str, f64)]| {
             s.iter().map(|(n, _)| n.split('{').next().map(str::to_owned)).collect::<Vec<_>>()

@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use super::catalogue::{COLLECTORS, CPU_MODES, FAMILIES, Template, UNIT_STATES};
+use super::catalog::{COLLECTORS, CPU_MODES, FAMILIES, Template, UNIT_STATES};
 use super::render::mix;
 
 /// The type that `# TYPE` names.
@@ -28,7 +28,7 @@ pub(crate) enum Dimension {
 
 /// How a value changes between ticks.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Habit {
+pub(crate) enum ValuePattern {
     /// Always the same.
     Constant(f64),
     /// 1 for the first state of each unit, 0 for the others.
@@ -55,7 +55,7 @@ pub(crate) enum Habit {
 #[derive(Debug)]
 pub(crate) struct Series {
     pub(crate) labels: String,
-    pub(crate) habit: Habit,
+    pub(crate) pattern: ValuePattern,
     /// Whether the series gets a new identity in each churn period.
     pub(crate) churns: bool,
 }
@@ -90,7 +90,7 @@ struct Sizes {
 }
 
 impl Sizes {
-    fn of(self, dimension: Dimension) -> usize {
+    fn count(self, dimension: Dimension) -> usize {
         match dimension {
             Dimension::Host => 1,
             Dimension::Cpu => self.cpus,
@@ -104,7 +104,7 @@ impl Sizes {
     }
 
     fn series(self) -> usize {
-        FAMILIES.iter().map(|(_, _, dimension, ..)| self.of(*dimension)).sum()
+        FAMILIES.iter().map(|(_, _, dimension, ..)| self.count(*dimension)).sum()
     }
 
     /// The smallest host with at least `series` series.
@@ -132,12 +132,12 @@ impl Shape {
     /// evenly.
     pub(crate) fn new(series: usize, churn: f64) -> Self {
         let sizes = Sizes::for_series(series);
-        let mut left = series;
+        let mut remaining = series;
         let mut spread = 0.0;
         let mut families = Vec::new();
         for template in FAMILIES {
-            let count = sizes.of(template.2).min(left);
-            left -= count;
+            let count = sizes.count(template.2).min(remaining);
+            remaining -= count;
             if count > 0 {
                 families.push(family(template, count, churn, &mut spread));
             }
@@ -147,7 +147,7 @@ impl Shape {
 
     /// Adds about `bytes` of kubelet-style labels to each series. All series of a pod have the same labels
     /// and span many families.
-    pub(crate) fn with_more_labels(mut self, bytes: usize) -> Self {
+    pub(crate) fn with_pod_labels(mut self, bytes: usize) -> Self {
         const FRAME: usize = "namespace=\"\",pod=\"\",uid=\"\",".len();
         if bytes == 0 {
             return self;
@@ -185,14 +185,14 @@ impl Shape {
 /// Expands a template into its first `count` series; `spread` carries the share of churning series from
 /// family to family.
 fn family(template: &Template, count: usize, churn: f64, spread: &mut f64) -> Family {
-    let (name, kind, dimension, habit, help) = *template;
+    let (name, kind, dimension, pattern, help) = *template;
     let series = (0..count).map(|index| {
         *spread += churn;
         let churns = *spread >= 1.0;
         if churns {
             *spread -= 1.0;
         }
-        Series { labels: labels(dimension, index), habit, churns }
+        Series { labels: labels(dimension, index), pattern, churns }
     });
     Family { name, help, kind, series: series.collect() }
 }
@@ -237,15 +237,15 @@ mod tests {
 
     #[test]
     fn shape_has_the_requested_number_of_unique_series() {
-        for wanted in [0, 1, 7, 100, 499, 1000, 5003] {
-            let shape = Shape::new(wanted, 0.0);
-            assert_eq!(shape.series(), wanted);
+        for expected in [0, 1, 7, 100, 499, 1000, 5003] {
+            let shape = Shape::new(expected, 0.0);
+            assert_eq!(shape.series(), expected);
             let names: HashSet<_> = shape
                 .families
                 .iter()
                 .flat_map(|f| f.series.iter().map(|s| (f.name, s.labels.clone())))
                 .collect();
-            assert_eq!(names.len(), wanted, "no series twice");
+            assert_eq!(names.len(), expected, "no series twice");
         }
     }
 
@@ -256,14 +256,14 @@ mod tests {
             .families
             .iter()
             .flat_map(|f| &f.series)
-            .filter(|s| matches!(s.habit, Habit::Constant(_) | Habit::Active))
+            .filter(|s| matches!(s.pattern, ValuePattern::Constant(_) | ValuePattern::Active))
             .count();
         assert!((400..=600).contains(&constant), "{constant} of 1000 constant");
     }
 
     #[test]
     fn pod_labels_have_the_requested_size() {
-        let long = Shape::new(100, 0.0).with_more_labels(150);
+        let long = Shape::new(100, 0.0).with_pod_labels(150);
         let plain = Shape::new(100, 0.0);
         let lengths = |shape: &Shape| {
             shape.families.iter().flat_map(|f| &f.series).map(|s| s.labels.len()).sum::<usize>()

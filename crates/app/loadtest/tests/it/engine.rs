@@ -4,11 +4,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::stand_in::{BEHAVIOUR, binary};
+use crate::mock::{BEHAVIOR, binary};
 use loadtest::engine::{EngineError, EngineOptions, Outcome, run};
 use loadtest::load::Load;
 use loadtest::process::Process;
-use loadtest::report::{Promise, Report, StepReport, table};
+use loadtest::report::{GuaranteeCheck, Report, StepReport, table};
 use loadtest::scenario::{Scenario, parse};
 
 /// The variable with the directory of a run in a subprocess. If it is unset, [`run_process`] does nothing.
@@ -20,7 +20,8 @@ async fn run_process() {
     let Some(dir) = std::env::var_os(RUN_DIR) else { return };
     let dir = Path::new(&dir);
     let options = EngineOptions { dir: Some(dir.join("cluster")), ..options(dir) };
-    let outcome = run(options, behaving(story(Duration::from_secs(60)), "scrape")).await.unwrap();
+    let outcome =
+        run(options, with_behavior(default_scenario(Duration::from_secs(60)), "scrape")).await.unwrap();
     std::process::exit(if outcome.interrupted { 130 } else { 0 });
 }
 
@@ -29,26 +30,26 @@ fn options(dir: &Path) -> EngineOptions {
 }
 
 /// Returns the default scenario with six small targets.
-fn story(length: Duration) -> Scenario {
+fn default_scenario(length: Duration) -> Scenario {
     let interval = Duration::from_millis(300);
     let load = Load { targets: Some(6), series: Some(5), interval: Some(interval), ..Load::default() };
-    Scenario { load, detection: Some(interval), ..Scenario::story(3, Some(length)) }
+    Scenario { load, detection: Some(interval), ..Scenario::join_leave_kill(3, Some(length)) }
 }
 
-fn behaving(mut scenario: Scenario, behaviour: &str) -> Scenario {
-    scenario.cluster.environment.push((BEHAVIOUR.to_owned(), behaviour.to_owned()));
+fn with_behavior(mut scenario: Scenario, behavior: &str) -> Scenario {
+    scenario.cluster.environment.push((BEHAVIOR.to_owned(), behavior.to_owned()));
     scenario
 }
 
-async fn report(scenario: Scenario, behaviour: &str) -> Report {
+async fn report(scenario: Scenario, behavior: &str) -> Report {
     let dir = tempfile::tempdir().unwrap();
     let Outcome { interrupted, report } =
-        run(options(dir.path()), behaving(scenario, behaviour)).await.unwrap();
+        run(options(dir.path()), with_behavior(scenario, behavior)).await.unwrap();
     assert!(!interrupted);
     report.unwrap()
 }
 
-fn broken(report: &Report) -> Vec<(&str, &Promise)> {
+fn violations(report: &Report) -> Vec<(&str, &GuaranteeCheck)> {
     report
         .steps
         .iter()
@@ -84,7 +85,7 @@ async fn interrupted_run_stops_nodes_and_reports_partially() {
 
 #[tokio::test]
 async fn correct_cluster_passes_join_leave_and_kill() {
-    let report = report(story(Duration::from_secs(8)), "scrape").await;
+    let report = report(default_scenario(Duration::from_secs(8)), "scrape").await;
     assert!(report.passed, "{}\n{:#}", table(&report), report.to_json());
     let steps: Vec<(&str, usize)> = report.steps.iter().map(|s| (s.step.as_str(), s.nodes.len())).collect();
     assert_eq!(steps, [("start", 0), ("join", 1), ("leave", 1), ("kill", 1)]);
@@ -96,10 +97,10 @@ async fn correct_cluster_passes_join_leave_and_kill() {
         ),
         ("node-4", "node-3", "node-1")
     );
-    let whole = |s: &StepReport| {
+    let is_complete = |s: &StepReport| {
         s.figures.gaps == 0 && s.figures.slots > 0 && s.figures.received_samples == s.figures.expected_samples
     };
-    assert!(report.steps[..3].iter().all(whole), "{:#}", report.to_json());
+    assert!(report.steps[..3].iter().all(is_complete), "{:#}", report.to_json());
     assert!(
         report.steps[1].took_ms.is_some() && report.steps[3].first_scrape_ms.is_some(),
         "{:#}",
@@ -115,29 +116,32 @@ async fn correct_cluster_passes_join_leave_and_kill() {
     assert!(report.nodes.iter().all(|n| n.rss_bytes > 0) && samples > 6 * 80, "{:?}", report.nodes);
     // A step starts on schedule even if the previous one has not finished.
     let events: Vec<&str> = report.events.iter().map(|e| e.text.as_str()).collect();
-    let place = |start| {
+    let position_of = |start| {
         events
             .iter()
             .position(|event| event.starts_with(start))
             .unwrap_or_else(|| panic!("{start}: {events:?}"))
     };
     assert!(
-        place("starting a node") < place("node-4 joined") && place("stopping node-3") < place("node-3 left"),
+        position_of("starting a node") < position_of("node-4 joined")
+            && position_of("stopping node-3") < position_of("node-3 left"),
         "{events:?}"
     );
-    assert!(place("stopping node-3") < place("node-1 killed") && events.len() == 5, "{events:?}");
+    assert!(position_of("stopping node-3") < position_of("node-1 killed") && events.len() == 5, "{events:?}");
 }
 
 #[tokio::test]
 async fn leave_that_loses_a_slot_violates_the_guarantee() {
     // A node that is slow to handle the signal loses a slot of the next step.
     const LATER: [&str; 2] = ["leave", "kill"];
-    let report = report(story(Duration::from_secs(8)), "scrape, lose on leave").await;
-    let broken = broken(&report);
+    let report = report(default_scenario(Duration::from_secs(8)), "scrape, lose on leave").await;
+    let violations = violations(&report);
     assert!(
         !report.passed
-            && broken.iter().any(|(step, p)| LATER.contains(step) && p.of.starts_with("gaps") && p.found > 0),
-        "{broken:?}"
+            && violations
+                .iter()
+                .any(|(step, p)| LATER.contains(step) && p.of.starts_with("gaps") && p.found > 0),
+        "{violations:?}"
     );
     let text = table(&report);
     assert!(
@@ -148,9 +152,12 @@ async fn leave_that_loses_a_slot_violates_the_guarantee() {
 
 #[tokio::test]
 async fn join_that_scrapes_twice_violates_the_guarantee() {
-    let report = report(story(Duration::from_secs(8)), "scrape, double on join").await;
-    let broken = broken(&report);
-    assert!(!report.passed && broken.iter().any(|(_, p)| p.of == "duplicates" && p.found > 0), "{broken:?}");
+    let report = report(default_scenario(Duration::from_secs(8)), "scrape, double on join").await;
+    let violations = violations(&report);
+    assert!(
+        !report.passed && violations.iter().any(|(_, p)| p.of == "duplicates" && p.found > 0),
+        "{violations:?}"
+    );
 }
 
 #[tokio::test]
@@ -167,7 +174,7 @@ async fn target_and_receiver_steps_follow_the_file() {
     assert!(steps[1].1 >= Some(1000) && steps[3].1.is_some(), "{steps:?}");
     assert_eq!(report.targets, 3);
     // The mock reads its targets once and writes no staleness markers, which the judge detects.
-    assert!(broken(&report).iter().all(|(_, p)| p.of == "markers"), "{}", table(&report));
+    assert!(violations(&report).iter().all(|(_, p)| p.of == "markers"), "{}", table(&report));
     // Based on the actual step times, a target has as many slots as fit, or one more.
     let end_ms = (report.seconds * 1000.0) as i64;
     for (at, targets, until) in [(1, 4, report.steps[2].at_ms), (3, 3, end_ms)] {
@@ -197,23 +204,25 @@ async fn failed_step_aborts_the_run_and_is_reported() {
 
 #[tokio::test]
 async fn invalid_options_are_rejected_before_startup() {
-    let refused = |change: fn(&mut Scenario)| async move {
-        let mut scenario = Scenario::story(3, None);
+    let usage_error = |change: fn(&mut Scenario)| async move {
+        let mut scenario = Scenario::join_leave_kill(3, None);
         change(&mut scenario);
         let error = run(EngineOptions::new("/does/not/exist".into()), scenario).await.unwrap_err();
         assert!(error.is_usage(), "{error}");
         error.to_string()
     };
     assert!(
-        refused(|s| *s = Scenario::story(3, Some(Duration::from_secs(10))))
+        usage_error(|s| *s = Scenario::join_leave_kill(3, Some(Duration::from_secs(10))))
             .await
             .contains("--for must be at least 36s")
     );
-    assert!(refused(|s| *s = Scenario::story(1, None)).await.contains("one must remain"));
-    assert!(refused(|s| s.load.interval = Some(Duration::from_millis(10))).await.contains("at least 100ms"));
-    assert!(refused(|s| s.load.targets = Some(0)).await.contains("targets is 0"));
+    assert!(usage_error(|s| *s = Scenario::join_leave_kill(1, None)).await.contains("one must remain"));
     assert!(
-        refused(|s| s.cluster.config = Some("/does/not/exist.alloy".into()))
+        usage_error(|s| s.load.interval = Some(Duration::from_millis(10))).await.contains("at least 100ms")
+    );
+    assert!(usage_error(|s| s.load.targets = Some(0)).await.contains("targets is 0"));
+    assert!(
+        usage_error(|s| s.cluster.config = Some("/does/not/exist.alloy".into()))
             .await
             .contains("/does/not/exist.alloy: failed to read the file")
     );
@@ -222,7 +231,7 @@ async fn invalid_options_are_rejected_before_startup() {
 #[tokio::test]
 async fn missing_binary_error_names_the_path() {
     let options = EngineOptions { plain: true, ..EngineOptions::new("/does/not/exist".into()) };
-    let error = run(options, Scenario::story(3, None)).await.unwrap_err();
+    let error = run(options, Scenario::join_leave_kill(3, None)).await.unwrap_err();
     assert!(
         !EngineError::is_usage(&error)
             && error.to_string().starts_with("node-1: failed to start /does/not/exist"),

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::stand_in::{BEHAVIOUR, binary};
+use crate::mock::{BEHAVIOR, binary};
 use loadtest::local_cluster::{ClusterError, ClusterOptions, Launch, LocalCluster, State};
 use loadtest::process::ProcessError;
 
@@ -49,7 +49,7 @@ async fn new_node_joins_live_nodes_with_the_chosen_command() {
         LocalCluster::start(ClusterOptions { launch: Launch::Run, ..options(dir.path(), 2) }).await.unwrap();
     let first = cluster.node(0).unwrap();
     first.kill();
-    first.process().unwrap().ended().await;
+    first.process().unwrap().exited().await;
     assert_eq!(first.state(), State::Killed);
     let third = cluster.join().await.unwrap();
     assert_eq!(third.name(), "node-3");
@@ -71,7 +71,7 @@ async fn restart_keeps_name_and_address() {
     assert_eq!(node.state(), State::Stopped(stopped.took));
     assert!(!node.is_alive());
     assert!(
-        matches!(cluster.stop(1).await, Err(ClusterError::Process(ProcessError::Ended { .. }))),
+        matches!(cluster.stop(1).await, Err(ClusterError::Process(ProcessError::Exited { .. }))),
         "there is nothing left to stop"
     );
     cluster.restart(1).await.unwrap();
@@ -91,12 +91,12 @@ async fn paused_node_responds_after_resume() {
     let node = cluster.node(0).unwrap();
     node.pause();
     assert_eq!(node.state(), State::Paused);
-    let asked = tokio::spawn({
+    let request = tokio::spawn({
         let node = node.clone();
         async move { node.is_ready().await }
     });
     node.resume();
-    asked.await.unwrap();
+    request.await.unwrap();
     assert_eq!(node.state(), State::Running);
     assert!(node.is_ready().await);
     cluster.stop(0).await.unwrap();
@@ -105,7 +105,7 @@ async fn paused_node_responds_after_resume() {
 #[tokio::test]
 async fn start_failure_includes_the_log() {
     let dir = tempfile::tempdir().unwrap();
-    let broken = vec![(BEHAVIOUR.to_owned(), "broken".to_owned())];
+    let broken = vec![(BEHAVIOR.to_owned(), "broken".to_owned())];
     let error = LocalCluster::start(ClusterOptions { environment: broken, ..options(dir.path(), 2) })
         .await
         .unwrap_err()
@@ -120,7 +120,7 @@ async fn start_failure_includes_the_log() {
 #[tokio::test]
 async fn port_conflict_retries_on_a_new_port() {
     let dir = tempfile::tempdir().unwrap();
-    let taken = vec![(BEHAVIOUR.to_owned(), "port taken once".to_owned())];
+    let taken = vec![(BEHAVIOR.to_owned(), "port taken once".to_owned())];
     let cluster =
         LocalCluster::start(ClusterOptions { environment: taken, ..options(dir.path(), 1) }).await.unwrap();
     let node = cluster.node(0).unwrap();

@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is a test failure
 
 mod engine;
-mod judge;
 mod local_cluster;
+mod mock;
 mod receiver;
-mod stand_in;
 mod targets;
+mod verifier;

@@ -8,7 +8,7 @@ use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use loadtest::receiver::{Accept, Failure, Lasts, Received, Receiver, Refused, Sink, wire};
+use loadtest::receiver::{Accept, Failure, FaultDuration, Received, Receiver, Sink, WriteRejection, wire};
 use parking_lot::Mutex;
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
@@ -26,7 +26,7 @@ fn request(series: usize, samples: usize) -> WriteRequest {
     WriteRequest { timeseries: (0..series).map(one).collect(), ..WriteRequest::default() }
 }
 
-fn pack(bytes: &[u8]) -> Vec<u8> {
+fn compress(bytes: &[u8]) -> Vec<u8> {
     snap::raw::Encoder::new().compress_vec(bytes).unwrap()
 }
 
@@ -47,10 +47,10 @@ async fn post(
 
 /// Records every request.
 #[derive(Default)]
-struct Keep(Mutex<Vec<(Vec<u8>, i64)>>);
+struct Recorder(Mutex<Vec<(Vec<u8>, i64)>>);
 
-impl Accept for Keep {
-    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<wire::Counts, Refused> {
+impl Accept for Recorder {
+    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<wire::Counts, WriteRejection> {
         self.0.lock().push((request.to_vec(), arrival_ms));
         Ok(wire::count(request)?)
     }
@@ -60,13 +60,13 @@ impl Accept for Keep {
 async fn sink_counts_requests_samples_and_bytes() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     let plain = request(3, 5).encode_to_vec();
-    let packed = pack(&plain);
-    let (status, _, body) = post(&receiver, packed.clone(), &HEADERS).await;
+    let compressed = compress(&plain);
+    let (status, _, body) = post(&receiver, compressed.clone(), &HEADERS).await;
     assert_eq!((status, body.as_str()), (StatusCode::NO_CONTENT, ""));
     let expected = Received {
         requests: 1,
         accepted: 1,
-        wire_bytes: packed.len() as u64,
+        wire_bytes: compressed.len() as u64,
         decoded_bytes: plain.len() as u64,
         series: 3,
         samples: 15,
@@ -77,16 +77,19 @@ async fn sink_counts_requests_samples_and_bytes() {
 
 #[tokio::test]
 async fn handler_receives_the_exact_request_bytes() {
-    let keep = Arc::new(Keep::default());
-    let receiver = Receiver::start(keep.clone()).await.unwrap();
+    let recorder = Arc::new(Recorder::default());
+    let receiver = Receiver::start(recorder.clone()).await.unwrap();
     // The second request is shorter, which detects leftovers from the first in the buffer.
     let bodies = [request(50, 2).encode_to_vec(), request(1, 1).encode_to_vec()];
     for body in &bodies {
-        assert_eq!(post(&receiver, pack(body), &HEADERS).await.0, StatusCode::NO_CONTENT);
+        assert_eq!(post(&receiver, compress(body), &HEADERS).await.0, StatusCode::NO_CONTENT);
     }
-    let kept = keep.0.lock();
-    assert!(kept.iter().map(|(b, _)| b).eq(&bodies));
-    assert!(kept[0].1 > 1_600_000_000_000 && kept[0].1 <= kept[1].1, "arrival in Unix milliseconds");
+    let recorded = recorder.0.lock();
+    assert!(recorded.iter().map(|(b, _)| b).eq(&bodies));
+    assert!(
+        recorded[0].1 > 1_600_000_000_000 && recorded[0].1 <= recorded[1].1,
+        "arrival in Unix milliseconds"
+    );
 }
 
 #[tokio::test]
@@ -102,7 +105,7 @@ async fn oversized_declared_length_is_rejected_before_allocation() {
 #[tokio::test]
 async fn malformed_request_is_rejected_with_the_reason() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
-    let (status, _, body) = post(&receiver, pack(&[0xff; 16]), &HEADERS).await;
+    let (status, _, body) = post(&receiver, compress(&[0xff; 16]), &HEADERS).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
     assert!(body.contains("not a remote write 1.0 request"), "{body}");
     let (status, _, body) = post(&receiver, vec![5, 0x80], &HEADERS).await;
@@ -114,7 +117,7 @@ async fn malformed_request_is_rejected_with_the_reason() {
 #[tokio::test]
 async fn wrong_headers_and_paths_are_rejected() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
-    let body = || pack(&request(1, 1).encode_to_vec());
+    let body = || compress(&request(1, 1).encode_to_vec());
     let v2 = ("content-type", "application/x-protobuf;proto=io.prometheus.write.v2.Request");
     for headers in
         [&HEADERS[..1], &HEADERS[1..], &[HEADERS[0], v2], &[("content-encoding", "gzip"), HEADERS[1]]]
@@ -136,26 +139,26 @@ async fn injected_failure_stores_nothing_and_expires() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     receiver
         .faults()
-        .fail(Failure { status: 429, retry_after: Some(Duration::from_secs(2)) }, Lasts::Requests(1));
-    let body = || pack(&request(1, 1).encode_to_vec());
+        .fail(Failure { status: 429, retry_after: Some(Duration::from_secs(2)) }, FaultDuration::Requests(1));
+    let body = || compress(&request(1, 1).encode_to_vec());
     let (status, headers, _) = post(&receiver, body(), &HEADERS).await;
     assert_eq!((status, headers["retry-after"].to_str().unwrap()), (StatusCode::TOO_MANY_REQUESTS, "2"));
     assert_eq!(receiver.received().samples, 0);
     assert_eq!(post(&receiver, body(), &HEADERS).await.0, StatusCode::NO_CONTENT);
-    assert_eq!(receiver.answers().iter().map(|a| a.status).collect::<Vec<_>>(), [429, 204]);
+    assert_eq!(receiver.responses().iter().map(|a| a.status).collect::<Vec<_>>(), [429, 204]);
 }
 
 #[tokio::test]
 async fn delayed_response_still_accepts_the_request() {
-    let keep = Arc::new(Keep::default());
-    let receiver = Receiver::start(keep.clone()).await.unwrap();
+    let recorder = Arc::new(Recorder::default());
+    let receiver = Receiver::start(recorder.clone()).await.unwrap();
     receiver.faults().delay(Duration::from_secs(600));
-    let body = pack(&request(1, 1).encode_to_vec());
+    let body = compress(&request(1, 1).encode_to_vec());
     let pending = post(&receiver, body, &HEADERS);
     tokio::pin!(pending);
-    while keep.0.lock().is_empty() {
+    while recorder.0.lock().is_empty() {
         tokio::select! {
-            answer = &mut pending => panic!("responded without the delay: {answer:?}"),
+            response = &mut pending => panic!("responded without the delay: {response:?}"),
             () = tokio::task::yield_now() => {}
         }
     }
@@ -165,10 +168,10 @@ async fn delayed_response_still_accepts_the_request() {
 async fn suspended_receiver_resumes_on_the_same_address() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     let address = receiver.address();
-    receiver.shut().await.unwrap();
-    receiver.shut().await.unwrap();
+    receiver.suspend().await.unwrap();
+    receiver.suspend().await.unwrap();
     assert!(tokio::net::TcpStream::connect(address).await.is_err());
     receiver.open().await.unwrap();
-    let (status, ..) = post(&receiver, pack(&request(1, 1).encode_to_vec()), &HEADERS).await;
+    let (status, ..) = post(&receiver, compress(&request(1, 1).encode_to_vec()), &HEADERS).await;
     assert_eq!((status, receiver.address()), (StatusCode::NO_CONTENT, address));
 }

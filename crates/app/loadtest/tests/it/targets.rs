@@ -87,19 +87,19 @@ async fn gzip_response_decompresses_to_the_plain_text() {
     let targets = Targets::start(TargetOptions { series: 1000, ..small() }).await.unwrap();
     let (_, headers, plain) = scrape(&targets, 0, &[]).await;
     assert!(!headers.contains_key("content-encoding"));
-    let (_, headers, packed) = scrape(&targets, 0, &[("accept-encoding", "zstd, gzip;q=0.5")]).await;
+    let (_, headers, compressed) = scrape(&targets, 0, &[("accept-encoding", "zstd, gzip;q=0.5")]).await;
     assert_eq!(headers["content-encoding"], "gzip");
     let mut text = String::new();
-    flate2::read::GzDecoder::new(&packed[..]).read_to_string(&mut text).unwrap();
+    flate2::read::GzDecoder::new(&compressed[..]).read_to_string(&mut text).unwrap();
     assert_eq!(
         text.replace("\nprobe_seq 2\n", "\nprobe_seq 1\n"),
         String::from_utf8(plain.to_vec()).unwrap()
     );
-    let per_sample = packed.len() as f64 / 1000.0;
+    let per_sample = compressed.len() as f64 / 1000.0;
     assert!((8.0..=15.0).contains(&per_sample), "{per_sample} compressed bytes a sample, not about 11");
     let (_, headers, _) = scrape(&targets, 0, &[("accept-encoding", "gzip;q=0, deflate")]).await;
     assert!(!headers.contains_key("content-encoding"), "q=0 disables gzip");
-    assert_eq!(targets.body_bytes() as usize, 2 * plain.len() + packed.len());
+    assert_eq!(targets.body_bytes() as usize, 2 * plain.len() + compressed.len());
 }
 
 #[tokio::test]
@@ -176,16 +176,16 @@ async fn discovery_lists_the_request_host_or_advertised_address() {
         groups[0]["targets"][0].as_str().unwrap().to_owned()
     };
     let any = "127.0.0.1:0".parse().unwrap();
-    let asked = Targets::listen(small(), any, None).await.unwrap();
-    let port = asked.listening().port();
+    let by_host_header = Targets::listen(small(), any, None).await.unwrap();
+    let port = by_host_header.listening().port();
     assert_eq!(
         address(&get(&format!("http://localhost:{port}/sd"), &[]).await.2),
         format!("localhost:{port}")
     );
-    let told = Targets::listen(small(), any, Some("targets.example:80".to_owned())).await.unwrap();
-    assert_eq!(address(&get(&told.sd_url(), &[]).await.2), "targets.example:80");
-    let taken = Targets::listen(small(), told.listening(), None).await.unwrap_err().to_string();
-    assert!(taken.contains(&told.listening().to_string()) && taken.contains("a free port"), "{taken}");
+    let advertised = Targets::listen(small(), any, Some("targets.example:80".to_owned())).await.unwrap();
+    assert_eq!(address(&get(&advertised.sd_url(), &[]).await.2), "targets.example:80");
+    let error = Targets::listen(small(), advertised.listening(), None).await.unwrap_err().to_string();
+    assert!(error.contains(&advertised.listening().to_string()) && error.contains("a free port"), "{error}");
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ use tracing::span::Attributes;
 use tracing::{Event, Level, Metadata};
 
 /// The fields that identify the component of an event or span.
-const KEYS: [&str; 2] = ["component_id", "component"];
+const COMPONENT_KEYS: [&str; 2] = ["component_id", "component"];
 
 /// A captured event, which can be formatted later.
 pub struct Record {
@@ -31,7 +31,7 @@ fn split_id(id: &str) -> Option<(&str, &str)> {
 
 impl Record {
     /// Captures an event.
-    pub fn of(event: &Event<'_>) -> Self {
+    pub fn from_event(event: &Event<'_>) -> Self {
         let mut record = Self {
             at: Timestamp::now(),
             origin: event.metadata(),
@@ -74,7 +74,7 @@ impl Record {
     /// Iterates over the output fields. A component's module path becomes a separate field, as in Alloy.
     fn fields(&self) -> impl Iterator<Item = (&'static str, Value)> {
         self.fields.iter().flat_map(|(name, value)| {
-            let split = value.as_str().filter(|_| KEYS.contains(name)).and_then(split_id);
+            let split = value.as_str().filter(|_| COMPONENT_KEYS.contains(name)).and_then(split_id);
             match split {
                 Some((path, id)) => vec![("component_path", format!("/{path}").into()), (*name, id.into())],
                 None => vec![(*name, value.clone())],
@@ -84,19 +84,19 @@ impl Record {
 
     /// The component that it is about, by its ID.
     pub fn component(&self) -> Option<&str> {
-        let (_, id) = self.fields.iter().find(|(name, _)| KEYS.contains(name))?;
+        let (_, id) = self.fields.iter().find(|(name, _)| COMPONENT_KEYS.contains(name))?;
         id.as_str()
     }
 
     /// Sets the component of the event.
     pub fn add_component(&mut self, id: Option<String>) {
-        self.fields.extend(id.map(|id| (KEYS[0], Value::from(id))));
+        self.fields.extend(id.map(|id| (COMPONENT_KEYS[0], Value::from(id))));
     }
 
     /// Message and fields, without the component.
     pub fn text(&self) -> String {
         let mut text = self.message.clone();
-        let others = self.fields.iter().filter(|(name, _)| !KEYS.contains(name));
+        let others = self.fields.iter().filter(|(name, _)| !COMPONENT_KEYS.contains(name));
         others.for_each(|(name, value)| field(&mut text, name, value));
         text
     }
@@ -105,7 +105,7 @@ impl Record {
         let mut value = value.into();
         // Errors of libraries and servers can quote a URL. `loki.echo` prints user data unchanged.
         if let Value::String(text) = &mut value
-            && self.origin.target() != super::recent::DATA
+            && self.origin.target() != super::recent::USER_DATA_TARGET
             && let Cow::Owned(redacted) = syntax::redact_urls(text)
         {
             *text = redacted;
@@ -120,19 +120,19 @@ impl Record {
 
 /// The component that a span is about.
 pub fn component(span: &Attributes<'_>) -> Option<String> {
-    struct Found(Option<String>);
-    impl Visit for Found {
+    struct ComponentIdVisitor(Option<String>);
+    impl Visit for ComponentIdVisitor {
         fn record_debug(&mut self, _: &Field, _: &dyn fmt::Debug) {}
 
         fn record_str(&mut self, field: &Field, value: &str) {
-            if field.name() == KEYS[0] {
+            if field.name() == COMPONENT_KEYS[0] {
                 self.0 = Some(value.to_owned());
             }
         }
     }
-    let mut found = Found(None);
-    span.record(&mut found);
-    found.0
+    let mut visitor = ComponentIdVisitor(None);
+    span.record(&mut visitor);
+    visitor.0
 }
 
 fn field(line: &mut String, name: &str, value: &Value) {
@@ -197,15 +197,18 @@ pub(super) mod tests {
 
     /// The records of what `events` log.
     pub fn records(events: impl FnOnce()) -> Vec<Record> {
-        struct Kept(Arc<Mutex<Vec<Record>>>);
-        impl<S: tracing::Subscriber> Layer<S> for Kept {
+        struct CaptureLayer(Arc<Mutex<Vec<Record>>>);
+        impl<S: tracing::Subscriber> Layer<S> for CaptureLayer {
             fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-                self.0.lock().push(Record::of(event));
+                self.0.lock().push(Record::from_event(event));
             }
         }
-        let kept = Arc::new(Mutex::new(Vec::new()));
-        tracing::subscriber::with_default(tracing_subscriber::registry().with(Kept(kept.clone())), events);
-        std::mem::take(&mut *kept.lock())
+        let captured = Arc::new(Mutex::new(Vec::new()));
+        tracing::subscriber::with_default(
+            tracing_subscriber::registry().with(CaptureLayer(captured.clone())),
+            events,
+        );
+        std::mem::take(&mut *captured.lock())
     }
 
     #[test]

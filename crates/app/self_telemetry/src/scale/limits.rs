@@ -16,13 +16,13 @@ impl Limits {
     pub fn of_process() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as f64;
         let machine = std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| total(&text));
-        Self::below(Path::new("/sys/fs/cgroup"), Self { memory: machine.unwrap_or(1 << 30), cores })
+        Self::from_cgroup(Path::new("/sys/fs/cgroup"), Self { memory: machine.unwrap_or(1 << 30), cores })
     }
 
     /// Reads cgroup v2 or v1 limits (the kernel's `cgroup-v2.rst` and `cgroup-v1/memory.rst`). A container
     /// sees its own group as the root.
-    fn below(folder: &Path, machine: Self) -> Self {
-        let read = |name: &str| std::fs::read_to_string(folder.join(name)).ok();
+    fn from_cgroup(dir: &Path, machine: Self) -> Self {
+        let read = |name: &str| std::fs::read_to_string(dir.join(name)).ok();
         let number = |name: &str| read(name)?.trim().parse::<f64>().ok();
         let memory = number("memory.max").or_else(|| number("memory/memory.limit_in_bytes"));
         let quota = match read("cpu.max") {
@@ -62,33 +62,33 @@ mod tests {
     const MACHINE: Limits = Limits { memory: 8 << 30, cores: 4.0 };
 
     fn limits(files: &[(&str, &str)]) -> Limits {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         for (name, text) in files {
-            let path = folder.path().join(name);
+            let path = dir.path().join(name);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         }
-        Limits::below(folder.path(), MACHINE)
+        Limits::from_cgroup(dir.path(), MACHINE)
     }
 
     #[test]
     fn cgroup_limits_override_the_machine() {
         let half = Limits { memory: 512 << 20, cores: 0.5 };
         assert_eq!(limits(&[("memory.max", "536870912\n"), ("cpu.max", "50000 100000\n")]), half);
-        let old = [
+        let cgroup_v1 = [
             ("memory/memory.limit_in_bytes", "536870912\n"),
             ("cpu/cpu.cfs_quota_us", "50000\n"),
             ("cpu/cpu.cfs_period_us", "100000\n"),
         ];
-        assert_eq!(limits(&old), half);
+        assert_eq!(limits(&cgroup_v1), half);
     }
 
     #[test]
     fn machine_limits_apply_without_cgroup_limits() {
         assert_eq!(limits(&[("memory.max", "max\n"), ("cpu.max", "max 100000\n")]), MACHINE);
-        let old =
+        let cgroup_v1 =
             [("memory/memory.limit_in_bytes", "9223372036854771712\n"), ("cpu/cpu.cfs_quota_us", "-1\n")];
-        assert_eq!(limits(&old), MACHINE);
+        assert_eq!(limits(&cgroup_v1), MACHINE);
         assert_eq!(limits(&[]), MACHINE);
     }
 }

@@ -8,7 +8,7 @@ mod simulation;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{Gauge, Opts};
-use scrape::TargetBoard;
+use scrape::TargetRegistry;
 use serde::{Deserialize, Serialize};
 
 use limits::Limits;
@@ -20,11 +20,11 @@ const SERIES_BYTES: f64 = 250.0;
 /// The CPU seconds budgeted per sample: more than twice its total cost.
 const SAMPLE_SECONDS: f64 = 1e-6;
 /// The target utilization, which leaves headroom for a crash or rollout.
-const GOAL: f64 = 0.7;
+const TARGET_UTILIZATION: f64 = 0.7;
 /// A node that uses more than this fraction of its memory prevents scaling down.
-const MUCH_MEMORY: f64 = 0.85;
+const HIGH_MEMORY_FRACTION: f64 = 0.85;
 /// A node with a longer delivery lag prevents scaling down.
-const LAG_SECONDS: u64 = 60;
+const MAX_LAG_SECONDS: u64 = 60;
 
 /// The capacity of a node.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -39,10 +39,11 @@ impl Budget {
     /// Uses the flags, or else derives the capacity from the resource limits.
     fn new(series: Option<u64>, samples: Option<u64>, limits: Limits) -> Self {
         let by_memory = ((limits.memory as f64 - BASE_BYTES) / SERIES_BYTES).max(1000.0);
-        let given = |flag: Option<u64>| flag.filter(|given| *given > 0).map(|given| given as f64);
+        let explicit =
+            |flag: Option<u64>| flag.filter(|explicit| *explicit > 0).map(|explicit| explicit as f64);
         Self {
-            series: given(series).unwrap_or(by_memory),
-            samples: given(samples).unwrap_or(limits.cores / SAMPLE_SECONDS),
+            series: explicit(series).unwrap_or(by_memory),
+            samples: explicit(samples).unwrap_or(limits.cores / SAMPLE_SECONDS),
         }
     }
 }
@@ -79,7 +80,7 @@ pub fn counts_each_target_once(nodes: &[Option<Load>]) -> Option<bool> {
 /// This node.
 #[derive(Clone)]
 pub struct Node {
-    board: TargetBoard,
+    board: TargetRegistry,
     is_clustered: bool,
     budget: Budget,
     limits: Limits,
@@ -87,16 +88,16 @@ pub struct Node {
 
 impl Node {
     /// Creates a node. `series` and `samples` are the capacity flags.
-    pub fn new(board: TargetBoard, is_clustered: bool, series: Option<u64>, samples: Option<u64>) -> Self {
+    pub fn new(board: TargetRegistry, is_clustered: bool, series: Option<u64>, samples: Option<u64>) -> Self {
         let limits = Limits::of_process();
         Self { board, is_clustered, budget: Budget::new(series, samples, limits), limits }
     }
 
     /// Returns the current load, given the delivery lag.
-    pub fn load(&self, behind_seconds: u64) -> Load {
-        let is_full = resident() as f64 > MUCH_MEMORY * self.limits.memory as f64;
+    pub fn load(&self, lag_seconds: u64) -> Load {
+        let is_full = resident() as f64 > HIGH_MEMORY_FRACTION * self.limits.memory as f64;
         let (load, targets) = self.measure();
-        Load { load, strained: is_full || behind_seconds > LAG_SECONDS, targets: Some(targets) }
+        Load { load, strained: is_full || lag_seconds > MAX_LAG_SECONDS, targets: Some(targets) }
     }
 
     fn measure(&self) -> (f64, Targets) {
@@ -118,7 +119,7 @@ impl Node {
 
 /// A scaling recommendation.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Need {
+pub struct Recommendation {
     /// The total load, which an autoscaler divides by its per-node target.
     pub load: f64,
     /// The number of nodes needed.
@@ -127,34 +128,36 @@ pub struct Need {
     pub reason: String,
 }
 
-impl Need {
+impl Recommendation {
     /// Computes a recommendation from the nodes' loads. `None` is a node that did not respond.
-    pub fn of(nodes: &[Option<Load>]) -> Self {
+    pub fn from_loads(nodes: &[Option<Load>]) -> Self {
         let present = nodes.len() as f64;
-        let known: Vec<&Load> = nodes.iter().flatten().collect();
-        let reported: f64 = known.iter().map(|node| node.load).sum();
+        let responses: Vec<&Load> = nodes.iter().flatten().collect();
+        let reported: f64 = responses.iter().map(|node| node.load).sum();
         // A silent node is assumed to have the mean load, unless the others have all targets, as when it is
         // starting or has handed over.
         let sum = match counts_each_target_once(nodes) {
             Some(true) => reported,
-            _ => reported / known.len().max(1) as f64 * present,
+            _ => reported / responses.len().max(1) as f64 * present,
         };
-        let strained = known.iter().filter(|node| node.strained).count();
-        let silent = nodes.len() - known.len();
+        let strained = responses.iter().filter(|node| node.strained).count();
+        let unresponsive = nodes.len() - responses.len();
         // The lowest load that keeps the current number of nodes.
-        let least = if strained + silent > 0 { GOAL * present } else { 0.0 };
-        let reason = match (strained, silent) {
-            _ if sum >= least => {
-                format!("total load is {sum:.2} times the capacity of one node; target utilization is {GOAL}")
+        let min_load = if strained + unresponsive > 0 { TARGET_UTILIZATION * present } else { 0.0 };
+        let reason = match (strained, unresponsive) {
+            _ if sum >= min_load => {
+                format!(
+                    "total load is {sum:.2} times the capacity of one node; target utilization is {TARGET_UTILIZATION}"
+                )
             }
-            (0, _) => format!("{silent} nodes did not respond, so the cluster is not scaled down"),
+            (0, _) => format!("{unresponsive} nodes did not respond, so the cluster is not scaled down"),
             _ => format!(
                 "{strained} nodes are low on memory or have delivery lag, so the cluster is not scaled down"
             ),
         };
-        let load = sum.max(least);
+        let load = sum.max(min_load);
         // Allow for floating-point error.
-        let desired_replicas = ((load / GOAL - 1e-9).ceil() as u64).max(1);
+        let desired_replicas = ((load / TARGET_UTILIZATION - 1e-9).ceil() as u64).max(1);
         Self { load, desired_replicas, reason }
     }
 }
@@ -195,26 +198,29 @@ mod tests {
 
     #[test]
     fn replicas_follow_the_total_load() {
-        let need = Need::of(&[node(0.7), node(0.7), node(0.7)]);
-        assert_eq!((need.desired_replicas, need.load), (3, 0.7 + 0.7 + 0.7));
-        assert_eq!(Need::of(&[node(2.0)]).desired_replicas, 3);
-        assert_eq!(Need::of(&[node(0.0), node(0.0)]).desired_replicas, 1);
+        let recommendation = Recommendation::from_loads(&[node(0.7), node(0.7), node(0.7)]);
+        assert_eq!((recommendation.desired_replicas, recommendation.load), (3, 0.7 + 0.7 + 0.7));
+        assert_eq!(Recommendation::from_loads(&[node(2.0)]).desired_replicas, 3);
+        assert_eq!(Recommendation::from_loads(&[node(0.0), node(0.0)]).desired_replicas, 1);
     }
 
     #[test]
     fn no_scale_down_while_a_node_is_strained_or_silent() {
         let strained = Some(Load { load: 0.1, strained: true, targets: None });
-        let need = Need::of(&[node(0.1), node(0.1), strained]);
-        assert_eq!(need.desired_replicas, 3);
-        assert!(need.reason.contains("1 nodes are low on memory"), "{}", need.reason);
-        let need = Need::of(&[node(0.1), None]);
-        assert!(need.desired_replicas == 2 && need.reason.contains("did not respond"), "{need:?}");
+        let recommendation = Recommendation::from_loads(&[node(0.1), node(0.1), strained]);
+        assert_eq!(recommendation.desired_replicas, 3);
+        assert!(recommendation.reason.contains("1 nodes are low on memory"), "{}", recommendation.reason);
+        let recommendation = Recommendation::from_loads(&[node(0.1), None]);
+        assert!(
+            recommendation.desired_replicas == 2 && recommendation.reason.contains("did not respond"),
+            "{recommendation:?}"
+        );
         assert_eq!(
-            Need::of(&[node(1.4), None]).desired_replicas,
+            Recommendation::from_loads(&[node(1.4), None]).desired_replicas,
             4,
             "an unresponsive node is assumed to have the mean load"
         );
-        assert_eq!(Need::of(&[]).desired_replicas, 1);
+        assert_eq!(Recommendation::from_loads(&[]).desired_replicas, 1);
     }
 
     #[test]
@@ -226,8 +232,12 @@ mod tests {
         assert_eq!(counts_each_target_once(&[with(1.0, 5), with(0.0, 0)]), Some(false));
         assert_eq!(counts_each_target_once(&[with(1.0, 5), with(2.0, 10)]), Some(false));
         assert_eq!(counts_each_target_once(&[with(1.0, 5), node(1.0)]), None);
-        assert_eq!(Need::of(&[with(2.0, 10), None]).load, 2.0, "the silent node has no targets");
-        assert_eq!(Need::of(&[with(1.0, 5), None]).load, 2.0);
+        assert_eq!(
+            Recommendation::from_loads(&[with(2.0, 10), None]).load,
+            2.0,
+            "the silent node has no targets"
+        );
+        assert_eq!(Recommendation::from_loads(&[with(1.0, 5), None]).load, 2.0);
     }
 
     #[test]

@@ -4,13 +4,13 @@
 
 use std::collections::VecDeque;
 
-use super::{Load, Need};
+use super::{Load, Recommendation};
 
 const STEP: u64 = 15;
 /// Smaller deviations are ignored.
 const TOLERANCE: f64 = 0.1;
 /// The startup time of a pod, in seconds.
-const START: u64 = 45;
+const POD_STARTUP_SECONDS: u64 = 45;
 /// The load of the busiest pod relative to the mean.
 const UNEVEN: f64 = 1.07;
 const POD_SERIES: f64 = 100_000.0;
@@ -19,9 +19,9 @@ const MAX_PODS: u64 = 40;
 
 /// The result of a simulation.
 #[derive(Debug, Default)]
-struct Story {
+struct SimulationResult {
     pods: u64,
-    most: u64,
+    max_pods: u64,
     changes: usize,
     /// Changes that undo the one before.
     reversals: usize,
@@ -31,7 +31,7 @@ struct Story {
 
 struct Autoscaler {
     pods: VecDeque<(u64, u64)>,
-    wanted: VecDeque<(u64, u64)>,
+    desired: VecDeque<(u64, u64)>,
 }
 
 impl Autoscaler {
@@ -45,18 +45,18 @@ impl Autoscaler {
             .map_or(MIN_PODS, |(_, pods)| *pods)
     }
 
-    fn next(&mut self, now: u64, pods: u64, need: &Need) -> u64 {
-        let ratio = need.load / (super::GOAL * pods as f64);
-        let wanted = if (ratio - 1.0).abs() <= TOLERANCE { pods } else { need.desired_replicas };
-        self.wanted.push_back((now, wanted));
-        self.wanted.retain(|(time, _)| time + 900 > now);
-        let next = if wanted > pods {
+    fn next(&mut self, now: u64, pods: u64, recommendation: &Recommendation) -> u64 {
+        let ratio = recommendation.load / (super::TARGET_UTILIZATION * pods as f64);
+        let desired = if (ratio - 1.0).abs() <= TOLERANCE { pods } else { recommendation.desired_replicas };
+        self.desired.push_back((now, desired));
+        self.desired.retain(|(time, _)| time + 900 > now);
+        let next = if desired > pods {
             // Scale up immediately, by at most 100% or 4 pods per 30 seconds.
             let before = self.before(now.saturating_sub(30));
-            wanted.min((2 * before).max(before + 4))
+            desired.min((2 * before).max(before + 4))
         } else {
             // Scale down to the highest recommendation of 15 minutes, by at most 25% per 5 minutes.
-            let stable = self.wanted.iter().map(|(_, wanted)| *wanted).max().unwrap_or(pods).min(pods);
+            let stable = self.desired.iter().map(|(_, desired)| *desired).max().unwrap_or(pods).min(pods);
             let before = self.before(now.saturating_sub(300));
             stable.max((before as f64 * 0.75).floor() as u64).min(pods)
         };
@@ -64,70 +64,70 @@ impl Autoscaler {
     }
 }
 
-fn run(minutes: u64, series: impl Fn(f64) -> f64) -> Story {
-    let first = (series(0.0) / POD_SERIES / super::GOAL).ceil() as u64;
+fn run(minutes: u64, series: impl Fn(f64) -> f64) -> SimulationResult {
+    let first = (series(0.0) / POD_SERIES / super::TARGET_UTILIZATION).ceil() as u64;
     let mut pods = first.max(MIN_PODS);
-    let mut scaler = Autoscaler { pods: VecDeque::from([(0, pods)]), wanted: VecDeque::new() };
-    let mut story = Story { most: pods, ..Story::default() };
-    let mut last_way = 0;
+    let mut scaler = Autoscaler { pods: VecDeque::from([(0, pods)]), desired: VecDeque::new() };
+    let mut result = SimulationResult { max_pods: pods, ..SimulationResult::default() };
+    let mut last_direction = 0;
     for now in (0..minutes * 60).step_by(STEP as usize) {
         let working = scaler
             .pods
             .iter()
-            .rfind(|(time, _)| time + START <= now)
+            .rfind(|(time, _)| time + POD_STARTUP_SECONDS <= now)
             .map_or(pods, |(_, pods)| *pods)
             .min(pods);
         let load = series(now as f64 / 60.0) / POD_SERIES / working as f64;
         if load * UNEVEN > 1.0 {
-            story.minutes_over += STEP as f64 / 60.0;
+            result.minutes_over += STEP as f64 / 60.0;
         }
         let nodes: Vec<Option<Load>> =
             (0..working).map(|_| Some(Load { load, strained: false, targets: None })).collect();
-        let next = scaler.next(now, pods, &Need::of(&nodes));
+        let next = scaler.next(now, pods, &Recommendation::from_loads(&nodes));
         if next != pods {
-            let way = if next > pods { 1 } else { -1 };
-            story.changes += 1;
-            story.reversals += usize::from(way == -last_way);
-            last_way = way;
+            let direction = if next > pods { 1 } else { -1 };
+            result.changes += 1;
+            result.reversals += usize::from(direction == -last_direction);
+            last_direction = direction;
             pods = next;
             scaler.pods.push_back((now, pods));
         }
-        story.most = story.most.max(pods);
+        result.max_pods = result.max_pods.max(pods);
     }
-    story.pods = pods;
-    story
+    result.pods = pods;
+    result
 }
 
 #[test]
 fn growing_load_scales_up_in_time() {
-    let story = run(180, |minute| 100_000.0 + 1_400_000.0 * (minute / 120.0).min(1.0));
-    assert!((20..=22).contains(&story.pods) && story.most <= 22, "{story:?}");
-    assert!(story.reversals == 0 && story.minutes_over <= 1.0, "{story:?}");
+    let result = run(180, |minute| 100_000.0 + 1_400_000.0 * (minute / 120.0).min(1.0));
+    assert!((20..=22).contains(&result.pods) && result.max_pods <= 22, "{result:?}");
+    assert!(result.reversals == 0 && result.minutes_over <= 1.0, "{result:?}");
 }
 
 #[test]
 fn load_jump_scales_up_without_overshoot() {
-    let story = run(120, |minute| if minute < 10.0 { 200_000.0 } else { 1_000_000.0 });
-    assert!((14..=15).contains(&story.pods) && story.most <= 15, "{story:?}");
-    assert!(story.reversals == 0 && story.changes <= 4, "{story:?}");
+    let result = run(120, |minute| if minute < 10.0 { 200_000.0 } else { 1_000_000.0 });
+    assert!((14..=15).contains(&result.pods) && result.max_pods <= 15, "{result:?}");
+    assert!(result.reversals == 0 && result.changes <= 4, "{result:?}");
 }
 
 #[test]
 fn shrinking_load_scales_down_without_reversals() {
-    let story = run(240, |minute| 1_500_000.0 - 1_300_000.0 * (minute / 120.0).min(1.0));
-    assert!(story.pods == 3 && story.reversals == 0 && story.minutes_over == 0.0, "{story:?}");
+    let result = run(240, |minute| 1_500_000.0 - 1_300_000.0 * (minute / 120.0).min(1.0));
+    assert!(result.pods == 3 && result.reversals == 0 && result.minutes_over == 0.0, "{result:?}");
 }
 
 #[test]
 fn daily_cycle_causes_at_most_one_reversal() {
     let day = |minute: f64| 800_000.0 - 400_000.0 * (minute / 1440.0 * std::f64::consts::TAU).cos();
-    let story = run(1440, day);
-    assert!(story.reversals <= 1 && story.changes <= 25 && story.minutes_over == 0.0, "{story:?}");
-    assert!(story.most <= 19, "{story:?}");
+    let result = run(1440, day);
+    assert!(result.reversals <= 1 && result.changes <= 25 && result.minutes_over == 0.0, "{result:?}");
+    assert!(result.max_pods <= 19, "{result:?}");
 }
 
 #[test]
 fn hourly_spike_causes_one_scale_up_and_down() {
-    let story = run(720, |minute| if minute % 60.0 < 5.0 { 1_600_000.0 } else { 800_000.0 });
-    assert!(story.most <= 23 && story.reversals <= 23 && story.minutes_over < 12.0, "{story:?}");
+    let result = run(720, |minute| if minute % 60.0 < 5.0 { 1_600_000.0 } else { 800_000.0 });
+    assert!(result.max_pods <= 23 && result.reversals <= 23 && result.minutes_over < 12.0, "{result:?}");
 }

@@ -56,14 +56,14 @@ pub(super) fn deltas(mut counts: Vec<i64>) -> Box<[i64]> {
 
 /// A builder for spans and counts, which takes buckets in index order.
 #[derive(Debug)]
-pub(super) struct Runs<C> {
+pub(super) struct SpanBuilder<C> {
     spans: Vec<Span>,
     counts: Vec<C>,
     /// The index after the last bucket, or 0 before the first one.
     end: i64,
 }
 
-impl<C: Count> Runs<C> {
+impl<C: Count> SpanBuilder<C> {
     /// Creates an empty builder with capacity for `buckets`.
     pub(super) fn with_capacity(buckets: usize) -> Self {
         Self { spans: Vec::new(), counts: Vec::with_capacity(buckets), end: 0 }
@@ -109,10 +109,10 @@ mod tests {
             [Span { offset: -2, length: 2 }, Span { offset: 3, length: 1 }, Span { offset: 1, length: 2 }];
         let counts = [1, 4, 2, 2, 7];
         assert_eq!(indices(&spans).collect::<Vec<_>>(), [-2, -1, 3, 5, 6]);
-        let mut runs = Runs::with_capacity(0);
-        indices(&spans).zip(counts).for_each(|(index, count)| runs.push(index, count));
-        assert_eq!(runs.gap(9), Some(2));
-        assert_eq!(runs.finish(), (spans.into(), counts.to_vec()));
+        let mut builder = SpanBuilder::with_capacity(0);
+        indices(&spans).zip(counts).for_each(|(index, count)| builder.push(index, count));
+        assert_eq!(builder.gap(9), Some(2));
+        assert_eq!(builder.finish(), (spans.into(), counts.to_vec()));
     }
 
     #[test]
@@ -124,11 +124,11 @@ mod tests {
 
     #[test]
     fn add_merges_buckets_with_the_same_index() {
-        let mut runs = Runs::with_capacity(0);
+        let mut builder = SpanBuilder::with_capacity(0);
         for (index, count) in [(-1, 1.0), (-1, 2.0), (0, 0.5), (4, 1.0)] {
-            runs.add(index, count);
+            builder.add(index, count);
         }
         let spans = [Span { offset: -1, length: 2 }, Span { offset: 3, length: 1 }];
-        assert_eq!(runs.finish(), (spans.into(), vec![3.0, 0.5, 1.0]));
+        assert_eq!(builder.finish(), (spans.into(), vec![3.0, 0.5, 1.0]));
     }
 }

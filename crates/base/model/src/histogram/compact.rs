@@ -1,6 +1,6 @@
 //! Removes empty buckets, as Prometheus does for every scraped histogram (`Histogram.Compact`).
 
-use super::buckets::{Count, Runs, absolute, deltas, indices};
+use super::buckets::{Count, SpanBuilder, absolute, deltas, indices};
 use super::{Counts, Histogram, Span};
 
 impl Histogram {
@@ -39,9 +39,9 @@ impl Histogram {
 
 /// Returns whether there is nothing to remove, which is the common case and avoids reallocation.
 fn is_compact<C: Count>(spans: &[Span], mut counts: impl Iterator<Item = C>, max_empty: u32) -> bool {
-    let apart = |span: &Span| u32::try_from(span.offset).is_ok_and(|offset| offset > max_empty);
+    let has_large_gap = |span: &Span| u32::try_from(span.offset).is_ok_and(|offset| offset > max_empty);
     spans.iter().all(|span| span.length > 0)
-        && spans.iter().skip(1).all(apart)
+        && spans.iter().skip(1).all(has_large_gap)
         && counts.all(|count| count != C::ZERO)
 }
 
@@ -51,14 +51,14 @@ fn compacted<C: Count>(
     buckets: usize,
     max_empty: u32,
 ) -> (Box<[Span]>, Vec<C>) {
-    let mut runs = Runs::with_capacity(buckets);
+    let mut builder = SpanBuilder::with_capacity(buckets);
     for (index, count) in indices(spans).zip(counts).filter(|(_, count)| *count != C::ZERO) {
-        if let Some(gap) = runs.gap(index).filter(|gap| *gap <= i64::from(max_empty)) {
-            (index - gap..index).for_each(|empty| runs.push(empty, C::ZERO));
+        if let Some(gap) = builder.gap(index).filter(|gap| *gap <= i64::from(max_empty)) {
+            (index - gap..index).for_each(|empty| builder.push(empty, C::ZERO));
         }
-        runs.push(index, count);
+        builder.push(index, count);
     }
-    runs.finish()
+    builder.finish()
 }
 
 #[cfg(test)]

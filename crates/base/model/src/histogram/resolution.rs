@@ -2,7 +2,7 @@
 //! `native_histogram_min_bucket_factor` (Prometheus `scrape`: `bucketLimitAppender`, `maxSchemaAppender`,
 //! `pickSchema`).
 
-use super::buckets::{Count, Runs, absolute, deltas, indices};
+use super::buckets::{Count, SpanBuilder, absolute, deltas, indices};
 use super::validate::{check_offsets, check_spans};
 use super::{Counts, EXPONENTIAL_SCHEMAS, Histogram, InvalidHistogram, Span};
 
@@ -15,7 +15,7 @@ const FINEST_FACTOR: f64 = 1.00271;
 
 /// The error for a histogram that cannot be reduced to the bucket limit.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
-pub enum BucketLimit {
+pub enum BucketLimitError {
     /// The resolution cannot be reduced any further.
     #[error("histogram bucket limit exceeded (buckets: {buckets}, limit: {limit})")]
     Exceeded {
@@ -43,12 +43,12 @@ impl Histogram {
     /// Lowers the schema step by step until the histogram has at most `limit` buckets.
     ///
     /// # Errors
-    /// Returns [`BucketLimit`] if the histogram has too many custom buckets, has too many buckets at the
+    /// Returns [`BucketLimitError`] if the histogram has too many custom buckets, has too many buckets at the
     /// lowest resolution, or is invalid. Its resolution may have been reduced nevertheless.
-    pub fn limit_buckets(&mut self, limit: usize) -> Result<(), BucketLimit> {
+    pub fn limit_buckets(&mut self, limit: usize) -> Result<(), BucketLimitError> {
         while self.counts.buckets() > limit {
             if !EXPONENTIAL_SCHEMAS.contains(&self.schema) || self.schema == *EXPONENTIAL_SCHEMAS.start() {
-                return Err(BucketLimit::Exceeded { buckets: self.counts.buckets(), limit });
+                return Err(BucketLimitError::Exceeded { buckets: self.counts.buckets(), limit });
             }
             self.reduce_resolution(self.schema - 1)?;
         }
@@ -116,11 +116,11 @@ impl Histogram {
 
 /// Merges pairs of buckets `shift` times, such that bucket 0 keeps its upper bound of 1.
 fn reduced<C: Count>(spans: &[Span], counts: impl Iterator<Item = C>, shift: u32) -> (Box<[Span]>, Vec<C>) {
-    let mut runs = Runs::with_capacity(0);
+    let mut builder = SpanBuilder::with_capacity(0);
     for (index, count) in indices(spans).zip(counts) {
-        runs.add(((index - 1) >> shift) + 1, count);
+        builder.add(((index - 1) >> shift) + 1, count);
     }
-    runs.finish()
+    builder.finish()
 }
 
 #[cfg(test)]
@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn rejects_histograms_that_cannot_meet_the_limit() {
         let mut distant = integer(-4, &[span(0, 1), span(5, 1)], &[1, 0]);
-        assert_eq!(distant.limit_buckets(1), Err(BucketLimit::Exceeded { buckets: 2, limit: 1 }));
+        assert_eq!(distant.limit_buckets(1), Err(BucketLimitError::Exceeded { buckets: 2, limit: 1 }));
         let mut custom = custom(&[1.0, 2.0], &[span(0, 2)], &[1, 0]);
         assert_eq!(custom.limit_buckets(2), Ok(()));
         assert_eq!(
@@ -225,13 +225,13 @@ mod tests {
             spans[0].offset = start;
             let buckets: usize = spans.iter().map(|span| span.length as usize).sum();
             let counts: Vec<i64> = (0..buckets as i64).map(|n| if n % 2 == 0 { n + 1 } else { -n }).collect();
-            let mut leap = integer(8, &spans, &counts);
-            let mut walk = leap.clone();
-            prop_assert_eq!(leap.validate(), Ok(()));
-            leap.reduce_resolution(8 - steps).unwrap();
-            (0..steps).for_each(|step| walk.reduce_resolution(7 - step).unwrap());
-            prop_assert_eq!(leap.validate(), Ok(()));
-            prop_assert_eq!(leap, walk);
+            let mut direct = integer(8, &spans, &counts);
+            let mut stepwise = direct.clone();
+            prop_assert_eq!(direct.validate(), Ok(()));
+            direct.reduce_resolution(8 - steps).unwrap();
+            (0..steps).for_each(|step| stepwise.reduce_resolution(7 - step).unwrap());
+            prop_assert_eq!(direct.validate(), Ok(()));
+            prop_assert_eq!(direct, stepwise);
         }
     }
 }

@@ -80,9 +80,10 @@ impl Histogram {
         }
         match &self.counts {
             Counts::Integer { count, zero_count, positive, negative } => {
-                let found = whole(negative)?.wrapping_add(whole(positive)?).wrapping_add(*zero_count);
-                let right = if self.sum.is_nan() { found <= *count } else { found == *count };
-                if right { Ok(()) } else { Err(InvalidHistogram::CountMismatch { found, count: *count }) }
+                let found =
+                    sum_deltas(negative)?.wrapping_add(sum_deltas(positive)?).wrapping_add(*zero_count);
+                let is_valid = if self.sum.is_nan() { found <= *count } else { found == *count };
+                if is_valid { Ok(()) } else { Err(InvalidHistogram::CountMismatch { found, count: *count }) }
             }
             // Sums of floats depend on their order, so the total is not compared.
             Counts::Float { count, zero_count, positive, negative } => {
@@ -151,18 +152,18 @@ pub(super) fn check_spans(spans: &[Span], buckets: usize) -> Result<(), InvalidH
 /// Checks that no span after the first has a negative offset.
 pub(super) fn check_offsets(spans: &[Span]) -> Result<(), InvalidHistogram> {
     match spans.iter().enumerate().skip(1).find(|(_, span)| span.offset < 0) {
-        Some((at, span)) => Err(InvalidHistogram::NegativeOffset { span: at + 1, offset: span.offset }),
+        Some((index, span)) => Err(InvalidHistogram::NegativeOffset { span: index + 1, offset: span.offset }),
         None => Ok(()),
     }
 }
 
 /// Sums delta-encoded buckets, rejecting negative counts.
-fn whole(deltas: &[i64]) -> Result<u64, InvalidHistogram> {
+fn sum_deltas(deltas: &[i64]) -> Result<u64, InvalidHistogram> {
     let mut sum = 0_u64;
-    for (at, count) in absolute(deltas).enumerate() {
+    for (index, count) in absolute(deltas).enumerate() {
         sum = sum.wrapping_add(
             u64::try_from(count)
-                .map_err(|_| InvalidHistogram::NegativeBucket { bucket: at + 1, count: count as f64 })?,
+                .map_err(|_| InvalidHistogram::NegativeBucket { bucket: index + 1, count: count as f64 })?,
         );
     }
     Ok(sum)
@@ -170,7 +171,7 @@ fn whole(deltas: &[i64]) -> Result<u64, InvalidHistogram> {
 
 fn check_floats(counts: &[f64]) -> Result<(), InvalidHistogram> {
     match counts.iter().enumerate().find(|(_, count)| **count < 0.0) {
-        Some((at, count)) => Err(InvalidHistogram::NegativeBucket { bucket: at + 1, count: *count }),
+        Some((index, count)) => Err(InvalidHistogram::NegativeBucket { bucket: index + 1, count: *count }),
         None => Ok(()),
     }
 }
@@ -189,7 +190,7 @@ pub(super) mod tests {
         let count = absolute(deltas).map(|count| count.max(0) as u64).sum();
         let counts =
             Counts::Integer { count, zero_count: 0, positive: deltas.into(), negative: Box::new([]) };
-        of(schema, spans, counts)
+        with_counts(schema, spans, counts)
     }
 
     pub(in super::super) fn float(schema: i32, spans: &[Span], buckets: &[f64]) -> Histogram {
@@ -199,14 +200,14 @@ pub(super) mod tests {
             positive: buckets.into(),
             negative: Box::new([]),
         };
-        of(schema, spans, counts)
+        with_counts(schema, spans, counts)
     }
 
     pub(in super::super) fn custom(bounds: &[f64], spans: &[Span], deltas: &[i64]) -> Histogram {
         Histogram { custom_values: bounds.into(), ..integer(CUSTOM_BUCKETS_SCHEMA, spans, deltas) }
     }
 
-    fn of(schema: i32, spans: &[Span], counts: Counts) -> Histogram {
+    fn with_counts(schema: i32, spans: &[Span], counts: Counts) -> Histogram {
         Histogram {
             schema,
             zero_threshold: 0.0,
@@ -284,16 +285,16 @@ pub(super) mod tests {
 
     #[test]
     fn float_histograms_have_no_negative_counts() {
-        let with = |count, zero_count| Histogram {
+        let with_totals = |count, zero_count| Histogram {
             counts: Counts::Float { count, zero_count, positive: Box::new([]), negative: Box::new([]) },
             ..float(0, &[], &[])
         };
-        assert_eq!(with(-1.0, 0.0).validate(), Err(InvalidHistogram::NegativeCount(-1.0)));
+        assert_eq!(with_totals(-1.0, 0.0).validate(), Err(InvalidHistogram::NegativeCount(-1.0)));
         assert_eq!(
-            with(1.0, -2.0).validate(),
+            with_totals(1.0, -2.0).validate(),
             Err(InvalidHistogram::NegativeBucket { bucket: 0, count: -2.0 })
         );
-        assert_eq!(with(7.0, 2.0).validate(), Ok(()), "sums of floats are not compared");
+        assert_eq!(with_totals(7.0, 2.0).validate(), Ok(()), "sums of floats are not compared");
     }
 
     #[test]

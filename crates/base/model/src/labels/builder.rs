@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use super::part::Part;
-use super::{Labels, Merged};
+use super::part::LabelStorage;
+use super::{Labels, MergedLabels};
 
 /// An editable label set, always in name order. Setting an empty value removes the label, as in Prometheus.
 #[derive(Clone, Default, Debug)]
 pub struct LabelsBuilder {
     /// The shared set that `own` modifies.
-    base: Option<Arc<Part>>,
+    base: Option<Arc<LabelStorage>>,
     /// The differences from the base. Empty values only hide labels of the base, and no label is identical to
     /// one in the base.
     own: Vec<(Box<str>, Box<str>)>,
@@ -17,7 +17,7 @@ pub struct LabelsBuilder {
 
 impl LabelsBuilder {
     /// Starts from an existing set. If that set has no base, it becomes the base of the result.
-    pub(super) fn from_parts(base: Option<&Arc<Part>>, own: &Arc<Part>) -> Self {
+    pub(super) fn from_parts(base: Option<&Arc<LabelStorage>>, own: &Arc<LabelStorage>) -> Self {
         match base {
             Some(base) => Self { base: Some(base.clone()), own: copied(own.iter()) },
             None if own.is_empty() => Self::default(),
@@ -29,20 +29,20 @@ impl LabelsBuilder {
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
         let found = match self.position(name) {
-            Ok(at) => Some(&*self.own[at].1),
-            Err(_) => self.of_base(name),
+            Ok(index) => Some(&*self.own[index].1),
+            Err(_) => self.base_value(name),
         };
         found.filter(|value| !value.is_empty())
     }
 
     /// Sets `name`; an empty `value` removes it.
     pub fn set(&mut self, name: &str, value: &str) -> &mut Self {
-        let is_as_in_base = self.of_base(name).unwrap_or_default() == value;
+        let matches_base = self.base_value(name).unwrap_or_default() == value;
         match self.position(name) {
-            Ok(at) if is_as_in_base => drop(self.own.remove(at)),
-            Ok(at) => self.own[at].1 = value.into(),
-            Err(_) if is_as_in_base => {}
-            Err(at) => self.own.insert(at, (name.into(), value.into())),
+            Ok(index) if matches_base => drop(self.own.remove(index)),
+            Ok(index) => self.own[index].1 = value.into(),
+            Err(_) if matches_base => {}
+            Err(index) => self.own.insert(index, (name.into(), value.into())),
         }
         self
     }
@@ -57,9 +57,9 @@ impl LabelsBuilder {
         if self.base.is_none() {
             return self.own.retain(|(name, value)| keep(name, value));
         }
-        let (kept, dropped): (Vec<_>, Vec<_>) = self.iter().partition(|(name, value)| keep(name, value));
-        if dropped.len() > kept.len() {
-            *self = Self { base: None, own: copied(kept.into_iter()) };
+        let (retained, dropped): (Vec<_>, Vec<_>) = self.iter().partition(|(name, value)| keep(name, value));
+        if dropped.len() > retained.len() {
+            *self = Self { base: None, own: copied(retained.into_iter()) };
         } else {
             let dropped: Vec<Box<str>> = dropped.into_iter().map(|(name, _)| name.into()).collect();
             for name in dropped {
@@ -70,8 +70,8 @@ impl LabelsBuilder {
 
     /// All pairs in name order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
-        let base = self.base.as_deref().map(Part::iter).into_iter().flatten();
-        Merged::new(self.own(), base).filter(|(_, value)| !value.is_empty())
+        let base = self.base.as_deref().map(LabelStorage::iter).into_iter().flatten();
+        MergedLabels::new(self.own(), base).filter(|(_, value)| !value.is_empty())
     }
 
     /// Returns the number of labels.
@@ -96,15 +96,15 @@ impl LabelsBuilder {
     #[must_use]
     pub fn build(self) -> Labels {
         let Some(base) = &self.base else {
-            return Labels { base: None, own: Arc::new(Part::new(None, self.own())) };
+            return Labels { base: None, own: Arc::new(LabelStorage::new(None, self.own())) };
         };
         if self.own.is_empty() {
             return Labels { base: None, own: base.clone() };
         }
-        let own = Part::new(Some(base), self.own());
+        let own = LabelStorage::new(Some(base), self.own());
         // A base that is mostly hidden would cost more memory than it saves.
-        if own.total.len < base.total.len / 2 {
-            return Labels { base: None, own: Arc::new(Part::new(None, self.iter())) };
+        if own.summary.len < base.summary.len / 2 {
+            return Labels { base: None, own: Arc::new(LabelStorage::new(None, self.iter())) };
         }
         Labels { base: self.base, own: Arc::new(own) }
     }
@@ -113,7 +113,7 @@ impl LabelsBuilder {
         self.own.iter().map(|(name, value)| (&**name, &**value))
     }
 
-    fn of_base(&self, name: &str) -> Option<&str> {
+    fn base_value(&self, name: &str) -> Option<&str> {
         self.base.as_ref()?.get(name)
     }
 
@@ -122,7 +122,7 @@ impl LabelsBuilder {
     }
 
     /// Sorts the pairs, keeps the last of duplicate names, and removes empty values.
-    fn normalise(&mut self) {
+    fn normalize(&mut self) {
         self.own.reverse();
         self.own.sort_by(|a, b| a.0.cmp(&b.0));
         self.own.dedup_by(|later, first| later.0 == first.0);
@@ -146,7 +146,7 @@ impl<N: Into<Box<str>>, V: Into<Box<str>>> FromIterator<(N, V)> for LabelsBuilde
     fn from_iter<T: IntoIterator<Item = (N, V)>>(pairs: T) -> Self {
         let own = pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
         let mut builder = Self { base: None, own };
-        builder.normalise();
+        builder.normalize();
         builder
     }
 }

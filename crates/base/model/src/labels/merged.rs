@@ -5,7 +5,7 @@ use std::iter::Peekable;
 /// An iterator that merges two label lists in name order. For a name in both lists, the first list wins, as a
 /// series' own label overrides an external label in Prometheus.
 #[derive(Clone, Debug)]
-pub struct Merged<'a, A, B>
+pub struct MergedLabels<'a, A, B>
 where
     A: Iterator<Item = (&'a str, &'a str)>,
     B: Iterator<Item = (&'a str, &'a str)>,
@@ -14,7 +14,7 @@ where
     other: Peekable<B>,
 }
 
-impl<'a, A, B> Merged<'a, A, B>
+impl<'a, A, B> MergedLabels<'a, A, B>
 where
     A: Iterator<Item = (&'a str, &'a str)>,
     B: Iterator<Item = (&'a str, &'a str)>,
@@ -25,7 +25,7 @@ where
     }
 }
 
-impl<'a, A, B> Iterator for Merged<'a, A, B>
+impl<'a, A, B> Iterator for MergedLabels<'a, A, B>
 where
     A: Iterator<Item = (&'a str, &'a str)>,
     B: Iterator<Item = (&'a str, &'a str)>,

@@ -8,7 +8,7 @@ mod builder;
 mod merged;
 mod pairs;
 mod part;
-mod texts;
+mod string_list;
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -18,9 +18,9 @@ use std::sync::{Arc, LazyLock};
 use xxhash_rust::xxh3::Xxh3Default;
 
 pub use builder::LabelsBuilder;
-pub use merged::Merged;
+pub use merged::MergedLabels;
 pub use pairs::Pairs;
-use part::Part;
+use part::LabelStorage;
 
 /// The label that holds a metric's name.
 pub const METRIC_NAME: &str = "__name__";
@@ -41,14 +41,15 @@ pub fn sanitized(name: &str) -> String {
 #[derive(Clone)]
 pub struct Labels {
     /// The labels shared with other sets.
-    base: Option<Arc<Part>>,
+    base: Option<Arc<LabelStorage>>,
     /// The differences from the base. An empty value hides a label of the base.
-    own: Arc<Part>,
+    own: Arc<LabelStorage>,
 }
 
 impl Default for Labels {
     fn default() -> Self {
-        static EMPTY: LazyLock<Arc<Part>> = LazyLock::new(|| Arc::new(Part::new(None, std::iter::empty())));
+        static EMPTY: LazyLock<Arc<LabelStorage>> =
+            LazyLock::new(|| Arc::new(LabelStorage::new(None, std::iter::empty())));
         Self { base: None, own: EMPTY.clone() }
     }
 }
@@ -69,14 +70,14 @@ impl Labels {
 
     /// All pairs in name order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
-        let base = self.base.as_deref().map(Part::iter).into_iter().flatten();
-        Merged::new(self.own.iter(), base).filter(|(_, value)| !value.is_empty())
+        let base = self.base.as_deref().map(LabelStorage::iter).into_iter().flatten();
+        MergedLabels::new(self.own.iter(), base).filter(|(_, value)| !value.is_empty())
     }
 
     /// Returns the number of labels.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.own.total.len
+        self.own.summary.len
     }
 
     /// Returns whether there are no labels.
@@ -145,7 +146,7 @@ impl PartialEq for Labels {
     fn eq(&self, other: &Self) -> bool {
         let same_base = self.base.as_ref().map(Arc::as_ptr) == other.base.as_ref().map(Arc::as_ptr);
         (same_base && Arc::ptr_eq(&self.own, &other.own))
-            || (self.own.total == other.own.total && self.iter().eq(other.iter()))
+            || (self.own.summary == other.own.summary && self.iter().eq(other.iter()))
     }
 }
 
@@ -153,7 +154,7 @@ impl Eq for Labels {}
 
 impl Hash for Labels {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.own.total.hash);
+        state.write_u64(self.own.summary.hash);
     }
 }
 

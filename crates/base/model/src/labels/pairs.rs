@@ -4,27 +4,27 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::texts::Texts;
+use super::string_list::StringList;
 
 /// An immutable list of name-value pairs, sorted by unique name. Lists with the same names share the storage
 /// of the names.
 #[derive(Default)]
 pub struct Pairs {
-    names: Arc<Texts>,
-    values: Texts,
+    names: Arc<StringList>,
+    values: StringList,
 }
 
 impl Pairs {
     /// Creates a list from pairs that are already sorted by unique name.
-    pub(super) fn of_sorted<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Self {
-        let names = pairs.clone().map(|(name, _)| name).collect::<Texts>().shared();
+    pub(super) fn from_sorted<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Self {
+        let names = pairs.clone().map(|(name, _)| name).collect::<StringList>().intern();
         Self { names, values: pairs.map(|(_, value)| value).collect() }
     }
 
     /// Returns the value of `name`, if present.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.names.position(name).ok().map(|at| self.values.get(at))
+        self.names.position(name).ok().map(|index| self.values.get(index))
     }
 
     /// All pairs in name order.
@@ -46,7 +46,7 @@ impl<N: AsRef<str>, V: AsRef<str>> FromIterator<(N, V)> for Pairs {
         pairs.reverse();
         pairs.sort_by(|a, b| a.0.as_ref().cmp(b.0.as_ref()));
         pairs.dedup_by(|later, first| later.0.as_ref() == first.0.as_ref());
-        Self::of_sorted(pairs.iter().map(|(name, value)| (name.as_ref(), value.as_ref())))
+        Self::from_sorted(pairs.iter().map(|(name, value)| (name.as_ref(), value.as_ref())))
     }
 }
 

@@ -6,26 +6,26 @@ use super::pairs::Pairs;
 
 /// A list of labels and a summary of the set that they produce.
 #[derive(Debug)]
-pub(super) struct Part {
+pub(super) struct LabelStorage {
     pairs: Pairs,
     /// The summary of the whole set, including its base.
-    pub total: Total,
+    pub summary: LabelSummary,
 }
 
-impl Part {
+impl LabelStorage {
     /// Creates a part from the differences to `base`, sorted by name. An empty value hides a label of the
     /// base.
     pub fn new<'a>(base: Option<&Self>, pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Self {
-        let mut total = base.map(|base| base.total).unwrap_or_default();
+        let mut summary = base.map(|base| base.summary).unwrap_or_default();
         for (name, value) in pairs.clone() {
             if let Some(hidden) = base.and_then(|base| base.get(name)) {
-                total.remove(name, hidden);
+                summary.remove(name, hidden);
             }
             if !value.is_empty() {
-                total.add(name, value);
+                summary.add(name, value);
             }
         }
-        Self { pairs: Pairs::of_sorted(pairs), total }
+        Self { pairs: Pairs::from_sorted(pairs), summary }
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {
@@ -43,14 +43,14 @@ impl Part {
 
 /// A summary that distinguishes most unequal sets in constant time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Total {
+pub(super) struct LabelSummary {
     /// The number of labels.
     pub len: usize,
     /// The sum of the labels' hashes, which is independent of how the set is split into base and difference.
     pub hash: u64,
 }
 
-impl Total {
+impl LabelSummary {
     fn add(&mut self, name: &str, value: &str) {
         self.len += 1;
         self.hash = self.hash.wrapping_add(hash(name, value));

@@ -4,7 +4,7 @@
 use std::fmt::Write;
 
 use super::escape::{self, NOTHING};
-use super::{Fault, SyntaxError};
+use super::{SyntaxError, SyntaxErrorKind};
 
 /// Names between `[:` and `:]`.
 const POSIX: [&str; 14] = [
@@ -32,8 +32,8 @@ pub(super) fn bracketed(text: &str) -> Result<(String, &str), SyntaxError> {
     Ok((out, &rest[1..]))
 }
 
-/// Reads one item of the class `whole` at the start of `rest`.
-fn item<'t>(rest: &'t str, whole: &str, out: &mut String) -> Result<&'t str, SyntaxError> {
+/// Reads one item of the class `pattern` at the start of `rest`.
+fn item<'t>(rest: &'t str, pattern: &str, out: &mut String) -> Result<&'t str, SyntaxError> {
     if let Some(after) = posix(rest, out)? {
         return Ok(after);
     }
@@ -45,13 +45,13 @@ fn item<'t>(rest: &'t str, whole: &str, out: &mut String) -> Result<&'t str, Syn
         out.push_str(class);
         return Ok(after);
     }
-    let (low, mut after) = character(rest, whole)?;
+    let (low, mut after) = character(rest, pattern)?;
     let mut high = low;
     if let Some(upper) = after.strip_prefix('-').filter(|upper| !upper.is_empty() && !upper.starts_with(']'))
     {
-        (high, after) = character(upper, whole)?;
+        (high, after) = character(upper, pattern)?;
         if high < low {
-            return Err(SyntaxError::new(Fault::CharRange, &rest[..rest.len() - after.len()]));
+            return Err(SyntaxError::new(SyntaxErrorKind::CharRange, &rest[..rest.len() - after.len()]));
         }
     }
     push_range(low, high, out);
@@ -64,7 +64,7 @@ fn posix<'t>(rest: &'t str, out: &mut String) -> Result<Option<&'t str>, SyntaxE
         return Ok(None);
     };
     if !POSIX.contains(&name.strip_prefix('^').unwrap_or(name)) {
-        return Err(SyntaxError::new(Fault::CharRange, &rest[..rest.len() - after.len()]));
+        return Err(SyntaxError::new(SyntaxErrorKind::CharRange, &rest[..rest.len() - after.len()]));
     }
     out.push_str("[:");
     out.push_str(name);
@@ -72,10 +72,10 @@ fn posix<'t>(rest: &'t str, out: &mut String) -> Result<Option<&'t str>, SyntaxE
     Ok(Some(after))
 }
 
-fn character<'t>(rest: &'t str, whole: &str) -> Result<(u32, &'t str), SyntaxError> {
+fn character<'t>(rest: &'t str, pattern: &str) -> Result<(u32, &'t str), SyntaxError> {
     let mut chars = rest.chars();
     match chars.next() {
-        None => Err(SyntaxError::new(Fault::MissingBracket, whole)),
+        None => Err(SyntaxError::new(SyntaxErrorKind::MissingBracket, pattern)),
         Some('\\') => escape::character(rest),
         Some(c) => Ok((u32::from(c), chars.as_str())),
     }

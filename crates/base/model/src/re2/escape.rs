@@ -1,6 +1,6 @@
 //! Parses escapes for single characters and named classes. The parser decides where they are allowed.
 
-use super::{Fault, SyntaxError};
+use super::{SyntaxError, SyntaxErrorKind};
 
 /// A class that matches nothing. It replaces a surrogate code point, which no string can contain.
 pub(super) const NOTHING: &str = r"[^\x{0}-\x{10FFFF}]";
@@ -10,7 +10,9 @@ pub(super) const NOTHING: &str = r"[^\x{0}-\x{10FFFF}]";
 pub(super) fn character(text: &str) -> Result<(u32, &str), SyntaxError> {
     let mut chars = text.chars();
     chars.next();
-    let Some(kind) = chars.next() else { return Err(SyntaxError::new(Fault::TrailingBackslash, "")) };
+    let Some(kind) = chars.next() else {
+        return Err(SyntaxError::new(SyntaxErrorKind::TrailingBackslash, ""));
+    };
     let rest = chars.as_str();
     let simple = match kind {
         'a' => 0x07,
@@ -50,7 +52,7 @@ fn hexadecimal<'t>(text: &'t str, rest: &'t str) -> Result<(u32, &'t str), Synta
             _ => Err(invalid(text, after)),
         };
     }
-    let end = rest.char_indices().nth(2).map_or(rest.len(), |(at, _)| at);
+    let end = rest.char_indices().nth(2).map_or(rest.len(), |(index, _)| index);
     let (digits, after) = rest.split_at(end);
     if digits.len() == 2 && digits.bytes().all(|b| b.is_ascii_hexdigit()) {
         return u32::from_str_radix(digits, 16).map(|value| (value, after)).map_err(|_| invalid(text, after));
@@ -59,7 +61,7 @@ fn hexadecimal<'t>(text: &'t str, rest: &'t str) -> Result<(u32, &'t str), Synta
 }
 
 fn invalid(text: &str, rest: &str) -> SyntaxError {
-    SyntaxError::new(Fault::Escape, &text[..text.len() - rest.len()])
+    SyntaxError::new(SyntaxErrorKind::Escape, &text[..text.len() - rest.len()])
 }
 
 /// Parses one of `\d \D \s \S \w \W`, which are ASCII-only in RE2. Returns the bracketed class and the
@@ -83,7 +85,7 @@ pub(super) fn perl_class(text: &str) -> Option<(&'static str, &str)> {
 pub(super) fn unicode_class(text: &str) -> Result<Option<(String, &str)>, SyntaxError> {
     let Some(inner) = text.strip_prefix(r"\p").or_else(|| text.strip_prefix(r"\P")) else { return Ok(None) };
     let (name, rest) = if let Some(braced) = inner.strip_prefix('{') {
-        braced.split_once('}').ok_or_else(|| SyntaxError::new(Fault::CharRange, text))?
+        braced.split_once('}').ok_or_else(|| SyntaxError::new(SyntaxErrorKind::CharRange, text))?
     } else {
         inner.split_at(inner.chars().next().map_or(0, char::len_utf8))
     };
@@ -93,7 +95,7 @@ pub(super) fn unicode_class(text: &str) -> Result<Option<(String, &str)>, Syntax
     };
     match unicode_table(name, negated) {
         Some(class) => Ok(Some((class, rest))),
-        None => Err(SyntaxError::new(Fault::CharRange, &text[..text.len() - rest.len()])),
+        None => Err(SyntaxError::new(SyntaxErrorKind::CharRange, &text[..text.len() - rest.len()])),
     }
 }
 

@@ -30,7 +30,7 @@ const MAX_TRANSLATED_NESTING: u32 = 3 * MAX_NESTING as u32 + 10;
 
 /// The kind of a syntax error, with the messages of Go's `regexp/syntax`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Fault {
+pub enum SyntaxErrorKind {
     /// A range ends before it begins, or a class name is unknown.
     #[error("invalid character class range")]
     CharRange,
@@ -74,17 +74,17 @@ pub enum Fault {
 
 /// The error for an invalid pattern.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("error parsing regexp: {fault}: `{part}`")]
+#[error("error parsing regexp: {kind}: `{part}`")]
 pub struct SyntaxError {
     /// The kind of error.
-    pub fault: Fault,
+    pub kind: SyntaxErrorKind,
     /// The invalid part of the pattern.
     pub part: Box<str>,
 }
 
 impl SyntaxError {
-    fn new(fault: Fault, part: &str) -> Self {
-        Self { fault, part: part.into() }
+    fn new(kind: SyntaxErrorKind, part: &str) -> Self {
+        Self { kind, part: part.into() }
     }
 }
 
@@ -102,23 +102,23 @@ impl Translation {
     /// Compiles the pattern.
     ///
     /// # Errors
-    /// Returns [`Fault::TooLarge`] if the program would exceed 32 MiB.
+    /// Returns [`SyntaxErrorKind::TooLarge`] if the program would exceed 32 MiB.
     pub fn compile(&self) -> Result<Regex, SyntaxError> {
         RegexBuilder::new(&self.pattern)
             .size_limit(MAX_PROGRAM_BYTES)
             .nest_limit(MAX_TRANSLATED_NESTING)
             .build()
-            .map_err(|_| SyntaxError::new(Fault::TooLarge, &self.pattern))
+            .map_err(|_| SyntaxError::new(SyntaxErrorKind::TooLarge, &self.pattern))
     }
 
     /// Returns the syntax tree, for analyzing what the pattern can match.
     ///
     /// # Errors
-    /// Returns [`Fault::TooLarge`] if `regex_syntax` rejects the pattern, which should not happen after
+    /// Returns [`SyntaxErrorKind::TooLarge`] if `regex_syntax` rejects the pattern, which should not happen after
     /// translation.
     pub(crate) fn hir(&self) -> Result<regex_syntax::hir::Hir, SyntaxError> {
         let mut parser = regex_syntax::ParserBuilder::new().nest_limit(MAX_TRANSLATED_NESTING).build();
-        parser.parse(&self.pattern).map_err(|_| SyntaxError::new(Fault::TooLarge, &self.pattern))
+        parser.parse(&self.pattern).map_err(|_| SyntaxError::new(SyntaxErrorKind::TooLarge, &self.pattern))
     }
 }
 

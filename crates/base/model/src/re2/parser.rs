@@ -3,7 +3,7 @@
 //! applied per atom.
 
 use super::escape::{self, NOTHING};
-use super::{Fault, MAX_NESTING, SyntaxError, Translation, class};
+use super::{MAX_NESTING, SyntaxError, SyntaxErrorKind, Translation, class};
 
 /// The maximum count of a repetition in RE2.
 const MAX_REPEAT: u32 = 1000;
@@ -38,7 +38,7 @@ struct Atom {
 }
 
 pub(super) struct Parser<'p> {
-    whole: &'p str,
+    pattern: &'p str,
     rest: &'p str,
     out: String,
     flags: Flags,
@@ -52,7 +52,7 @@ pub(super) struct Parser<'p> {
 impl<'p> Parser<'p> {
     pub(super) fn new(pattern: &'p str) -> Self {
         Self {
-            whole: pattern,
+            pattern,
             rest: pattern,
             out: String::with_capacity(2 * pattern.len()),
             flags: Flags::default(),
@@ -70,7 +70,7 @@ impl<'p> Parser<'p> {
             self.repeated_from = is_repetition.then_some(from);
         }
         if !self.open.is_empty() {
-            return Err(SyntaxError::new(Fault::MissingParen, self.whole));
+            return Err(SyntaxError::new(SyntaxErrorKind::MissingParen, self.pattern));
         }
         Ok(Translation { pattern: self.out, group_names: self.group_names })
     }
@@ -169,15 +169,15 @@ impl<'p> Parser<'p> {
 
     fn open_group(&mut self) -> Result<(), SyntaxError> {
         if self.open.len() >= MAX_NESTING {
-            return Err(SyntaxError::new(Fault::NestingDepth, self.whole));
+            return Err(SyntaxError::new(SyntaxErrorKind::NestingDepth, self.pattern));
         }
         if let Some(inner) = self.rest.strip_prefix("(?P<").or_else(|| self.rest.strip_prefix("(?<")) {
             let Some((name, after)) = inner.split_once('>') else {
-                return Err(SyntaxError::new(Fault::NamedCapture, self.rest));
+                return Err(SyntaxError::new(SyntaxErrorKind::NamedCapture, self.rest));
             };
             if name.is_empty() || !name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') {
                 return Err(SyntaxError::new(
-                    Fault::NamedCapture,
+                    SyntaxErrorKind::NamedCapture,
                     &self.rest[..self.rest.len() - after.len()],
                 ));
             }
@@ -206,8 +206,8 @@ impl<'p> Parser<'p> {
     fn flags_or_group(&mut self) -> Result<(), SyntaxError> {
         let mut flags = self.flags;
         let (mut on, mut saw_flag) = (true, false);
-        for (at, c) in self.rest.char_indices().skip(2) {
-            let after = &self.rest[at + c.len_utf8()..];
+        for (index, c) in self.rest.char_indices().skip(2) {
+            let after = &self.rest[index + c.len_utf8()..];
             match c {
                 'i' => flags.fold_case = on,
                 'm' => flags.multi_line = on,
@@ -225,19 +225,19 @@ impl<'p> Parser<'p> {
                 }
                 _ => {
                     return Err(SyntaxError::new(
-                        Fault::PerlSyntax,
+                        SyntaxErrorKind::PerlSyntax,
                         &self.rest[..self.rest.len() - after.len()],
                     ));
                 }
             }
             saw_flag |= c != '-';
         }
-        Err(SyntaxError::new(Fault::PerlSyntax, self.rest))
+        Err(SyntaxError::new(SyntaxErrorKind::PerlSyntax, self.rest))
     }
 
     fn close_group(&mut self) -> Result<(), SyntaxError> {
         let Some(group) = self.open.pop() else {
-            return Err(SyntaxError::new(Fault::UnexpectedParen, self.whole));
+            return Err(SyntaxError::new(SyntaxErrorKind::UnexpectedParen, self.pattern));
         };
         self.rest = &self.rest[1..];
         self.out.push(')');
@@ -254,7 +254,10 @@ impl<'p> Parser<'p> {
             return Ok(false);
         };
         if min > MAX_REPEAT || max.is_some_and(|max| max > MAX_REPEAT || max < min) {
-            return Err(SyntaxError::new(Fault::RepeatCount, &self.rest[..self.rest.len() - after.len()]));
+            return Err(SyntaxError::new(
+                SyntaxErrorKind::RepeatCount,
+                &self.rest[..self.rest.len() - after.len()],
+            ));
         }
         let operator = match max {
             None => format!("{{{min},}}"),
@@ -267,11 +270,11 @@ impl<'p> Parser<'p> {
     fn repeat(&mut self, operator: &str, after: &'p str) -> Result<(), SyntaxError> {
         let (after, lazy) = after.strip_prefix('?').map_or((after, false), |after| (after, true));
         if let Some(from) = self.repeated_from {
-            return Err(SyntaxError::new(Fault::RepeatOperator, &from[..from.len() - after.len()]));
+            return Err(SyntaxError::new(SyntaxErrorKind::RepeatOperator, &from[..from.len() - after.len()]));
         }
         let Some(atom) = self.atom else {
             return Err(SyntaxError::new(
-                Fault::MissingArgument,
+                SyntaxErrorKind::MissingArgument,
                 &self.rest[..self.rest.len() - after.len()],
             ));
         };

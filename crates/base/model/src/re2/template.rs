@@ -58,7 +58,7 @@ impl Template {
             match part {
                 Part::Text(text) => out.push_str(text),
                 Part::Group(groups) => {
-                    out.push_str(groups.iter().find_map(|at| group(*at)).unwrap_or_default())
+                    out.push_str(groups.iter().find_map(|index| group(*index)).unwrap_or_default())
                 }
             }
         }
@@ -101,7 +101,12 @@ fn groups(name: &str, names: &[Option<Box<str>>]) -> Box<[usize]> {
     if is_number {
         return name.parse().ok().filter(|number| *number < names.len()).into_iter().collect();
     }
-    names.iter().enumerate().filter(|(_, known)| known.as_deref() == Some(name)).map(|(at, _)| at).collect()
+    names
+        .iter()
+        .enumerate()
+        .filter(|(_, group_name)| group_name.as_deref() == Some(name))
+        .map(|(index, _)| index)
+        .collect()
 }
 
 #[cfg(test)]

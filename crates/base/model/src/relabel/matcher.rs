@@ -104,7 +104,7 @@ fn simple(hir: &Hir, needs_groups: bool) -> Option<Matcher> {
     if needs_groups && parts.iter().any(|part| part.properties().explicit_captures_len() > 0) {
         return None;
     }
-    let mut words = words_of_all(parts)?;
+    let mut words = concat_words(parts)?;
     words.sort_unstable();
     words.dedup();
     Some(Matcher::Words(words.into_iter().map(String::into_boxed_str).collect()))
@@ -112,9 +112,9 @@ fn simple(hir: &Hir, needs_groups: bool) -> Option<Matcher> {
 
 /// Returns the parts between the `\A` and `\z` anchors, which may be repeated.
 fn between_anchors(parts: &[Hir]) -> Option<&[Hir]> {
-    let is = |part: &&Hir, look: Look| matches!(part.kind(), HirKind::Look(found) if *found == look);
-    let starts = parts.iter().take_while(|part| is(part, Look::Start)).count();
-    let ends = parts.iter().rev().take_while(|part| is(part, Look::End)).count();
+    let is_anchor = |part: &&Hir, look: Look| matches!(part.kind(), HirKind::Look(found) if *found == look);
+    let starts = parts.iter().take_while(|part| is_anchor(part, Look::Start)).count();
+    let ends = parts.iter().rev().take_while(|part| is_anchor(part, Look::End)).count();
     (starts > 0 && ends > 0).then(|| &parts[starts..parts.len() - ends])
 }
 
@@ -169,7 +169,7 @@ fn words(hir: &Hir) -> Option<Vec<String>> {
         HirKind::Repetition(Repetition { min, max: Some(max), sub, .. }) if *max <= MAX_WORDS as u32 => {
             repeated(*min, *max, &words(sub)?)
         }
-        HirKind::Concat(parts) => words_of_all(parts),
+        HirKind::Concat(parts) => concat_words(parts),
         HirKind::Alternation(parts) => {
             let mut all = Vec::new();
             for part in parts {
@@ -181,7 +181,7 @@ fn words(hir: &Hir) -> Option<Vec<String>> {
     }
 }
 
-fn words_of_all(parts: &[Hir]) -> Option<Vec<String>> {
+fn concat_words(parts: &[Hir]) -> Option<Vec<String>> {
     parts.iter().try_fold(vec![String::new()], |heads, part| products(&heads, &words(part)?))
 }
 
@@ -291,11 +291,11 @@ mod tests {
                 assert_eq!(plain.is_match(input), expected.is_some(), "{pattern} on {input:?}");
                 let got = grouping.groups(input);
                 assert_eq!(got.is_some(), expected.is_some(), "{pattern} on {input:?}");
-                for (at, group) in expected.into_iter().flatten().enumerate() {
+                for (index, group) in expected.into_iter().flatten().enumerate() {
                     assert_eq!(
-                        got.as_ref().and_then(|got| got.get(at)),
+                        got.as_ref().and_then(|got| got.get(index)),
                         group.as_str(),
-                        "{pattern} on {input:?}, group {at}"
+                        "{pattern} on {input:?}, group {index}"
                     );
                 }
             }

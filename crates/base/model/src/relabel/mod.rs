@@ -82,7 +82,7 @@ impl FromStr for Action {
 
     /// Parses a name. As in Alloy, it must be lowercase, and an empty name has its own error.
     fn from_str(name: &str) -> Result<Self, Error> {
-        let found = ACTION_NAMES.iter().find(|(_, known)| *known == name).map(|(action, _)| *action);
+        let found = ACTION_NAMES.iter().find(|(_, candidate)| *candidate == name).map(|(action, _)| *action);
         found.ok_or_else(
             || if name.is_empty() { Error::EmptyAction } else { Error::UnknownAction(name.into()) },
         )
@@ -181,8 +181,9 @@ impl Rules {
     /// # Errors
     /// Returns Alloy's error for the first invalid rule.
     pub fn with_names(configs: Vec<Config>, names: NameScheme) -> Result<Self, RulesError> {
-        let compile =
-            |(at, config)| Rule::new(config, names).map_err(|cause| RulesError { number: at + 1, cause });
+        let compile = |(index, config)| {
+            Rule::new(config, names).map_err(|cause| RulesError { number: index + 1, cause })
+        };
         let rules = configs.into_iter().enumerate().map(compile).collect::<Result<_, _>>()?;
         Ok(Self { rules })
     }
@@ -197,8 +198,8 @@ impl Rules {
     /// Returns the 1-based number of the first rule that produced an invalid label name, with that name. The
     /// rule had no effect on those label sets.
     #[must_use]
-    pub fn refused_name(&self) -> Option<(usize, &str)> {
-        self.rules.iter().enumerate().find_map(|(at, rule)| Some((at + 1, rule.refused_name()?)))
+    pub fn rejected_name(&self) -> Option<(usize, &str)> {
+        self.rules.iter().enumerate().find_map(|(index, rule)| Some((index + 1, rule.rejected_name()?)))
     }
 
     /// The rules as they were configured.

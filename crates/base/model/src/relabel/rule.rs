@@ -44,7 +44,7 @@ struct Replace {
     value: Template,
     names: NameScheme,
     /// The first invalid target name that the rule produced.
-    refused: OnceLock<Box<str>>,
+    rejected: OnceLock<Box<str>>,
 }
 
 impl Rule {
@@ -77,7 +77,7 @@ impl Rule {
                 let target = Template::new(&config.target_label, &regex.group_names);
                 let value = Template::new(&config.replacement, &regex.group_names);
                 let pattern = Matcher::new(&regex, target.needs_groups() || value.needs_groups())?;
-                Step::Replace(Box::new(Replace { pattern, target, value, names, refused: OnceLock::new() }))
+                Step::Replace(Box::new(Replace { pattern, target, value, names, rejected: OnceLock::new() }))
             }
         };
         Ok(Self { config, step })
@@ -92,8 +92,12 @@ impl Rule {
     /// Returns the first label name that the rule skipped as invalid. Empty names are excluded, because an
     /// unmatched group means that there is nothing to write.
     #[must_use]
-    pub fn refused_name(&self) -> Option<&str> {
-        if let Step::Replace(replace) = &self.step { replace.refused.get().map(|name| &**name) } else { None }
+    pub fn rejected_name(&self) -> Option<&str> {
+        if let Step::Replace(replace) = &self.step {
+            replace.rejected.get().map(|name| &**name)
+        } else {
+            None
+        }
     }
 
     /// Applies the rule. Returns false if it drops the set.
@@ -110,7 +114,7 @@ impl Rule {
             }
             Step::FilterNames { pattern, keep } => labels.retain(|name, _| pattern.is_match(name) == *keep),
             Step::Replace(replace) => {
-                if let Some((target, value)) = self.with_source(labels, |source| replace.result(source)) {
+                if let Some((target, value)) = self.with_source(labels, |source| replace.evaluate(source)) {
                     labels.set(&target, &value);
                 }
             }
@@ -127,20 +131,20 @@ impl Rule {
         true
     }
 
-    /// Calls `use_it` with the joined values of the source labels. This allocates only if there are several
+    /// Calls `f` with the joined values of the source labels. This allocates only if there are several
     /// labels.
-    fn with_source<R>(&self, labels: &LabelsBuilder, use_it: impl FnOnce(&str) -> R) -> R {
+    fn with_source<R>(&self, labels: &LabelsBuilder, f: impl FnOnce(&str) -> R) -> R {
         let value = |name: &String| labels.get(name).unwrap_or_default();
         match &self.config.source_labels[..] {
-            [] => use_it(""),
-            [one] => use_it(value(one)),
+            [] => f(""),
+            [one] => f(value(one)),
             [first, others @ ..] => {
                 let mut joined = value(first).to_owned();
                 for name in others {
                     joined.push_str(&self.config.separator);
                     joined.push_str(value(name));
                 }
-                use_it(&joined)
+                f(&joined)
             }
         }
     }
@@ -148,13 +152,13 @@ impl Rule {
 
 impl Replace {
     /// Returns the label to write, or `None` if the source does not match or the target name is invalid.
-    fn result(&self, source: &str) -> Option<(String, String)> {
+    fn evaluate(&self, source: &str) -> Option<(String, String)> {
         let groups = self.pattern.groups(source)?;
         let (mut target, mut value) = (String::new(), String::new());
         self.target.expand(&mut target, |group| groups.get(group));
         if !is_valid_label_name(&target, self.names) {
             if !target.is_empty() {
-                self.refused.get_or_init(|| target.into());
+                self.rejected.get_or_init(|| target.into());
             }
             return None;
         }

@@ -13,14 +13,14 @@ fn corpus() -> Vec<Value> {
 
 #[test]
 fn valid_patterns_match_like_go() {
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     let mut checked = 0;
     for entry in corpus().iter().filter(|entry| entry["error"].is_null()) {
         let pattern = entry["pattern"].as_str().unwrap();
         let compiled = match translate_anchored(pattern).and_then(|t| t.compile()) {
             Ok(compiled) => compiled,
             Err(error) => {
-                wrong.push(format!("{pattern}: rejected: {error}"));
+                mismatches.push(format!("{pattern}: rejected: {error}"));
                 continue;
             }
         };
@@ -35,17 +35,17 @@ fn valid_patterns_match_like_go() {
             });
             checked += 1;
             if got != case["groups"] {
-                wrong.push(format!("{pattern} on {input:?}: {got}, Go: {}", case["groups"]));
+                mismatches.push(format!("{pattern} on {input:?}: {got}, Go: {}", case["groups"]));
             }
         }
     }
-    assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{} differ:\n{}", mismatches.len(), mismatches.join("\n"));
     assert!(checked > 1500, "only {checked} cases");
 }
 
 #[test]
 fn invalid_patterns_are_rejected_like_go() {
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     let mut checked = 0;
     for entry in corpus().iter() {
         let (Some(pattern), Some(code)) = (entry["pattern"].as_str(), entry["error"].as_str()) else {
@@ -53,11 +53,11 @@ fn invalid_patterns_are_rejected_like_go() {
         };
         checked += 1;
         match translate_anchored(pattern) {
-            Err(error) if error.fault.to_string() == code => {}
-            other => wrong.push(format!("{pattern}: {other:?}, Go: {code}")),
+            Err(error) if error.kind.to_string() == code => {}
+            other => mismatches.push(format!("{pattern}: {other:?}, Go: {code}")),
         }
     }
-    assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{} differ:\n{}", mismatches.len(), mismatches.join("\n"));
     assert!(checked > 90, "only {checked} patterns");
 }
 

@@ -24,14 +24,14 @@ fn rule(fields: Pairs) -> Config {
     config
 }
 
-fn relabelled(labels: Pairs, rules: &[Pairs], names: NameScheme) -> Option<Labels> {
+fn relabel(labels: Pairs, rules: &[Pairs], names: NameScheme) -> Option<Labels> {
     let rules = Rules::with_names(rules.iter().map(|fields| rule(fields)).collect(), names).unwrap();
     let mut builder: LabelsBuilder = labels.iter().copied().collect();
     rules.apply(&mut builder).then(|| builder.build())
 }
 
 struct Case {
-    guarantee: &'static str,
+    description: &'static str,
     labels: Pairs<'static>,
     rules: &'static [Pairs<'static>],
     /// The expected changes to `labels`, where an empty value means removal. `None` if the set is dropped.
@@ -44,121 +44,121 @@ const THREE_PARTS: &str = "some-([^-]+)-([^,]+)";
 
 #[rustfmt::skip]
 const CASES: &[Case] = &[
-    Case { guarantee: "replace inserts a group twice", labels: ABC,
+    Case { description: "replace inserts a group twice", labels: ABC,
         rules: &[&[("source", "a"), ("regex", "f(.*)"), ("target", "d"), ("replacement", "ch${1}-ch${1}")]],
         changes: Some(&[("d", "choo-choo")]) },
-    Case { guarantee: "sources are joined, and a later rule sees what an earlier one wrote", labels: ABC,
+    Case { description: "sources are joined, and a later rule sees what an earlier one wrote", labels: ABC,
         rules: &[&[("source", "a,b"), ("regex", "f(.*);(.*)r"), ("target", "a"), ("replacement", "b${1}${2}m")],
                  &[("source", "c,a"), ("regex", "(b).*b(.*)ba(.*)"), ("target", "d"), ("replacement", "$1$2$2$3")]],
         changes: Some(&[("a", "boobam"), ("d", "boooom")]) },
-    Case { guarantee: "a drop ends the chain", labels: &[("a", "foo")],
+    Case { description: "a drop ends the chain", labels: &[("a", "foo")],
         rules: &[&[("source", "a"), ("regex", ".*o.*"), ("action", "drop")], &[("source", "a"), ("target", "d"), ("replacement", "x")]],
         changes: None },
-    Case { guarantee: "drop drops what matches", labels: ABC, rules: &[&[("source", "a"), ("regex", ".*o.*"), ("action", "drop")]], changes: None },
-    Case { guarantee: "a group in the middle is captured", labels: &[("a", "abc")],
+    Case { description: "drop drops what matches", labels: ABC, rules: &[&[("source", "a"), ("regex", ".*o.*"), ("action", "drop")]], changes: None },
+    Case { description: "a group in the middle is captured", labels: &[("a", "abc")],
         rules: &[&[("source", "a"), ("regex", ".*(b).*"), ("target", "d")]], changes: Some(&[("d", "b")]) },
-    Case { guarantee: "drop keeps what does not match", labels: &[("a", "foo")],
+    Case { description: "drop keeps what does not match", labels: &[("a", "foo")],
         rules: &[&[("source", "a"), ("regex", "no-match"), ("action", "drop")]], changes: Some(&[]) },
-    Case { guarantee: "the pattern must match the whole value", labels: &[("a", "foo")],
+    Case { description: "the pattern must match the whole value", labels: &[("a", "foo")],
         rules: &[&[("source", "a"), ("regex", "f|o"), ("action", "drop")]], changes: Some(&[]) },
-    Case { guarantee: "keep drops what does not match", labels: &[("a", "foo")],
+    Case { description: "keep drops what does not match", labels: &[("a", "foo")],
         rules: &[&[("source", "a"), ("regex", "no-match"), ("action", "keep")]], changes: None },
-    Case { guarantee: "keep keeps what matches", labels: &[("a", "foo")],
+    Case { description: "keep keeps what matches", labels: &[("a", "foo")],
         rules: &[&[("source", "a"), ("regex", "f.*"), ("action", "keep")]], changes: Some(&[]) },
-    Case { guarantee: "without a match nothing is replaced", labels: &[("a", "boo")],
+    Case { description: "without a match nothing is replaced", labels: &[("a", "boo")],
         rules: &[&[("source", "a"), ("regex", "f"), ("target", "b"), ("replacement", "bar")]], changes: Some(&[]) },
-    Case { guarantee: "hashmod is the MD5 sum's last eight bytes", labels: ABC,
+    Case { description: "hashmod is the MD5 sum's last eight bytes", labels: ABC,
         rules: &[&[("source", "c"), ("target", "d"), ("action", "hashmod"), ("modulus", "1000")]], changes: Some(&[("d", "976")]) },
-    Case { guarantee: "hashmod hashes newlines too", labels: &[("a", "foo\nbar")],
+    Case { description: "hashmod hashes newlines too", labels: &[("a", "foo\nbar")],
         rules: &[&[("source", "a"), ("target", "b"), ("action", "hashmod"), ("modulus", "1000")]], changes: Some(&[("b", "734")]) },
-    Case { guarantee: "labelmap copies to new names", labels: &[("a", "foo"), ("b1", "bar"), ("b2", "baz")],
+    Case { description: "labelmap copies to new names", labels: &[("a", "foo"), ("b1", "bar"), ("b2", "baz")],
         rules: &[&[("regex", "(b.*)"), ("replacement", "bar_${1}"), ("action", "labelmap")]],
         changes: Some(&[("bar_b1", "bar"), ("bar_b2", "baz")]) },
-    Case { guarantee: "labelmap strips prefixes",
+    Case { description: "labelmap strips prefixes",
         labels: &[("a", "foo"), ("__meta_my_bar", "aaa"), ("__meta_my_baz", "bbb"), ("__meta_other", "ccc")],
         rules: &[&[("regex", "__meta_(my.*)"), ("replacement", "${1}"), ("action", "labelmap")]],
         changes: Some(&[("my_bar", "aaa"), ("my_baz", "bbb")]) },
-    Case { guarantee: "the target's name may come from a group", labels: &[("a", "some-name-value")],
+    Case { description: "the target's name may come from a group", labels: &[("a", "some-name-value")],
         rules: &[&[("source", "a"), ("regex", THREE_PARTS), ("replacement", "${2}"), ("target", "${1}")]],
         changes: Some(&[("name", "value")]) },
-    Case { guarantee: "a nonexistent group yields an empty value, which removes the label", labels: &[("a", "some-name-value"), ("name", "old")],
+    Case { description: "a nonexistent group yields an empty value, which removes the label", labels: &[("a", "some-name-value"), ("name", "old")],
         rules: &[&[("source", "a"), ("regex", THREE_PARTS), ("replacement", "${3}"), ("target", "${1}")]],
         changes: Some(&[("name", "")]) },
-    Case { guarantee: "an empty target name does nothing", labels: &[("a", "some-name-0")],
+    Case { description: "an empty target name does nothing", labels: &[("a", "some-name-0")],
         rules: &[&[("source", "a"), ("regex", THREE_PARTS), ("replacement", "${1}"), ("target", "${3}")],
                  &[("source", "a"), ("regex", "some-([^-]+)(-[^,]+)"), ("replacement", "${1}"), ("target", "${3}")]],
         changes: Some(&[]) },
-    Case { guarantee: "tags in one label become labels", labels: &[("__meta_sd_tags", "path:/secret,job:some-job,label:foo=bar")],
+    Case { description: "tags in one label become labels", labels: &[("__meta_sd_tags", "path:/secret,job:some-job,label:foo=bar")],
         rules: &[&[("source", "__meta_sd_tags"), ("regex", "(?:.+,|^)path:(/[^,]+).*"), ("replacement", "${1}"), ("target", "__metrics_path__")],
                  &[("source", "__meta_sd_tags"), ("regex", "(?:.+,|^)job:([^,]+).*"), ("replacement", "${1}"), ("target", "job")],
                  &[("source", "__meta_sd_tags"), ("regex", "(?:.+,|^)label:([^=]+)=([^,]+).*"), ("replacement", "${2}"), ("target", "${1}")]],
         changes: Some(&[("__metrics_path__", "/secret"), ("job", "some-job"), ("foo", "bar")]) },
-    Case { guarantee: "a dropped label can be set again, and explicit anchors are allowed",
+    Case { description: "a dropped label can be set again, and explicit anchors are allowed",
         labels: &[("__meta_port_name", "foo"), ("__meta_metrics_port", "9091")],
         rules: &[&[("regex", "^__meta_port_name$"), ("action", "labeldrop")],
                  &[("source", "__meta_metrics_port"), ("regex", "(.+)"), ("replacement", "metrics"), ("target", "__meta_port_name")],
                  &[("source", "__meta_port_name"), ("regex", "^metrics$"), ("action", "keep")]],
         changes: Some(&[("__meta_port_name", "metrics")]) },
-    Case { guarantee: "labelkeep keeps only matching names", labels: &[("a", "foo"), ("b1", "bar"), ("b2", "baz")],
+    Case { description: "labelkeep keeps only matching names", labels: &[("a", "foo"), ("b1", "bar"), ("b2", "baz")],
         rules: &[&[("regex", "(b.*)"), ("action", "labelkeep")]], changes: Some(&[("a", "")]) },
-    Case { guarantee: "labeldrop removes matching names", labels: &[("a", "foo"), ("b1", "bar"), ("b2", "baz")],
+    Case { description: "labeldrop removes matching names", labels: &[("a", "foo"), ("b1", "bar"), ("b2", "baz")],
         rules: &[&[("regex", "(b.*)"), ("action", "labeldrop")]], changes: Some(&[("b1", ""), ("b2", "")]) },
-    Case { guarantee: "upper and lower case", labels: &[("foo", "bAr123Foo")],
+    Case { description: "upper and lower case", labels: &[("foo", "bAr123Foo")],
         rules: &[&[("source", "foo"), ("action", "uppercase"), ("target", "up")], &[("source", "foo"), ("action", "lowercase"), ("target", "low")]],
         changes: Some(&[("up", "BAR123FOO"), ("low", "bar123foo")]) },
-    Case { guarantee: "keepequal keeps equals", labels: PORTS,
+    Case { description: "keepequal keeps equals", labels: PORTS,
         rules: &[&[("source", "__tmp_port"), ("action", "keepequal"), ("target", "__port1")]], changes: Some(&[]) },
-    Case { guarantee: "dropequal drops equals", labels: PORTS,
+    Case { description: "dropequal drops equals", labels: PORTS,
         rules: &[&[("source", "__tmp_port"), ("action", "dropequal"), ("target", "__port1")]], changes: None },
-    Case { guarantee: "dropequal keeps others", labels: PORTS,
+    Case { description: "dropequal keeps others", labels: PORTS,
         rules: &[&[("source", "__tmp_port"), ("action", "dropequal"), ("target", "__port2")]], changes: Some(&[]) },
-    Case { guarantee: "keepequal drops others", labels: PORTS,
+    Case { description: "keepequal drops others", labels: PORTS,
         rules: &[&[("source", "__tmp_port"), ("action", "keepequal"), ("target", "__port2")]], changes: None },
-    Case { guarantee: "a dot matches newlines, and an unknown group is empty", labels: &[("a", "line1\nline2")],
+    Case { description: "a dot matches newlines, and an unknown group is empty", labels: &[("a", "line1\nline2")],
         rules: &[&[("source", "a"), ("regex", "line1.*line2"), ("target", "d"), ("replacement", "match${1}")]], changes: Some(&[("d", "match")]) },
-    Case { guarantee: "sources may have UTF-8 names", labels: &[("utf-8.label", "line1\nline2")],
+    Case { description: "sources may have UTF-8 names", labels: &[("utf-8.label", "line1\nline2")],
         rules: &[&[("source", "utf-8.label"), ("regex", "line1.*line2"), ("target", "d"), ("replacement", "match${1}")]],
         changes: Some(&[("d", "match")]) },
-    Case { guarantee: "targets may have UTF-8 names", labels: &[("a", "x")],
+    Case { description: "targets may have UTF-8 names", labels: &[("a", "x")],
         rules: &[&[("source", "a"), ("target", "utf-8.label"), ("replacement", "match")]], changes: Some(&[("utf-8.label", "match")]) },
-    Case { guarantee: "groups may make UTF-8 target names", labels: &[("a", "utf-8.label")],
+    Case { description: "groups may make UTF-8 target names", labels: &[("a", "utf-8.label")],
         rules: &[&[("source", "a"), ("target", "${1}"), ("replacement", "match")]], changes: Some(&[("utf-8.label", "match")]) },
-    Case { guarantee: "groups are found by number and by name, in target and value", labels: &[("a", "line1\nline2")],
+    Case { description: "groups are found by number and by name, in target and value", labels: &[("a", "line1\nline2")],
         rules: &[&[("source", "a"), ("regex", "(line1).*(?<second>line2)"), ("target", "l1_${1}"), ("replacement", "v_${second}")],
                  &[("source", "a"), ("regex", "(line1).*(?P<second>line2)"), ("target", "l2_$1"), ("replacement", "v_$second")]],
         changes: Some(&[("l1_line1", "v_line2"), ("l2_line1", "v_line2")]) },
-    Case { guarantee: "a suffix matches", labels: &[("__name__", "http_requests_total")],
+    Case { description: "a suffix matches", labels: &[("__name__", "http_requests_total")],
         rules: &[&[("source", "__name__"), ("regex", ".*_total$"), ("target", "__type__"), ("replacement", "counter")]],
         changes: Some(&[("__type__", "counter")]) },
-    Case { guarantee: "without sources a constant is set", labels: ABC, rules: &[&[("target", "cluster"), ("replacement", "dev")]],
+    Case { description: "without sources a constant is set", labels: ABC, rules: &[&[("target", "cluster"), ("replacement", "dev")]],
         changes: Some(&[("cluster", "dev")]) },
-    Case { guarantee: "an empty replacement removes", labels: ABC, rules: &[&[("target", "b"), ("replacement", "")]], changes: Some(&[("b", "")]) },
+    Case { description: "an empty replacement removes", labels: ABC, rules: &[&[("target", "b"), ("replacement", "")]], changes: Some(&[("b", "")]) },
     // Cases beyond those that Prometheus tests:
-    Case { guarantee: "missing sources count as empty", labels: &[("a", "x")],
+    Case { description: "missing sources count as empty", labels: &[("a", "x")],
         rules: &[&[("source", "nope,a,nope"), ("target", "j"), ("separator", "/")]], changes: Some(&[("j", "/x/")]) },
-    Case { guarantee: "an empty pattern matches a missing label", labels: ABC, rules: &[&[("source", "nope"), ("regex", ""), ("action", "drop")]],
+    Case { description: "an empty pattern matches a missing label", labels: ABC, rules: &[&[("source", "nope"), ("regex", ""), ("action", "drop")]],
         changes: None },
-    Case { guarantee: "an empty pattern does not match a present label", labels: ABC, rules: &[&[("source", "a"), ("regex", ""), ("action", "drop")]],
+    Case { description: "an empty pattern does not match a present label", labels: ABC, rules: &[&[("source", "a"), ("regex", ""), ("action", "drop")]],
         changes: Some(&[]) },
-    Case { guarantee: "an address gets another port", labels: &[("__address__", "10.0.0.1:80"), ("port", "9100")],
+    Case { description: "an address gets another port", labels: &[("__address__", "10.0.0.1:80"), ("port", "9100")],
         rules: &[&[("source", "__address__,port"), ("regex", r"([^:]+)(?::\d+)?;(\d+)"), ("target", "__address__"), ("replacement", "$1:$2")]],
         changes: Some(&[("__address__", "10.0.0.1:9100")]) },
-    Case { guarantee: "labelmap does not copy its copies", labels: &[("a", "1"), ("aa", "2")],
+    Case { description: "labelmap does not copy its copies", labels: &[("a", "1"), ("aa", "2")],
         rules: &[&[("regex", "(a+)"), ("replacement", "a$1"), ("action", "labelmap")]], changes: Some(&[("aa", "1"), ("aaa", "2")]) },
-    Case { guarantee: "if labelmap maps two labels to one name, the later in name order wins", labels: &[("a_x", "1"), ("b_x", "2")],
+    Case { description: "if labelmap maps two labels to one name, the later in name order wins", labels: &[("a_x", "1"), ("b_x", "2")],
         rules: &[&[("regex", "._(x)"), ("action", "labelmap")]], changes: Some(&[("x", "2")]) },
-    Case { guarantee: "labelmap skips empty names", labels: &[("a", "1")],
+    Case { description: "labelmap skips empty names", labels: &[("a", "1")],
         rules: &[&[("regex", "(a)"), ("replacement", "$2"), ("action", "labelmap")]], changes: Some(&[]) },
-    Case { guarantee: "keepequal compares the joined sources", labels: &[("a", "x"), ("b", "y"), ("ab", "x;y")],
+    Case { description: "keepequal compares the joined sources", labels: &[("a", "x"), ("b", "y"), ("ab", "x;y")],
         rules: &[&[("source", "a,b"), ("target", "ab"), ("action", "keepequal")]], changes: Some(&[]) },
-    Case { guarantee: "a missing label equals an empty one", labels: &[("a", "x")],
+    Case { description: "a missing label equals an empty one", labels: &[("a", "x")],
         rules: &[&[("source", "b"), ("target", "c"), ("action", "dropequal")]], changes: None },
-    Case { guarantee: "lowercase of a missing label removes the target", labels: &[("a", "x")],
+    Case { description: "lowercase of a missing label removes the target", labels: &[("a", "x")],
         rules: &[&[("source", "b"), ("target", "a"), ("action", "lowercase")]], changes: Some(&[("a", "")]) },
-    Case { guarantee: "case is changed character by character", labels: &[("a", "Straße İ")],
+    Case { description: "case is changed character by character", labels: &[("a", "Straße İ")],
         rules: &[&[("source", "a"), ("target", "up"), ("action", "uppercase")], &[("source", "a"), ("target", "low"), ("action", "lowercase")]],
         changes: Some(&[("up", "STRAßE İ"), ("low", "straße i")]) },
-    Case { guarantee: "a modulus of the full range works", labels: &[("a", "foo")],
+    Case { description: "a modulus of the full range works", labels: &[("a", "foo")],
         rules: &[&[("source", "a"), ("target", "h"), ("action", "hashmod"), ("modulus", "18446744073709551615")]],
         changes: Some(&[("h", "17145033699835028696")]) },
 ];
@@ -168,7 +168,7 @@ fn relabeling_matches_prometheus() {
     for case in CASES {
         let expected =
             case.changes.map(|changes| case.labels.iter().chain(changes).copied().collect::<Labels>());
-        assert_eq!(relabelled(case.labels, case.rules, NameScheme::Utf8), expected, "{}", case.guarantee);
+        assert_eq!(relabel(case.labels, case.rules, NameScheme::Utf8), expected, "{}", case.description);
     }
 }
 
@@ -180,13 +180,13 @@ fn legacy_scheme_skips_non_legacy_target_names() {
         &[("target", "plain"), ("replacement", "z")],
     ];
     let expected: Labels = [("a", "not.legacy"), ("plain", "z")].into_iter().collect();
-    assert_eq!(relabelled(&[("a", "not.legacy")], rules, NameScheme::Legacy), Some(expected));
+    assert_eq!(relabel(&[("a", "not.legacy")], rules, NameScheme::Legacy), Some(expected));
 }
 
 #[test]
 fn invalid_rules_are_rejected_with_alloy_messages() {
     #[rustfmt::skip]
-    let refused: &[(Pairs, &str)] = &[
+    let rejected: &[(Pairs, &str)] = &[
         (&[], "relabel configuration for replace action requires 'target_label' value"),
         (&[("action", "lowercase")], "relabel configuration for lowercase action requires 'target_label' value"),
         (&[("action", "hashmod"), ("modulus", "1")], "relabel configuration for hashmod action requires 'target_label' value"),
@@ -204,7 +204,7 @@ fn invalid_rules_are_rejected_with_alloy_messages() {
         (&[("action", "labelkeep"), ("target", "a")], "labelkeep action requires only 'regex', and no other fields"),
         (&[("action", "keep"), ("regex", "a(")], "error parsing regexp: missing closing ): `^(?s:a()$`"),
     ];
-    for (fields, message) in refused {
+    for (fields, message) in rejected {
         let error = Rules::new(vec![Config { target_label: "x".into(), ..Config::default() }, rule(fields)])
             .unwrap_err();
         assert_eq!(error.to_string(), format!("rule 2: {message}"));
@@ -213,14 +213,14 @@ fn invalid_rules_are_rejected_with_alloy_messages() {
 
 #[test]
 fn rules_valid_in_alloy_are_accepted() {
-    let taken: &[Pairs] = &[
+    let valid: &[Pairs] = &[
         &[("action", "lowercase"), ("target", "${3}")],
         &[("source", "a"), ("regex", THREE_PARTS), ("target", "${3}")],
         &[("action", "labelmap"), ("regex", "__meta_(strimzi_io_.+)")],
         &[("action", "labelmap"), ("regex", "__meta_(.+)"), ("replacement", "${1}")],
         &[("action", "keep"), ("modulus", "7"), ("target", "unused")],
     ];
-    for fields in taken {
+    for fields in valid {
         assert!(Rules::new(vec![rule(fields)]).is_ok(), "{fields:?}");
     }
 }
@@ -260,17 +260,17 @@ fn invalid_label_name_is_skipped_and_recorded() {
     let configs =
         || vec![rule(&[("source", "a"), ("target", "b")]), rule(&[("source", "a"), ("target", "n_$1")])];
     let legacy = Rules::with_names(configs(), NameScheme::Legacy).unwrap();
-    for (value, refused, written) in
+    for (value, rejected, written) in
         [("x", None, 3), ("x-y", Some((2, "n_x-y")), 2), ("x", Some((2, "n_x-y")), 3)]
     {
         let mut labels: LabelsBuilder = [("a", value)].into_iter().collect();
         assert!(legacy.apply(&mut labels));
-        assert_eq!((legacy.refused_name(), labels.len()), (refused, written));
+        assert_eq!((legacy.rejected_name(), labels.len()), (rejected, written));
     }
-    let nothing =
+    let empty_target =
         Rules::new(vec![rule(&[("source", "a"), ("regex", "(y)?.*"), ("target", "${1}")])]).unwrap();
     assert!(
-        nothing.apply(&mut [("a", "x")].into_iter().collect()) && nothing.refused_name().is_none(),
+        empty_target.apply(&mut [("a", "x")].into_iter().collect()) && empty_target.rejected_name().is_none(),
         "an empty target name is not recorded"
     );
 }

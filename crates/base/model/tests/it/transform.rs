@@ -25,7 +25,7 @@ fn layout(chunks: &[&[&str]]) -> Arc<Layout> {
 }
 
 fn batch(layout: &Arc<Layout>) -> Batch {
-    let values: Vec<f64> = (0..layout.len()).map(|at| at as f64).collect();
+    let values: Vec<f64> = (0..layout.len()).map(|index| index as f64).collect();
     Batch::new(7, layout.clone(), 1000, values)
 }
 
@@ -78,7 +78,7 @@ fn map_chunk_keeps_series_that_become_equal() {
 
 #[test]
 fn symbol_overflow_splits_the_chunk() {
-    let all: Vec<String> = (0..MAX_CHUNK_SERIES).map(|at| format!("m{at}")).collect();
+    let all: Vec<String> = (0..MAX_CHUNK_SERIES).map(|index| format!("m{index}")).collect();
     let original = chunk(&all.iter().map(String::as_str).collect::<Vec<_>>());
     let mut count = 0;
     let mapped = map_chunk(&original, &mut |labels| {
@@ -89,17 +89,17 @@ fn symbol_overflow_splits_the_chunk() {
         true
     });
     assert!(mapped.chunks.len() > 1 && mapped.rows.is_none());
-    let left: Vec<&str> =
+    let remaining: Vec<&str> =
         mapped.chunks.iter().flat_map(|chunk| chunk.iter()).map(|series| series.metric_name()).collect();
-    assert_eq!(left, all);
+    assert_eq!(remaining, all);
 }
 
 #[test]
 fn a_series_that_no_chunk_can_hold_is_dropped_and_counted() {
     let mapped = map_chunk(&chunk(&["a", "b", "c"]), &mut |labels| {
         if labels.get("__name__") == Some("b") {
-            for at in 0..33_000 {
-                labels.set(&format!("l{at:06}"), "v");
+            for index in 0..33_000 {
+                labels.set(&format!("l{index:06}"), "v");
             }
         }
         true
@@ -113,7 +113,7 @@ fn values_and_timestamps_are_gathered_over_all_chunks() {
     let layout = layout(&[&["a", "b", "c"], &["d"], &["b"], &["e", "b"]]);
     let mapper = LayoutMapper::new(1000);
     let mut input = batch(&layout);
-    input.timestamps = Some((0..7).map(|at| 100 + at).collect());
+    input.timestamps = Some((0..7).map(|index| 100 + index).collect());
     for _ in 0..2 {
         let output = mapper.map(input.clone(), &mut drop_b).unwrap();
         assert_eq!(
@@ -168,14 +168,14 @@ fn empty_result_is_none_and_unchanged_batch_is_shared() {
 #[test]
 fn entries_are_evicted_with_their_chunks() {
     let mapper = LayoutMapper::new(1_000_000);
-    let kept = layout(&[&["a"]]);
-    mapper.map(batch(&kept), &mut add_label).unwrap();
+    let retained = layout(&[&["a"]]);
+    mapper.map(batch(&retained), &mut add_label).unwrap();
     let mut probes = Vec::new();
     for edit in [add_label as fn(&mut LabelsBuilder) -> bool, drop_b] {
         for _ in 0..500 {
-            let gone = layout(&[&["x", "y"], &["z"]]);
-            probes.push(Arc::downgrade(&gone.chunks()[0]));
-            let output = mapper.map(batch(&gone), &mut { edit }).unwrap();
+            let dropped = layout(&[&["x", "y"], &["z"]]);
+            probes.push(Arc::downgrade(&dropped.chunks()[0]));
+            let output = mapper.map(batch(&dropped), &mut { edit }).unwrap();
             probes.push(Arc::downgrade(&output.layout.chunks()[0]));
         }
     }
@@ -189,7 +189,7 @@ fn entries_are_evicted_with_their_chunks() {
     );
     assert_eq!(
         mapper
-            .map(batch(&kept), &mut |_| panic!("known"))
+            .map(batch(&retained), &mut |_| panic!("known"))
             .unwrap()
             .layout
             .iter()
@@ -203,15 +203,15 @@ fn entries_are_evicted_with_their_chunks() {
 #[test]
 fn full_cache_still_edits_and_keeps_entries() {
     let mapper = LayoutMapper::new(3);
-    let (known, other) = (layout(&[&["a", "b"]]), layout(&[&["c", "d"]]));
-    mapper.map(batch(&known), &mut add_label).unwrap();
+    let (cached, other) = (layout(&[&["a", "b"]]), layout(&[&["c", "d"]]));
+    mapper.map(batch(&cached), &mut add_label).unwrap();
     for _ in 0..3 {
         let output = mapper.map(batch(&other), &mut add_label).unwrap();
         assert_eq!(output.layout.iter().filter(|series| series.get("added") == Some("yes")).count(), 2);
     }
     assert_eq!((mapper.stats().misses, mapper.stats().size), (8, 2));
-    assert!(mapper.map(batch(&known), &mut |_| panic!("known")).is_some());
-    drop(known);
+    assert!(mapper.map(batch(&cached), &mut |_| panic!("known")).is_some());
+    drop(cached);
     mapper.map(batch(&other), &mut add_label).unwrap();
     assert_eq!(mapper.stats().size, 2, "freed capacity is reused");
     assert!(mapper.map(batch(&other), &mut |_| panic!("known")).is_some());
@@ -262,14 +262,14 @@ proptest! {
             let (a, b) = (format!("v{a}"), format!("v{b}"));
             builder.push([("a", a.as_str()), ("b", b.as_str())].into_iter()).unwrap();
             if *cut {
-                builder.cut();
+                builder.finish_chunk();
             }
         }
         let input = batch(&Arc::new(builder.finish()));
-        let mut taken = std::collections::HashSet::new();
+        let mut seen = std::collections::HashSet::new();
         let expected: Vec<(Labels, f64)> = input.iter().filter_map(|(series, _, value)| {
             let mut labels: LabelsBuilder = series.iter().collect();
-            rules.apply(&mut labels).then(|| (labels.build(), value)).filter(|(labels, _)| taken.insert(labels.clone()))
+            rules.apply(&mut labels).then(|| (labels.build(), value)).filter(|(labels, _)| seen.insert(labels.clone()))
         }).collect();
         let mapper = LayoutMapper::new(1000);
         for _ in 0..2 {
@@ -314,19 +314,23 @@ fn first_duplicate_wins_unless_timestamps_differ() {
         "three samples with distinct timestamps"
     );
     let pushed = Batch { timestamps: Some(Arc::new([1, 2, 2])), ..batch(&three) };
-    let left = mapper.map(pushed, &mut drop_backend).unwrap();
-    assert_eq!((&*left.values, left.layout.len()), (&[0.0, 1.0][..], 2), "two samples share a timestamp");
+    let remaining = mapper.map(pushed, &mut drop_backend).unwrap();
+    assert_eq!(
+        (&*remaining.values, remaining.layout.len()),
+        (&[0.0, 1.0][..], 2),
+        "two samples share a timestamp"
+    );
 }
 
 #[test]
 fn marker_for_a_live_series_is_dropped() {
     let (mapper, next) = (LayoutMapper::new(100), LayoutMapper::new(100));
-    let markers = |ended: &[&str], living: &[&Arc<Layout>]| {
-        let living = living.iter().map(|layout| (*layout).clone()).collect();
-        Batch { living: Some(living), ..Batch::markers(7, backends(ended), 1000) }
+    let markers = |ended: &[&str], live: &[&Arc<Layout>]| {
+        let live = live.iter().map(|layout| (*layout).clone()).collect();
+        Batch { live_layouts: Some(live), ..Batch::markers(7, backends(ended), 1000) }
     };
-    let living = backends(&["1"]);
-    assert!(mapper.map(markers(&["0"], &[&layout(&[&["other"]]), &living]), &mut drop_backend).is_none());
+    let live = backends(&["1"]);
+    assert!(mapper.map(markers(&["0"], &[&layout(&[&["other"]]), &live]), &mut drop_backend).is_none());
     assert_eq!(mapper.map(markers(&["0"], &[&layout(&[&["other"]])]), &mut drop_backend).unwrap().len(), 1);
     let renamed = |labels: &mut LabelsBuilder| {
         if labels.get("backend") == Some("0") {
@@ -334,12 +338,12 @@ fn marker_for_a_live_series_is_dropped() {
         }
         true
     };
-    let left = LayoutMapper::new(100).map(markers(&["0", "2"], &[&living]), &mut { renamed }).unwrap();
+    let remaining = LayoutMapper::new(100).map(markers(&["0", "2"], &[&live]), &mut { renamed }).unwrap();
     assert_eq!(
-        left.layout.iter().map(|series| series.get("backend").unwrap().to_owned()).collect::<Vec<_>>(),
+        remaining.layout.iter().map(|series| series.get("backend").unwrap().to_owned()).collect::<Vec<_>>(),
         ["2"]
     );
-    assert!(next.map(left, &mut drop_backend).is_none(), "a later edit also checks the markers");
+    assert!(next.map(remaining, &mut drop_backend).is_none(), "a later edit also checks the markers");
 }
 
 #[test]
@@ -356,17 +360,20 @@ fn distinct_removes_series_that_a_later_edit_would_merge() {
     let four = backends(&["0", "1", "2", "3"]);
     let mut layouts = Vec::new();
     for _ in 0..2 {
-        let left = mapper.distinct(batch(&four), &mut later).unwrap();
+        let remaining = mapper.distinct(batch(&four), &mut later).unwrap();
         // Series that the edit would drop are kept.
-        assert_eq!((backend(&left), &*left.values), (vec!["0".to_owned(), "1".to_owned()], &[0.0, 1.0][..]));
-        layouts.push(left.layout);
+        assert_eq!(
+            (backend(&remaining), &*remaining.values),
+            (vec!["0".to_owned(), "1".to_owned()], &[0.0, 1.0][..])
+        );
+        layouts.push(remaining.layout);
     }
     assert!(Arc::ptr_eq(&layouts[0], &layouts[1]), "the layout is cached");
     assert_eq!(mapper.stats().merged, 4);
     let pushed = Batch { timestamps: Some(Arc::new([9, 1, 2, 2])), ..batch(&four) };
     assert_eq!(backend(&mapper.distinct(pushed, &mut later).unwrap()), ["0", "1", "2"]);
-    let markers = |living: &Arc<Layout>| Batch {
-        living: Some(Arc::new([living.clone()])),
+    let markers = |live: &Arc<Layout>| Batch {
+        live_layouts: Some(Arc::new([live.clone()])),
         ..Batch::markers(7, backends(&["1"]), 1000)
     };
     assert!(mapper.distinct(markers(&backends(&["2"])), &mut later).is_none(), "the series is still live");
@@ -384,11 +391,12 @@ fn details_follow_their_series_across_chunks() {
     };
     let mapper = LayoutMapper::new(100);
     let mapped = mapper.map(batch(&layout).with_details(details), &mut drop_b).unwrap();
-    let kept = mapped.details.as_ref().unwrap();
-    let of_row = |row| kept.exemplars(row).iter().map(|(_, exemplar)| exemplar.value).collect::<Vec<_>>();
+    let retained = mapped.details.as_ref().unwrap();
+    let exemplar_values =
+        |row| retained.exemplars(row).iter().map(|(_, exemplar)| exemplar.value).collect::<Vec<_>>();
     let expected: Vec<Vec<f64>> = mapped.values.iter().map(|value| vec![*value]).collect();
-    assert_eq!((0..mapped.len() as u32).map(of_row).collect::<Vec<_>>(), expected);
-    assert_eq!(*kept.created, [(2, 40)]);
+    assert_eq!((0..mapped.len() as u32).map(exemplar_values).collect::<Vec<_>>(), expected);
+    assert_eq!(*retained.created, [(2, 40)]);
     let only_b = batch(&layout).with_details(Details { created: Box::new([(1, 10)]), ..Details::default() });
     assert!(mapper.map(only_b, &mut drop_b).unwrap().details.is_none(), "empty details become None");
 }

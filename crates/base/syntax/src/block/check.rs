@@ -47,13 +47,13 @@ fn check_at(schema: &Schema, body: &Body, header: Span, mut errors: Vec<Diagnost
         }
     }
     errors.sort_by_key(|error| error.span.start.offset);
-    let missing = schema.fields.iter().filter(|field| field.required && !is_there(field, body));
+    let missing = schema.fields.iter().filter(|field| field.required && !is_present(field, body));
     let missing = missing.map(|field| Diagnostic::error(&body.file, header, missing_message(field)));
     errors.into_iter().chain(missing).collect()
 }
 
 /// Returns whether a statement has the field's name. Its kind is checked elsewhere.
-fn is_there(field: &Field, body: &Body) -> bool {
+fn is_present(field: &Field, body: &Body) -> bool {
     field.kind == FieldKind::Label
         || body.attributes().any(|attribute| *attribute.name.name == *field.name)
         || body.blocks().any(|block| block.full_name() == field.name)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::check::literal_error;
 use super::structure::{Structure, label_error};
-use super::{Block, BlockEnum, Schema, awaited, unset};
+use super::{Block, BlockEnum, Schema, pending, unset};
 use crate::ast;
 use crate::convert::{FromValue, TypeInfo};
 use crate::diagnostics::{Diagnostic, Diagnostics};
@@ -24,7 +24,7 @@ pub struct Decoder<'a> {
     /// The span for errors about the whole block.
     header: Span,
     /// Errors for missing fields and from validation, which are reported after those of statements.
-    late: Vec<Diagnostic>,
+    deferred_errors: Vec<Diagnostic>,
     /// Errors from inside of nested blocks, in the order of the blocks.
     nested: Vec<(u32, Diagnostics)>,
     /// Whether a field depends on a pending value. There is then no result, although there may be no error.
@@ -41,7 +41,7 @@ impl<'a> Decoder<'a> {
             label: None,
             file: &body.file,
             header: Span::new(body.span.start, body.span.start),
-            late: Vec::new(),
+            deferred_errors: Vec::new(),
             nested: Vec::new(),
             undetermined: false,
         }
@@ -72,7 +72,9 @@ impl<'a> Decoder<'a> {
     #[must_use]
     pub fn failed(&self) -> bool {
         self.undetermined
-            || !(self.structure.errors.is_empty() && self.late.is_empty() && self.nested.is_empty())
+            || !(self.structure.errors.is_empty()
+                && self.deferred_errors.is_empty()
+                && self.nested.is_empty())
     }
 
     /// Returns the errors of statements and nested blocks in source order, followed by the late errors.
@@ -80,7 +82,7 @@ impl<'a> Decoder<'a> {
         let mut groups = self.nested;
         groups.extend(self.structure.errors.into_iter().map(|error| (error.span.start.offset, error.into())));
         groups.sort_by_key(|(offset, _)| *offset);
-        groups.into_iter().flat_map(|(_, group)| group).chain(self.late).collect()
+        groups.into_iter().flat_map(|(_, group)| group).chain(self.deferred_errors).collect()
     }
 
     /// Decodes an optional attribute. Returns `None` if it is absent, invalid, or null for a type without a
@@ -95,7 +97,7 @@ impl<'a> Decoder<'a> {
         match self.find(name) {
             Some(attribute) => self.convert(attribute, true),
             None => {
-                self.missing("attribute", name);
+                self.report_missing("attribute", name);
                 None
             }
         }
@@ -116,18 +118,18 @@ impl<'a> Decoder<'a> {
     }
 
     fn convert<T: FromValue>(&mut self, attribute: &ast::Attribute, required: bool) -> Option<T> {
-        if self.scope.awaits(&attribute.value) {
-            return self.stand_in(attribute);
+        if self.scope.depends_on_pending(&attribute.value) {
+            return self.placeholder(attribute);
         }
-        self.value_of(attribute, required).unwrap_or_else(|error| {
-            self.refuse(attribute, error);
+        self.evaluate_attribute(attribute, required).unwrap_or_else(|error| {
+            self.reject(attribute, error);
             None
         })
     }
 
     /// Evaluates and converts an attribute. Returns `Ok(None)` if an optional attribute is null and its type
     /// has no zero value.
-    fn value_of<T: FromValue>(
+    fn evaluate_attribute<T: FromValue>(
         &self,
         attribute: &ast::Attribute,
         required: bool,
@@ -145,7 +147,7 @@ impl<'a> Decoder<'a> {
 
     /// Records an attribute's error. If unset environment variables caused it, they are recorded as warnings
     /// instead.
-    fn refuse(&mut self, attribute: &ast::Attribute, error: Diagnostic) {
+    fn reject(&mut self, attribute: &ast::Attribute, error: Diagnostic) {
         let mut unset = unset::variables(&attribute.value, self.scope);
         unset.retain(|variable| variable.span.overlaps(error.span));
         match unset.is_empty() {
@@ -156,26 +158,28 @@ impl<'a> Decoder<'a> {
 
     /// Handles an attribute whose value is pending. Checks its literals and the types of its references, and
     /// returns a placeholder.
-    fn stand_in<T: FromValue>(&mut self, attribute: &ast::Attribute) -> Option<T> {
+    fn placeholder<T: FromValue>(&mut self, attribute: &ast::Attribute) -> Option<T> {
         let info = TypeInfo::of::<T>();
         if let Some(error) = literal_error(attribute, &info) {
             self.structure.errors.push(error);
-        } else if awaited::is_typed(&attribute.value, self.scope) {
-            match self.value_of(attribute, true) {
-                Ok(example) => return T::stand_in().or(example),
-                Err(error) => self
-                    .refuse(attribute, error.with_help(awaited::meant(&attribute.value, self.scope, &info))),
+        } else if pending::has_known_type(&attribute.value, self.scope) {
+            match self.evaluate_attribute(attribute, true) {
+                Ok(example) => return T::placeholder().or(example),
+                Err(error) => self.reject(
+                    attribute,
+                    error.with_help(pending::suggest_fix(&attribute.value, self.scope, &info)),
+                ),
             }
         }
-        let stand_in = T::stand_in();
-        self.undetermined |= stand_in.is_none();
-        stand_in
+        let placeholder = T::placeholder();
+        self.undetermined |= placeholder.is_none();
+        placeholder
     }
 
-    fn missing(&mut self, kind: &str, name: &str) {
+    fn report_missing(&mut self, kind: &str, name: &str) {
         if !self.structure.misused.iter().any(|misused| misused == name) {
             let message = format!("missing required {kind} {name:?}");
-            self.late.push(Diagnostic::error(self.file, self.header, message));
+            self.deferred_errors.push(Diagnostic::error(self.file, self.header, message));
         }
     }
 
@@ -186,7 +190,7 @@ impl<'a> Decoder<'a> {
             None => {
                 let defaults = if required { None } else { T::defaults() };
                 if defaults.is_none() {
-                    self.missing("block", name);
+                    self.report_missing("block", name);
                 }
                 defaults
             }
@@ -195,7 +199,8 @@ impl<'a> Decoder<'a> {
 
     /// Decodes an optional single block. Returns `Some(None)` if it is absent, and `None` if it is invalid.
     pub fn optional_block<T: Block>(&mut self, name: &str) -> Option<Option<T>> {
-        match self.structure.blocks.iter().find(|(found, _)| found == name).map(|(_, block)| *block) {
+        match self.structure.blocks.iter().find(|(block_name, _)| block_name == name).map(|(_, block)| *block)
+        {
             Some(block) => self.nested(block, T::decode_block).map(Some),
             None => Some(None),
         }
@@ -207,11 +212,11 @@ impl<'a> Decoder<'a> {
             .structure
             .blocks
             .iter()
-            .filter(|(found, _)| found == name)
+            .filter(|(block_name, _)| block_name == name)
             .map(|(_, block)| *block)
             .collect();
         if blocks.is_empty() && required {
-            self.missing("block", name);
+            self.report_missing("block", name);
             return None;
         }
         let decoded: Vec<Option<T>> =
@@ -224,7 +229,7 @@ impl<'a> Decoder<'a> {
         let mut decoded = Vec::new();
         for (name, block) in self.structure.blocks.clone() {
             if let Some(result) = T::decode_variant(&name, block, self.scope) {
-                decoded.push(self.note(block, result));
+                decoded.push(self.record_nested(block, result));
             }
         }
         decoded.into_iter().collect()
@@ -236,10 +241,10 @@ impl<'a> Decoder<'a> {
         decode: impl Fn(&ast::Block, &Scope) -> Result<T, Diagnostics>,
     ) -> Option<T> {
         let result = decode(block, self.scope);
-        self.note(block, result)
+        self.record_nested(block, result)
     }
 
-    fn note<T>(&mut self, block: &ast::Block, result: Result<T, Diagnostics>) -> Option<T> {
+    fn record_nested<T>(&mut self, block: &ast::Block, result: Result<T, Diagnostics>) -> Option<T> {
         result.map_err(|errors| self.nested.push((block.span().start.offset, errors))).ok()
     }
 
@@ -262,10 +267,10 @@ impl<'a> Decoder<'a> {
         match result {
             Ok(()) => Some(value),
             Err(message) => {
-                let unset = unset::variables_behind(&message, self.body, self.scope);
+                let unset = unset::variables_mentioned_in(&message, self.body, self.scope);
                 match unset.is_empty() {
-                    true => self.late.push(Diagnostic::error(self.file, self.header, message)),
-                    false => self.late.extend(unset),
+                    true => self.deferred_errors.push(Diagnostic::error(self.file, self.header, message)),
+                    false => self.deferred_errors.extend(unset),
                 }
                 None
             }

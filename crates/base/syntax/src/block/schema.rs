@@ -27,10 +27,10 @@ impl Schema {
     /// Returns a placeholder for the object that a reference to this block yields, before its value is known.
     /// Fields whose type has no placeholder are null.
     #[must_use]
-    pub fn stand_in(&self) -> Value {
+    pub fn placeholder(&self) -> Value {
         let fields = self.fields.iter().filter(|field| field.kind != FieldKind::Label);
         Value::object(
-            fields.map(|field| (field.name.as_str(), (field.stand_in)().unwrap_or_default())).collect(),
+            fields.map(|field| (field.name.as_str(), (field.placeholder)().unwrap_or_default())).collect(),
         )
     }
 
@@ -62,8 +62,8 @@ pub struct Field {
     pub nested: Option<fn() -> &'static Schema>,
     /// For attributes, the type of the value.
     pub type_info: Option<TypeInfo>,
-    /// For attributes, a placeholder value if the type has one ([`FromValue::stand_in`]).
-    pub stand_in: fn() -> Option<Value>,
+    /// For attributes, a placeholder value if the type has one ([`FromValue::placeholder`]).
+    pub placeholder: fn() -> Option<Value>,
 }
 
 /// The kinds of fields.
@@ -82,7 +82,7 @@ impl Field {
     /// An attribute.
     #[must_use]
     pub fn attribute<T: FromValue + ToValue>(name: &str, default: Option<T>, doc: &'static str) -> Self {
-        let shown = |value: Value| match value {
+        let render_default = |value: Value| match value {
             Value::Null => None,
             // An empty secret has nothing to hide.
             Value::Secret(secret) if secret.is_empty() => Some("\"\"".to_owned()),
@@ -93,12 +93,12 @@ impl Field {
             kind: FieldKind::Attribute,
             type_name: T::type_name(),
             required: default.is_none(),
-            default: default.as_ref().map(ToValue::to_value).and_then(shown),
+            default: default.as_ref().map(ToValue::to_value).and_then(render_default),
             doc,
             repeated: false,
             nested: None,
             type_info: Some(TypeInfo::of::<T>()),
-            stand_in: || T::stand_in().map(|example| example.to_value()),
+            placeholder: || T::placeholder().map(|example| example.to_value()),
         }
     }
 
@@ -115,7 +115,7 @@ impl Field {
             repeated: false,
             nested: Some(T::schema),
             type_info: None,
-            stand_in: || None,
+            placeholder: || None,
         }
     }
 
@@ -138,7 +138,7 @@ impl Field {
             repeated: false,
             nested: None,
             type_info: Some(TypeInfo::of::<T>()),
-            stand_in: || None,
+            placeholder: || None,
         }
     }
 }

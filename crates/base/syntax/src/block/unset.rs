@@ -15,68 +15,68 @@ const NOT_SET: &str = "not set";
 /// intentional.
 #[must_use]
 pub fn unset_variables(block: &Block, scope: &Scope) -> Vec<Diagnostic> {
-    let mut search = Search { scope, is_meant_empty, found: Vec::new() };
+    let mut search = UnsetVariableSearch { scope, allows_empty, warnings: Vec::new() };
     search.body(&block.body);
-    search.found.retain(|variable| variable.message.ends_with(NOT_SET));
-    search.found
+    search.warnings.retain(|variable| variable.message.ends_with(NOT_SET));
+    search.warnings
 }
 
 /// Returns whether the expression handles an unset variable explicitly.
-fn is_meant_empty(expr: &Expr, function: Option<&str>, _: &Scope) -> bool {
+fn allows_empty(expr: &Expr, function: Option<&str>, _: &Scope) -> bool {
     matches!(&expr.kind, ExprKind::Binary(binary) if matches!(binary.operator, BinaryOp::Equal | BinaryOp::NotEqual))
         || function == Some("coalesce")
 }
 
 /// A warning for each unset variable that the expression's value depends on.
 pub(super) fn variables(expr: &Expr, scope: &Scope) -> Vec<Diagnostic> {
-    let has_another = |expr: &Expr, function: Option<&str>, scope: &Scope| {
+    let has_fallback = |expr: &Expr, function: Option<&str>, scope: &Scope| {
         // A fallback provides a value.
         function == Some("coalesce") && evaluate(expr, scope).is_ok_and(|value| !is_empty(&value))
     };
-    let mut search = Search { scope, is_meant_empty: has_another, found: Vec::new() };
+    let mut search = UnsetVariableSearch { scope, allows_empty: has_fallback, warnings: Vec::new() };
     search.expression(expr);
-    search.found
+    search.warnings
 }
 
 /// Returns warnings for the unset variables in those attributes of a body and its blocks that a validation
 /// `message` mentions.
-pub(super) fn variables_behind(message: &str, body: &Body, scope: &Scope) -> Vec<Diagnostic> {
-    let named = |name: &str| {
+pub(super) fn variables_mentioned_in(message: &str, body: &Body, scope: &Scope) -> Vec<Diagnostic> {
+    let is_mentioned = |name: &str| {
         message
             .split(|character: char| character != '_' && !character.is_alphanumeric())
             .any(|word| word == name)
     };
-    let of_statement = |statement: &Stmt| match statement {
-        Stmt::Attribute(attribute) if named(&attribute.name.name) => {
+    let in_statement = |statement: &Stmt| match statement {
+        Stmt::Attribute(attribute) if is_mentioned(&attribute.name.name) => {
             variables_of_fields(message, &attribute.value, scope)
         }
         Stmt::Attribute(_) => Vec::new(),
-        Stmt::Block(block) => variables_behind(message, &block.body, scope),
+        Stmt::Block(block) => variables_mentioned_in(message, &block.body, scope),
     };
-    body.statements.iter().flat_map(of_statement).collect()
+    body.statements.iter().flat_map(in_statement).collect()
 }
 
 /// If the message mentions fields of an object, only those fields are searched.
 fn variables_of_fields(message: &str, expr: &Expr, scope: &Scope) -> Vec<Diagnostic> {
     let ExprKind::Object(fields) = &expr.kind else { return variables(expr, scope) };
-    let mut named =
+    let mut mentioned =
         fields.iter().filter(|field| message.contains(&format!("{:?}", field.key.name))).peekable();
-    match named.peek() {
-        Some(_) => named.flat_map(|field| variables(&field.value, scope)).collect(),
+    match mentioned.peek() {
+        Some(_) => mentioned.flat_map(|field| variables(&field.value, scope)).collect(),
         None => variables(expr, scope),
     }
 }
 
 /// Looks for calls of `sys.env` whose variable is not set.
-struct Search<'a, F> {
+struct UnsetVariableSearch<'a, F> {
     scope: &'a Scope,
     /// Returns whether an empty string is intentional in an expression. The second argument is the function
     /// name if the expression is a call.
-    is_meant_empty: F,
-    found: Vec<Diagnostic>,
+    allows_empty: F,
+    warnings: Vec<Diagnostic>,
 }
 
-impl<F: Fn(&Expr, Option<&str>, &Scope) -> bool> Search<'_, F> {
+impl<F: Fn(&Expr, Option<&str>, &Scope) -> bool> UnsetVariableSearch<'_, F> {
     fn body(&mut self, body: &Body) {
         for statement in &body.statements {
             match statement {
@@ -91,7 +91,7 @@ impl<F: Fn(&Expr, Option<&str>, &Scope) -> bool> Search<'_, F> {
             ExprKind::Call(function, _) => function_name(function, self.scope),
             _ => None,
         };
-        if (self.is_meant_empty)(expr, function.as_deref(), self.scope) {
+        if (self.allows_empty)(expr, function.as_deref(), self.scope) {
             return;
         }
         match &expr.kind {
@@ -108,7 +108,8 @@ impl<F: Fn(&Expr, Option<&str>, &Scope) -> bool> Search<'_, F> {
                 [&binary.left, &binary.right].into_iter().for_each(|part| self.expression(part))
             }
             ExprKind::Call(_, arguments) if function.as_deref() == Some("sys.env") => {
-                self.found.extend(arguments.first().and_then(|name| unset(expr, name, self.scope)));
+                self.warnings
+                    .extend(arguments.first().and_then(|name| unset_warning(expr, name, self.scope)));
             }
             ExprKind::Call(_, arguments) => arguments.iter().for_each(|argument| self.expression(argument)),
         }
@@ -122,7 +123,7 @@ fn function_name(function: &Expr, scope: &Scope) -> Option<String> {
     }
 }
 
-fn unset(call: &Expr, name: &Expr, scope: &Scope) -> Option<Diagnostic> {
+fn unset_warning(call: &Expr, name: &Expr, scope: &Scope) -> Option<Diagnostic> {
     let name = evaluate(name, scope).ok()?;
     let name = name.as_str()?;
     let state = match environment_variable(name) {

@@ -32,8 +32,8 @@ impl<T: FromValue> FromValue for Vec<T> {
     }
 
     /// The placeholder has one element, because validation hooks may require a non-empty list.
-    fn stand_in() -> Option<Self> {
-        Some(vec![T::stand_in()?])
+    fn placeholder() -> Option<Self> {
+        Some(vec![T::placeholder()?])
     }
 }
 
@@ -98,8 +98,8 @@ impl<T: FromValue> FromValue for Option<T> {
         T::choices()
     }
 
-    fn stand_in() -> Option<Self> {
-        T::stand_in().map(Some)
+    fn placeholder() -> Option<Self> {
+        T::placeholder().map(Some)
     }
 }
 

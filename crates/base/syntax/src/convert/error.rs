@@ -48,7 +48,7 @@ impl ValueError {
     /// `expected capsule("name"), got string`
     #[must_use]
     pub fn expected_capsule(type_name: &str, got: &Value) -> Self {
-        Self::custom(format!("expected capsule({type_name:?}), got {}", got.described()))
+        Self::custom(format!("expected capsule({type_name:?}), got {}", got.describe_type()))
     }
 
     /// `does not have field named "name"`

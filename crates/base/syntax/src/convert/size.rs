@@ -65,8 +65,8 @@ fn scale(unit: &str) -> Option<f64> {
     if prefix.is_empty() {
         return (unit == "B").then_some(1.0);
     }
-    let at = SCALES.find(prefix).filter(|_| prefix.len() == 1)?;
-    Some(1024_f64.powi(at as i32 + 1))
+    let index = SCALES.find(prefix).filter(|_| prefix.len() == 1)?;
+    Some(1024_f64.powi(index as i32 + 1))
 }
 
 #[cfg(test)]

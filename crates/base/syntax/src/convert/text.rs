@@ -25,7 +25,7 @@ pub fn text_from_value(value: &Value) -> Result<Cow<'_, str>, ValueError> {
             .map_err(|_| ValueError::custom("is not valid UTF-8 text")),
         Value::Secret(_) => Err(ValueError::custom(SECRET_TO_TEXT)),
         Value::OptionalSecret(optional) => {
-            optional.shown().map(Cow::Borrowed).ok_or_else(|| ValueError::custom(SECRET_TO_TEXT))
+            optional.as_plain().map(Cow::Borrowed).ok_or_else(|| ValueError::custom(SECRET_TO_TEXT))
         }
         other => Err(ValueError::mismatch("string", other)),
     }
@@ -190,7 +190,7 @@ macro_rules! impl_text_value {
 ///
 /// ```
 /// syntax::text_enum! {
-///     /// What to do with a label.
+///     /// EventKind to do with a label.
 ///     pub enum Action {
 ///         /// Keeps it.
 ///         Keep = "keep",

@@ -11,7 +11,7 @@ use crate::position::Span;
 pub(crate) type Failure = Box<Diagnostic>;
 
 /// The maximum length of an expression in a message. The excerpt shows the whole expression.
-const MAX_SHOWN: usize = 120;
+const MAX_QUOTED_CHARS: usize = 120;
 
 /// Creates an error at `span`.
 pub(crate) fn fail(expr: &Expr, span: Span, message: impl Into<String>) -> Failure {
@@ -20,15 +20,15 @@ pub(crate) fn fail(expr: &Expr, span: Span, message: impl Into<String>) -> Failu
 
 /// Creates an error that quotes the expression, followed by `reason`.
 pub(crate) fn fail_on(expr: &Expr, reason: &str) -> Failure {
-    fail(expr, expr.span, format!("{} {reason}", shown(expr)))
+    fail(expr, expr.span, format!("{} {reason}", quote_expression(expr)))
 }
 
 /// Creates a conversion error, such as `key_value.object.field1[2] should be number, got string`. The span is
 /// narrowed to the offending part as far as the path leads through literals.
 pub(crate) fn conversion_error(expr: &Expr, error: &ValueError) -> Diagnostic {
-    let (part, path) = narrowed(expr, error.path());
+    let (part, path) = narrow_to_path(expr, error.path());
     let path: String = path.iter().map(ToString::to_string).collect();
-    let value = shown(part);
+    let value = quote_expression(part);
     // Errors of enum types quote the value themselves, for callers that do not. Avoid repeating it.
     let reason = error.reason();
     let reason = reason.strip_prefix(&*value).and_then(|rest| rest.strip_prefix(' ')).unwrap_or(&reason);
@@ -38,7 +38,7 @@ pub(crate) fn conversion_error(expr: &Expr, error: &ValueError) -> Diagnostic {
 
 /// Like [`conversion_error`], in the wording of the static check.
 pub(crate) fn static_error(expr: &Expr, error: &ValueError) -> Diagnostic {
-    let (part, _) = narrowed(expr, error.path());
+    let (part, _) = narrow_to_path(expr, error.path());
     Diagnostic::error(&part.file, part.span, error.static_reason())
 }
 
@@ -48,7 +48,7 @@ pub(crate) fn secret_error(name: &str, expr: &Expr, error: &ValueError) -> Diagn
     Diagnostic::error(&expr.file, expr.span, format!("{name}{path} {}", error.reason()))
 }
 
-fn narrowed<'a, 'p>(mut expr: &'a Expr, mut path: &'p [PathSegment]) -> (&'a Expr, &'p [PathSegment]) {
+fn narrow_to_path<'a, 'p>(mut expr: &'a Expr, mut path: &'p [PathSegment]) -> (&'a Expr, &'p [PathSegment]) {
     loop {
         let inner = match (&expr.kind, path.first()) {
             (ExprKind::Paren(inner), Some(_)) => {
@@ -67,9 +67,9 @@ fn narrowed<'a, 'p>(mut expr: &'a Expr, mut path: &'p [PathSegment]) -> (&'a Exp
     }
 }
 
-fn shown(expr: &Expr) -> String {
+fn quote_expression(expr: &Expr) -> String {
     let text = masked(&expression_text(expr));
     let first = text.lines().next().unwrap_or_default();
-    let cut: String = first.chars().take(MAX_SHOWN).collect();
-    if cut.len() < text.len() { format!("{cut} …") } else { text }
+    let truncated: String = first.chars().take(MAX_QUOTED_CHARS).collect();
+    if truncated.len() < text.len() { format!("{truncated} …") } else { text }
 }

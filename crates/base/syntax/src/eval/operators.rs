@@ -7,14 +7,14 @@ use crate::ast::{BinaryExpr, BinaryOp, Expr};
 use crate::value::{Number, OptionalSecret, Secret, Value};
 
 pub(super) fn binary(expr: &BinaryExpr, left: Value, right: Value) -> Result<Value, Failure> {
-    let (left, right) = meet(left, right);
+    let (left, right) = coerce_secrets(left, right);
     match expr.operator {
         BinaryOp::Equal => return Ok(Value::Bool(left == right)),
         BinaryOp::NotEqual => return Ok(Value::Bool(left != right)),
         _ => {}
     }
-    accepted(expr.operator, &expr.left, &left)?;
-    accepted(expr.operator, &expr.right, &right)?;
+    check_operand(expr.operator, &expr.left, &left)?;
+    check_operand(expr.operator, &expr.right, &right)?;
     match (&left, &right) {
         (Value::Bool(left), Value::Bool(right)) => Ok(Value::Bool(match expr.operator {
             BinaryOp::Or => *left || *right,
@@ -22,20 +22,20 @@ pub(super) fn binary(expr: &BinaryExpr, left: Value, right: Value) -> Result<Val
         })),
         (Value::Number(left), Value::Number(right)) => numbers(expr, *left, *right),
         (Value::String(left), Value::String(right)) => match expr.operator {
-            BinaryOp::Add => joined(expr, left, right).map(|text| Value::String(text.into())),
-            operator => Ok(Value::Bool(holds(operator, Some(left.cmp(right))))),
+            BinaryOp::Add => concat_strings(expr, left, right).map(|text| Value::String(text.into())),
+            operator => Ok(Value::Bool(matches_ordering(operator, Some(left.cmp(right))))),
         },
         (Value::Secret(left), Value::Secret(right)) => {
-            joined(expr, left.expose(), right.expose()).map(|text| Value::Secret(Secret::new(text)))
+            concat_strings(expr, left.expose(), right.expose()).map(|text| Value::Secret(Secret::new(text)))
         }
         (Value::OptionalSecret(left), Value::OptionalSecret(right)) => {
-            let text = joined(expr, left.expose(), right.expose())?;
+            let text = concat_strings(expr, left.expose(), right.expose())?;
             let hidden = left.is_secret() || right.is_secret();
             let optional = if hidden { OptionalSecret::hidden(text) } else { OptionalSecret::plain(text) };
             Ok(Value::OptionalSecret(optional))
         }
         (Value::Capsule(_), Value::Capsule(_)) => {
-            Err(fail_on(&expr.left, &format!("cannot be added: {}", left.described())))
+            Err(fail_on(&expr.left, &format!("cannot be added: {}", left.describe_type())))
         }
         _ if left.kind() == "string" && right.kind() == "string" => {
             Err(fail_on(&expr.left, "is bytes; assign it to a string before using it with operators"))
@@ -45,7 +45,7 @@ pub(super) fn binary(expr: &BinaryExpr, left: Value, right: Value) -> Result<Val
 }
 
 /// Coerces the operands to a common kind if one of them is a secret.
-fn meet(left: Value, right: Value) -> (Value, Value) {
+fn coerce_secrets(left: Value, right: Value) -> (Value, Value) {
     use Value::{OptionalSecret as Optional, Secret as Hidden, String as Text};
     match (left, right) {
         (Hidden(left), Text(right)) => (Hidden(left), Hidden(Secret::new(right))),
@@ -76,7 +76,7 @@ const fn kinds(operator: BinaryOp) -> &'static [&'static str] {
     }
 }
 
-fn accepted(operator: BinaryOp, operand: &Expr, value: &Value) -> Result<(), Failure> {
+fn check_operand(operator: BinaryOp, operand: &Expr, value: &Value) -> Result<(), Failure> {
     let kinds = kinds(operator);
     if kinds.contains(&value.kind()) {
         return Ok(());
@@ -95,7 +95,7 @@ fn accepted(operator: BinaryOp, operand: &Expr, value: &Value) -> Result<(), Fai
 fn numbers(expr: &BinaryExpr, left: Number, right: Number) -> Result<Value, Failure> {
     match expr.operator {
         BinaryOp::Less | BinaryOp::LessOrEqual | BinaryOp::Greater | BinaryOp::GreaterOrEqual => {
-            Ok(Value::Bool(holds(expr.operator, left.partial_cmp(&right))))
+            Ok(Value::Bool(matches_ordering(expr.operator, left.partial_cmp(&right))))
         }
         operator => arithmetic::apply(left, operator, right)
             .map(Value::Number)
@@ -103,7 +103,7 @@ fn numbers(expr: &BinaryExpr, left: Number, right: Number) -> Result<Value, Fail
     }
 }
 
-fn holds(operator: BinaryOp, order: Option<Ordering>) -> bool {
+fn matches_ordering(operator: BinaryOp, order: Option<Ordering>) -> bool {
     order.is_some_and(|order| match operator {
         BinaryOp::Less => order.is_lt(),
         BinaryOp::LessOrEqual => order.is_le(),
@@ -112,7 +112,7 @@ fn holds(operator: BinaryOp, order: Option<Ordering>) -> bool {
     })
 }
 
-fn joined(expr: &BinaryExpr, left: &str, right: &str) -> Result<String, Failure> {
+fn concat_strings(expr: &BinaryExpr, left: &str, right: &str) -> Result<String, Failure> {
     if left.len() + right.len() > MAX_TEXT_BYTES {
         return Err(fail_on(&expr.left, &format!("result exceeds {MAX_TEXT_BYTES} bytes")));
     }

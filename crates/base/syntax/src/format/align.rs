@@ -27,14 +27,14 @@ pub(super) fn align(rows: Vec<Row>) -> String {
 }
 
 fn write_section(rows: &[Row], text: &mut String) {
-    for (row, widths) in rows.iter().zip(&measured(rows)) {
+    for (row, widths) in rows.iter().zip(&cell_widths(rows)) {
         write_row(row, widths, text);
     }
 }
 
 /// Computes the widths of each row's terminated cells. It uses a work list instead of recursion, because a
 /// row may have thousands of cells.
-fn measured(rows: &[Row]) -> Vec<Vec<usize>> {
+fn cell_widths(rows: &[Row]) -> Vec<Vec<usize>> {
     let mut widths: Vec<Vec<usize>> = rows.iter().map(|row| Vec::with_capacity(row.cells.len())).collect();
     let mut todo = vec![(0..rows.len(), 0)];
     while let Some((range, column)) = todo.pop() {

@@ -16,15 +16,15 @@ impl Walker<'_> {
             ExprKind::Object(fields) => self.object(fields, expr.span),
             ExprKind::Access(value, name) => {
                 self.expression(value);
-                self.keep_apart_from_dot(value);
-                self.pieces.glued(".");
+                self.separate_from_dot(value);
+                self.pieces.adjacent_text(".");
                 self.pieces.text(&*name.name, name.span.start, name.span.end);
             }
             ExprKind::Index(value, index) => {
                 self.expression(value);
-                self.pieces.glued("[");
+                self.pieces.adjacent_text("[");
                 self.expression(index);
-                self.closer("]", expr.span);
+                self.closing_delimiter("]", expr.span);
             }
             ExprKind::Call(function, arguments) => {
                 self.expression(function);
@@ -45,13 +45,13 @@ impl Walker<'_> {
             ExprKind::Paren(inner) => {
                 self.pieces.text("(", start, after(start));
                 self.expression(inner);
-                self.closer(")", expr.span);
+                self.closing_delimiter(")", expr.span);
             }
         }
     }
 
     /// `1 .x` must not become the float `1.`.
-    fn keep_apart_from_dot(&mut self, value: &Expr) {
+    fn separate_from_dot(&mut self, value: &Expr) {
         if matches!(&value.kind, ExprKind::Literal(Literal { kind: LiteralKind::Number, .. })) {
             self.pieces.space(Space::Blank);
         }
@@ -72,19 +72,19 @@ impl Walker<'_> {
             }
             self.expression(item);
             if index + 1 < items.len() {
-                self.pieces.glued(",");
+                self.pieces.adjacent_text(",");
             }
             if breaks {
                 self.pieces.space(Space::Unindent);
             }
         }
         if !items.is_empty() && before(span.end).line != line {
-            self.pieces.glued(",");
+            self.pieces.adjacent_text(",");
             self.pieces.space(Space::Indent);
             self.pieces.space(Space::Break);
             self.pieces.space(Space::Unindent);
         }
-        self.closer("]", span);
+        self.closing_delimiter("]", span);
     }
 
     fn object(&mut self, fields: &[ObjectField], span: Span) {
@@ -96,7 +96,7 @@ impl Walker<'_> {
             let key = field.key.span;
             if key.start.line != line {
                 // Alignment does not continue past a multi-line value.
-                let short = previous.is_some_and(|previous| !self.takes_lines(&previous.value));
+                let short = previous.is_some_and(|previous| !self.is_multiline(&previous.value));
                 self.pieces.space(if short { Space::Line } else { Space::Break });
             } else if index > 0 {
                 self.pieces.space(Space::Blank);
@@ -104,16 +104,16 @@ impl Walker<'_> {
             line = key.end.line;
             self.field(field);
             if index + 1 < fields.len() {
-                self.pieces.glued(",");
+                self.pieces.adjacent_text(",");
             }
             previous = Some(field);
         }
         if !fields.is_empty() && before(span.end).line != line {
-            self.pieces.glued(",");
+            self.pieces.adjacent_text(",");
             self.pieces.space(Space::Break);
         }
         self.pieces.space(Space::Unindent);
-        self.closer("}", span);
+        self.closing_delimiter("}", span);
     }
 
     fn field(&mut self, field: &ObjectField) {
@@ -121,13 +121,13 @@ impl Walker<'_> {
             field.literal.as_ref().map_or_else(|| field.key.name.to_string(), |literal| key_text(literal));
         self.pieces.text(key, field.key.span.start, field.key.span.end);
         self.pieces.space(Space::Cell);
-        self.pieces.glued("=");
+        self.pieces.adjacent_text("=");
         self.pieces.space(Space::Blank);
         self.expression(&field.value);
     }
 
     fn arguments(&mut self, arguments: &[Expr], open: Position, span: Span) {
-        self.pieces.glued("(");
+        self.pieces.adjacent_text("(");
         let mut line = open.line;
         for (index, argument) in arguments.iter().enumerate() {
             let breaks = argument.span.start.line != line;
@@ -138,7 +138,7 @@ impl Walker<'_> {
             }
             self.expression(argument);
             if index + 1 < arguments.len() {
-                self.pieces.glued(",");
+                self.pieces.adjacent_text(",");
                 self.pieces.space(Space::Blank);
             }
             if breaks {
@@ -146,14 +146,14 @@ impl Walker<'_> {
             }
         }
         if !arguments.is_empty() && before(span.end).line != line {
-            self.pieces.glued(",");
+            self.pieces.adjacent_text(",");
             self.pieces.space(Space::Break);
         }
-        self.closer(")", span);
+        self.closing_delimiter(")", span);
     }
 
     /// Returns whether the formatted expression spans several lines.
-    pub(super) fn takes_lines(&self, expr: &Expr) -> bool {
+    pub(super) fn is_multiline(&self, expr: &Expr) -> bool {
         self.comment_breaks(expr.span) || breaks(expr)
     }
 }

@@ -61,7 +61,7 @@ impl Pieces {
     }
 
     /// Adds text that directly follows the previous piece.
-    pub fn glued(&mut self, text: &str) {
+    pub fn adjacent_text(&mut self, text: &str) {
         let end = self.list.last().map_or_else(Position::default, |piece| piece.end);
         self.text(text, end, end);
     }

@@ -16,7 +16,7 @@ impl<'a> Walker<'a> {
         walker.pieces.list
     }
 
-    pub fn expression_alone(expr: &Expr) -> Vec<Piece> {
+    pub fn standalone_expression(expr: &Expr) -> Vec<Piece> {
         let mut walker = Walker { pieces: Pieces::default(), comments: &[] };
         walker.expression(expr);
         walker.pieces.list
@@ -31,12 +31,12 @@ impl<'a> Walker<'a> {
                     self.pieces.space(Space::Break);
                 }
             }
-            let long = match statement {
+            let multiline = match statement {
                 Stmt::Attribute(attribute) => self.attribute(attribute),
                 Stmt::Block(block) => self.block(block),
             };
             // Alignment does not continue past a multi-line statement.
-            self.pieces.space(if long { Space::Break } else { Space::Line });
+            self.pieces.space(if multiline { Space::Break } else { Space::Line });
             previous = Some(statement);
         }
     }
@@ -46,17 +46,17 @@ impl<'a> Walker<'a> {
         let name = &attribute.name;
         self.pieces.text(&*name.name, name.span.start, name.span.end);
         self.pieces.space(Space::Cell);
-        self.pieces.glued("=");
+        self.pieces.adjacent_text("=");
         self.pieces.space(Space::Blank);
         self.expression(&attribute.value);
-        self.takes_lines(&attribute.value)
+        self.is_multiline(&attribute.value)
     }
 
     /// Adds a block and returns whether it spans several lines.
     fn block(&mut self, block: &Block) -> bool {
         for (index, part) in block.name.iter().enumerate() {
             if index > 0 {
-                self.pieces.glued(".");
+                self.pieces.adjacent_text(".");
             }
             self.pieces.text(&*part.name, part.span.start, part.span.end);
         }
@@ -76,12 +76,12 @@ impl<'a> Walker<'a> {
             self.statements(&block.body);
         }
         self.pieces.space(Space::Unindent);
-        self.closer("}", block.body.span);
+        self.closing_delimiter("}", block.body.span);
         !empty || self.comment_breaks(block.body.span)
     }
 
     /// Adds the closing delimiter, which is the last character of `span`.
-    pub fn closer(&mut self, text: &str, span: Span) {
+    pub fn closing_delimiter(&mut self, text: &str, span: Span) {
         self.pieces.text(text, before(span.end), span.end);
     }
 

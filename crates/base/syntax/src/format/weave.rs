@@ -48,9 +48,9 @@ impl Gap {
         let first = self.space.iter().position(|space| !is_indentation(*space));
         match first {
             Some(first) if !std::mem::replace(&mut self.entered, true) => {
-                let mut taken: Vec<Space> = self.space.drain(..=first).collect();
-                taken.pop();
-                taken
+                let mut indentation: Vec<Space> = self.space.drain(..=first).collect();
+                indentation.pop();
+                indentation
             }
             _ => Vec::new(),
         }
@@ -63,7 +63,7 @@ struct Weaver {
     row: Row,
     cell: Cell,
     /// Whether the row is empty, without even its indentation.
-    fresh: bool,
+    at_row_start: bool,
     started: bool,
     indent: usize,
     /// The source line on which the last text ended.
@@ -116,7 +116,7 @@ impl Weaver {
     fn space(&mut self, space: Space) {
         match space {
             Space::Blank => {
-                self.indented();
+                self.write_indent();
                 self.cell.text.push(' ');
             }
             Space::Cell => self.end_cell(false),
@@ -128,8 +128,8 @@ impl Weaver {
     }
 
     /// Writes the indentation if nothing is on the row yet.
-    fn indented(&mut self) {
-        if std::mem::take(&mut self.fresh) || !self.started {
+    fn write_indent(&mut self) {
+        if std::mem::take(&mut self.at_row_start) || !self.started {
             self.started = true;
             for _ in 0..self.indent {
                 self.row.cells.push(Cell { text: String::new(), counts_if_empty: true });
@@ -138,13 +138,13 @@ impl Weaver {
     }
 
     fn text(&mut self, text: &str, end_line: u32) {
-        self.indented();
+        self.write_indent();
         self.cell.text.push_str(text);
         self.line = end_line;
     }
 
     fn end_cell(&mut self, counts_if_empty: bool) {
-        self.indented();
+        self.write_indent();
         let cell = std::mem::take(&mut self.cell);
         self.row.cells.push(Cell { counts_if_empty, ..cell });
     }
@@ -154,7 +154,7 @@ impl Weaver {
         self.row.cells.push(cell);
         self.row.ends_columns = ends_columns;
         self.rows.push(std::mem::take(&mut self.row));
-        self.fresh = true;
+        self.at_row_start = true;
     }
 
     fn finish(mut self) -> Vec<Row> {

@@ -1,6 +1,6 @@
 //! Lexes and decodes number and string literals.
 
-use super::{Lexer, described};
+use super::{Lexer, describe_char};
 use crate::diagnostics::Diagnostic;
 use crate::position::{Position, Span};
 use crate::token::TokenKind;
@@ -95,7 +95,7 @@ impl Lexer<'_> {
             let Some(next) = self.peek() else { return self.error(start, "escape sequence not terminated") };
             let Some(digit) = next.to_digit(radix) else {
                 return self
-                    .error(start, format!("illegal character {} in escape sequence", described(next)));
+                    .error(start, format!("illegal character {} in escape sequence", describe_char(next)));
             };
             code = code.wrapping_mul(radix).wrapping_add(digit);
             self.bump();

@@ -46,7 +46,7 @@ impl Parser<'_> {
                 break;
             }
             if !self.at(TokenKind::Comma) {
-                self.helped(|| help.map(str::to_owned), |parser| parser.error_here(no_comma));
+                self.with_help(|| help.map(str::to_owned), |parser| parser.error_here(no_comma));
             }
             self.advance();
         }

@@ -55,12 +55,12 @@ impl Parser<'_> {
             TokenKind::Assign => self.attribute(header).map(Stmt::Attribute),
             TokenKind::LeftBrace => Some(Stmt::Block(self.block(header))),
             other => {
-                let wanted = if header.name.len() == 1 && header.label.is_none() {
+                let expected = if header.name.len() == 1 && header.label.is_none() {
                     "attribute assignment or block body"
                 } else {
                     "block body"
                 };
-                self.error_here(format!("expected {wanted}, got {}", other.as_str()));
+                self.error_here(format!("expected {expected}, got {}", other.as_str()));
                 self.skip_until(|kind| kind == TokenKind::Identifier);
                 None
             }
@@ -136,7 +136,7 @@ impl Parser<'_> {
         let statements = self.nested(|_| Vec::new(), |parser| parser.statements(TokenKind::RightBrace));
         let unclosed =
             || Some(format!("the block that starts on line {} is not closed", open.span.start.line));
-        let close = self.helped(unclosed, |parser| parser.expect(TokenKind::RightBrace));
+        let close = self.with_help(unclosed, |parser| parser.expect(TokenKind::RightBrace));
         let span = open.span.to(close.span);
         Block {
             name: header.name,

@@ -14,17 +14,17 @@ impl<'a> Arguments<'a> {
     }
 
     /// Returns exactly `N` strings.
-    pub fn texts<const N: usize>(self) -> Result<[String; N], CallError> {
+    pub fn strings<const N: usize>(self) -> Result<[String; N], CallError> {
         self.values::<N>()?;
-        let mut texts = [const { String::new() }; N];
-        for (index, text) in texts.iter_mut().enumerate() {
+        let mut strings = [const { String::new() }; N];
+        for (index, text) in strings.iter_mut().enumerate() {
             *text = self.get(index)?;
         }
-        Ok(texts)
+        Ok(strings)
     }
 
     /// Returns all arguments as strings.
-    pub fn all_texts(self) -> Result<Vec<String>, CallError> {
+    pub fn all_strings(self) -> Result<Vec<String>, CallError> {
         (0..self.0.len()).map(|index| self.get(index)).collect()
     }
 

@@ -50,10 +50,12 @@ pub(super) fn combine_maps(arguments: Arguments<'_>) -> Result<Value, CallError>
     let passthrough = if arguments.0.len() == 4 { arguments.flag(3)? } else { false };
 
     let mut combined = Vec::new();
-    for (index, one) in left.iter().enumerate() {
-        for other in &right {
-            if keys.iter().all(|key| one.get(key).zip(other.get(key)).is_some_and(|(a, b)| same(a, b))) {
-                combined.push(merged(one, other));
+    for (index, left_object) in left.iter().enumerate() {
+        for right_object in &right {
+            if keys.iter().all(|key| {
+                left_object.get(key).zip(right_object.get(key)).is_some_and(|(a, b)| strictly_equal(a, b))
+            }) {
+                combined.push(merge(left_object, right_object));
             } else if passthrough {
                 combined.extend(arguments.array(0)?.get(index).cloned());
             }
@@ -66,7 +68,7 @@ pub(super) fn combine_maps(arguments: Arguments<'_>) -> Result<Value, CallError>
 }
 
 /// Compares like `==`, except that numbers of different kinds are unequal.
-fn same(left: &Value, right: &Value) -> bool {
+fn strictly_equal(left: &Value, right: &Value) -> bool {
     match (left, right) {
         (Value::Number(Number::Int(left)), Value::Number(Number::Int(right))) => left == right,
         (Value::Number(Number::Uint(left)), Value::Number(Number::Uint(right))) => left == right,
@@ -76,7 +78,7 @@ fn same(left: &Value, right: &Value) -> bool {
     }
 }
 
-fn merged(left: &Object, right: &Object) -> Value {
+fn merge(left: &Object, right: &Object) -> Value {
     let fields = left.iter().chain(right.iter());
     object_from(fields.map(|(name, value)| (name.to_string(), value.clone())))
 }
@@ -91,22 +93,22 @@ pub(super) fn group_by(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let drop_missing = arguments.flag(2)?;
 
     let mut groups: Vec<(Arc<str>, Vec<Value>)> = Vec::new();
-    let mut places: HashMap<Arc<str>, usize> = HashMap::new();
+    let mut group_indices: HashMap<Arc<str>, usize> = HashMap::new();
     for (index, object) in objects.into_iter().enumerate() {
         let name = match object.get(key) {
             Some(Value::String(name)) => name.clone(),
-            Some(other) => {
-                let error = ValueError::mismatch("string", other).in_field(key).at_index(index);
+            Some(other_value) => {
+                let error = ValueError::mismatch("string", other_value).in_field(key).at_index(index);
                 return Err(CallError::Argument { index: 0, error });
             }
             None if drop_missing => continue,
             None => "".into(),
         };
-        let place = *places.entry(name.clone()).or_insert_with(|| {
+        let group_index = *group_indices.entry(name.clone()).or_insert_with(|| {
             groups.push((name, Vec::new()));
             groups.len() - 1
         });
-        groups[place].1.push(Value::Object(object));
+        groups[group_index].1.push(Value::Object(object));
     }
     let group = |(name, items)| {
         object_from([(key.to_owned(), Value::String(name)), ("items".to_owned(), Value::array(items))])

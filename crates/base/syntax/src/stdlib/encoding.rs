@@ -25,7 +25,7 @@ pub(super) fn from_url_base64(arguments: Arguments<'_>) -> Result<Value, CallErr
 }
 
 fn decoded(engine: &GeneralPurpose, arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [encoded] = arguments.texts()?;
+    let [encoded] = arguments.strings()?;
     // Line breaks are ignored, as in Go.
     let encoded: String = encoded.chars().filter(|character| !matches!(character, '\r' | '\n')).collect();
     match engine.decode(encoded) {
@@ -55,7 +55,7 @@ fn encoded(engine: &GeneralPurpose, arguments: Arguments<'_>) -> Result<Value, C
 
 /// `url_encode(text)`: form encoding, a space becomes `+`.
 pub(super) fn url_encode(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [plain] = arguments.texts()?;
+    let [plain] = arguments.strings()?;
     let mut encoded = String::with_capacity(plain.len());
     for byte in plain.bytes() {
         match byte {
@@ -70,24 +70,24 @@ pub(super) fn url_encode(arguments: Arguments<'_>) -> Result<Value, CallError> {
 
 /// `url_decode(text)`: form encoding, `+` becomes a space.
 pub(super) fn url_decode(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [encoded] = arguments.texts()?;
+    let [encoded] = arguments.strings()?;
     let mut bytes = Vec::with_capacity(encoded.len());
     let mut rest = encoded.as_str();
     while let Some((plain, escape)) = rest.split_once('%') {
-        bytes.extend(plain.bytes().map(unplus));
+        bytes.extend(plain.bytes().map(plus_to_space));
         let digits = escape.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
         let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
         let Some(byte) = byte else {
-            let shown: String = escape.chars().take(2).collect();
-            return Err(bad_argument(0, format!("invalid URL escape \"%{shown}\"")));
+            let invalid_digits: String = escape.chars().take(2).collect();
+            return Err(bad_argument(0, format!("invalid URL escape \"%{invalid_digits}\"")));
         };
         bytes.push(byte);
         rest = escape.get(2..).unwrap_or_default();
     }
-    bytes.extend(rest.bytes().map(unplus));
+    bytes.extend(rest.bytes().map(plus_to_space));
     Ok(text(bytes))
 }
 
-const fn unplus(byte: u8) -> u8 {
+const fn plus_to_space(byte: u8) -> u8 {
     if byte == b'+' { b' ' } else { byte }
 }

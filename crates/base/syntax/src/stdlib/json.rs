@@ -9,13 +9,13 @@ use crate::value::{CallError, Number, Value};
 
 /// `from_json(text)`: all numbers are floats, as in Alloy.
 pub(super) fn from_json(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [text] = arguments.texts()?;
-    let json = parsed(&text)?;
+    let [text] = arguments.strings()?;
+    let json = parse_json(&text)?;
     Ok(value(json, &|number| Number::Float(number.as_f64().unwrap_or_default())))
 }
 
 /// Parses JSON, at most 128 levels deep.
-pub(super) fn parsed(text: &str) -> Result<Json, CallError> {
+pub(super) fn parse_json(text: &str) -> Result<Json, CallError> {
     serde_json::from_str(text).map_err(|error| bad_argument(0, format!("is not valid JSON: {error}")))
 }
 
@@ -24,7 +24,7 @@ pub(super) fn value(json: Json, number: &dyn Fn(&serde_json::Number) -> Number) 
     match json {
         Json::Null => Value::Null,
         Json::Bool(flag) => Value::Bool(flag),
-        Json::Number(found) => Value::Number(number(&found)),
+        Json::Number(json_number) => Value::Number(number(&json_number)),
         Json::String(text) => Value::String(text.into()),
         Json::Array(items) => Value::array(items.into_iter().map(|item| value(item, number)).collect()),
         Json::Object(fields) => {
@@ -34,7 +34,7 @@ pub(super) fn value(json: Json, number: &dyn Fn(&serde_json::Number) -> Number) 
 }
 
 /// Converts a JSON number, preserving integers.
-pub(super) fn natural(number: &serde_json::Number) -> Number {
+pub(super) fn exact_number(number: &serde_json::Number) -> Number {
     match (number.as_i64(), number.as_u64()) {
         (Some(number), _) => Number::Int(number),
         (None, Some(number)) => Number::Uint(number),
@@ -70,7 +70,7 @@ fn write(out: &mut String, value: &Value) -> Result<(), String> {
         Value::Function(_) => return Err("contains a function, which cannot be encoded as JSON".to_owned()),
         Value::Object(_) | Value::Capsule(_) => {
             let object = value.to_object().ok_or_else(|| {
-                format!("contains a {}, which cannot be encoded as JSON", value.described())
+                format!("contains a {}, which cannot be encoded as JSON", value.describe_type())
             })?;
             out.push('{');
             for (index, (name, field)) in object.iter().enumerate() {

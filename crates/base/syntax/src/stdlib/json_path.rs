@@ -6,7 +6,7 @@ use serde_json_path::JsonPath;
 
 use super::Arguments;
 use super::arguments::bad_argument;
-use super::json::{natural, parsed, value};
+use super::json::{exact_number, parse_json, value};
 use crate::value::{CallError, Value};
 
 /// The maximum length of a path, because the parser is recursive.
@@ -15,11 +15,11 @@ const MAX_PATH: usize = 2048;
 /// `json_path(json, path)`: always returns an array. As in Alloy's dialect, the leading `$` is optional,
 /// names after a dot may contain characters such as dashes, and filters support `=~`.
 pub(super) fn json_path(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [json, path] = arguments.texts()?;
+    let [json, path] = arguments.strings()?;
     if path.len() > MAX_PATH {
         return Err(bad_argument(1, format!("is longer than {MAX_PATH} bytes")));
     }
-    let json = parsed(&json)?;
+    let json = parse_json(&json)?;
     if path.is_empty() {
         return Ok(Value::array(Vec::new()));
     }
@@ -28,7 +28,7 @@ pub(super) fn json_path(arguments: Arguments<'_>) -> Result<Value, CallError> {
         let rest = path.get(error.position()..).unwrap_or_default();
         bad_argument(1, format!("is not a valid JSONPath: syntax error at `{rest}`"))
     })?;
-    let items = parsed.query(&json).into_iter().map(|item| value(item.clone(), &natural));
+    let items = parsed.query(&json).into_iter().map(|item| value(item.clone(), &exact_number));
     Ok(Value::array(items.collect()))
 }
 
@@ -42,7 +42,7 @@ fn portable(path: &str) -> String {
     while let Some(first) = rest.chars().next() {
         if first == '[' {
             let (inside, after) = rest.split_at(bracket_end(rest));
-            portable.push_str(&with_searches(inside));
+            portable.push_str(&rewrite_regex_filters(inside));
             rest = after;
         } else if let Some(after) = rest.strip_prefix("..") {
             rest = push_name(&mut portable, "..", after);
@@ -74,7 +74,7 @@ fn push_name<'a>(portable: &mut String, dots: &str, rest: &'a str) -> &'a str {
 }
 
 /// Rewrites `@.a =~ /b/` in a filter as `search(@.a, "b")`.
-fn with_searches(filter: &str) -> Cow<'_, str> {
+fn rewrite_regex_filters(filter: &str) -> Cow<'_, str> {
     let Some((at, _)) = outside_quotes(filter)
         .find(|(at, _)| filter[*at..].starts_with("=~") || filter[*at..].starts_with("~="))
     else {
@@ -90,7 +90,7 @@ fn with_searches(filter: &str) -> Cow<'_, str> {
         "{}search({}, {pattern}){}",
         &before[..left],
         before[left..].trim_start(),
-        with_searches(rest)
+        rewrite_regex_filters(rest)
     ))
 }
 

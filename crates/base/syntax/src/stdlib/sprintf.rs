@@ -10,12 +10,12 @@ use directive::{Directive, Operand, Reader};
 use verbs::Printer;
 
 /// Whether any part of a value is a secret.
-pub(super) fn holds_secret(value: &Value) -> bool {
+pub(super) fn contains_secret(value: &Value) -> bool {
     match value {
         Value::Secret(_) => true,
         Value::OptionalSecret(optional) => optional.is_secret(),
-        Value::Array(items) => items.iter().any(holds_secret),
-        Value::Object(object) => object.iter().any(|(_, field)| holds_secret(field)),
+        Value::Array(items) => items.iter().any(contains_secret),
+        Value::Object(object) => object.iter().any(|(_, field)| contains_secret(field)),
         _ => false,
     }
 }

@@ -26,13 +26,13 @@ impl Stability {
         }
     }
 
-    /// Returns Alloy's error message if this level is below `minimum`. `what` describes the feature, as in
+    /// Returns Alloy's error message if this level is below `minimum`. `feature` describes the feature, as in
     /// `component "x.y"`.
     #[must_use]
-    pub fn gate(self, what: &str, minimum: Self) -> Option<String> {
+    pub fn gate(self, feature: &str, minimum: Self) -> Option<String> {
         (self < minimum).then(|| {
             format!(
-                "{what} is at stability level \"{self}\", which is below the minimum allowed stability level \
+                "{feature} is at stability level \"{self}\", which is below the minimum allowed stability level \
                  \"{minimum}\". Use --stability.level command-line flag to enable \"{self}\" features"
             )
         })

@@ -27,8 +27,8 @@ pub(super) fn format(arguments: Arguments<'_>) -> Result<Value, CallError> {
     if formatted.len() > MAX_TEXT_BYTES {
         return Err(CallError::Other(format!("result exceeds {MAX_TEXT_BYTES} bytes")));
     }
-    let hidden = rest.iter().any(sprintf::holds_secret);
-    Ok(if hidden { Value::Secret(Secret::new(formatted)) } else { text(formatted) })
+    let is_secret = rest.iter().any(sprintf::contains_secret);
+    Ok(if is_secret { Value::Secret(Secret::new(formatted)) } else { text(formatted) })
 }
 
 /// `join(texts, separator)`
@@ -42,29 +42,29 @@ pub(super) fn join(arguments: Arguments<'_>) -> Result<Value, CallError> {
 
 /// `replace(text, old, new)`: replaces all occurrences. An empty `old` matches around every character.
 pub(super) fn replace(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [whole, old, new] = arguments.texts()?;
-    let occurrences = whole.matches(&*old).count();
+    let [input, old, new] = arguments.strings()?;
+    let occurrences = input.matches(&*old).count();
     let length =
-        (whole.len() - occurrences * old.len()).saturating_add(occurrences.saturating_mul(new.len()));
-    bounded(length, || whole.replace(&*old, &new))
+        (input.len() - occurrences * old.len()).saturating_add(occurrences.saturating_mul(new.len()));
+    bounded(length, || input.replace(&*old, &new))
 }
 
 /// `split(text, separator)`: an empty separator splits into characters.
 pub(super) fn split(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [whole, separator] = arguments.texts()?;
+    let [input, separator] = arguments.strings()?;
     let parts: Vec<Value> = if separator.is_empty() {
-        whole.chars().map(|character| text(character.encode_utf8(&mut [0; 4]))).collect()
+        input.chars().map(|character| text(character.encode_utf8(&mut [0; 4]))).collect()
     } else {
-        whole.split(&*separator).map(text).collect()
+        input.split(&*separator).map(text).collect()
     };
     Ok(Value::array(parts))
 }
 
 /// `to_lower(text)`: character by character, as Go does.
 pub(super) fn to_lower(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [whole] = arguments.texts()?;
+    let [input] = arguments.strings()?;
     Ok(text(
-        whole
+        input
             .chars()
             .map(|character| character.to_lowercase().next().unwrap_or(character))
             .collect::<String>(),
@@ -74,34 +74,34 @@ pub(super) fn to_lower(arguments: Arguments<'_>) -> Result<Value, CallError> {
 /// `to_upper(text)`: character by character, as Go does. A character that would expand to several is
 /// unchanged.
 pub(super) fn to_upper(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [whole] = arguments.texts()?;
+    let [input] = arguments.strings()?;
     let upper = |character: char| {
         let mut mapped = character.to_uppercase();
         if mapped.len() == 1 { mapped.next().unwrap_or(character) } else { character }
     };
-    Ok(text(whole.chars().map(upper).collect::<String>()))
+    Ok(text(input.chars().map(upper).collect::<String>()))
 }
 
 /// `trim(text, cutset)`: removes all characters in `cutset` from both ends.
 pub(super) fn trim(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [whole, cutset] = arguments.texts()?;
-    Ok(text(whole.trim_matches(|character| cutset.contains(character))))
+    let [input, cutset] = arguments.strings()?;
+    Ok(text(input.trim_matches(|character| cutset.contains(character))))
 }
 
 /// `trim_prefix(text, prefix)`: removes the prefix once.
 pub(super) fn trim_prefix(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [whole, prefix] = arguments.texts()?;
-    Ok(text(whole.strip_prefix(&*prefix).unwrap_or(&whole)))
+    let [input, prefix] = arguments.strings()?;
+    Ok(text(input.strip_prefix(&*prefix).unwrap_or(&input)))
 }
 
 /// `trim_suffix(text, suffix)`: removes the suffix once.
 pub(super) fn trim_suffix(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [whole, suffix] = arguments.texts()?;
-    Ok(text(whole.strip_suffix(&*suffix).unwrap_or(&whole)))
+    let [input, suffix] = arguments.strings()?;
+    Ok(text(input.strip_suffix(&*suffix).unwrap_or(&input)))
 }
 
 /// `trim_space(text)`
 pub(super) fn trim_space(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [whole] = arguments.texts()?;
-    Ok(text(whole.trim()))
+    let [input] = arguments.strings()?;
+    Ok(text(input.trim()))
 }

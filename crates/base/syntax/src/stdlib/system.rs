@@ -13,12 +13,12 @@ pub(super) fn constants(version: &str) -> Object {
         ("arch", text(go_arch(consts::ARCH))),
         ("hostname", text(&hostname())),
         ("os", text(go_os(consts::OS))),
-        ("version", text(&normalised(version))),
+        ("version", text(&normalize_version(version))),
     ])
 }
 
 /// `1.2.3` and `v1.2.3` become `v1.2.3`, and an empty version becomes `v0.0.0`.
-fn normalised(version: &str) -> String {
+fn normalize_version(version: &str) -> String {
     match version.strip_prefix('v').unwrap_or(version) {
         "" => "v0.0.0".to_owned(),
         number => format!("v{number}"),
@@ -57,41 +57,41 @@ fn hostname() -> String {
 
 /// An environment variable; empty if it is not set.
 pub(super) fn env(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [name] = arguments.texts()?;
+    let [name] = arguments.strings()?;
     Ok(text(variable(&name).unwrap_or_default().into_encoded_bytes()))
 }
 
 /// An environment variable, if it is set.
 pub(crate) fn variable(name: &str) -> Option<std::ffi::OsString> {
     // Such names cannot be set, and looking them up may panic.
-    let possible = !name.is_empty() && !name.contains(['=', '\0']);
-    possible.then(|| std::env::var_os(name)).flatten()
+    let is_valid_name = !name.is_empty() && !name.contains(['=', '\0']);
+    is_valid_name.then(|| std::env::var_os(name)).flatten()
 }
 
 /// Joins the non-empty parts with `/`, and resolves `.` and `..` lexically.
 pub(super) fn path_join(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let parts = arguments.all_texts()?;
+    let parts = arguments.all_strings()?;
     let parts: Vec<&str> = parts.iter().map(String::as_str).filter(|part| !part.is_empty()).collect();
-    let path = if parts.is_empty() { String::new() } else { cleaned(&parts.join("/")) };
+    let path = if parts.is_empty() { String::new() } else { clean_path(&parts.join("/")) };
     Ok(Value::String(path.into()))
 }
 
-fn cleaned(path: &str) -> String {
+fn clean_path(path: &str) -> String {
     let rooted = path.starts_with('/');
-    let mut kept: Vec<&str> = Vec::new();
+    let mut components: Vec<&str> = Vec::new();
     for part in path.split('/') {
         match part {
             "" | "." => {}
-            ".." if kept.last().is_some_and(|last| *last != "..") => {
-                kept.pop();
+            ".." if components.last().is_some_and(|last| *last != "..") => {
+                components.pop();
             }
             ".." if rooted => {}
-            other => kept.push(other),
+            other => components.push(other),
         }
     }
-    match (rooted, kept.is_empty()) {
-        (true, _) => format!("/{}", kept.join("/")),
+    match (rooted, components.is_empty()) {
+        (true, _) => format!("/{}", components.join("/")),
         (false, true) => ".".to_owned(),
-        (false, false) => kept.join("/"),
+        (false, false) => components.join("/"),
     }
 }

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 
 /// Rewrites each unquoted date in the format that Alloy produces.
-pub(super) fn with_full_dates(yaml: &str) -> Cow<'_, str> {
+pub(super) fn normalize_dates(yaml: &str) -> Cow<'_, str> {
     let mut dates = Vec::new();
     for event in Parser::new_from_str(yaml) {
         match event {
@@ -34,12 +34,12 @@ fn full(text: &str) -> Option<String> {
     if !(1..=12).contains(&month) || !(1..=days(year, month)).contains(&day) {
         return None;
     }
-    let time = if time.is_empty() { "00:00:00Z".to_owned() } else { full_time(time)? };
+    let time = if time.is_empty() { "00:00:00Z".to_owned() } else { normalize_time(time)? };
     Some(format!("{year:04}-{month:02}-{day:02}T{time}"))
 }
 
 /// ` 3:4:5.60` without a zone, `T3:4:5Z` and `t3:4:5-05:00` with one.
-fn full_time(text: &str) -> Option<String> {
+fn normalize_time(text: &str) -> Option<String> {
     let (clock, zone) = match text.strip_prefix(' ') {
         Some(clock) => (clock, "Z"),
         None => text.get(1..)?.split_at_checked(text.find(['Z', '+', '-'])? - 1)?,
@@ -71,8 +71,8 @@ fn full_time(text: &str) -> Option<String> {
     Some(format!("{hour:02}:{minute:02}:{second:02}{dot}{fraction}{zone}"))
 }
 
-fn number(digits: &str, most: usize) -> Option<u32> {
-    let fits = (1..=most).contains(&digits.len()) && digits.bytes().all(|digit| digit.is_ascii_digit());
+fn number(digits: &str, max_digits: usize) -> Option<u32> {
+    let fits = (1..=max_digits).contains(&digits.len()) && digits.bytes().all(|digit| digit.is_ascii_digit());
     fits.then(|| digits.parse().ok()).flatten()
 }
 
@@ -87,7 +87,7 @@ const fn days(year: u32, month: u32) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use super::{full, with_full_dates};
+    use super::{full, normalize_dates};
 
     #[test]
     fn normalizes_valid_dates_and_rejects_others() {
@@ -119,7 +119,7 @@ mod tests {
     fn only_unquoted_dates_are_normalized() {
         let yaml = "é: 2020-01-01 # 2020-01-01\nb: [\"2020-01-01\", 2020-01-02]\nc: !!str 2020-01-03\n";
         let full = "é: 2020-01-01T00:00:00Z # 2020-01-01\nb: [\"2020-01-01\", 2020-01-02T00:00:00Z]\nc: !!str 2020-01-03\n";
-        assert_eq!(with_full_dates(yaml), full);
-        assert_eq!(with_full_dates("a: 1\n---\nb: 2020-01-01"), "a: 1\n---\nb: 2020-01-01");
+        assert_eq!(normalize_dates(yaml), full);
+        assert_eq!(normalize_dates("a: 1\n---\nb: 2020-01-01"), "a: 1\n---\nb: 2020-01-01");
     }
 }

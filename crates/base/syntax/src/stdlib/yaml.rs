@@ -2,14 +2,14 @@
 
 use super::Arguments;
 use super::arguments::bad_argument;
-use super::json::{natural, value};
-use super::timestamp::with_full_dates;
+use super::json::{exact_number, value};
+use super::timestamp::normalize_dates;
 use crate::value::{CallError, Value};
 use crate::yaml::with_options;
 
 /// `from_yaml(text)`: the first document; integers stay integers, unlike those of JSON.
 pub(super) fn from_yaml(arguments: Arguments<'_>) -> Result<Value, CallError> {
-    let [text] = arguments.texts()?;
+    let [text] = arguments.strings()?;
     // Like the Go library that Alloy uses, read YAML 1.2 booleans and treat leading zeros as octal.
     let options = serde_saphyr::options! {
         strict_booleans: true,
@@ -17,7 +17,7 @@ pub(super) fn from_yaml(arguments: Arguments<'_>) -> Result<Value, CallError> {
         non_finite_float_policy: serde_saphyr::NonFiniteFloatPolicy::AsString,
         with_snippet: false,
     };
-    let parsed: Option<serde_json::Value> = with_options(&with_full_dates(&text), options)
+    let parsed: Option<serde_json::Value> = with_options(&normalize_dates(&text), options)
         .map_err(|error| bad_argument(0, format!("is not valid YAML: {error}")))?;
-    Ok(value(parsed.unwrap_or_default(), &natural))
+    Ok(value(parsed.unwrap_or_default(), &exact_number))
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// The text that is printed instead of a secret.
-pub(crate) const HIDDEN: &str = "(secret)";
+pub(crate) const REDACTED: &str = "(secret)";
 
 /// A password, token or key. `Debug` and `Display` print `(secret)`.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
@@ -37,13 +37,13 @@ impl From<&str> for Secret {
 
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(HIDDEN)
+        f.write_str(REDACTED)
     }
 }
 
 impl fmt::Display for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(HIDDEN)
+        f.write_str(REDACTED)
     }
 }
 
@@ -79,7 +79,7 @@ impl OptionalSecret {
 
     /// The text, if it may be shown.
     #[must_use]
-    pub fn shown(&self) -> Option<&str> {
+    pub fn as_plain(&self) -> Option<&str> {
         (!self.secret).then_some(&*self.text)
     }
 
@@ -104,15 +104,15 @@ impl From<OptionalSecret> for Secret {
 
 impl fmt::Debug for OptionalSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.shown() {
+        match self.as_plain() {
             Some(text) => fmt::Debug::fmt(text, f),
-            None => f.write_str(HIDDEN),
+            None => f.write_str(REDACTED),
         }
     }
 }
 
 impl fmt::Display for OptionalSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.shown().unwrap_or(HIDDEN))
+        f.write_str(self.as_plain().unwrap_or(REDACTED))
     }
 }

@@ -40,15 +40,15 @@ fn strings_convert_to_signed_unsigned_and_float() {
     assert_eq!(convert::<f64>("\"1.5\""), Ok(1.5));
     assert_eq!(convert::<f64>("\"1e3\""), Ok(1000.0));
     assert_eq!(convert::<u64>("\"18446744073709551615\""), Ok(u64::MAX));
-    for wrong in ["\"-1.5\"", "\"\"", "\"abc\"", "\"+1\"", "\"0x10\"", "\" 1\"", "true", "[1]"] {
-        let got = if wrong.starts_with('"') {
+    for invalid in ["\"-1.5\"", "\"\"", "\"abc\"", "\"+1\"", "\"0x10\"", "\" 1\"", "true", "[1]"] {
+        let got = if invalid.starts_with('"') {
             "string"
-        } else if wrong == "true" {
+        } else if invalid == "true" {
             "bool"
         } else {
             "array"
         };
-        assert_eq!(convert::<f64>(wrong), Err(format!("should be number, got {got}")), "{wrong}");
+        assert_eq!(convert::<f64>(invalid), Err(format!("should be number, got {got}")), "{invalid}");
     }
 }
 
@@ -376,11 +376,11 @@ fn capsule_downcasts_or_fails_with_type_names() {
     let value = capsules("receiver").unwrap();
     let back: Arc<Receiver> = capsule_from_value(&value, "Receiver").unwrap();
     assert!(Value::Capsule(back) == value);
-    let refused = |value: &Value| capsule_from_value::<Target>(value, "Target").unwrap_err().to_string();
-    assert_eq!(refused(&value), "expected capsule(\"Target\"), got capsule(\"Receiver\")");
-    assert_eq!(refused(&Value::Bool(true)), "expected capsule(\"Target\"), got bool");
+    let rejected = |value: &Value| capsule_from_value::<Target>(value, "Target").unwrap_err().to_string();
+    assert_eq!(rejected(&value), "expected capsule(\"Target\"), got capsule(\"Receiver\")");
+    assert_eq!(rejected(&Value::Bool(true)), "expected capsule(\"Target\"), got bool");
     assert_eq!(
-        refused(&Value::Secret(Secret::new("s"))),
+        rejected(&Value::Secret(Secret::new("s"))),
         "expected capsule(\"Target\"), got capsule(\"alloytypes.Secret\")"
     );
 }

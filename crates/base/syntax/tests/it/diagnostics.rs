@@ -11,7 +11,7 @@ fn diagnostic(file: &str, start: (u32, u32), end: (u32, u32), message: &str) -> 
 }
 
 /// Renders one error in the file `t`.
-fn drawn(source: &str, start: (u32, u32), end: (u32, u32)) -> String {
+fn render(source: &str, start: (u32, u32), end: (u32, u32)) -> String {
     let sources: Sources = [("t", source)].into_iter().collect();
     Diagnostics::from(diagnostic("t", start, end, "msg")).render(&sources, false)
 }
@@ -19,28 +19,28 @@ fn drawn(source: &str, start: (u32, u32), end: (u32, u32)) -> String {
 #[test]
 fn single_line_span_is_underlined_with_context() {
     assert_eq!(
-        drawn("before\n\tattr = 1\nafter\nfar\n", (2, 2), (2, 6)),
+        render("before\n\tattr = 1\nafter\nfar\n", (2, 2), (2, 6)),
         "Error: t:2:2: msg\n\n1 | before\n2 |     attr = 1\n  |     ^^^^\n3 | after\n"
     );
 }
 
 #[test]
 fn empty_span_marks_one_character() {
-    assert_eq!(drawn("foo,bar", (1, 4), (1, 4)), "Error: t:1:4: msg\n\n1 | foo,bar\n  |    ^\n");
-    assert_eq!(drawn("foo", (1, 4), (1, 4)), "Error: t:1:4: msg\n\n1 | foo\n  |    ^\n");
+    assert_eq!(render("foo,bar", (1, 4), (1, 4)), "Error: t:1:4: msg\n\n1 | foo,bar\n  |    ^\n");
+    assert_eq!(render("foo", (1, 4), (1, 4)), "Error: t:1:4: msg\n\n1 | foo\n  |    ^\n");
 }
 
 #[test]
 fn line_numbers_are_padded_to_the_widest() {
     let source = (1..=11).map(|n| format!("L{n}\n")).collect::<String>();
-    assert_eq!(drawn(&source, (9, 1), (9, 3)), "Error: t:9:1: msg\n\n 8 | L8\n 9 | L9\n   | ^^\n10 | L10\n");
+    assert_eq!(render(&source, (9, 1), (9, 3)), "Error: t:9:1: msg\n\n 8 | L8\n 9 | L9\n   | ^^\n10 | L10\n");
 }
 
 #[test]
 fn multiline_span_has_gutter_and_two_marker_rows() {
     let source = "BEGIN\nbefore START\nTEXT\n\tTEXT\n\t\tDONE after\nEND";
     assert_eq!(
-        drawn(source, (2, 8), (5, 7)),
+        render(source, (2, 8), (5, 7)),
         "Error: t:2:8: msg\n\n\
          1 |   BEGIN\n\
          2 |   before START\n\
@@ -75,7 +75,7 @@ fn excerpt_is_omitted_without_source() {
 
 #[test]
 fn very_long_lines_are_truncated() {
-    let text = drawn(&"x".repeat(1_000_000), (1, 2), (1, 1_000_000));
+    let text = render(&"x".repeat(1_000_000), (1, 2), (1, 1_000_000));
     assert!(text.len() < 1000, "{}", text.len());
     assert!(text.contains(" …\n"));
 }

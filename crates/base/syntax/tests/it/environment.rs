@@ -27,7 +27,7 @@ impl Arguments {
     }
 }
 
-fn findings(body: &str) -> Vec<(Severity, String)> {
+fn diagnostics(body: &str) -> Vec<(Severity, String)> {
     let errors =
         decode_str::<Arguments>(&body.replace("UNSET", UNSET), &stdlib::root(&StdlibOptions::default()))
             .map(drop);
@@ -35,7 +35,7 @@ fn findings(body: &str) -> Vec<(Severity, String)> {
         .err()
         .into_iter()
         .flatten()
-        .map(|finding| (finding.severity, finding.message.replace(UNSET, "UNSET")))
+        .map(|diagnostic| (diagnostic.severity, diagnostic.message.replace(UNSET, "UNSET")))
         .collect()
 }
 
@@ -45,27 +45,27 @@ fn unset() -> (Severity, String) {
 
 #[test]
 fn unset_variable_is_a_warning_and_other_errors_remain() {
-    assert_eq!(findings("url = \"x\"\nport = sys.env(\"UNSET\")"), [unset()]);
-    assert_eq!(findings("url = sys.env(\"UNSET\")"), [unset()], "the hook names the argument");
-    assert_eq!(findings("url = env(\"UNSET\") + \"\""), [unset()]);
-    let both = findings("port = sys.env(\"UNSET\")\nsize = \"x\"");
+    assert_eq!(diagnostics("url = \"x\"\nport = sys.env(\"UNSET\")"), [unset()]);
+    assert_eq!(diagnostics("url = sys.env(\"UNSET\")"), [unset()], "the hook names the argument");
+    assert_eq!(diagnostics("url = env(\"UNSET\") + \"\""), [unset()]);
+    let both = diagnostics("port = sys.env(\"UNSET\")\nsize = \"x\"");
     assert_eq!(both, [unset(), (Severity::Error, "\"x\" should be number, got string".to_owned())]);
 }
 
 #[test]
 fn harmless_or_unrelated_variables_are_not_reported() {
-    assert_eq!(findings("url = \"x\"\nname = sys.env(\"UNSET\")"), []);
-    assert_eq!(findings("url = \"x\"\nport = coalesce(sys.env(\"UNSET\"), 5)"), []);
-    let errors = findings("url = \"x\"\nport = coalesce(sys.env(\"UNSET\"), \"x\")");
+    assert_eq!(diagnostics("url = \"x\"\nname = sys.env(\"UNSET\")"), []);
+    assert_eq!(diagnostics("url = \"x\"\nport = coalesce(sys.env(\"UNSET\"), 5)"), []);
+    let errors = diagnostics("url = \"x\"\nport = coalesce(sys.env(\"UNSET\"), \"x\")");
     assert!(matches!(errors.as_slice(), [(Severity::Error, _)]), "{errors:?}");
-    let errors = findings("name = sys.env(\"UNSET\")");
+    let errors = diagnostics("name = sys.env(\"UNSET\")");
     assert_eq!(errors, [(Severity::Error, "url must not be empty".to_owned())]);
 }
 
 #[test]
 fn errors_next_to_an_unset_variable_are_reported() {
-    let errors = findings("url = \"x\"\nlabels = {a = sys.env(\"UNSET\"), b = [1]}");
+    let errors = diagnostics("url = \"x\"\nlabels = {a = sys.env(\"UNSET\"), b = [1]}");
     assert_eq!(errors, [(Severity::Error, "[1] should be string, got array".to_owned())]);
-    let errors = findings("url = \"x\"\nlabels = {\"A B\" = \"1\", b = sys.env(\"UNSET\")}");
+    let errors = diagnostics("url = \"x\"\nlabels = {\"A B\" = \"1\", b = sys.env(\"UNSET\")}");
     assert_eq!(errors, [(Severity::Error, "labels: \"A B\": no name".to_owned())]);
 }

@@ -7,26 +7,31 @@ use std::path::{Path, PathBuf};
 
 use syntax::{Severity, Sources};
 
-fn inputs(folder: &str) -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(folder);
-    let files = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
+fn inputs(dir: &str) -> Vec<PathBuf> {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(dir);
+    let files = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
     let mut files: Vec<PathBuf> =
         files.filter(|path| path.extension().is_some_and(|end| end == "alloy")).collect();
     files.sort();
-    assert!(!files.is_empty(), "no inputs in {}", folder.display());
+    assert!(!files.is_empty(), "no inputs in {}", dir.display());
     files
 }
 
 /// Compares with the expected output next to the input, or regenerates it.
 fn compare(input: &Path, extension: &str, actual: &str) {
-    let answer = input.with_extension(extension);
+    let golden_path = input.with_extension(extension);
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        fs::write(&answer, actual).unwrap();
+        fs::write(&golden_path, actual).unwrap();
         return;
     }
     let expected =
-        fs::read_to_string(&answer).unwrap_or_else(|error| panic!("{}: {error}", answer.display()));
-    assert_eq!(actual, expected, "{} differs; run with UPDATE_GOLDEN=1 to regenerate it", answer.display());
+        fs::read_to_string(&golden_path).unwrap_or_else(|error| panic!("{}: {error}", golden_path.display()));
+    assert_eq!(
+        actual,
+        expected,
+        "{} differs; run with UPDATE_GOLDEN=1 to regenerate it",
+        golden_path.display()
+    );
 }
 
 #[test]

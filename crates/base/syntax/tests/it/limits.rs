@@ -48,10 +48,10 @@ fn excessive_nesting_is_reported() {
         let errors = exercise(source);
         assert!(!errors.is_empty(), "{start}");
         assert!(errors.len() <= 1000, "{start}: {} errors", errors.len());
-        let told = errors
+        let reported = errors
             .iter()
             .any(|error| error.contains("nested too deeply") || error.contains("expression too long"));
-        assert!(told, "{start}: {errors:?}");
+        assert!(reported, "{start}: {errors:?}");
     }
 }
 
@@ -192,12 +192,12 @@ fn check_format(source: &str) -> Result<bool, TestCaseError> {
     prop_assert_eq!(&again, &formatted, "from {:?}", source);
     let (original, _) = syntax::parse("f", source);
     prop_assert_eq!(original.comments.len(), file.comments.len(), "comments of {:?}", source);
-    prop_assert_eq!(meaning(&original), meaning(&file), "meaning of {:?}", source);
+    prop_assert_eq!(attribute_values(&original), attribute_values(&file), "meaning of {:?}", source);
     Ok(true)
 }
 
 /// Values of the attributes at top level.
-fn meaning(file: &syntax::ast::File) -> Vec<Result<String, String>> {
+fn attribute_values(file: &syntax::ast::File) -> Vec<Result<String, String>> {
     let evaluate = |attribute: &syntax::ast::Attribute| match syntax::eval(&attribute.value, &Scope::new()) {
         Ok(value) => Ok(value.to_string()),
         Err(errors) => Err(errors.iter().map(|error| error.message.clone()).collect()),
@@ -224,7 +224,7 @@ proptest! {
         let (file, diagnostics) = syntax::parse("f", &source);
         let sources: syntax::Sources = [("f", source.as_str())].into_iter().collect();
         let _ = diagnostics.render(&sources, false);
-        meaning(&file);
+        attribute_values(&file);
         check_format(&source)?;
     }
 

@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the test
 
-mod awaiting;
 mod blocks;
 mod conversions;
 mod decoding;
@@ -13,5 +12,6 @@ mod evaluation;
 mod expressions;
 mod golden;
 mod limits;
+mod pending;
 mod references;
 mod stdlib;

@@ -37,9 +37,9 @@ fn nested_blocks_are_walked_in_order() {
 fn each_segment_has_its_own_span() {
     let (file, _) = syntax::parse("f", "x = prometheus . scrape\n.y");
     let errors = syntax::references_in_body(&file.body);
-    let places: Vec<String> =
+    let spans: Vec<String> =
         errors[0].path.iter().map(|(name, span)| format!("{name} {}-{}", span.start, span.end)).collect();
-    assert_eq!(places, ["prometheus 1:5-1:15", "scrape 1:18-1:24"]);
+    assert_eq!(spans, ["prometheus 1:5-1:15", "scrape 1:18-1:24"]);
     assert_eq!(&*errors[0].file, "f");
 }
 
@@ -80,7 +80,7 @@ fn large_values_are_shared_not_copied() {
 #[test]
 fn uncollected_warnings_are_capped() {
     let warnings = syntax::Warnings::new();
-    let scope = syntax::stdlib::root(&syntax::StdlibOptions::default()).collecting(&warnings);
+    let scope = syntax::stdlib::root(&syntax::StdlibOptions::default()).with_warnings(&warnings);
     let (file, _) = syntax::parse("f", "x = trim_space(\"a\")");
     let attribute = file.body.attributes().next().unwrap();
     for _ in 0..2_000 {

@@ -328,9 +328,9 @@ fn result_size_is_limited() {
     // Each call multiplies the length: without a bound the last one would need 10^12 bytes.
     let a = "\"aaaaaaaaaa\"";
     let squared = format!("string.replace({a}, \"\", {a})");
-    let more = format!("string.replace(string.replace({squared}, \"\", {squared}), \"\", {squared})");
-    let most = format!("string.replace({more}, \"\", {more})");
-    assert!(error(&most).ends_with("result exceeds 67108864 bytes"), "{}", error(&most));
+    let larger = format!("string.replace(string.replace({squared}, \"\", {squared}), \"\", {squared})");
+    let largest = format!("string.replace({larger}, \"\", {larger})");
+    assert!(error(&largest).ends_with("result exceeds 67108864 bytes"), "{}", error(&largest));
 }
 
 #[test]
@@ -374,7 +374,7 @@ fn namespaced_functions_have_no_top_level_alias() {
 #[test]
 fn user_name_shadows_stdlib_without_warning() {
     let warnings = syntax::Warnings::new();
-    let scope = crate::expressions::scope().with("env", syntax::Value::Bool(true)).collecting(&warnings);
+    let scope = crate::expressions::scope().with("env", syntax::Value::Bool(true)).with_warnings(&warnings);
     assert_eq!(evaluate_in("env", &scope).unwrap().to_string(), "true");
     assert!(warnings.take().is_empty());
     assert!(stdlib::is_name("env"));
@@ -392,9 +392,9 @@ fn experimental_functions_are_gated_at_load_and_at_call() {
     let (file, _) = syntax::parse("", "x = array.group_by([], \"a\", true)\ny = array.concat([])");
     let gates: Vec<Option<String>> = syntax::references_in_body(&file.body)
         .iter()
-        .map(|reference| stdlib::gate(reference, Stability::GenerallyAvailable))
+        .map(|reference| stdlib::stability_error(reference, Stability::GenerallyAvailable))
         .collect();
     assert_eq!(gates, [Some(message.to_owned()), None]);
     let found = syntax::references_in_body(&file.body);
-    assert_eq!(stdlib::gate(&found[0], Stability::Experimental), None);
+    assert_eq!(stdlib::stability_error(&found[0], Stability::Experimental), None);
 }

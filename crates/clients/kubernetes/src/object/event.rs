@@ -14,7 +14,7 @@ pub struct Event {
     pub metadata: Meta,
     /// The object that the event is about.
     #[serde(deserialize_with = "nullable")]
-    pub involved_object: Involved,
+    pub involved_object: InvolvedObject,
     /// `Normal` or `Warning`
     #[serde(rename = "type", deserialize_with = "nullable")]
     pub kind: Box<str>,
@@ -53,7 +53,7 @@ pub struct Event {
 /// The object that the event is about.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Involved {
+pub struct InvolvedObject {
     /// The namespace, which is empty for cluster-scoped objects.
     #[serde(deserialize_with = "nullable")]
     pub namespace: Box<str>,

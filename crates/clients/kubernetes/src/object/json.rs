@@ -20,8 +20,8 @@ where
 
 /// Deserializes an object with string values, such as labels and annotations.
 pub(crate) fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Pairs, D::Error> {
-    struct Texts;
-    impl<'de> Visitor<'de> for Texts {
+    struct PairsVisitor;
+    impl<'de> Visitor<'de> for PairsVisitor {
         type Value = Pairs;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -40,7 +40,7 @@ pub(crate) fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Pairs,
             Ok(pairs.into_iter().map(|(name, value)| (name.0, value.0)).collect())
         }
     }
-    deserializer.deserialize_any(Texts)
+    deserializer.deserialize_any(PairsVisitor)
 }
 
 /// A string that is copied only if it contains escapes.

@@ -16,7 +16,7 @@ use serde_json::value::RawValue;
 
 pub use config::{ConfigMap, Secret};
 pub use endpoints::{Address, Endpoint, EndpointSlice, Endpoints, Port, Reference, SlicePort, Subset};
-pub use event::{Event, Involved};
+pub use event::{Event, InvolvedObject};
 pub use ingress::{Ingress, Path, Rule};
 pub use json::nullable;
 pub use meta::{Controller, Meta, key};
@@ -78,13 +78,13 @@ pub fn list<O: Object>(json: &[u8]) -> Result<Vec<O>, serde_json::Error> {
 /// The metadata of an object of any kind.
 #[derive(Default, serde::Deserialize)]
 #[serde(default)]
-pub(crate) struct Any {
+pub(crate) struct AnyObject {
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
 }
 
-impl Any {
-    pub fn of(json: &RawValue) -> Self {
+impl AnyObject {
+    pub fn parse(json: &RawValue) -> Self {
         serde_json::from_str(json.get()).unwrap_or_default()
     }
 }
@@ -93,7 +93,7 @@ impl Any {
 pub(crate) fn read<O: Object>(json: &RawValue) -> Option<O> {
     serde_json::from_str(json.get())
         .inspect_err(|error| {
-            let (resource, object) = (O::RESOURCE.plural, Any::of(json).metadata.key());
+            let (resource, object) = (O::RESOURCE.plural, AnyObject::parse(json).metadata.key());
             tracing::warn!(resource, %object, %error, "skipping a Kubernetes object that failed to parse");
         })
         .ok()

@@ -6,29 +6,29 @@ use std::sync::Arc;
 use model::{Labels, LabelsBuilder};
 
 use super::pod::{add_container, add_port};
-use super::{ADDRESS, Around, Collected, NAMESPACE, Related, Source, joined};
+use super::{ADDRESS, LabelList, NAMESPACE, ObjectLookup, Related, Source, host_port};
 use crate::object::{Address, Endpoints, Meta, Object, Pod, Port, Service};
 
 impl Source for Endpoints {
-    fn related(&self, around: &Around) -> Related {
+    fn related(&self, lookup: &ObjectLookup) -> Related {
         let Self { metadata, .. } = self;
         let node = |address: &Address| match (&address.node_name, &address.target_ref) {
-            (Some(name), _) => around.node(name),
-            (None, Some(target)) if &*target.kind == "Node" => around.node(&target.name),
+            (Some(name), _) => lookup.node(name),
+            (None, Some(target)) if &*target.kind == "Node" => lookup.node(&target.name),
             _ => None,
         };
         Related {
-            namespace: around.namespace(&metadata.namespace),
-            service: around.service(&metadata.namespace, &metadata.name),
-            pods: self.addresses().map(|(address, _)| around.pod(address.target_ref.as_deref())).collect(),
-            nodes: match around.nodes {
+            namespace: lookup.namespace(&metadata.namespace),
+            service: lookup.service(&metadata.namespace, &metadata.name),
+            pods: self.addresses().map(|(address, _)| lookup.pod(address.target_ref.as_deref())).collect(),
+            nodes: match lookup.nodes {
                 Some(_) => self.addresses().map(|(address, _)| node(address)).collect(),
                 None => Vec::new(),
             },
         }
     }
 
-    fn remark(&self) -> Option<String> {
+    fn warning(&self) -> Option<String> {
         // Kubernetes sets this annotation for services with more than 1,000 addresses.
         let state = self.metadata.annotations.get("endpoints.kubernetes.io/over-capacity");
         (state == Some("truncated")).then(|| {
@@ -39,43 +39,43 @@ impl Source for Endpoints {
         })
     }
 
-    fn chosen<'a>(&'a self, related: &'a Related) -> Option<&'a Meta> {
+    fn selector_meta<'a>(&'a self, related: &'a Related) -> Option<&'a Meta> {
         related.service()
     }
 
     fn targets(&self, related: &Related) -> Vec<Labels> {
-        let common = common("endpoints", self, related);
-        let mut found = Behind::new(&common);
-        let mut at = 0;
+        let common = common_labels("endpoints", self, related);
+        let mut collector = ServiceTargets::new(&common);
+        let mut index = 0;
         for subset in &self.subsets {
-            for (address, is_ready) in subset.both() {
-                let pod = related.pods.get(at).cloned().flatten();
-                let node = related.nodes.get(at).cloned().flatten();
-                at += 1;
+            for (address, is_ready) in subset.all_addresses() {
+                let pod = related.pods.get(index).cloned().flatten();
+                let node = related.nodes.get(index).cloned().flatten();
+                index += 1;
                 for port in &subset.ports {
-                    let mut labels = found.start(pod.as_ref());
+                    let mut labels = collector.start(pod.as_ref());
                     address.add_to(&mut labels, port, is_ready);
                     if let Some(node) = &node {
-                        let mut more = Collected::default();
-                        more.add_meta("node", node.meta()).onto(&mut labels);
+                        let mut extra = LabelList::default();
+                        extra.add_meta("node", node.meta()).apply_to(&mut labels);
                     }
-                    found.add(labels, pod.as_ref(), Some(port.port), Some(&port.protocol));
+                    collector.add(labels, pod.as_ref(), Some(port.port), Some(&port.protocol));
                 }
             }
         }
-        found.finish()
+        collector.finish()
     }
 }
 
 impl Endpoints {
     /// All addresses, and whether they are ready.
     fn addresses(&self) -> impl Iterator<Item = (&Address, bool)> {
-        self.subsets.iter().flat_map(crate::object::Subset::both)
+        self.subsets.iter().flat_map(crate::object::Subset::all_addresses)
     }
 }
 
 impl crate::object::Subset {
-    fn both(&self) -> impl Iterator<Item = (&Address, bool)> {
+    fn all_addresses(&self) -> impl Iterator<Item = (&Address, bool)> {
         let ready = self.addresses.iter().map(|address| (address, true));
         ready.chain(self.not_ready_addresses.iter().map(|address| (address, false)))
     }
@@ -84,7 +84,7 @@ impl crate::object::Subset {
 impl Address {
     fn add_to(&self, labels: &mut LabelsBuilder, port: &Port, is_ready: bool) {
         labels
-            .set(ADDRESS, &joined(&self.ip, port.port))
+            .set(ADDRESS, &host_port(&self.ip, port.port))
             .set("__meta_kubernetes_endpoint_port_name", &port.name)
             .set("__meta_kubernetes_endpoint_port_protocol", &port.protocol)
             .set("__meta_kubernetes_endpoint_ready", if is_ready { "true" } else { "false" })
@@ -100,36 +100,36 @@ impl Address {
 
 /// Returns the labels that all targets of a service share: those of the service, the endpoints object and the
 /// namespace.
-pub(super) fn common<O: Object>(kind: &str, object: &O, related: &Related) -> Collected {
-    let mut common = Collected::default();
-    common.add(NAMESPACE, &*object.meta().namespace);
+pub(super) fn common_labels<O: Object>(kind: &str, object: &O, related: &Related) -> LabelList {
+    let mut common_labels = LabelList::default();
+    common_labels.add(NAMESPACE, &*object.meta().namespace);
     if let Some(service) = &related.service {
-        common.add_meta("service", Service::meta(service));
+        common_labels.add_meta("service", Service::meta(service));
     }
-    common.add_meta(kind, object.meta());
+    common_labels.add_meta(kind, object.meta());
     if let Some(namespace) = &related.namespace {
-        common.add_attached("namespace", namespace.meta());
+        common_labels.add_attached("namespace", namespace.meta());
     }
-    common
+    common_labels
 }
 
 /// Collects the targets of a service.
-pub(super) struct Behind<'a> {
-    common: &'a Collected,
+pub(super) struct ServiceTargets<'a> {
+    common: &'a LabelList,
     targets: Vec<Labels>,
     /// The pods, each with its ports that the service exposes.
     pods: Vec<(Arc<Pod>, Vec<u32>)>,
 }
 
-impl<'a> Behind<'a> {
-    pub fn new(common: &'a Collected) -> Self {
+impl<'a> ServiceTargets<'a> {
+    pub fn new(common: &'a LabelList) -> Self {
         Self { common, targets: Vec::new(), pods: Vec::new() }
     }
 
     /// Returns the base labels of a target, without those of its address and port.
     pub fn start(&self, pod: Option<&Arc<Pod>>) -> LabelsBuilder {
         let mut labels = pod.map(|pod| pod.labels().to_builder()).unwrap_or_default();
-        self.common.onto(&mut labels);
+        self.common.apply_to(&mut labels);
         labels
     }
 
@@ -145,13 +145,13 @@ impl<'a> Behind<'a> {
             // If several containers declare the port, the last one takes precedence, as in Prometheus.
             for (container, is_init) in pod.containers() {
                 if let Some(declared) =
-                    container.ports.iter().find(|known| Some(known.container_port) == port)
+                    container.ports.iter().find(|candidate| Some(candidate.container_port) == port)
                 {
                     add_container(&mut labels, container, is_init);
                     add_port(&mut labels, declared, protocol.unwrap_or(&declared.protocol));
                 }
             }
-            match self.pods.iter_mut().find(|(known, _)| Arc::ptr_eq(known, pod)) {
+            match self.pods.iter_mut().find(|(candidate, _)| Arc::ptr_eq(candidate, pod)) {
                 Some((_, ports)) => ports.extend(port),
                 None => self.pods.push((pod.clone(), port.into_iter().collect())),
             }
@@ -168,7 +168,7 @@ impl<'a> Behind<'a> {
             for (container, is_init) in pod.containers() {
                 for port in container.ports.iter().filter(|port| !ports.contains(&port.container_port)) {
                     let mut labels = self.start(Some(&pod));
-                    labels.set(ADDRESS, &joined(&pod.status.pod_ip, port.container_port));
+                    labels.set(ADDRESS, &host_port(&pod.status.pod_ip, port.container_port));
                     add_container(&mut labels, container, is_init);
                     add_port(&mut labels, port, &port.protocol);
                     self.targets.push(labels.build());

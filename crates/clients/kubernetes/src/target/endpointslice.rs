@@ -2,31 +2,31 @@
 
 use model::{Labels, LabelsBuilder};
 
-use super::endpoints::{Behind, common};
-use super::{ADDRESS, Around, Collected, Related, Source, joined};
+use super::endpoints::{ServiceTargets, common_labels};
+use super::{ADDRESS, LabelList, ObjectLookup, Related, Source, host_port};
 use crate::object::{Endpoint, EndpointSlice, Meta, Object as _, SlicePort};
 
 /// The label that names a slice's service.
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
 impl Source for EndpointSlice {
-    fn related(&self, around: &Around) -> Related {
+    fn related(&self, lookup: &ObjectLookup) -> Related {
         let Self { metadata, endpoints, .. } = self;
         let node = |endpoint: &Endpoint| match (&endpoint.target_ref, &endpoint.node_name) {
-            (Some(target), _) if &*target.kind == "Node" => around.node(&target.name),
-            (_, Some(name)) => around.node(name),
+            (Some(target), _) if &*target.kind == "Node" => lookup.node(&target.name),
+            (_, Some(name)) => lookup.node(name),
             _ => None,
         };
         let service = metadata.labels.get(SERVICE_NAME);
         Related {
-            namespace: around.namespace(&metadata.namespace),
-            service: service.and_then(|name| around.service(&metadata.namespace, name)),
-            pods: endpoints.iter().map(|endpoint| around.pod(endpoint.target_ref.as_deref())).collect(),
-            nodes: around.nodes.iter().flat_map(|_| endpoints.iter().map(node)).collect(),
+            namespace: lookup.namespace(&metadata.namespace),
+            service: service.and_then(|name| lookup.service(&metadata.namespace, name)),
+            pods: endpoints.iter().map(|endpoint| lookup.pod(endpoint.target_ref.as_deref())).collect(),
+            nodes: lookup.nodes.iter().flat_map(|_| endpoints.iter().map(node)).collect(),
         }
     }
 
-    fn chosen<'a>(&'a self, related: &'a Related) -> Option<&'a Meta> {
+    fn selector_meta<'a>(&'a self, related: &'a Related) -> Option<&'a Meta> {
         related.service()
     }
 
@@ -34,32 +34,32 @@ impl Source for EndpointSlice {
         if related.service.as_ref().is_some_and(|service| service.is_second_family(&self.address_type)) {
             return Vec::new();
         }
-        let mut common = common("endpointslice", self, related);
+        let mut common = common_labels("endpointslice", self, related);
         common.add("__meta_kubernetes_endpointslice_address_type", &*self.address_type);
-        let mut found = Behind::new(&common);
-        for (at, endpoint) in self.endpoints.iter().enumerate() {
-            let pod = related.pods.get(at).cloned().flatten();
-            let mut of_endpoint = endpoint.labels();
-            if let Some(Some(node)) = related.nodes.get(at) {
-                of_endpoint.add_meta("node", node.meta());
+        let mut collector = ServiceTargets::new(&common);
+        for (index, endpoint) in self.endpoints.iter().enumerate() {
+            let pod = related.pods.get(index).cloned().flatten();
+            let mut endpoint_labels = endpoint.labels();
+            if let Some(Some(node)) = related.nodes.get(index) {
+                endpoint_labels.add_meta("node", node.meta());
             }
             for port in &self.ports {
                 for address in &endpoint.addresses {
-                    let mut labels = found.start(pod.as_ref());
-                    of_endpoint.onto(&mut labels);
+                    let mut labels = collector.start(pod.as_ref());
+                    endpoint_labels.apply_to(&mut labels);
                     port.add_to(&mut labels, address);
-                    found.add(labels, pod.as_ref(), port.port, None);
+                    collector.add(labels, pod.as_ref(), port.port, None);
                 }
             }
         }
-        found.finish()
+        collector.finish()
     }
 }
 
 impl Endpoint {
     /// Returns the endpoint's labels. Unknown fields produce no label.
-    fn labels(&self) -> Collected {
-        let mut labels = Collected::default();
+    fn labels(&self) -> LabelList {
+        let mut labels = LabelList::default();
         let conditions = [
             ("ready", self.conditions.ready),
             ("serving", self.conditions.serving),
@@ -104,7 +104,7 @@ impl SlicePort {
         match self.port {
             None => labels.set(ADDRESS, address),
             Some(port) => labels
-                .set(ADDRESS, &joined(address, port))
+                .set(ADDRESS, &host_port(address, port))
                 .set("__meta_kubernetes_endpointslice_port", &port.to_string()),
         };
     }

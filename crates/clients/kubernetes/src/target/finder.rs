@@ -7,18 +7,18 @@ use std::sync::Arc;
 use futures_util::future::select_all;
 use model::Labels;
 
-use super::{Around, Related, Source};
+use super::{ObjectLookup, Related, Source};
 use crate::access::Access;
 use crate::object::{Meta, Namespace, NodeMeta, Object, Pod, Service};
 use crate::objects::Objects;
-use crate::watches::{Query, View, Watched, Watches};
+use crate::watches::{AnyView, Query, View, Watches};
 
 /// The maximum number of warnings to report.
-const MAX_REMARKS: usize = 5;
+const MAX_WARNINGS: usize = 5;
 
 /// Selects the objects that produce targets, and the metadata to attach.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Wanted {
+pub struct Selection {
     /// The namespaces. An empty list means all.
     pub namespaces: Vec<String>,
     /// Selectors for kinds of objects.
@@ -42,7 +42,7 @@ pub struct Selector {
     pub fields: String,
 }
 
-impl Wanted {
+impl Selection {
     fn view<O: Object>(&self, access: &Access, namespace: &str) -> View<O> {
         let selector = self.selectors.iter().find(|selector| selector.plural == O::RESOURCE.plural);
         let (labels, fields) =
@@ -52,7 +52,7 @@ impl Wanted {
 }
 
 /// The interface of a finder, independent of the object kind.
-pub trait Find: Send {
+pub trait FindTargets: Send {
     /// Returns all targets ordered by object name, or `None` while [`Self::refresh`] returns false.
     fn targets(&mut self) -> Option<Vec<Labels>> {
         self.refresh().then(|| self.groups("").flat_map(|group| group.targets.iter().cloned()).collect())
@@ -66,131 +66,135 @@ pub trait Find: Send {
     fn groups(&self, namespace: &str) -> Box<dyn Iterator<Item = Group<'_>> + '_>;
 
     /// Returns the first few warnings about the source objects.
-    fn remarks(&self) -> Vec<String>;
+    fn warnings(&self) -> Vec<String>;
 
     /// Returns the underlying watches.
-    fn watched(&mut self) -> Vec<&mut dyn Watched>;
+    fn watches(&mut self) -> Vec<&mut dyn AnyView>;
 }
 
 /// The targets of one object.
 pub struct Group<'a> {
     /// The metadata that a monitor's selector matches: the service for endpoints, if there is one, and
     /// otherwise the object itself.
-    pub chosen: Option<&'a Meta>,
+    pub selector_meta: Option<&'a Meta>,
     /// Its targets.
     pub targets: &'a [Labels],
 }
 
 /// Derives targets from one kind of object.
 pub struct Finder<S> {
-    places: Vec<Place<S>>,
+    scopes: Vec<NamespaceViews<S>>,
     nodes: Option<View<NodeMeta>>,
     namespaces: Option<View<Namespace>>,
-    known: BTreeMap<Box<str>, Known<S>>,
+    cached: BTreeMap<Box<str>, CachedTargets<S>>,
 }
 
 /// The watches for one namespace, or for all namespaces.
-struct Place<S> {
+struct NamespaceViews<S> {
     objects: View<S>,
     pods: Option<View<Pod>>,
     services: Option<View<Service>>,
 }
 
 /// The targets of an object, and the objects that they were derived from.
-struct Known<S> {
+struct CachedTargets<S> {
     object: Arc<S>,
     related: Related,
     targets: Vec<Labels>,
 }
 
-impl<S: Source> Known<S> {
+impl<S: Source> CachedTargets<S> {
     fn group(&self) -> Group<'_> {
-        Group { chosen: self.object.chosen(&self.related), targets: &self.targets }
+        Group { selector_meta: self.object.selector_meta(&self.related), targets: &self.targets }
     }
 }
 
 impl<S: Source> Finder<S> {
     /// Starts or joins the watches. Must be called inside a runtime.
     #[must_use]
-    pub fn new(access: &Access, wanted: &Wanted) -> Self {
+    pub fn new(access: &Access, selection: &Selection) -> Self {
         let all = [String::new()];
-        let namespaces = if wanted.namespaces.is_empty() { &all[..] } else { &wanted.namespaces };
-        let place = |namespace: &String| Place {
-            objects: wanted.view(access, namespace),
-            pods: wanted.pods_and_services.then(|| wanted.view(access, namespace)),
-            services: wanted.pods_and_services.then(|| wanted.view(access, namespace)),
+        let namespaces = if selection.namespaces.is_empty() { &all[..] } else { &selection.namespaces };
+        let scope = |namespace: &String| NamespaceViews {
+            objects: selection.view(access, namespace),
+            pods: selection.pods_and_services.then(|| selection.view(access, namespace)),
+            services: selection.pods_and_services.then(|| selection.view(access, namespace)),
         };
         Self {
-            places: namespaces.iter().map(place).collect(),
-            nodes: wanted.nodes.then(|| wanted.view(access, "")),
-            namespaces: wanted.namespace_labels.then(|| wanted.view(access, "")),
-            known: BTreeMap::new(),
+            scopes: namespaces.iter().map(scope).collect(),
+            nodes: selection.nodes.then(|| selection.view(access, "")),
+            namespaces: selection.namespace_labels.then(|| selection.view(access, "")),
+            cached: BTreeMap::new(),
         }
     }
 
     /// Returns the targets of an object, and reuses the previous ones if their inputs are unchanged.
-    fn of(&mut self, key: &str, object: Arc<S>, around: &Around) -> Known<S> {
-        let related = object.related(around);
-        match self.known.remove(key) {
-            Some(known) if Arc::ptr_eq(&known.object, &object) && known.related.is(&related) => known,
-            _ => Known { targets: object.targets(&related), object, related },
+    fn targets_for(&mut self, key: &str, object: Arc<S>, lookup: &ObjectLookup) -> CachedTargets<S> {
+        let related = object.related(lookup);
+        match self.cached.remove(key) {
+            Some(cached) if Arc::ptr_eq(&cached.object, &object) && cached.related.is_identical(&related) => {
+                cached
+            }
+            _ => CachedTargets { targets: object.targets(&related), object, related },
         }
     }
 }
 
-impl<S: Source> Find for Finder<S> {
+impl<S: Source> FindTargets for Finder<S> {
     fn refresh(&mut self) -> bool {
-        let everywhere =
+        let cluster_wide =
             [self.nodes.as_ref().map(View::is_complete), self.namespaces.as_ref().map(View::is_complete)];
-        if everywhere.contains(&Some(false)) {
+        if cluster_wide.contains(&Some(false)) {
             return false;
         }
-        let (places, others): (Vec<&Place<S>>, Vec<_>) =
-            self.places.iter().partition(|place| place.is_complete());
-        if places.is_empty() || !others.into_iter().all(Place::is_forbidden) {
+        let (scopes, others): (Vec<&NamespaceViews<S>>, Vec<_>) =
+            self.scopes.iter().partition(|scope| scope.is_complete());
+        if scopes.is_empty() || !others.into_iter().all(NamespaceViews::is_forbidden) {
             return false;
         }
-        let around = Around {
-            pods: places.iter().filter_map(|place| by_namespace(place.pods.as_ref()?)).collect(),
-            services: places.iter().filter_map(|place| by_namespace(place.services.as_ref()?)).collect(),
+        let lookup = ObjectLookup {
+            pods: scopes.iter().filter_map(|scope| by_namespace(scope.pods.as_ref()?)).collect(),
+            services: scopes.iter().filter_map(|scope| by_namespace(scope.services.as_ref()?)).collect(),
             nodes: self.nodes.as_ref().map(View::objects),
             namespaces: self.namespaces.as_ref().map(View::objects),
         };
-        let all: Vec<_> = places.iter().map(|place| place.objects.objects()).collect();
-        let found = all.iter().flat_map(|objects| objects.iter());
-        let known = found.map(|(key, object)| (key.into(), self.of(key, object, &around))).collect();
-        self.known = known;
+        let all: Vec<_> = scopes.iter().map(|scope| scope.objects.objects()).collect();
+        let objects_by_key = all.iter().flat_map(|objects| objects.iter());
+        let cached = objects_by_key
+            .map(|(key, object)| (key.into(), self.targets_for(key, object, &lookup)))
+            .collect();
+        self.cached = cached;
         true
     }
 
     fn groups(&self, namespace: &str) -> Box<dyn Iterator<Item = Group<'_>> + '_> {
         if namespace.is_empty() {
-            return Box::new(self.known.values().map(Known::group));
+            return Box::new(self.cached.values().map(CachedTargets::group));
         }
         // Keys are `namespace/name`, and `0` comes after `/`.
         let (from, to) = (format!("{namespace}/"), format!("{namespace}0"));
         let range = (Bound::Included(&*from), Bound::Excluded(&*to));
-        Box::new(self.known.range::<str, _>(range).map(|(_, known)| known.group()))
+        Box::new(self.cached.range::<str, _>(range).map(|(_, cached)| cached.group()))
     }
 
-    fn remarks(&self) -> Vec<String> {
-        self.known.values().filter_map(|known| known.object.remark()).take(MAX_REMARKS).collect()
+    fn warnings(&self) -> Vec<String> {
+        self.cached.values().filter_map(|cached| cached.object.warning()).take(MAX_WARNINGS).collect()
     }
 
-    fn watched(&mut self) -> Vec<&mut dyn Watched> {
-        let mut all: Vec<&mut dyn Watched> = Vec::new();
-        for Place { objects, pods, services } in &mut self.places {
+    fn watches(&mut self) -> Vec<&mut dyn AnyView> {
+        let mut all: Vec<&mut dyn AnyView> = Vec::new();
+        for NamespaceViews { objects, pods, services } in &mut self.scopes {
             all.push(objects);
-            all.extend(pods.as_mut().map(|view| view as &mut dyn Watched));
-            all.extend(services.as_mut().map(|view| view as &mut dyn Watched));
+            all.extend(pods.as_mut().map(|view| view as &mut dyn AnyView));
+            all.extend(services.as_mut().map(|view| view as &mut dyn AnyView));
         }
-        all.extend(self.nodes.as_mut().map(|view| view as &mut dyn Watched));
-        all.extend(self.namespaces.as_mut().map(|view| view as &mut dyn Watched));
+        all.extend(self.nodes.as_mut().map(|view| view as &mut dyn AnyView));
+        all.extend(self.namespaces.as_mut().map(|view| view as &mut dyn AnyView));
         all
     }
 }
 
-impl<S: Source> Place<S> {
+impl<S: Source> NamespaceViews<S> {
     fn is_complete(&self) -> bool {
         self.objects.is_complete()
             && self.pods.as_ref().is_none_or(View::is_complete)
@@ -199,10 +203,12 @@ impl<S: Source> Place<S> {
 
     /// Returns whether access to any of the watched resources is denied.
     fn is_forbidden(&self) -> bool {
-        fn is<O: Object>(view: &View<O>) -> bool {
-            view.trouble().is_some_and(|(_, refusal)| matches!(refusal.status, Some(401 | 403)))
+        fn is_denied<O: Object>(view: &View<O>) -> bool {
+            view.last_error().is_some_and(|(_, error)| matches!(error.status, Some(401 | 403)))
         }
-        is(&self.objects) || self.pods.as_ref().is_some_and(is) || self.services.as_ref().is_some_and(is)
+        is_denied(&self.objects)
+            || self.pods.as_ref().is_some_and(is_denied)
+            || self.services.as_ref().is_some_and(is_denied)
     }
 }
 
@@ -211,6 +217,6 @@ fn by_namespace<O: Object>(view: &View<O>) -> Option<(String, Objects<O>)> {
 }
 
 /// Waits until any watch reports a change. Cancel-safe.
-pub async fn any_change(finder: &mut dyn Find) {
-    select_all(finder.watched().into_iter().map(Watched::change)).await;
+pub async fn wait_for_change(finder: &mut dyn FindTargets) {
+    select_all(finder.watches().into_iter().map(AnyView::change)).await;
 }

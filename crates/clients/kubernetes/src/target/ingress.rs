@@ -2,16 +2,16 @@
 
 use model::Labels;
 
-use super::{ADDRESS, Around, Collected, NAMESPACE, Related, Source};
+use super::{ADDRESS, LabelList, NAMESPACE, ObjectLookup, Related, Source};
 use crate::object::{Ingress, Object as _, Rule};
 
 impl Source for Ingress {
-    fn related(&self, around: &Around) -> Related {
-        Related { namespace: around.namespace(&self.metadata.namespace), ..Related::default() }
+    fn related(&self, lookup: &ObjectLookup) -> Related {
+        Related { namespace: lookup.namespace(&self.metadata.namespace), ..Related::default() }
     }
 
     fn targets(&self, related: &Related) -> Vec<Labels> {
-        let mut common = Collected::default();
+        let mut common = LabelList::default();
         common
             .add(NAMESPACE, &*self.metadata.namespace)
             .add("__meta_kubernetes_ingress_class_name", &*self.spec.ingress_class_name)
@@ -21,8 +21,12 @@ impl Source for Ingress {
         }
         let common = common.build();
         let targets = |rule: &Rule| {
-            let has_certificate =
-                self.spec.tls.iter().flat_map(|tls| &tls.hosts).any(|pattern| fits(pattern, &rule.host));
+            let has_certificate = self
+                .spec
+                .tls
+                .iter()
+                .flat_map(|tls| &tls.hosts)
+                .any(|pattern| matches_host(pattern, &rule.host));
             let target = |path: &str| {
                 let mut labels = common.to_builder();
                 labels
@@ -42,7 +46,7 @@ impl Source for Ingress {
 }
 
 /// Returns whether a certificate name, which may start with `*.`, matches the host.
-fn fits(pattern: &str, host: &str) -> bool {
+fn matches_host(pattern: &str, host: &str) -> bool {
     let rest = |name: &str| name.split_once('.').map(|(_, rest)| rest.to_owned());
     pattern == host
         || pattern

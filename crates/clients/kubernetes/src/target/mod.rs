@@ -18,8 +18,8 @@ use model::{Labels, LabelsBuilder};
 use crate::object::{Meta, Namespace, NodeMeta, Object, Pod, Reference, Service, key};
 use crate::objects::Objects;
 
-pub use finder::{Find, Finder, Group, Selector, Wanted, any_change};
-pub use pod::of_pods;
+pub use finder::{FindTargets, Finder, Group, Selection, Selector, wait_for_change};
+pub use pod::pod_targets;
 
 const ADDRESS: &str = "__address__";
 const NAMESPACE: &str = "__meta_kubernetes_namespace";
@@ -27,26 +27,26 @@ const NAMESPACE: &str = "__meta_kubernetes_namespace";
 /// A kind of object that produces targets.
 pub trait Source: Object {
     /// Finds the related objects that contribute labels to the targets.
-    fn related(&self, around: &Around) -> Related;
+    fn related(&self, lookup: &ObjectLookup) -> Related;
 
     /// The targets.
     fn targets(&self, related: &Related) -> Vec<Labels>;
 
     /// Returns a warning about the object itself.
-    fn remark(&self) -> Option<String> {
+    fn warning(&self) -> Option<String> {
         None
     }
 
     /// The metadata that a monitor's selector matches: the service for endpoints, if there is one, and
     /// otherwise the object itself.
-    fn chosen<'a>(&'a self, _related: &'a Related) -> Option<&'a Meta> {
+    fn selector_meta<'a>(&'a self, _related: &'a Related) -> Option<&'a Meta> {
         Some(self.meta())
     }
 }
 
 /// The other watched objects, in which related objects are looked up.
 #[derive(Default)]
-pub struct Around {
+pub struct ObjectLookup {
     /// Pods by namespace. The empty key holds the pods of all namespaces.
     pub pods: BTreeMap<String, Objects<Pod>>,
     /// Services, keyed like the pods.
@@ -57,14 +57,14 @@ pub struct Around {
     pub namespaces: Option<Objects<Namespace>>,
 }
 
-impl Around {
+impl ObjectLookup {
     fn pod(&self, reference: Option<&Reference>) -> Option<Arc<Pod>> {
         let reference = reference.filter(|reference| &*reference.kind == "Pod")?;
-        placed(&self.pods, &reference.namespace, &reference.name)
+        find_namespaced(&self.pods, &reference.namespace, &reference.name)
     }
 
     fn service(&self, namespace: &str, name: &str) -> Option<Arc<Service>> {
-        placed(&self.services, namespace, name)
+        find_namespaced(&self.services, namespace, name)
     }
 
     fn node(&self, name: &str) -> Option<Arc<NodeMeta>> {
@@ -76,8 +76,12 @@ impl Around {
     }
 }
 
-fn placed<O: Object>(places: &BTreeMap<String, Objects<O>>, namespace: &str, name: &str) -> Option<Arc<O>> {
-    places.get(namespace).or_else(|| places.get(""))?.get(&key(namespace, name))
+fn find_namespaced<O: Object>(
+    by_namespace: &BTreeMap<String, Objects<O>>,
+    namespace: &str,
+    name: &str,
+) -> Option<Arc<O>> {
+    by_namespace.get(namespace).or_else(|| by_namespace.get(""))?.get(&key(namespace, name))
 }
 
 /// The objects that contribute to another object's targets. While they are unchanged, so are the targets.
@@ -97,7 +101,7 @@ impl Related {
     }
 
     /// Returns whether both refer to identical objects.
-    fn is(&self, other: &Self) -> bool {
+    fn is_identical(&self, other: &Self) -> bool {
         fn same<O>(one: &Option<Arc<O>>, other: &Option<Arc<O>>) -> bool {
             one.as_ref().map(Arc::as_ptr) == other.as_ref().map(Arc::as_ptr)
         }
@@ -113,9 +117,9 @@ impl Related {
 
 /// Accumulates labels. A later value replaces an earlier one of the same name.
 #[derive(Clone, Default)]
-struct Collected(Vec<(String, String)>);
+struct LabelList(Vec<(String, String)>);
 
-impl Collected {
+impl LabelList {
     fn add(&mut self, name: impl Into<String>, value: impl Into<String>) -> &mut Self {
         self.0.push((name.into(), value.into()));
         self
@@ -132,11 +136,11 @@ impl Collected {
 
     /// If two names sanitize to the same label, the last in byte order wins, so that all nodes of a cluster
     /// agree.
-    fn add_pairs(&mut self, kind: &str, what: &str, pairs: &Pairs) -> &mut Self {
+    fn add_pairs(&mut self, kind: &str, section: &str, pairs: &Pairs) -> &mut Self {
         for (name, value) in pairs.iter() {
             let name = sanitized(name);
-            self.add(format!("__meta_kubernetes_{kind}_{what}_{name}"), value);
-            self.add(format!("__meta_kubernetes_{kind}_{what}present_{name}"), "true");
+            self.add(format!("__meta_kubernetes_{kind}_{section}_{name}"), value);
+            self.add(format!("__meta_kubernetes_{kind}_{section}present_{name}"), "true");
         }
         self
     }
@@ -146,7 +150,7 @@ impl Collected {
     }
 
     /// Adds the labels to a builder.
-    fn onto(&self, labels: &mut LabelsBuilder) {
+    fn apply_to(&self, labels: &mut LabelsBuilder) {
         for (name, value) in &self.0 {
             labels.set(name, value);
         }
@@ -154,6 +158,6 @@ impl Collected {
 }
 
 /// Host and port, with brackets around IPv6 addresses.
-fn joined(host: &str, port: u32) -> String {
+fn host_port(host: &str, port: u32) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

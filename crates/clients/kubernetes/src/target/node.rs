@@ -2,7 +2,7 @@
 
 use model::Labels;
 
-use super::{ADDRESS, Around, Collected, Related, Source, joined, sanitized};
+use super::{ADDRESS, LabelList, ObjectLookup, Related, Source, host_port, sanitized};
 use crate::object::Node;
 
 /// The address types in order of preference.
@@ -10,7 +10,7 @@ const PREFERRED: [&str; 6] =
     ["InternalIP", "InternalDNS", "ExternalIP", "ExternalDNS", "LegacyHostIP", "Hostname"];
 
 impl Source for Node {
-    fn related(&self, _: &Around) -> Related {
+    fn related(&self, _: &ObjectLookup) -> Related {
         Related::default()
     }
 
@@ -18,7 +18,7 @@ impl Source for Node {
         let addresses = &self.status.addresses;
         let first = |kind: &str| addresses.iter().find(|address| &*address.kind == kind);
         let Some(address) = PREFERRED.iter().find_map(|kind| first(kind)) else { return Vec::new() };
-        let mut labels = Collected::default();
+        let mut labels = LabelList::default();
         labels.add("__meta_kubernetes_node_provider_id", &*self.spec.provider_id);
         for condition in &self.status.conditions {
             let kind = sanitized(&condition.kind.to_lowercase());
@@ -31,7 +31,7 @@ impl Source for Node {
             labels.add(format!("__meta_kubernetes_node_address_{kind}"), &*address.address);
         }
         let port = self.status.daemon_endpoints.kubelet_endpoint.port;
-        labels.add(ADDRESS, joined(&address.address, port)).add("instance", &*self.metadata.name);
+        labels.add(ADDRESS, host_port(&address.address, port)).add("instance", &*self.metadata.name);
         vec![labels.build()]
     }
 }

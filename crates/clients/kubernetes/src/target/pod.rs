@@ -2,14 +2,14 @@
 
 use model::{Labels, LabelsBuilder};
 
-use super::{ADDRESS, Around, Collected, NAMESPACE, Related, Source, joined};
+use super::{ADDRESS, LabelList, NAMESPACE, ObjectLookup, Related, Source, host_port};
 use crate::object::{Container, ContainerPort, Object as _, Pod};
 
 impl Source for Pod {
-    fn related(&self, around: &Around) -> Related {
-        let nodes = around.nodes.as_ref().map(|_| around.node(&self.spec.node_name));
+    fn related(&self, lookup: &ObjectLookup) -> Related {
+        let nodes = lookup.nodes.as_ref().map(|_| lookup.node(&self.spec.node_name));
         Related {
-            namespace: around.namespace(&self.metadata.namespace),
+            namespace: lookup.namespace(&self.metadata.namespace),
             nodes: nodes.into_iter().collect(),
             ..Related::default()
         }
@@ -20,23 +20,23 @@ impl Source for Pod {
         if self.status.pod_ip.is_empty() || related.nodes.iter().any(Option::is_none) {
             return Vec::new();
         }
-        let mut more = Collected::default();
-        more.add(NAMESPACE, &*self.metadata.namespace);
+        let mut extra = LabelList::default();
+        extra.add(NAMESPACE, &*self.metadata.namespace);
         if let Some(Some(node)) = related.nodes.first() {
-            more.add_meta("node", node.meta());
+            extra.add_meta("node", node.meta());
         }
         if let Some(namespace) = &related.namespace {
-            more.add_attached("namespace", namespace.meta());
+            extra.add_attached("namespace", namespace.meta());
         }
         let mut common = self.labels().to_builder();
-        more.onto(&mut common);
+        extra.apply_to(&mut common);
         let common = common.build();
         let target = |(container, is_init): (&Container, bool), port: Option<&ContainerPort>| {
             let mut labels = common.to_builder();
             let ip = &self.status.pod_ip;
             match port {
                 None => labels.set(ADDRESS, ip),
-                Some(port) => labels.set(ADDRESS, &joined(ip, port.container_port)),
+                Some(port) => labels.set(ADDRESS, &host_port(ip, port.container_port)),
             };
             labels.set("__meta_kubernetes_pod_container_id", self.container_id(container, is_init));
             add_container(&mut labels, container, is_init);
@@ -45,19 +45,19 @@ impl Source for Pod {
             }
             labels.build()
         };
-        let of_container = |(container, is_init): (&Container, bool)| -> Vec<Labels> {
+        let container_targets = |(container, is_init): (&Container, bool)| -> Vec<Labels> {
             if container.ports.is_empty() {
                 return vec![target((container, is_init), None)];
             }
             container.ports.iter().map(|port| target((container, is_init), Some(port))).collect()
         };
-        self.containers().flat_map(of_container).collect()
+        self.containers().flat_map(container_targets).collect()
     }
 }
 
 /// Returns the targets of pods that a kubelet lists, without namespace or node metadata.
 #[must_use]
-pub fn of_pods<'a>(pods: impl Iterator<Item = &'a Pod>) -> Vec<Labels> {
+pub fn pod_targets<'a>(pods: impl Iterator<Item = &'a Pod>) -> Vec<Labels> {
     pods.flat_map(|pod| pod.targets(&Related::default())).collect()
 }
 
@@ -82,7 +82,7 @@ impl Pod {
             let Self { metadata, spec, status, .. } = self;
             let ready =
                 if status.ready.is_empty() { "unknown".to_owned() } else { status.ready.to_lowercase() };
-            let mut labels = Collected::default();
+            let mut labels = LabelList::default();
             labels
                 .add("__meta_kubernetes_pod_ip", &*status.pod_ip)
                 .add("__meta_kubernetes_pod_ready", ready)
@@ -102,8 +102,8 @@ impl Pod {
 
     /// All containers, and whether they are init containers.
     pub(super) fn containers(&self) -> impl Iterator<Item = (&Container, bool)> {
-        let usual = self.spec.containers.iter().map(|container| (container, false));
-        usual.chain(self.spec.init_containers.iter().map(|container| (container, true)))
+        let regular = self.spec.containers.iter().map(|container| (container, false));
+        regular.chain(self.spec.init_containers.iter().map(|container| (container, true)))
     }
 
     fn container_id(&self, container: &Container, is_init: bool) -> &str {

@@ -2,17 +2,17 @@
 
 use model::Labels;
 
-use super::{ADDRESS, Around, Collected, NAMESPACE, Related, Source, joined};
+use super::{ADDRESS, LabelList, NAMESPACE, ObjectLookup, Related, Source, host_port};
 use crate::object::{Object as _, Service};
 
 impl Source for Service {
-    fn related(&self, around: &Around) -> Related {
-        Related { namespace: around.namespace(&self.metadata.namespace), ..Related::default() }
+    fn related(&self, lookup: &ObjectLookup) -> Related {
+        Related { namespace: lookup.namespace(&self.metadata.namespace), ..Related::default() }
     }
 
     fn targets(&self, related: &Related) -> Vec<Labels> {
         let Self { metadata, spec, .. } = self;
-        let mut common = Collected::default();
+        let mut common = LabelList::default();
         common.add(NAMESPACE, &*metadata.namespace).add_meta("service", metadata);
         if let Some(namespace) = &related.namespace {
             common.add_attached("namespace", namespace.meta());
@@ -31,7 +31,7 @@ impl Source for Service {
             let host = format!("{}.{}.svc", metadata.name, metadata.namespace);
             let mut labels = common.to_builder();
             labels
-                .set(ADDRESS, &joined(&host, port.port))
+                .set(ADDRESS, &host_port(&host, port.port))
                 .set("__meta_kubernetes_service_port_name", &port.name)
                 .set("__meta_kubernetes_service_port_number", &port.port.to_string())
                 .set("__meta_kubernetes_service_port_protocol", &port.protocol);
@@ -44,9 +44,9 @@ impl Source for Service {
 impl Service {
     /// Returns the assigned load balancer addresses, or the requested one until they are assigned.
     fn load_balancer_ips(&self) -> String {
-        let given = self.status.load_balancer.ingress.iter().map(|address| &*address.ip);
-        let given: Vec<&str> = given.filter(|ip| !ip.is_empty()).collect();
-        if given.is_empty() { self.spec.load_balancer_ip.to_string() } else { given.join(",") }
+        let assigned = self.status.load_balancer.ingress.iter().map(|address| &*address.ip);
+        let assigned: Vec<&str> = assigned.filter(|ip| !ip.is_empty()).collect();
+        if assigned.is_empty() { self.spec.load_balancer_ip.to_string() } else { assigned.join(",") }
     }
 
     /// Returns whether a slice repeats the service's pods in its secondary IP family (prometheus #17193).

@@ -27,8 +27,8 @@ async fn token_file_is_reread_and_rbac_applies() {
     server.apply(pod("p", "1"));
     server.allow("first", "monitoring", "collector");
     allow_pods(&server);
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("token");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("token");
     std::fs::write(&file, "first").unwrap();
     let client =
         HttpClientConfig { bearer_token_file: file.display().to_string(), ..HttpClientConfig::default() };
@@ -36,19 +36,19 @@ async fn token_file_is_reread_and_rbac_applies() {
     let view = |namespace: &str| {
         Watches::shared().view::<Pod>(&access, Query { namespace: namespace.to_owned(), ..Query::default() })
     };
-    let (mine, all) = (view("a"), view(""));
-    until("the list of the allowed namespace", || mine.is_complete()).await;
-    until("an authorization error", || all.trouble().is_some()).await;
-    let (_, refusal) = all.trouble().unwrap();
-    assert_eq!(refusal.status, Some(403));
-    assert!(refusal.message.contains("system:serviceaccount:monitoring:collector") && !all.is_complete());
+    let (allowed, all) = (view("a"), view(""));
+    until("the list of the allowed namespace", || allowed.is_complete()).await;
+    until("an authorization error", || all.last_error().is_some()).await;
+    let (_, error) = all.last_error().unwrap();
+    assert_eq!(error.status, Some(403));
+    assert!(error.message.contains("system:serviceaccount:monitoring:collector") && !all.is_complete());
 
     server.revoke("first");
     server.allow("second!", "monitoring", "collector");
     std::fs::write(&file, "second!").unwrap();
-    server.cut();
+    server.disconnect();
     server.apply(pod("q", "1"));
-    until("changes with the new token", || mine.objects().iter().count() == 2).await;
+    until("changes with the new token", || allowed.objects().iter().count() == 2).await;
 }
 
 #[cfg(unix)]
@@ -59,8 +59,8 @@ async fn credential_plugin_reruns_when_token_expires() {
     let server = ApiServer::start().await;
     server.allow("t1", "monitoring", "collector");
     allow_pods(&server);
-    let folder = tempfile::tempdir().unwrap();
-    let program = folder.path().join("who");
+    let dir = tempfile::tempdir().unwrap();
+    let program = dir.path().join("who");
     // Counts how often it was run.
     std::fs::write(
         &program,
@@ -69,13 +69,13 @@ async fn credential_plugin_reruns_when_token_expires() {
     )
     .unwrap();
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let config = folder.path().join("config");
+    let config = dir.path().join("config");
     let text = format!(
         "current-context: x\ncontexts: [{{name: x, context: {{cluster: c, user: u}}}}]\n\
          clusters: [{{name: c, cluster: {{server: '{}'}}}}]\n\
          users: [{{name: u, user: {{exec: {{apiVersion: client.authentication.k8s.io/v1, command: ./who, args: null, env: [{{name: COUNT, value: '{}'}}]}}}}}}]\n",
         server.url(),
-        folder.path().join("count").display(),
+        dir.path().join("count").display(),
     );
     std::fs::write(&config, text).unwrap();
     let query = Query { namespace: "a".to_owned(), ..Query::default() };
@@ -83,7 +83,7 @@ async fn credential_plugin_reruns_when_token_expires() {
     until("the initial list", || view.is_complete()).await;
     server.revoke("t1");
     server.allow("t2", "monitoring", "collector");
-    server.cut();
+    server.disconnect();
     server.apply(pod("p", "1"));
     until("a change with the next token", || view.objects().iter().count() == 1).await;
 }
@@ -94,16 +94,16 @@ async fn plugin_receives_cluster_info_and_user_can_impersonate() {
     use std::os::unix::fs::PermissionsExt as _;
 
     let server = ApiServer::start().await;
-    let folder = tempfile::tempdir().unwrap();
-    let (program, told) = (folder.path().join("who"), folder.path().join("exec-info"));
+    let dir = tempfile::tempdir().unwrap();
+    let (program, info_file) = (dir.path().join("who"), dir.path().join("exec-info"));
     let script = format!(
         "#!/bin/sh\necho \"$KUBERNETES_EXEC_INFO\" > {}\necho '{{\"status\":{{\"token\":\"t\"}}}}'\n",
-        told.display()
+        info_file.display()
     );
     std::fs::write(&program, script).unwrap();
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
     let extension = "{name: client.authentication.k8s.io/exec, extension: {garden: {name: g}}}";
-    let config = folder.path().join("config");
+    let config = dir.path().join("config");
     let text = format!(
         "current-context: x\ncontexts: [{{name: x, context: {{cluster: c, user: u}}}}]\n\
          clusters: [{{name: c, cluster: {{server: '{}', certificate-authority-data: YXV0aG9yaXR5, insecure-skip-tls-verify: true, extensions: [{extension}]}}}}]\n\
@@ -113,28 +113,28 @@ async fn plugin_receives_cluster_info_and_user_can_impersonate() {
     std::fs::write(&config, text).unwrap();
     let view = Watches::shared().view::<Pod>(&Access::Kubeconfig(config), Query::default());
     until("the initial list", || view.is_complete()).await;
-    let info: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(told).unwrap()).unwrap();
+    let info: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(info_file).unwrap()).unwrap();
     let cluster = &info["spec"]["cluster"];
     assert_eq!(cluster["server"], server.url());
     assert_eq!(cluster["certificate-authority-data"], "YXV0aG9yaXR5");
     assert_eq!(cluster["config"]["garden"]["name"], "g");
-    let headers = server.asked()[0].headers.clone();
+    let headers = server.requests()[0].headers.clone();
     assert_eq!(headers["impersonate-user"], "jane");
     assert_eq!(headers.get_all("impersonate-group").iter().collect::<Vec<_>>(), ["a", "b"]);
 }
 
 #[tokio::test]
 async fn reports_invalid_kubeconfig() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     for (text, part) in [
         ("hunter2: [", "invalid kubeconfig (line 1)"),
         ("{}", "the context named by current-context was not found"),
     ] {
-        let path = folder.path().join(part.len().to_string());
+        let path = dir.path().join(part.len().to_string());
         std::fs::write(&path, text).unwrap();
         let view = Watches::shared().view::<Pod>(&Access::Kubeconfig(path.clone()), Query::default());
-        until("a watch error", || view.trouble().is_some()).await;
-        let message = view.trouble().unwrap().1.message;
+        until("a watch error", || view.last_error().is_some()).await;
+        let message = view.last_error().unwrap().1.message;
         assert!(message.contains(part) && message.contains(&path.display().to_string()), "{message}");
         assert!(!message.contains("hunter2"));
     }
@@ -143,8 +143,8 @@ async fn reports_invalid_kubeconfig() {
 #[tokio::test]
 async fn static_token_overrides_credential_plugin() {
     let server = ApiServer::start().await;
-    let folder = tempfile::tempdir().unwrap();
-    let config = folder.path().join("config");
+    let dir = tempfile::tempdir().unwrap();
+    let config = dir.path().join("config");
     let text = format!(
         "current-context: x\ncontexts: [{{name: x, context: {{cluster: c, user: u}}}}]\n\
          clusters: [{{name: c, cluster: {{server: '{}'}}}}]\n\
@@ -154,5 +154,5 @@ async fn static_token_overrides_credential_plugin() {
     std::fs::write(&config, text).unwrap();
     let view = Watches::shared().view::<Pod>(&Access::Kubeconfig(config), Query::default());
     until("the initial list", || view.is_complete()).await;
-    assert_eq!(server.asked()[0].headers["authorization"], "Bearer t");
+    assert_eq!(server.requests()[0].headers["authorization"], "Bearer t");
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kubernetes::object::{EndpointSlice, Endpoints, Ingress, Node, Pod, Service};
-use kubernetes::target::{Find, Finder, Source, Wanted, any_change};
+use kubernetes::target::{FindTargets, Finder, Selection, Source, wait_for_change};
 use serde_json::Value;
 use testkit::kubernetes::ApiServer;
 
@@ -12,7 +12,7 @@ use crate::access;
 type Target = BTreeMap<String, String>;
 
 /// All targets, sorted.
-async fn targets(finder: &mut dyn Find) -> Vec<Target> {
+async fn targets(finder: &mut dyn FindTargets) -> Vec<Target> {
     loop {
         if let Some(targets) = finder.targets() {
             let text = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
@@ -21,13 +21,13 @@ async fn targets(finder: &mut dyn Find) -> Vec<Target> {
             targets.sort();
             return targets;
         }
-        any_change(finder).await;
+        wait_for_change(finder).await;
     }
 }
 
 /// Applies the behaviour of later Prometheus versions (prometheus #14398 and #17193): a load balancer's
 /// address comes from its status, and a second slice with the same pods has no targets.
-fn newer(mut target: Target) -> Option<Target> {
+fn adjust_for_newer_prometheus(mut target: Target) -> Option<Target> {
     if target.get("__address__").is_some_and(|address| address == "dual.plain.svc:80") {
         let name = "__meta_kubernetes_service_loadbalancer_ip";
         target.insert(name.to_owned(), "198.51.100.8,2001:db8::8".to_owned());
@@ -39,19 +39,20 @@ async fn compare<S: Source>(server: &ApiServer, role: &str) {
     let expected: BTreeMap<String, Vec<Target>> =
         serde_json::from_str(include_str!("../data/targets.json")).unwrap();
     for (name, has_metadata) in [(role.to_owned(), false), (format!("{role} with metadata"), true)] {
-        let wanted = Wanted {
+        let selection = Selection {
             pods_and_services: role.starts_with("endpoint"),
             nodes: has_metadata,
             namespace_labels: has_metadata,
-            ..Wanted::default()
+            ..Selection::default()
         };
-        let found = targets(&mut Finder::<S>::new(&access(server), &wanted)).await;
-        let mut expected: Vec<Target> = expected[&name].iter().cloned().filter_map(newer).collect();
+        let actual = targets(&mut Finder::<S>::new(&access(server), &selection)).await;
+        let mut expected: Vec<Target> =
+            expected[&name].iter().cloned().filter_map(adjust_for_newer_prometheus).collect();
         expected.sort();
-        for (found, expected) in found.iter().zip(&expected) {
-            assert_eq!(found, expected, "{name}");
+        for (actual, expected) in actual.iter().zip(&expected) {
+            assert_eq!(actual, expected, "{name}");
         }
-        assert_eq!(found.len(), expected.len(), "{name}");
+        assert_eq!(actual.len(), expected.len(), "{name}");
     }
 }
 

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kubernetes::object::{Namespace, Pod, Service};
-use kubernetes::{Access, Query, View, Watched as _, Watches};
+use kubernetes::{Access, AnyView as _, Query, View, Watches};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
-use testkit::kubernetes::{ApiServer, Refusal};
-use testkit::server::{Server, answer};
+use testkit::kubernetes::{ApiError, ApiServer};
+use testkit::server::{Server, build_response};
 use testkit::until;
 
 use crate::{access, pod, view};
 
 /// Returns the names and labels of the pods in a view.
-fn seen(view: &View<Pod>) -> BTreeMap<String, String> {
+fn pods_in(view: &View<Pod>) -> BTreeMap<String, String> {
     let text = |pod: &Pod| pod.metadata.labels.get("x").unwrap_or_default().to_owned();
     view.objects().iter().map(|(key, pod)| (key.to_string(), text(&pod))).collect()
 }
@@ -25,9 +25,9 @@ fn set(pods: &[(&str, &str)]) -> BTreeMap<String, String> {
 }
 
 /// Returns the numbers of full lists and of resumed watches.
-fn asked(server: &ApiServer) -> (usize, usize) {
-    let asked = server.asked();
-    let count = |part: &str| asked.iter().filter(|asked| asked.uri.contains(part)).count();
+fn request_counts(server: &ApiServer) -> (usize, usize) {
+    let requests = server.requests();
+    let count = |part: &str| requests.iter().filter(|requests| requests.uri.contains(part)).count();
     (count("sendInitialEvents") + count("limit="), count("resourceVersion="))
 }
 
@@ -37,26 +37,35 @@ async fn view_tracks_creation_update_and_deletion() {
     server.apply(pod("p", "1"));
     let mut view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
-    assert_eq!(seen(&view), set(&[("p", "1")]));
+    assert_eq!(pods_in(&view), set(&[("p", "1")]));
     server.apply(pod("q", "2"));
     server.apply(pod("p", "3"));
-    until("changes", || seen(&view) == set(&[("p", "3"), ("q", "2")])).await;
+    until("changes", || pods_in(&view) == set(&[("p", "3"), ("q", "2")])).await;
     server.delete("pods", "a", "p");
-    until("the deletion", || seen(&view) == set(&[("q", "2")])).await;
-    let news = kubernetes::Watched::news(&mut view);
-    assert_eq!((news.events.added, news.events.updated, news.events.deleted, news.objects), (2, 1, 1, 1));
-    assert_eq!(asked(&server), (1, 0), "one watch delivered all events");
-    assert!(server.asked().iter().all(|asked| !asked.headers.contains_key("accept-encoding")));
+    until("the deletion", || pods_in(&view) == set(&[("q", "2")])).await;
+    let status = kubernetes::AnyView::take_status(&mut view);
+    assert_eq!(
+        (status.events.added, status.events.updated, status.events.deleted, status.objects),
+        (2, 1, 1, 1)
+    );
+    assert_eq!(request_counts(&server), (1, 0), "one watch delivered all events");
+    assert!(
+        server
+            .requests()
+            .iter()
+            .all(|request_counts| !request_counts.headers.contains_key("accept-encoding"))
+    );
 }
 
 #[tokio::test]
 async fn identical_queries_share_one_watch() {
     let server = ApiServer::start().await;
     let views = [view::<Pod>(&server), view::<Pod>(&server)];
-    let mine = Query { namespace: "a".to_owned(), labels: "x in (1,2)".to_owned(), fields: String::new() };
-    let other = Watches::shared().view::<Pod>(&access(&server), mine);
+    let query = Query { namespace: "a".to_owned(), labels: "x in (1,2)".to_owned(), fields: String::new() };
+    let other = Watches::shared().view::<Pod>(&access(&server), query);
     until("sets", || views.iter().chain([&other]).all(View::is_complete)).await;
-    let mut uris: Vec<String> = server.asked().into_iter().map(|asked| asked.uri).collect();
+    let mut uris: Vec<String> =
+        server.requests().into_iter().map(|request_counts| request_counts.uri).collect();
     uris.sort();
     assert_eq!(uris.len(), 2, "{uris:?}");
     assert!(
@@ -72,12 +81,12 @@ async fn interrupted_watch_resumes_from_last_version() {
     let view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
     for round in 0..5 {
-        server.cut();
+        server.disconnect();
         let label = round.to_string();
         server.apply(pod("p", &label));
-        until("the change", || seen(&view) == set(&[("p", &label)])).await;
+        until("the change", || pods_in(&view) == set(&[("p", &label)])).await;
     }
-    assert_eq!(asked(&server).0, 1, "the objects were listed once");
+    assert_eq!(request_counts(&server).0, 1, "the objects were listed once");
 }
 
 #[tokio::test]
@@ -88,16 +97,16 @@ async fn expired_version_relists_and_keeps_old_objects_meanwhile() {
         server.apply(pod("q", "1"));
         let view = view::<Pod>(&server);
         until("the initial list", || view.is_complete()).await;
-        server.faults(|faults| (faults.is_away, faults.is_gone_a_status) = (true, is_status));
+        server.faults(|faults| (faults.is_down, faults.expired_as_http_status) = (true, is_status));
         server.delete("pods", "a", "p");
         server.compact();
         tokio::time::sleep(Duration::from_millis(50)).await;
-        assert_eq!(seen(&view).len(), 2);
-        let kept = view.objects().get("a/q").unwrap();
-        server.faults(|faults| faults.is_away = false);
-        until("the relist", || seen(&view) == set(&[("q", "1")])).await;
+        assert_eq!(pods_in(&view).len(), 2);
+        let unchanged = view.objects().get("a/q").unwrap();
+        server.faults(|faults| faults.is_down = false);
+        until("the relist", || pods_in(&view) == set(&[("q", "1")])).await;
         assert!(
-            std::sync::Arc::ptr_eq(&kept, &view.objects().get("a/q").unwrap()),
+            std::sync::Arc::ptr_eq(&unchanged, &view.objects().get("a/q").unwrap()),
             "an unchanged object is reused"
         );
     }
@@ -112,42 +121,42 @@ async fn uses_pagination_without_streaming_lists() {
     }
     let view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
-    assert_eq!(seen(&view).len(), 1201);
+    assert_eq!(pods_in(&view).len(), 1201);
     server.apply(pod("new", "1"));
-    until("a change", || seen(&view).len() == 1202).await;
-    assert_eq!(asked(&server).0, 1 + 3);
-    assert!(view.trouble().is_none());
+    until("a change", || pods_in(&view).len() == 1202).await;
+    assert_eq!(request_counts(&server).0, 1 + 3);
+    assert!(view.last_error().is_none());
 }
 
 #[tokio::test]
 async fn reports_error_and_recovers() {
     let server = ApiServer::start().await;
-    let refusal = Refusal {
+    let error = ApiError {
         retry_after: Some(0),
-        ..Refusal::new(429, "TooManyRequests", "storage is\n(re)initializing")
+        ..ApiError::new(429, "TooManyRequests", "storage is\n(re)initializing")
     };
-    server.faults(|faults| faults.refuse = Some(("/services".to_owned(), refusal)));
+    server.faults(|faults| faults.error_for_path = Some(("/services".to_owned(), error)));
     let services = view::<Service>(&server);
     let pods = view::<Pod>(&server);
-    until("a watch error", || services.trouble().is_some()).await;
-    let (_, refusal) = services.trouble().unwrap();
-    assert_eq!(refusal.message, "the API server returned 429 Too Many Requests: storage is(re)initializing");
+    until("a watch error", || services.last_error().is_some()).await;
+    let (_, error) = services.last_error().unwrap();
+    assert_eq!(error.message, "the API server returned 429 Too Many Requests: storage is(re)initializing");
     until("the list of pods", || pods.is_complete()).await;
-    server.faults(|faults| faults.refuse = None);
-    until("recovery", || services.is_complete() && services.trouble().is_none()).await;
+    server.faults(|faults| faults.error_for_path = None);
+    until("recovery", || services.is_complete() && services.last_error().is_none()).await;
 }
 
 #[tokio::test]
 async fn invalid_object_does_not_affect_others() {
     let server = ApiServer::start().await;
-    let mut odd = pod("odd", "1");
-    odd["spec"] = json!({"containers": "none"});
-    server.apply(odd);
+    let mut invalid = pod("odd", "1");
+    invalid["spec"] = json!({"containers": "none"});
+    server.apply(invalid);
     server.apply(pod("p", "1"));
     server.apply(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare", "namespace": "a", "labels": null}, "spec": null}));
     let view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
-    assert_eq!(seen(&view), set(&[("bare", ""), ("p", "1")]));
+    assert_eq!(pods_in(&view), set(&[("bare", ""), ("p", "1")]));
 }
 
 #[tokio::test]
@@ -160,34 +169,34 @@ async fn requests_only_metadata_of_namespaces() {
         kubernetes::object::Object::meta(&*view.objects().get("a").unwrap()).labels.get("team"),
         Some("")
     );
-    let accept = server.asked()[0].headers["accept"].clone();
+    let accept = server.requests()[0].headers["accept"].clone();
     assert_eq!(accept, "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1");
 }
 
 #[tokio::test]
 async fn deletion_during_initial_list_is_applied() {
     let server = ApiServer::start().await;
-    server.faults(|faults| faults.completes_after = Duration::from_millis(300));
+    server.faults(|faults| faults.initial_events_end_delay = Duration::from_millis(300));
     server.apply(pod("p", "1"));
     server.apply(pod("q", "1"));
     let view = view::<Pod>(&server);
-    until("a watch", || !server.asked().is_empty()).await;
+    until("a watch", || !server.requests().is_empty()).await;
     tokio::time::sleep(Duration::from_millis(50)).await;
     server.delete("pods", "a", "p");
     server.apply(pod("q", "2"));
     until("the initial list", || view.is_complete()).await;
-    assert_eq!(seen(&view), set(&[("q", "2")]));
+    assert_eq!(pods_in(&view), set(&[("q", "2")]));
 }
 
 #[tokio::test]
 async fn incomplete_streaming_list_falls_back_to_pagination() {
     let server = ApiServer::start().await;
-    server.faults(|faults| faults.completes = false);
+    server.faults(|faults| faults.marks_initial_events_end = false);
     server.apply(pod("p", "1"));
     let view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
     server.apply(pod("p", "2"));
-    until("a change", || seen(&view) == set(&[("p", "2")])).await;
+    until("a change", || pods_in(&view) == set(&[("p", "2")])).await;
 }
 
 #[tokio::test]
@@ -196,11 +205,11 @@ async fn error_event_triggers_relist() {
     server.apply(pod("p", "1"));
     let view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
-    let error = Refusal::new(500, "InternalError", "etcd event received with PrevKv=nil");
+    let error = ApiError::new(500, "InternalError", "etcd event received with PrevKv=nil");
     server.faults(|faults| faults.error_event = Some(error));
-    server.cut();
+    server.disconnect();
     server.apply(pod("p", "2"));
-    until("the relist", || seen(&view) == set(&[("p", "2")])).await;
+    until("the relist", || pods_in(&view) == set(&[("p", "2")])).await;
 }
 
 #[tokio::test]
@@ -209,13 +218,15 @@ async fn gateway_timeout_does_not_trigger_relist() {
     server.apply(pod("p", "1"));
     let view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
-    server.faults(|faults| faults.refuse = Some(("/pods".to_owned(), Refusal::new(504, "", "no upstream"))));
-    server.cut();
-    until("a watch error", || view.trouble().is_some()).await;
-    server.faults(|faults| faults.refuse = None);
+    server.faults(|faults| {
+        faults.error_for_path = Some(("/pods".to_owned(), ApiError::new(504, "", "no upstream")))
+    });
+    server.disconnect();
+    until("a watch error", || view.last_error().is_some()).await;
+    server.faults(|faults| faults.error_for_path = None);
     server.apply(pod("p", "2"));
-    until("the change", || seen(&view) == set(&[("p", "2")])).await;
-    assert_eq!(asked(&server).0, 1, "the objects were listed once");
+    until("the change", || pods_in(&view) == set(&[("p", "2")])).await;
+    assert_eq!(request_counts(&server).0, 1, "the objects were listed once");
 }
 
 #[tokio::test]
@@ -224,28 +235,33 @@ async fn unparsable_object_can_be_deleted() {
     server.apply(pod("p", "1"));
     let view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
-    let mut odd = pod("p", "2");
-    odd["spec"] = json!({"containers": "none"});
-    server.apply(odd);
+    let mut invalid = pod("p", "2");
+    invalid["spec"] = json!({"containers": "none"});
+    server.apply(invalid);
     server.apply(pod("q", "1"));
-    until("another change", || seen(&view) == set(&[("p", "1"), ("q", "1")])).await;
+    until("another change", || pods_in(&view) == set(&[("p", "1"), ("q", "1")])).await;
     server.delete("pods", "a", "p");
-    until("the deletion", || seen(&view) == set(&[("q", "1")])).await;
+    until("the deletion", || pods_in(&view) == set(&[("q", "1")])).await;
 }
 
 #[tokio::test]
 async fn invalid_selector_does_not_affect_other_watches() {
     let server = ApiServer::start().await;
     server.apply(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s", "namespace": "a"}}));
-    let wrong = Query { fields: "nonsense".to_owned(), ..Query::default() };
-    let wrong = Watches::shared().view::<Pod>(&access(&server), wrong);
-    until("a watch error", || wrong.trouble().is_some()).await;
+    let invalid = Query { fields: "nonsense".to_owned(), ..Query::default() };
+    let invalid = Watches::shared().view::<Pod>(&access(&server), invalid);
+    until("a watch error", || invalid.last_error().is_some()).await;
     let services = view::<Service>(&server);
     until("the initial list", || services.is_complete()).await;
-    assert!(server.asked().iter().any(|asked| asked.uri.starts_with("/api/v1/services?watch=1")));
-    let mut joined = view::<Service>(&server);
+    assert!(
+        server
+            .requests()
+            .iter()
+            .any(|request_counts| request_counts.uri.starts_with("/api/v1/services?watch=1"))
+    );
+    let mut late_view = view::<Service>(&server);
     assert_eq!(
-        kubernetes::Watched::news(&mut joined).events.added,
+        kubernetes::AnyView::take_status(&mut late_view).events.added,
         0,
         "earlier events are not counted again"
     );
@@ -254,22 +270,22 @@ async fn invalid_selector_does_not_affect_other_watches() {
 /// After any sequence of events and faults, the view converges to the server's objects.
 #[tokio::test]
 async fn view_converges_after_random_events_and_faults() {
-    let one = |seed: u64| async move {
+    let run_schedule = |seed: u64| async move {
         let mut random = StdRng::seed_from_u64(seed);
         let server = ApiServer::start().await;
         server.faults(|faults| {
             faults.has_watch_list = !seed.is_multiple_of(3);
-            faults.is_gone_a_status = seed.is_multiple_of(2);
-            faults.bookmark_every = Duration::from_millis(20);
+            faults.expired_as_http_status = seed.is_multiple_of(2);
+            faults.bookmark_interval = Duration::from_millis(20);
         });
         let view = view::<Pod>(&server);
         let mut expected = BTreeMap::new();
         for step in 0..60 {
             let name = format!("p{}", random.random_range(0..8));
             match random.random_range(0..12) {
-                0 => server.cut(),
+                0 => server.disconnect(),
                 1 => server.compact(),
-                2 => server.faults(|faults| faults.is_away = !faults.is_away),
+                2 => server.faults(|faults| faults.is_down = !faults.is_down),
                 3..6 if expected.remove(&format!("a/{name}")).is_some() => server.delete("pods", "a", &name),
                 _ => {
                     server.apply(pod(&name, &step.to_string()));
@@ -278,19 +294,22 @@ async fn view_converges_after_random_events_and_faults() {
             }
             tokio::time::sleep(Duration::from_millis(random.random_range(0..5))).await;
         }
-        server.faults(|faults| faults.is_away = false);
-        until(&format!("convergence with seed {seed}"), || view.is_complete() && seen(&view) == expected)
+        server.faults(|faults| faults.is_down = false);
+        until(&format!("convergence with seed {seed}"), || view.is_complete() && pods_in(&view) == expected)
             .await;
     };
-    futures_util::future::join_all((0..24).map(one)).await;
+    futures_util::future::join_all((0..24).map(run_schedule)).await;
 }
 
 /// Responds to a streaming list with `streamed`, to a list request with one pod, and ends other watches.
 async fn server_with_streaming_list(streamed: (u16, String)) -> (Server, View<Pod>) {
     let server = Server::start(move |request| match request.uri().query().unwrap_or_default() {
-        query if query.contains("sendInitialEvents") => answer(streamed.0, streamed.1.clone()),
-        query if query.contains("watch=") => answer(200, ""),
-        _ => answer(200, json!({"metadata": {"resourceVersion": "1"}, "items": [pod("p", "1")]}).to_string()),
+        query if query.contains("sendInitialEvents") => build_response(streamed.0, streamed.1.clone()),
+        query if query.contains("watch=") => build_response(200, ""),
+        _ => build_response(
+            200,
+            json!({"metadata": {"resourceVersion": "1"}, "items": [pod("p", "1")]}).to_string(),
+        ),
     })
     .await;
     let access = Access::Server { url: server.url("").parse().unwrap(), client: Box::default() };
@@ -307,22 +326,25 @@ async fn failed_streaming_list_falls_back_without_reporting_failure() {
     let old_etcd = error_event(500, "the required storage feature RequestWatchProgress is disabled");
     for streamed in [old_etcd, (500, String::new()), (405, String::new()), (200, String::new())] {
         let (_server, mut view) = server_with_streaming_list(streamed.clone()).await;
-        until("the initial list", || view.is_complete() || view.trouble().is_some()).await;
-        assert_eq!((view.news().failures, seen(&view)), (0, set(&[("p", "1")])), "{streamed:?}");
+        until("the initial list", || view.is_complete() || view.last_error().is_some()).await;
+        assert_eq!((view.take_status().failures, pods_in(&view)), (0, set(&[("p", "1")])), "{streamed:?}");
     }
 }
 
 #[tokio::test]
 async fn brief_throttling_of_the_first_request_is_not_reported() {
     let server = ApiServer::start().await;
-    let refusal = Refusal::new(429, "TooManyRequests", "storage is (re)initializing");
-    server.faults(|faults| faults.refuse = Some(("/pods".to_owned(), refusal)));
+    let error = ApiError::new(429, "TooManyRequests", "storage is (re)initializing");
+    server.faults(|faults| faults.error_for_path = Some(("/pods".to_owned(), error)));
     let mut view = view::<Pod>(&server);
-    until("the rejection", || view.trouble().is_some()).await;
-    let mut news = view.news();
+    until("the rejection", || view.last_error().is_some()).await;
+    let mut status = view.take_status();
     for (seconds, is_reported) in [(0, false), (20, true)] {
-        news.trouble.as_mut().unwrap().0 = tokio::time::Instant::now() - Duration::from_secs(seconds);
-        assert_eq!(news.failure().is_some(), is_reported);
+        status.last_error.as_mut().unwrap().0 = tokio::time::Instant::now() - Duration::from_secs(seconds);
+        assert_eq!(status.failure().is_some(), is_reported);
     }
-    assert!(server.asked().iter().all(|asked| asked.uri.contains("watch=")), "no list request adds load");
+    assert!(
+        server.requests().iter().all(|request| request.uri.contains("watch=")),
+        "no list request adds load"
+    );
 }

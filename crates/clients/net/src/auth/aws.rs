@@ -15,21 +15,21 @@ use http_body_util::{BodyExt, Full};
 use jiff::Timestamp;
 use syntax::Secret;
 
-use crate::auth::token::failed;
+use crate::auth::token::credentials_error;
 use crate::client::ClientOptions;
-use crate::client::lease::{Lease, Leased};
+use crate::client::lease::{Lease, LeaseCache};
 use crate::config::{RoleSession, SigV4Config};
 use crate::error::{ConfigError, StepError};
 use chain::Chain;
-pub(crate) use instance::Instance;
+pub(crate) use instance::MetadataClient;
 pub(crate) use sign::{Scope, host, sign};
 
 /// The prefix of error messages.
-pub(crate) const WHO: &str = "sigv4";
+pub(crate) const ERROR_PREFIX: &str = "sigv4";
 /// The default service name in signatures: Amazon Managed Service for Prometheus.
 const DEFAULT_SERVICE: &str = "aps";
 /// Keys are renewed this long before they expire (30 to 60 seconds in Prometheus).
-const EARLY: Duration = Duration::from_secs(60);
+const RENEWAL_MARGIN: Duration = Duration::from_secs(60);
 
 /// AWS credentials for signing.
 #[derive(Clone, Debug, PartialEq)]
@@ -42,15 +42,16 @@ pub(crate) struct Keys {
 
 impl Keys {
     /// Creates a lease on these keys that ends at `expiry`, an RFC 3339 timestamp.
-    fn until(self, expiry: Option<&str>) -> Result<Lease<Self>, StepError> {
-        let Some(expiry) = expiry else { return Ok(Lease::new(self, None, EARLY)) };
-        let at: Timestamp =
-            expiry.parse().map_err(|_| failed(WHO, "the credentials have an invalid expiration time"))?;
-        let left = SystemTime::from(at).duration_since(SystemTime::now()).unwrap_or_default();
-        if left.is_zero() {
-            return Err(failed(WHO, format!("the credentials expired at {expiry}")));
+    fn into_lease(self, expiry: Option<&str>) -> Result<Lease<Self>, StepError> {
+        let Some(expiry) = expiry else { return Ok(Lease::new(self, None, RENEWAL_MARGIN)) };
+        let expires_at: Timestamp = expiry.parse().map_err(|_| {
+            credentials_error(ERROR_PREFIX, "the credentials have an invalid expiration time")
+        })?;
+        let remaining = SystemTime::from(expires_at).duration_since(SystemTime::now()).unwrap_or_default();
+        if remaining.is_zero() {
+            return Err(credentials_error(ERROR_PREFIX, format!("the credentials expired at {expiry}")));
         }
-        Ok(Lease::new(self, Some(left), EARLY))
+        Ok(Lease::new(self, Some(remaining), RENEWAL_MARGIN))
     }
 }
 
@@ -58,12 +59,12 @@ impl Keys {
 /// overrides it (<https://docs.aws.amazon.com/sdkref/latest/guide/feature-ss-endpoints.html>).
 #[must_use]
 pub fn endpoint(service: &str, region: &str) -> String {
-    let given = std::env::var("AWS_ENDPOINT_URL").ok().filter(|url| !url.is_empty());
+    let configured = std::env::var("AWS_ENDPOINT_URL").ok().filter(|url| !url.is_empty());
     // <https://docs.aws.amazon.com/general/latest/gr/rande.html>
     let suffix = if region.starts_with("cn-") { ".cn" } else { "" };
     // IAM has one global endpoint, whose requests are signed for the partition's first region.
-    let place = if service == "iam" { String::new() } else { format!(".{region}") };
-    given.unwrap_or_else(|| format!("https://{service}{place}.amazonaws.com{suffix}/"))
+    let region_label = if service == "iam" { String::new() } else { format!(".{region}") };
+    configured.unwrap_or_else(|| format!("https://{service}{region_label}.amazonaws.com{suffix}/"))
 }
 
 /// Resolves the region from the configuration, the environment, the profile or the instance metadata.
@@ -72,12 +73,13 @@ pub fn endpoint(service: &str, region: &str) -> String {
 /// Fails if none of them provides a region.
 pub async fn region(config: &SigV4Config) -> Result<String, String> {
     let chain = Chain::new(config, &ClientOptions::default()).map_err(|error| error.to_string())?;
-    let own = |error: StepError| error.cause;
+    let into_cause = |error: StepError| error.cause;
     match chain.region() {
         Ok(region) => Ok(region),
-        Err(_) => {
-            chain.own_region().await.map_err(|error| format!("no region is configured: {}", own(error)))
-        }
+        Err(_) => chain
+            .instance_region()
+            .await
+            .map_err(|error| format!("no region is configured: {}", into_cause(error))),
     }
 }
 
@@ -86,7 +88,7 @@ pub async fn region(config: &SigV4Config) -> Result<String, String> {
 ///
 /// # Errors
 /// Fails if the credentials or the region are missing or currently unavailable.
-pub async fn signed(
+pub async fn sign_request(
     request: Request<Full<Bytes>>,
     config: &SigV4Config,
     options: &ClientOptions,
@@ -101,7 +103,7 @@ pub async fn signed(
 pub(crate) struct Signer {
     chain: Chain,
     service: String,
-    keys: Leased<Keys>,
+    keys: LeaseCache<Keys>,
 }
 
 impl Signer {
@@ -111,7 +113,7 @@ impl Signer {
     /// Fails if the HTTP clients for the AWS credential services cannot be built.
     pub(crate) fn new(config: &SigV4Config, options: &ClientOptions) -> Result<Self, ConfigError> {
         let service = if config.service_name.is_empty() { DEFAULT_SERVICE } else { &config.service_name };
-        Ok(Self { chain: Chain::new(config, options)?, service: service.to_owned(), keys: Leased::new() })
+        Ok(Self { chain: Chain::new(config, options)?, service: service.to_owned(), keys: LeaseCache::new() })
     }
 
     /// Sets the session options for assuming the configured role.
@@ -127,8 +129,9 @@ impl Signer {
     pub(crate) async fn sign(&self, request: &mut Parts, body: &Full<Bytes>) -> Result<(), StepError> {
         let region = self.chain.region()?;
         let keys = self.keys.get(|_| true, || self.chain.keys()).await?;
-        let scope = Scope { region: &region, service: &self.service, at: Timestamp::now() };
-        sign(request, &bytes_of(body).await, &keys, &scope).map_err(|cause| failed(WHO, cause))
+        let scope = Scope { region: &region, service: &self.service, time: Timestamp::now() };
+        sign(request, &bytes_of(body).await, &keys, &scope)
+            .map_err(|cause| credentials_error(ERROR_PREFIX, cause))
     }
 }
 

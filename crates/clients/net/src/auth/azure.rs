@@ -9,17 +9,17 @@ use http::HeaderValue;
 use syntax::Secret;
 
 use crate::auth::credentials::without_line_end;
-use crate::auth::token::{self, Token, ask, failed, form};
-use crate::client::lease::{Lease, Leased};
+use crate::auth::token::{self, Token, credentials_error, form, send_request};
+use crate::client::lease::{Lease, LeaseCache};
 use crate::client::{Client, ClientOptions};
 use crate::config::{AzureAdConfig, AzureCloud, HttpClientConfig, ProxyConfig, WorkloadIdentity};
 use crate::environment::Environment;
 use crate::error::{ConfigError, StepError};
 use crate::file;
-use identity::MachineIdentity;
+use identity::ManagedIdentityClient;
 
 /// The prefix of error messages.
-const WHO: &str = "azuread";
+const ERROR_PREFIX: &str = "azuread";
 /// The path at which Azure's webhook mounts the service account token (`DefaultWorkloadIdentityTokenPath` in
 /// Prometheus).
 const TOKEN_FILE: &str = "/var/run/secrets/azure/tokens/azure-identity-token";
@@ -33,13 +33,13 @@ pub(crate) struct AzureTokens {
     /// The base URL of the token server, without a trailing slash.
     authority: String,
     client: Client,
-    machine: MachineIdentity,
+    managed_identity: ManagedIdentityClient,
     environment: Environment,
-    known: Leased<HeaderValue>,
+    cache: LeaseCache<HeaderValue>,
 }
 
 /// The credential that an application authenticates with.
-enum Proof {
+enum ClientCredential {
     Secret(Secret),
     /// The path of a token file, which is read for each token request.
     TokenFile(String),
@@ -51,7 +51,7 @@ impl AzureTokens {
     /// # Errors
     /// Fails if the HTTP client for the token server cannot be built.
     pub(crate) fn new(config: &AzureAdConfig, options: &ClientOptions) -> Result<Self, ConfigError> {
-        let http = HttpClientConfig { proxy: ProxyConfig::of_environment(), ..HttpClientConfig::default() };
+        let http = HttpClientConfig { proxy: ProxyConfig::from_environment(), ..HttpClientConfig::default() };
         let options =
             ClientOptions { timeout: Some(token::TIMEOUT), round_robin_dns: false, ..options.clone() };
         let scope =
@@ -62,8 +62,8 @@ impl AzureTokens {
             authority: authority(config.cloud).to_owned(),
             client: Client::new(&http, options.clone())?,
             environment: options.environment.clone(),
-            machine: MachineIdentity::new(options)?,
-            known: Leased::new(),
+            managed_identity: ManagedIdentityClient::new(options)?,
+            cache: LeaseCache::new(),
         })
     }
 
@@ -75,44 +75,49 @@ impl AzureTokens {
     pub(crate) async fn header(&self) -> Result<HeaderValue, StepError> {
         let fetch = || async {
             let token = self.fetch().await?;
-            let lifetime =
-                token.lifetime.ok_or_else(|| failed(WHO, "the token response has no expiration time"))?;
+            let lifetime = token.lifetime.ok_or_else(|| {
+                credentials_error(ERROR_PREFIX, "the token response has no expiration time")
+            })?;
             Ok(Lease::new(token.header, Some(lifetime), lifetime / 2))
         };
-        self.known.get(|_| true, fetch).await
+        self.cache.get(|_| true, fetch).await
     }
 
     async fn fetch(&self) -> Result<Token, StepError> {
         let config = &self.config;
         if let Some(identity) = &config.managed_identity {
-            return self.machine.token(Some(&identity.client_id), &self.scope).await;
+            return self.managed_identity.token(Some(&identity.client_id), &self.scope).await;
         }
         if let Some(WorkloadIdentity { client_id, tenant_id, token_file_path }) = &config.workload_identity {
             let path = if token_file_path.is_empty() { TOKEN_FILE } else { token_file_path };
-            return self.of_application(tenant_id, client_id, Proof::TokenFile(path.to_owned())).await;
+            return self
+                .application_token(tenant_id, client_id, ClientCredential::TokenFile(path.to_owned()))
+                .await;
         }
         if let Some(oauth) = &config.oauth {
             return self
-                .of_application(
+                .application_token(
                     &oauth.tenant_id,
                     &oauth.client_id,
-                    Proof::Secret(without_line_end(&oauth.client_secret)),
+                    ClientCredential::Secret(without_line_end(&oauth.client_secret)),
                 )
                 .await;
         }
         let tenant = config.sdk.as_ref().map_or("", |sdk| sdk.tenant_id.as_str());
-        self.of_environment(tenant).await
+        self.default_token(tenant).await
     }
 
     /// Follows the Azure SDK's `DefaultAzureCredential`, without support for certificates, passwords and
     /// developer tools.
-    async fn of_environment(&self, tenant: &str) -> Result<Token, StepError> {
+    async fn default_token(&self, tenant: &str) -> Result<Token, StepError> {
         let variable = |name| self.environment.get(name);
         let client = variable("AZURE_CLIENT_ID");
         if let (Some(tenant), Some(client), Some(secret)) =
             (variable("AZURE_TENANT_ID"), &client, variable("AZURE_CLIENT_SECRET"))
         {
-            return self.of_application(&tenant, client, Proof::Secret(secret.as_str().into())).await;
+            return self
+                .application_token(&tenant, client, ClientCredential::Secret(secret.as_str().into()))
+                .await;
         }
         let tenant = Some(tenant.to_owned())
             .filter(|tenant| !tenant.is_empty())
@@ -120,37 +125,42 @@ impl AzureTokens {
         if let (Some(tenant), Some(client), Some(path)) =
             (tenant, &client, variable("AZURE_FEDERATED_TOKEN_FILE"))
         {
-            return self.of_application(&tenant, client, Proof::TokenFile(path)).await;
+            return self.application_token(&tenant, client, ClientCredential::TokenFile(path)).await;
         }
-        self.machine.token(client.as_deref(), &self.scope).await.map_err(|error| {
+        self.managed_identity.token(client.as_deref(), &self.scope).await.map_err(|error| {
             let cause = error.cause.strip_prefix("azuread: ").unwrap_or(&error.cause).to_owned();
-            let before = "sdk: neither AZURE_CLIENT_SECRET nor AZURE_FEDERATED_TOKEN_FILE is set with a tenant ID \
+            let context = "sdk: neither AZURE_CLIENT_SECRET nor AZURE_FEDERATED_TOKEN_FILE is set with a tenant ID \
                  and client ID";
-            failed(WHO, format!("{before}, and the managed identity failed: {cause}"))
+            credentials_error(ERROR_PREFIX, format!("{context}, and the managed identity failed: {cause}"))
         })
     }
 
-    async fn of_application(&self, tenant: &str, client_id: &str, proof: Proof) -> Result<Token, StepError> {
+    async fn application_token(
+        &self,
+        tenant: &str,
+        client_id: &str,
+        credential: ClientCredential,
+    ) -> Result<Token, StepError> {
         let url = format!("{}/{tenant}/oauth2/v2.0/token", self.authority);
         let mut fields =
             vec![("grant_type", "client_credentials"), ("client_id", client_id), ("scope", &self.scope)];
-        let read = match &proof {
-            Proof::Secret(secret) => secret.clone(),
-            Proof::TokenFile(path) => federated(path)?,
+        let value = match &credential {
+            ClientCredential::Secret(secret) => secret.clone(),
+            ClientCredential::TokenFile(path) => read_federated_token(path)?,
         };
-        match proof {
-            Proof::Secret(_) => fields.push(("client_secret", read.expose())),
-            Proof::TokenFile(_) => fields
-                .extend([("client_assertion_type", ASSERTION_TYPE), ("client_assertion", read.expose())]),
+        match credential {
+            ClientCredential::Secret(_) => fields.push(("client_secret", value.expose())),
+            ClientCredential::TokenFile(_) => fields
+                .extend([("client_assertion_type", ASSERTION_TYPE), ("client_assertion", value.expose())]),
         }
-        ask(&self.client, WHO, form(WHO, &url, &fields)?).await?.token()
+        send_request(&self.client, ERROR_PREFIX, form(ERROR_PREFIX, &url, &fields)?).await?.token()
     }
 }
 
-fn federated(path: &str) -> Result<Secret, StepError> {
+fn read_federated_token(path: &str) -> Result<Secret, StepError> {
     file::read_secret(Path::new(path))
         .map(|(_, token)| token)
-        .map_err(|error| failed(WHO, format!("token_file_path: {error}")))
+        .map_err(|error| credentials_error(ERROR_PREFIX, format!("token_file_path: {error}")))
 }
 
 /// Returns the token server of a cloud.

@@ -57,17 +57,17 @@ pub fn without_line_end(secret: &Secret) -> Secret {
 
 /// Reads a secret from the file named by `<variable>_FILE`, or else from the environment variable itself.
 #[must_use]
-pub fn secret_of(variable: &str) -> Option<Secret> {
-    let given = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let file = given(&format!("{variable}_FILE")).and_then(|path| secret_in(&path).ok());
-    file.or_else(|| given(variable).map(Secret::new))
+pub fn secret_from_env(variable: &str) -> Option<Secret> {
+    let non_empty_var = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let file = non_empty_var(&format!("{variable}_FILE")).and_then(|path| secret_from_file(&path).ok());
+    file.or_else(|| non_empty_var(variable).map(Secret::new))
 }
 
 /// Reads a secret from a file, regardless of its text encoding and surrounding whitespace.
 ///
 /// # Errors
 /// The message names the file and the cause.
-pub fn secret_in(path: &str) -> Result<Secret, String> {
+pub fn secret_from_file(path: &str) -> Result<Secret, String> {
     read_secret(Path::new(path)).map(|(_, secret)| secret)
 }
 
@@ -135,13 +135,13 @@ impl Credentials {
                     return Ok(());
                 }
                 let text = format!("{scheme} {}", secret.expose());
-                let unusable = || {
+                let invalid_secret = || {
                     StepError::new(
                         Step::Credentials,
                         "the secret contains characters that are invalid in an HTTP header",
                     )
                 };
-                sensitive(text.trim_end()).ok_or_else(unusable)?
+                sensitive(text.trim_end()).ok_or_else(invalid_secret)?
             }
             Self::OAuth2(source) => source.header().await?,
         };
@@ -163,15 +163,15 @@ mod tests {
 
     #[test]
     fn trims_only_secrets_that_end_in_newline() {
-        for (given, sent) in [
+        for (configured, sent) in [
             ("s3cret", "s3cret"),
             (" s3cret ", " s3cret "),
             ("s3cret\n", "s3cret"),
             (" s3cret \r\n", "s3cret"),
             ("\n", ""),
         ] {
-            let source = SecretSource::new(&given.into(), "basic_auth.password_file", "");
-            assert_eq!(source.secret().unwrap().expose(), sent, "{given:?}");
+            let source = SecretSource::new(&configured.into(), "basic_auth.password_file", "");
+            assert_eq!(source.secret().unwrap().expose(), sent, "{configured:?}");
         }
     }
 }

@@ -16,9 +16,9 @@ use http::{HeaderName, HeaderValue, Request};
 use http_body_util::Full;
 use serde_json::Value;
 
-use crate::auth::aws::Instance;
-use crate::auth::token::{self, Token, ask, failed, form};
-use crate::client::lease::{Lease, Leased};
+use crate::auth::aws::MetadataClient;
+use crate::auth::token::{self, Token, credentials_error, form, send_request};
+use crate::client::lease::{Lease, LeaseCache};
 use crate::client::{Client, ClientOptions};
 use crate::config::{GoogleIamConfig, HttpClientConfig, ProxyConfig};
 use crate::environment::Environment;
@@ -26,7 +26,7 @@ use crate::error::{ConfigError, StepError};
 use crate::file;
 
 /// The prefix of error messages.
-const WHO: &str = "google_iam";
+const ERROR_PREFIX: &str = "google_iam";
 /// The scope that a token needs to be exchanged for another token.
 const PLATFORM_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 /// The token URL to use if the credentials file has none.
@@ -35,9 +35,9 @@ const METADATA: &str = "169.254.169.254";
 /// Kept short, because the metadata address does not respond outside Google Cloud.
 const METADATA_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A token is renewed this long before it expires, as in Go.
-const EARLY: Duration = Duration::from_secs(10);
+const RENEWAL_MARGIN: Duration = Duration::from_secs(10);
 /// The metadata server issues a new token 4 minutes before expiry. Go requests it 15 seconds after that.
-const METADATA_EARLY: Duration = Duration::from_secs(225);
+const METADATA_RENEWAL_MARGIN: Duration = Duration::from_secs(225);
 /// The header that names the project billed for a request.
 const QUOTA_PROJECT: HeaderName = HeaderName::from_static("x-goog-user-project");
 
@@ -47,11 +47,11 @@ pub(crate) struct GoogleTokens {
     scope: &'static str,
     client: Client,
     /// The client for the metadata server, which bypasses proxies.
-    local: Client,
+    metadata_client: Client,
     /// The client for federated AWS identities.
-    aws: Instance,
+    aws: MetadataClient,
     environment: Environment,
-    known: Leased<Headers>,
+    cache: LeaseCache<Headers>,
 }
 
 /// The headers that are added to each request.
@@ -67,7 +67,7 @@ impl GoogleTokens {
     /// # Errors
     /// Fails if the HTTP client for the token server cannot be built.
     pub(crate) fn new(config: &GoogleIamConfig, options: &ClientOptions) -> Result<Self, ConfigError> {
-        let http = HttpClientConfig { proxy: ProxyConfig::of_environment(), ..HttpClientConfig::default() };
+        let http = HttpClientConfig { proxy: ProxyConfig::from_environment(), ..HttpClientConfig::default() };
         let direct = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
         let options =
             ClientOptions { timeout: Some(token::TIMEOUT), round_robin_dns: false, ..options.clone() };
@@ -75,13 +75,13 @@ impl GoogleTokens {
             credentials_file: config.credentials_file.clone(),
             scope: options.google_scope,
             client: Client::new(&http, options.clone())?,
-            aws: Instance::new(&options)?,
-            local: Client::new(
+            aws: MetadataClient::new(&options)?,
+            metadata_client: Client::new(
                 &direct,
                 ClientOptions { connect_timeout: METADATA_CONNECT_TIMEOUT, ..options.clone() },
             )?,
             environment: options.environment,
-            known: Leased::new(),
+            cache: LeaseCache::new(),
         })
     }
 
@@ -90,7 +90,7 @@ impl GoogleTokens {
     /// # Errors
     /// Fails if no token can be obtained.
     pub(crate) async fn authorize(&self, request: &mut Parts) -> Result<(), StepError> {
-        let headers = self.known.get(|_| true, || self.fetch()).await?;
+        let headers = self.cache.get(|_| true, || self.fetch()).await?;
         request.headers.insert(AUTHORIZATION, headers.authorization);
         request.headers.extend(headers.quota_project.map(|project| (QUOTA_PROJECT, project)));
         Ok(())
@@ -98,25 +98,28 @@ impl GoogleTokens {
 
     async fn fetch(&self) -> Result<Lease<Headers>, StepError> {
         let Some((argument, path)) = self.file() else {
-            let token = self.of_metadata().await?;
-            return Ok(self.lease(token, METADATA_EARLY, None));
+            let token = self.metadata_token().await?;
+            return Ok(self.lease(token, METADATA_RENEWAL_MARGIN, None));
         };
-        let wrong = |cause: String| failed(WHO, format!("{argument}: {}: {cause}", path.display()));
-        let (_, content) = file::read(&path).map_err(|error| failed(WHO, format!("{argument}: {error}")))?;
+        let file_error = |cause: String| {
+            credentials_error(ERROR_PREFIX, format!("{argument}: {}: {cause}", path.display()))
+        };
+        let (_, content) = file::read(&path)
+            .map_err(|error| credentials_error(ERROR_PREFIX, format!("{argument}: {error}")))?;
         let content: Value =
-            serde_json::from_str(&content).map_err(|error| wrong(format!("invalid JSON: {error}")))?;
-        let token = self.of_file(&content, self.scope).await.map_err(|fault| match fault {
-            Fault::File(cause) => wrong(cause),
-            Fault::Step(error) => error,
+            serde_json::from_str(&content).map_err(|error| file_error(format!("invalid JSON: {error}")))?;
+        let token = self.token_from_file(&content, self.scope).await.map_err(|failure| match failure {
+            TokenError::File(cause) => file_error(cause),
+            TokenError::Step(error) => error,
         })?;
-        Ok(self.lease(token, EARLY, content["quota_project_id"].as_str()))
+        Ok(self.lease(token, RENEWAL_MARGIN, content["quota_project_id"].as_str()))
     }
 
-    fn lease(&self, token: Token, early: Duration, of_file: Option<&str>) -> Lease<Headers> {
+    fn lease(&self, token: Token, renewal_margin: Duration, file_project: Option<&str>) -> Lease<Headers> {
         let project =
-            self.environment.get("GOOGLE_CLOUD_QUOTA_PROJECT").or_else(|| of_file.map(str::to_owned));
+            self.environment.get("GOOGLE_CLOUD_QUOTA_PROJECT").or_else(|| file_project.map(str::to_owned));
         let quota_project = project.and_then(|project| HeaderValue::try_from(project).ok());
-        Lease::new(Headers { authorization: token.header, quota_project }, token.lifetime, early)
+        Lease::new(Headers { authorization: token.header, quota_project }, token.lifetime, renewal_margin)
     }
 
     /// Returns the setting that selects the credentials file, and its path. The `gcloud` file is used only if
@@ -135,32 +138,34 @@ impl GoogleTokens {
 
     /// Fetches a token for the identity in a credentials file. The future is boxed because impersonation
     /// credentials are nested.
-    fn of_file<'a>(
+    fn token_from_file<'a>(
         &'a self,
         file: &'a Value,
         scope: &'a str,
-    ) -> Pin<Box<dyn Future<Output = Result<Token, Fault>> + Send + 'a>> {
+    ) -> Pin<Box<dyn Future<Output = Result<Token, TokenError>> + Send + 'a>> {
         Box::pin(async move {
             match file["type"].as_str().unwrap_or_default() {
-                "service_account" => self.of_service_account(file, scope).await,
-                "authorized_user" => self.of_user(file).await,
-                "external_account" => self.of_external(file, scope).await,
-                "impersonated_service_account" => self.of_impersonated(file, scope).await,
+                "service_account" => self.service_account_token(file, scope).await,
+                "authorized_user" => self.user_token(file).await,
+                "external_account" => self.external_account_token(file, scope).await,
+                "impersonated_service_account" => self.impersonated_token(file, scope).await,
                 other => {
-                    let known = "use service_account, authorized_user, external_account or \
+                    let supported = "use service_account, authorized_user, external_account or \
                          impersonated_service_account";
-                    Err(Fault::File(format!("credentials of type {other:?} are not supported; {known}")))
+                    Err(TokenError::File(format!(
+                        "credentials of type {other:?} are not supported; {supported}"
+                    )))
                 }
             }
         })
     }
 
     /// Exchanges a JWT signed with the account's key for a token (RFC 7523 §2.1).
-    async fn of_service_account(&self, file: &Value, scope: &str) -> Result<Token, Fault> {
+    async fn service_account_token(&self, file: &Value, scope: &str) -> Result<Token, TokenError> {
         let url = field(file, "token_uri").unwrap_or(TOKEN_URL);
         let account = jwt::Account {
-            email: needed(file, "client_email")?,
-            key: needed(file, "private_key")?,
+            email: required_field(file, "client_email")?,
+            key: required_field(file, "private_key")?,
             key_id: field(file, "private_key_id"),
         };
         let assertion = account.assertion(url, scope, std::time::SystemTime::now())?;
@@ -169,23 +174,23 @@ impl GoogleTokens {
     }
 
     /// Exchanges a user's refresh token for an access token (RFC 6749 §6).
-    async fn of_user(&self, file: &Value) -> Result<Token, Fault> {
+    async fn user_token(&self, file: &Value) -> Result<Token, TokenError> {
         let url = field(file, "token_uri").unwrap_or(TOKEN_URL);
-        let given = |name: &'static str| needed(file, name).map(|value| (name, value));
+        let required = |name: &'static str| required_field(file, name).map(|value| (name, value));
         let fields = [
             ("grant_type", "refresh_token"),
-            given("client_id")?,
-            given("client_secret")?,
-            given("refresh_token")?,
+            required("client_id")?,
+            required("client_secret")?,
+            required("refresh_token")?,
         ];
         Ok(self.exchange(url, &fields).await?)
     }
 
     async fn exchange(&self, url: &str, fields: &[(&str, &str)]) -> Result<Token, StepError> {
-        ask(&self.client, WHO, form(WHO, url, fields)?).await?.token()
+        send_request(&self.client, ERROR_PREFIX, form(ERROR_PREFIX, url, fields)?).await?.token()
     }
 
-    async fn of_metadata(&self) -> Result<Token, StepError> {
+    async fn metadata_token(&self) -> Result<Token, StepError> {
         let host = self.environment.get("GCE_METADATA_HOST").unwrap_or_else(|| METADATA.to_owned());
         let scopes: String = url::form_urlencoded::byte_serialize(self.scope.as_bytes()).collect();
         let url = format!(
@@ -194,37 +199,37 @@ impl GoogleTokens {
         let request: Request<Full<Bytes>> = Request::get(url)
             .header("metadata-flavor", "Google")
             .body(Full::default())
-            .map_err(|error| failed(WHO, error))?;
-        let answer = ask(&self.local, WHO, request).await.map_err(|error| {
+            .map_err(|error| credentials_error(ERROR_PREFIX, error))?;
+        let response = send_request(&self.metadata_client, ERROR_PREFIX, request).await.map_err(|error| {
             let cause = error.cause.strip_prefix("google_iam: ").unwrap_or(&error.cause).to_owned();
-            failed(
-                WHO,
+            credentials_error(
+                ERROR_PREFIX,
                 format!("no credentials file is configured, and the metadata server request failed: {cause}"),
             )
         })?;
-        answer.token()
+        response.token()
     }
 }
 
 /// An error in the credentials file or in a request based on it.
-enum Fault {
+enum TokenError {
     File(String),
     Step(StepError),
 }
 
-impl From<String> for Fault {
+impl From<String> for TokenError {
     fn from(cause: String) -> Self {
         Self::File(cause)
     }
 }
 
-impl From<StepError> for Fault {
+impl From<StepError> for TokenError {
     fn from(error: StepError) -> Self {
         Self::Step(error)
     }
 }
 
-fn needed<'a>(file: &'a Value, name: &str) -> Result<&'a str, String> {
+fn required_field<'a>(file: &'a Value, name: &str) -> Result<&'a str, String> {
     field(file, name).ok_or_else(|| format!("missing field {name}"))
 }
 

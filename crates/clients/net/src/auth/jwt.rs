@@ -25,10 +25,10 @@ syntax::text_enum! {
 /// # Errors
 /// Fails if the key is unusable. The message does not contain the key.
 pub fn signed(key: &str, key_id: Option<&str>, claims: &Value) -> Result<String, String> {
-    signed_by(Algorithm::Rs256, key, key_id, claims)
+    sign_with(Algorithm::Rs256, key, key_id, claims)
 }
 
-pub(crate) fn signed_by(
+pub(crate) fn sign_with(
     algorithm: Algorithm,
     key: &str,
     key_id: Option<&str>,
@@ -53,17 +53,17 @@ pub(crate) fn signed_by(
 }
 
 fn rsa(key: &str) -> Result<RsaKeyPair, String> {
-    let unusable = |cause: &dyn std::fmt::Display| format!("cannot use the private_key: {cause}");
+    let invalid_key = |cause: &dyn std::fmt::Display| format!("cannot use the private_key: {cause}");
     // Discard the error, because it may contain parts of the key.
     let der =
-        PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| unusable(&"not a PEM private key"))?;
+        PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| invalid_key(&"not a PEM private key"))?;
     match &der {
         PrivateKeyDer::Pkcs8(der) => {
-            RsaKeyPair::from_pkcs8(der.secret_pkcs8_der()).map_err(|error| unusable(&error))
+            RsaKeyPair::from_pkcs8(der.secret_pkcs8_der()).map_err(|error| invalid_key(&error))
         }
         PrivateKeyDer::Pkcs1(der) => {
-            RsaKeyPair::from_der(der.secret_pkcs1_der()).map_err(|error| unusable(&error))
+            RsaKeyPair::from_der(der.secret_pkcs1_der()).map_err(|error| invalid_key(&error))
         }
-        _ => Err(unusable(&"not an RSA key")),
+        _ => Err(invalid_key(&"not an RSA key")),
     }
 }

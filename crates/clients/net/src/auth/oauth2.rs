@@ -12,15 +12,15 @@ use syntax::Secret;
 use url::form_urlencoded::byte_serialize;
 
 use crate::auth::credentials::{SecretSource, basic};
-use crate::auth::token::{self, Token, ask, failed, form};
-use crate::client::lease::{Lease, Leased};
+use crate::auth::token::{self, Token, credentials_error, form, send_request};
+use crate::client::lease::{Lease, LeaseCache};
 use crate::client::{Client, ClientOptions};
-use crate::config::{Assertion, Further, HttpClientConfig, OAuth2Config};
+use crate::config::{Assertion, ExtraClientOptions, HttpClientConfig, OAuth2Config};
 use crate::error::{ConfigError, StepError};
 
-const WHO: &str = "oauth2";
+const ERROR_PREFIX: &str = "oauth2";
 /// A token is renewed this long before it expires, as in Go.
-const EARLY: Duration = Duration::from_secs(10);
+const RENEWAL_MARGIN: Duration = Duration::from_secs(10);
 /// Token requests are rare, so idle connections are closed early, as in Prometheus.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The grant type for a JWT assertion.
@@ -38,18 +38,18 @@ pub(crate) struct TokenSource {
     parameters: Vec<(String, String)>,
     assertion: Option<Assertion>,
     /// How long before expiry a token is renewed.
-    early: Duration,
+    renewal_margin: Duration,
     /// Whether the server requires the credentials in the body. Set when that works after the header was
     /// rejected.
     in_body: AtomicBool,
     /// The cached header, and the secret that it was obtained with.
-    known: Leased<(HeaderValue, Secret)>,
+    cache: LeaseCache<(HeaderValue, Secret)>,
 }
 
 impl TokenSource {
     pub(crate) fn new(
         config: &OAuth2Config,
-        further: &Further,
+        extra: &ExtraClientOptions,
         options: &ClientOptions,
     ) -> Result<Self, ConfigError> {
         let missing = || ConfigError::new("oauth2.token_url", "must be configured");
@@ -57,10 +57,13 @@ impl TokenSource {
         let http = HttpClientConfig {
             proxy: config.proxy.clone(),
             tls_config: config.tls_config.clone(),
-            further: Further { system_roots_too: further.grant.system_roots_too, ..Further::default() },
+            further: ExtraClientOptions {
+                include_system_roots: extra.grant.include_system_roots,
+                ..ExtraClientOptions::default()
+            },
             ..HttpClientConfig::default()
         };
-        let grant = &further.grant;
+        let grant = &extra.grant;
         let (kind, file) = match grant.assertion {
             Some(_) => (JWT_BEARER, "client_certificate_key_file"),
             None => ("client_credentials", "oauth2.client_secret_file"),
@@ -92,9 +95,9 @@ impl TokenSource {
             client_secret: SecretSource::new(&config.client_secret, file, &config.client_secret_file),
             parameters,
             assertion: grant.assertion.clone(),
-            early: grant.early,
+            renewal_margin: grant.renewal_margin,
             in_body: AtomicBool::new(false),
-            known: Leased::new(),
+            cache: LeaseCache::new(),
         })
     }
 
@@ -104,26 +107,27 @@ impl TokenSource {
         let fetch = || async {
             let token = self.fetch(&secret).await?;
             // Cap the margin so that a short-lived token is not refetched for every request.
-            let early = self.early.min(token.lifetime.unwrap_or_default() / 2).max(EARLY);
-            Ok(Lease::new((token.header, secret.clone()), token.lifetime, early))
+            let renewal_margin =
+                self.renewal_margin.min(token.lifetime.unwrap_or_default() / 2).max(RENEWAL_MARGIN);
+            Ok(Lease::new((token.header, secret.clone()), token.lifetime, renewal_margin))
         };
-        self.known.get(|(_, of)| *of == secret, fetch).await.map(|(header, _)| header)
+        self.cache.get(|(_, cached_secret)| *cached_secret == secret, fetch).await.map(|(header, _)| header)
     }
 
     async fn fetch(&self, secret: &Secret) -> Result<Token, StepError> {
         if let Some(assertion) = &self.assertion {
-            let signed = signed(assertion, secret)?;
+            let signed = sign_assertion(assertion, secret)?;
             let mut fields = self.fields();
             fields.push(("assertion", &signed));
-            let request = form(WHO, &self.token_url, &fields)?;
-            return ask(&self.client, WHO, request).await?.token();
+            let request = form(ERROR_PREFIX, &self.token_url, &fields)?;
+            return send_request(&self.client, ERROR_PREFIX, request).await?.token();
         }
         let in_body = self.in_body.load(Ordering::Relaxed);
-        let first = ask(&self.client, WHO, self.request(secret, in_body)?).await?.token();
+        let first = send_request(&self.client, ERROR_PREFIX, self.request(secret, in_body)?).await?.token();
         if first.is_ok() || in_body {
             return first;
         }
-        let second = ask(&self.client, WHO, self.request(secret, true)?).await?.token();
+        let second = send_request(&self.client, ERROR_PREFIX, self.request(secret, true)?).await?.token();
         if second.is_ok() {
             self.in_body.store(true, Ordering::Relaxed);
             return second;
@@ -142,7 +146,7 @@ impl TokenSource {
             fields.retain(|(name, _)| !matches!(*name, "client_id" | "client_secret"));
             fields.extend([("client_id", self.client_id.as_str()), ("client_secret", secret.expose())]);
         }
-        let mut request = form(WHO, &self.token_url, &fields)?;
+        let mut request = form(ERROR_PREFIX, &self.token_url, &fields)?;
         if !in_body {
             // RFC 6749 §2.3.1: the ID and secret are form-encoded before they are used for basic
             // authentication.
@@ -156,13 +160,15 @@ impl TokenSource {
 }
 
 /// Signs a new assertion for each request, because servers reject a repeated ID.
-fn signed(assertion: &Assertion, key: &Secret) -> Result<String, StepError> {
+fn sign_assertion(assertion: &Assertion, key: &Secret) -> Result<String, StepError> {
     let now = jiff::Timestamp::now().as_second();
     let id = format!("{:032x}", rand::random::<u128>());
-    let own = [("jti", json!(id)), ("iat", json!(now)), ("exp", json!(now + ASSERTION_LIFETIME))];
+    let generated = [("jti", json!(id)), ("iat", json!(now)), ("exp", json!(now + ASSERTION_LIFETIME))];
     let claims =
-        own.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(assertion.claims.clone());
+        generated.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(assertion.claims.clone());
     let claims = Value::Object(claims.collect());
-    crate::auth::jwt::signed_by(assertion.algorithm, key.expose(), assertion.key_id.as_deref(), &claims)
-        .map_err(|cause| failed(WHO, cause.replace("the private_key", "client_certificate_key")))
+    crate::auth::jwt::sign_with(assertion.algorithm, key.expose(), assertion.key_id.as_deref(), &claims)
+        .map_err(|cause| {
+            credentials_error(ERROR_PREFIX, cause.replace("the private_key", "client_certificate_key"))
+        })
 }

@@ -61,7 +61,7 @@ impl Hash {
 }
 
 /// The state of an exchange after the client-first message.
-pub struct Begun {
+pub struct ClientFirst {
     hash: Hash,
     /// The client-first message without its GS2 header.
     bare: String,
@@ -69,14 +69,14 @@ pub struct Begun {
 }
 
 /// The client-final message and the expected server signature.
-pub struct Proven {
+pub struct ClientFinal {
     /// The client-final message.
     pub message: String,
     /// The `v=…` attribute, which proves that the server also knows the password.
     pub expected: String,
 }
 
-impl Begun {
+impl ClientFirst {
     /// Starts an exchange for a user.
     #[must_use]
     pub fn new(hash: Hash, user: &str) -> Self {
@@ -98,8 +98,8 @@ impl Begun {
     ///
     /// # Errors
     /// Fails if that message is malformed or requests too many iterations.
-    pub fn prove(&self, password: &str, first: &str) -> Result<Proven, &'static str> {
-        let part = |name: &str| first.split(',').find_map(|part| part.strip_prefix(name));
+    pub fn prove(&self, password: &str, server_first: &str) -> Result<ClientFinal, &'static str> {
+        let part = |name: &str| server_first.split(',').find_map(|part| part.strip_prefix(name));
         let nonce = part("r=").filter(|nonce| nonce.starts_with(&self.nonce));
         let salt = part("s=").and_then(|salt| BASE64_STANDARD.decode(salt).ok());
         let rounds = part("i=").and_then(|rounds| rounds.parse::<NonZeroU32>().ok());
@@ -110,14 +110,14 @@ impl Begun {
             return Err("the server requested too many SCRAM iterations");
         }
         let salted = self.hash.salted(password, &salt, rounds);
-        let last = format!("c=biws,r={nonce}");
-        let all = format!("{},{first},{last}", self.bare);
+        let without_proof = format!("c=biws,r={nonce}");
+        let auth_message = format!("{},{server_first},{without_proof}", self.bare);
         let key = self.hash.hmac(&salted, "Client Key");
-        let signature = self.hash.hmac(self.hash.digest(key.as_ref()).as_ref(), &all);
+        let signature = self.hash.hmac(self.hash.digest(key.as_ref()).as_ref(), &auth_message);
         let proof: Vec<u8> = key.as_ref().iter().zip(signature.as_ref()).map(|(a, b)| a ^ b).collect();
-        let server = self.hash.hmac(self.hash.hmac(&salted, "Server Key").as_ref(), &all);
-        Ok(Proven {
-            message: format!("{last},p={}", BASE64_STANDARD.encode(proof)),
+        let server = self.hash.hmac(self.hash.hmac(&salted, "Server Key").as_ref(), &auth_message);
+        Ok(ClientFinal {
+            message: format!("{without_proof},p={}", BASE64_STANDARD.encode(proof)),
             expected: format!("v={}", BASE64_STANDARD.encode(server.as_ref())),
         })
     }
@@ -130,16 +130,17 @@ mod tests {
     /// The example of RFC 7677 §3.
     #[test]
     fn proof_matches_rfc_7677_example() {
-        let begun = Begun::with_nonce(Hash::Sha256, "user", "rOprNGfwEbeRWgbNEkqO".to_owned());
-        let first = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
-        let proven = begun.prove("pencil", first).unwrap();
+        let client_first = ClientFirst::with_nonce(Hash::Sha256, "user", "rOprNGfwEbeRWgbNEkqO".to_owned());
+        let server_first =
+            "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
+        let client_final = client_first.prove("pencil", server_first).unwrap();
         assert!(
-            proven.message.ends_with(",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="),
+            client_final.message.ends_with(",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="),
             "{}",
-            proven.message
+            client_final.message
         );
-        assert_eq!(proven.expected, "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
-        assert!(begun.prove("pencil", "r=other,s=YQ==,i=1").is_err());
-        assert!(begun.prove("pencil", &first.replace("4096", "4000000000")).is_err());
+        assert_eq!(client_final.expected, "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
+        assert!(client_first.prove("pencil", "r=other,s=YQ==,i=1").is_err());
+        assert!(client_first.prove("pencil", &server_first.replace("4096", "4000000000")).is_err());
     }
 }

@@ -10,12 +10,12 @@ use url::form_urlencoded;
 
 use crate::client::Client;
 use crate::client::body::read_body;
-use crate::client::connection::AnswerBody;
+use crate::client::connection::ResponseBody;
 use crate::client::headers::sensitive;
 use crate::error::{Step, StepError};
 
 /// The maximum response size, as in Go. Token responses are usually a few hundred bytes.
-const MAX_ANSWER: usize = 1 << 20;
+const MAX_RESPONSE_SIZE: usize = 1 << 20;
 /// The timeout of a token request, so that an unresponsive server cannot block requests indefinitely.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -28,53 +28,58 @@ pub(crate) struct Token {
     pub(crate) lifetime: Option<Duration>,
 }
 
-/// A buffered response. `who` is the prefix of its error messages.
-pub(crate) struct Answer {
-    who: &'static str,
+/// A buffered response. `prefix` is the prefix of its error messages.
+pub(crate) struct TokenResponse {
+    prefix: &'static str,
     pub(crate) status: StatusCode,
     is_form: bool,
     pub(crate) body: Bytes,
 }
 
 /// Creates a credentials error with the message `who: cause`.
-pub(crate) fn failed(who: &str, cause: impl std::fmt::Display) -> StepError {
-    StepError::new(Step::Credentials, format!("{who}: {cause}"))
+pub(crate) fn credentials_error(prefix: &str, cause: impl std::fmt::Display) -> StepError {
+    StepError::new(Step::Credentials, format!("{prefix}: {cause}"))
 }
 
 /// Sends a request and reads the response, regardless of its status.
 ///
 /// # Errors
 /// Fails if the request fails or times out.
-pub(crate) async fn ask(
+pub(crate) async fn send_request(
     client: &Client,
-    who: &'static str,
+    prefix: &'static str,
     request: Request<Full<Bytes>>,
-) -> Result<Answer, StepError> {
+) -> Result<TokenResponse, StepError> {
     let exchange = async {
         // Boxed because `send` can itself request a token, which would make the future's type infinite. This
         // client never does.
-        let response = Box::pin(client.send(request)).await.map_err(|error| failed(who, error))?;
-        Answer::read(who, response).await
+        let response =
+            Box::pin(client.send(request)).await.map_err(|error| credentials_error(prefix, error))?;
+        TokenResponse::read(prefix, response).await
     };
     tokio::time::timeout(TIMEOUT, exchange)
         .await
-        .unwrap_or_else(|_| Err(failed(who, format!("no response within {TIMEOUT:?}"))))
+        .unwrap_or_else(|_| Err(credentials_error(prefix, format!("no response within {TIMEOUT:?}"))))
 }
 
 /// Builds a POST request with a form-encoded body.
 ///
 /// # Errors
 /// Fails if the URL is invalid.
-pub(crate) fn form(who: &str, url: &str, fields: &[(&str, &str)]) -> Result<Request<Full<Bytes>>, StepError> {
+pub(crate) fn form(
+    prefix: &str,
+    url: &str,
+    fields: &[(&str, &str)],
+) -> Result<Request<Full<Bytes>>, StepError> {
     let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
     Request::post(url)
         .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
         .body(Full::new(Bytes::from(body)))
-        .map_err(|error| failed(who, error))
+        .map_err(|error| credentials_error(prefix, error))
 }
 
-impl Answer {
-    async fn read(who: &'static str, response: Response<AnswerBody>) -> Result<Self, StepError> {
+impl TokenResponse {
+    async fn read(prefix: &'static str, response: Response<ResponseBody>) -> Result<Self, StepError> {
         let status = response.status();
         let content_type = response
             .headers()
@@ -86,8 +91,9 @@ impl Answer {
         let is_form = ["application/x-www-form-urlencoded", "text/plain"]
             .iter()
             .any(|form| kind.eq_ignore_ascii_case(form));
-        let body = read_body(response, MAX_ANSWER).await.map_err(|error| failed(who, error))?;
-        Ok(Self { who, status, is_form, body })
+        let body =
+            read_body(response, MAX_RESPONSE_SIZE).await.map_err(|error| credentials_error(prefix, error))?;
+        Ok(Self { prefix, status, is_form, body })
     }
 
     /// Parses the body as JSON, or returns null if it is invalid.
@@ -101,57 +107,60 @@ impl Answer {
     /// Fails if there is no token. The message contains the status and the server's error code, but no other
     /// part of the response.
     pub(crate) fn token(&self) -> Result<Token, StepError> {
-        let answer = match self.is_form {
+        let response = match self.is_form {
             true => Value::Object(
                 form_urlencoded::parse(&self.body).map(|(name, value)| (name.into(), value.into())).collect(),
             ),
             false => self.json(),
         };
-        let error = answer["error"].as_str();
+        let error = response["error"].as_str();
         if !self.status.is_success() || error.is_some_and(|error| !error.is_empty()) {
             // Error codes are not secret (RFC 6749 §5.2), but the rest of the response may be.
             let code: String = error.unwrap_or("no reason given").chars().take(100).collect();
-            return Err(failed(self.who, format!("cannot fetch token: {}: {code}", self.status)));
+            return Err(credentials_error(
+                self.prefix,
+                format!("cannot fetch token: {}: {code}", self.status),
+            ));
         }
-        let Some(text) = answer["access_token"].as_str().filter(|text| !text.is_empty()) else {
-            return Err(failed(self.who, "the response has no access_token"));
+        let Some(text) = response["access_token"].as_str().filter(|text| !text.is_empty()) else {
+            return Err(credentials_error(self.prefix, "the response has no access_token"));
         };
-        let scheme = match answer["token_type"].as_str() {
+        let scheme = match response["token_type"].as_str() {
             None => "Bearer",
             Some(scheme) if scheme.is_empty() || scheme.eq_ignore_ascii_case("bearer") => "Bearer",
             Some(scheme) => scheme,
         };
         let header = sensitive(&format!("{scheme} {text}"));
         let header = header.ok_or_else(|| {
-            failed(self.who, "the token contains characters that are invalid in an HTTP header")
+            credentials_error(self.prefix, "the token contains characters that are invalid in an HTTP header")
         })?;
-        Ok(Token { header, lifetime: lifetime(&answer) })
+        Ok(Token { header, lifetime: lifetime(&response) })
     }
 }
 
 /// Returns the lifetime from `expires_in` or Azure's `expires_on`. Both are in seconds, as a number or a
 /// string.
-fn lifetime(answer: &Value) -> Option<Duration> {
+fn lifetime(response: &Value) -> Option<Duration> {
     let seconds = |value: &Value| {
         value.as_u64().or_else(|| value.as_str()?.parse().ok()).filter(|seconds| *seconds > 0)
     };
-    let left = || {
+    let from_expires_on = || {
         let at = std::time::UNIX_EPOCH
-            + Duration::from_secs(seconds(&answer["expires_on"])?.min(u64::from(u32::MAX)));
+            + Duration::from_secs(seconds(&response["expires_on"])?.min(u64::from(u32::MAX)));
         at.duration_since(std::time::SystemTime::now()).ok()
     };
-    let given =
-        seconds(&answer["expires_in"]).map(|seconds| Duration::from_secs(seconds.min(u64::from(u32::MAX))));
-    given.or_else(left)
+    let from_expires_in =
+        seconds(&response["expires_in"]).map(|seconds| Duration::from_secs(seconds.min(u64::from(u32::MAX))));
+    from_expires_in.or_else(from_expires_on)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn answer(status: u16, is_form: bool, body: &str) -> Answer {
-        Answer {
-            who: "test",
+    fn response(status: u16, is_form: bool, body: &str) -> TokenResponse {
+        TokenResponse {
+            prefix: "test",
             status: StatusCode::from_u16(status).unwrap(),
             is_form,
             body: Bytes::copy_from_slice(body.as_bytes()),
@@ -166,7 +175,7 @@ mod tests {
             (false, r#"{"access_token":"t","token_type":"MAC","expires_in":0}"#, "MAC t", None),
             (true, "access_token=t%2B&expires_in=62&token_type=Bearer", "Bearer t+", Some(62)),
         ] {
-            let token = answer(200, is_form, body).token().unwrap();
+            let token = response(200, is_form, body).token().unwrap();
             assert_eq!(
                 (token.header.to_str().unwrap(), token.lifetime),
                 (header, seconds.map(Duration::from_secs)),
@@ -180,7 +189,7 @@ mod tests {
     fn expires_on_determines_lifetime() {
         let at = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs() + 1000;
         let token =
-            answer(200, false, &format!(r#"{{"access_token":"t","expires_on":"{at}"}}"#)).token().unwrap();
+            response(200, false, &format!(r#"{{"access_token":"t","expires_on":"{at}"}}"#)).token().unwrap();
         assert!((900..=1000).contains(&token.lifetime.unwrap().as_secs()));
     }
 
@@ -201,7 +210,7 @@ mod tests {
                 "test: the token contains characters that are invalid in an HTTP header",
             ),
         ] {
-            assert_eq!(answer(status, false, body).token().unwrap_err().cause, error);
+            assert_eq!(response(status, false, body).token().unwrap_err().cause, error);
         }
     }
 }

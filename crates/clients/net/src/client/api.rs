@@ -7,7 +7,7 @@ use serde_json::Value;
 use url::Url;
 
 use crate::client::headers::sensitive;
-use crate::{Answer, Client, HttpUrl, NoAnswer};
+use crate::{BufferedResponse, Client, FetchError, HttpUrl};
 
 /// The maximum number of pages per list, far more than any service returns.
 const MAX_PAGES: usize = 10_000;
@@ -25,19 +25,19 @@ pub struct Api {
 
 /// An error from an API request.
 #[derive(Debug, thiserror::Error)]
-pub enum Missing {
+pub enum ApiError {
     /// The request failed or was rejected.
     #[error(transparent)]
-    NoAnswer(#[from] NoAnswer),
+    Request(#[from] FetchError),
     /// The request could not be built, or the response could not be used.
     #[error("{0}")]
-    NoJson(String),
+    Invalid(String),
 }
 
 impl Api {
     /// Appends `path` to the base URL, percent-encoding each segment.
     #[must_use]
-    pub fn below(&self, path: &[&str], query: &str) -> Url {
+    pub fn url_for(&self, path: &[&str], query: &str) -> Url {
         let mut url = self.url.parsed().clone();
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);
@@ -50,12 +50,12 @@ impl Api {
     ///
     /// # Errors
     /// Fails if the request fails or times out, or the response is not JSON.
-    pub async fn get(&self, path: &[&str], query: &str, limit: Duration) -> Result<Value, Missing> {
-        self.at(uri(&self.below(path, query))?, limit).await.map(|(_, value)| value)
+    pub async fn get(&self, path: &[&str], query: &str, timeout: Duration) -> Result<Value, ApiError> {
+        self.get_url(uri(&self.url_for(path, query))?, timeout).await.map(|(_, value)| value)
     }
 
     /// Fetches all pages of a list. `next` returns the URL of the next page, given the current page's URL,
-    /// response and JSON. The timeout `limit` applies to each page.
+    /// response and JSON. The timeout `timeout` applies to each page.
     ///
     /// # Errors
     /// Fails if any page fails, because a partial list would remove the missing items. Also fails if the next
@@ -63,15 +63,15 @@ impl Api {
     pub async fn pages(
         &self,
         first: Url,
-        limit: Duration,
-        next: impl Fn(&Url, &Answer, &Value) -> Option<Url>,
-    ) -> Result<Vec<Value>, Missing> {
+        timeout: Duration,
+        next: impl Fn(&Url, &BufferedResponse, &Value) -> Option<Url>,
+    ) -> Result<Vec<Value>, ApiError> {
         let (mut url, mut pages) = (first, Vec::new());
         while pages.len() < MAX_PAGES {
-            let (answer, page) = self.at(uri(&url)?, limit).await?;
-            let following = next(&url, &answer, &page);
+            let (response, page) = self.get_url(uri(&url)?, timeout).await?;
+            let next_url = next(&url, &response, &page);
             pages.push(page);
-            match following {
+            match next_url {
                 None => return Ok(pages),
                 Some(next) if next.host() == url.host() => {
                     // Keep the scheme and port, because a service behind a proxy may not know its external
@@ -81,48 +81,48 @@ impl Api {
                 }
                 Some(next) => {
                     let host = next.host_str().unwrap_or_default();
-                    return Err(Missing::NoJson(format!(
+                    return Err(ApiError::Invalid(format!(
                         "{}: the next page is on a different host, {host}",
                         url.path()
                     )));
                 }
             }
         }
-        Err(Missing::NoJson(format!("{}: the list has more than {MAX_PAGES} pages", url.path())))
+        Err(ApiError::Invalid(format!("{}: the list has more than {MAX_PAGES} pages", url.path())))
     }
 
     /// Fetches an absolute URL and returns the response with its parsed JSON.
     ///
     /// # Errors
     /// Fails if the request fails or times out, or the response is not JSON.
-    pub async fn at(&self, url: Uri, limit: Duration) -> Result<(Answer, Value), Missing> {
+    pub async fn get_url(&self, url: Uri, timeout: Duration) -> Result<(BufferedResponse, Value), ApiError> {
         let path = url.path().to_owned();
         let mut request = Request::new(Default::default());
         *request.uri_mut() = url;
         for (name, value) in &self.headers {
             // These are usually tokens. Marking them as sensitive removes them from redirects to other hosts.
             let value = sensitive(value)
-                .ok_or_else(|| Missing::NoJson(format!("invalid value for header {name}")))?;
+                .ok_or_else(|| ApiError::Invalid(format!("invalid value for header {name}")))?;
             request.headers_mut().insert(name, value);
         }
-        let answer = self.client.ask(request, limit).await?;
-        let value = serde_json::from_slice(&answer.body);
-        let value = value.map_err(|error| Missing::NoJson(format!("{path}: invalid JSON: {error}")))?;
-        Ok((answer, value))
+        let response = self.client.fetch(request, timeout).await?;
+        let value = serde_json::from_slice(&response.body);
+        let value = value.map_err(|error| ApiError::Invalid(format!("{path}: invalid JSON: {error}")))?;
+        Ok((response, value))
     }
 }
 
-fn uri(url: &Url) -> Result<Uri, Missing> {
-    url.as_str().parse().map_err(|_| Missing::NoJson(format!("invalid URL path {}", url.path())))
+fn uri(url: &Url) -> Result<Uri, ApiError> {
+    url.as_str().parse().map_err(|_| ApiError::Invalid(format!("invalid URL path {}", url.path())))
 }
 
 /// Returns the URL with a query parameter added or replaced.
 #[must_use]
 pub fn with_parameter(url: &Url, name: &str, value: &str) -> Url {
-    let kept: Vec<(String, String)> =
+    let retained: Vec<(String, String)> =
         url.query_pairs().into_owned().filter(|(other, _)| other != name).collect();
     let mut url = url.clone();
-    url.query_pairs_mut().clear().extend_pairs(kept).append_pair(name, value);
+    url.query_pairs_mut().clear().extend_pairs(retained).append_pair(name, value);
     url
 }
 

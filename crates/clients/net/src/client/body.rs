@@ -10,7 +10,7 @@ use http_body::Body;
 use http_body_util::BodyExt;
 
 use crate::compression::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
-use crate::error::chain;
+use crate::error::format_chain;
 
 /// An error from reading a body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -29,7 +29,7 @@ pub enum BodyError {
     Decode(#[from] DecodeError),
     /// The connection failed before the end of the body.
     #[error("failed to read the body: {0}")]
-    Broken(String),
+    Interrupted(String),
 }
 
 /// How far an encoded body may exceed the limit, to allow for headers, checksums and incompressible data.
@@ -37,7 +37,7 @@ const WIRE_SLACK: usize = 64 << 10;
 /// The maximum allocation based on `Content-Length` alone.
 const MAX_RESERVED: usize = 1 << 20;
 /// Compressed data is decoded in chunks of this size, and the task can yield between chunks.
-const PIECE: usize = 8 << 10;
+const CHUNK_SIZE: usize = 8 << 10;
 
 /// Reads the body of `response`, up to `limit` bytes after decoding. Supports `gzip`, `deflate` and `zstd`.
 ///
@@ -49,10 +49,10 @@ where
     B::Error: StdError + 'static,
 {
     let (head, mut body) = response.into_parts();
-    let encoding = Encoding::of(&head.headers).map_err(BodyError::Encoding)?;
+    let encoding = Encoding::from_headers(&head.headers).map_err(BodyError::Encoding)?;
     let mut sink = Sink { data: Vec::new(), limit };
     if encoding == Encoding::Identity {
-        sink.declare(&head.headers)?;
+        sink.reserve_declared(&head.headers)?;
         while let Some(data) = next(&mut body).await? {
             sink.write(&data)?;
         }
@@ -61,18 +61,18 @@ where
     let mut decoder = Decoder::new(encoding);
     let mut output = vec![0; OUTPUT_BUFFER];
     // Corrupt data may never produce output, so the encoded size is limited too.
-    let mut on_wire = 0_usize;
+    let mut encoded_len = 0_usize;
     while let Some(data) = next(&mut body).await? {
-        on_wire = on_wire.saturating_add(data.len());
-        if on_wire > limit.saturating_add(WIRE_SLACK) {
+        encoded_len = encoded_len.saturating_add(data.len());
+        if encoded_len > limit.saturating_add(WIRE_SLACK) {
             return Err(BodyError::TooLarge { limit });
         }
-        for piece in data.chunks(PIECE) {
-            decoder.feed(piece, &mut output, |decoded| sink.write(decoded))?;
+        for chunk in data.chunks(CHUNK_SIZE) {
+            decoder.feed(chunk, &mut output, |decoded| sink.write(decoded))?;
             tokio::task::consume_budget().await;
         }
     }
-    if on_wire > 0 {
+    if encoded_len > 0 {
         decoder.finish()?; // an empty body is accepted with any encoding
     }
     Ok(sink.data.into())
@@ -85,24 +85,24 @@ where
     B::Error: StdError + 'static,
 {
     while let Some(frame) = body.frame().await {
-        if let Ok(data) = frame.map_err(|error| BodyError::Broken(chain(&error)))?.into_data() {
+        if let Ok(data) = frame.map_err(|error| BodyError::Interrupted(format_chain(&error)))?.into_data() {
             return Ok(Some(data));
         }
     }
     Ok(None)
 }
 
-/// Discards the rest of a body so that its connection can be reused. If more than `at_most` bytes remain, the
+/// Discards the rest of a body so that its connection can be reused. If more than `max_bytes` bytes remain, the
 /// connection is given up instead.
-pub(crate) async fn drain<B: Body<Data = Bytes> + Unpin>(mut body: B, at_most: u64) {
-    if body.size_hint().lower() > at_most {
+pub(crate) async fn drain<B: Body<Data = Bytes> + Unpin>(mut body: B, max_bytes: u64) {
+    if body.size_hint().lower() > max_bytes {
         return;
     }
-    let mut left = at_most;
+    let mut remaining = max_bytes;
     while let Some(Ok(frame)) = body.frame().await {
         let len = frame.data_ref().map_or(0, |data| data.len() as u64);
-        let Some(still) = left.checked_sub(len) else { return };
-        left = still;
+        let Some(rest) = remaining.checked_sub(len) else { return };
+        remaining = rest;
     }
 }
 
@@ -115,7 +115,7 @@ struct Sink {
 impl Sink {
     /// Checks `Content-Length` against the limit. Preallocation is capped, because the declared data may
     /// never arrive.
-    fn declare(&mut self, headers: &HeaderMap) -> Result<(), BodyError> {
+    fn reserve_declared(&mut self, headers: &HeaderMap) -> Result<(), BodyError> {
         let declared = headers
             .get(CONTENT_LENGTH)
             .and_then(|value| value.to_str().ok()?.parse::<usize>().ok())

@@ -19,20 +19,20 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::client::dial::dial;
+use crate::client::internal::InternalAddress;
 use crate::client::liveness::Liveness;
-use crate::client::own::InternalAddress;
 use crate::client::proxy::{Kind, Proxy, Route, socks5, tunnel};
 use crate::client::resolve::Resolver;
-use crate::client::stream::{Io, Open, Stream};
+use crate::client::stream::{Io, OpenConnections, Stream};
 use crate::error::{Step, StepError};
 use crate::tls::{TlsSource, explain};
 
 /// Opens connections. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Connector(pub(crate) Arc<Parts>);
+pub(crate) struct Connector(pub(crate) Arc<ConnectorState>);
 
 /// The settings and shared state of a connector.
-pub(crate) struct Parts {
+pub(crate) struct ConnectorState {
     pub(crate) tls: TlsSource,
     pub(crate) proxy: Option<Proxy>,
     /// The Unix socket for all connections, if one is set.
@@ -47,7 +47,7 @@ pub(crate) struct Parts {
     /// Whether each connection uses a randomly chosen address of the host.
     pub(crate) round_robin_dns: bool,
     pub(crate) resolver: Arc<Resolver>,
-    pub(crate) open: Open,
+    pub(crate) open_connections: OpenConnections,
 }
 
 impl Connector {
@@ -57,19 +57,19 @@ impl Connector {
     /// Returns the step that failed, or a timeout.
     pub(crate) async fn connect(&self, uri: &Uri) -> Result<Stream, StepError> {
         let (timeout, deadline) = (self.0.timeout, Instant::now() + self.0.timeout);
-        tokio::time::timeout_at(deadline, self.0.open(uri, deadline)).await.unwrap_or_else(|_| {
+        tokio::time::timeout_at(deadline, self.0.open_connections(uri, deadline)).await.unwrap_or_else(|_| {
             Err(StepError::new(Step::Connect, format!("no connection within {timeout:?}")))
         })
     }
 }
 
-impl Parts {
+impl ConnectorState {
     /// The proxy for a request to `uri`.
     pub(crate) fn route(&self, uri: &Uri) -> Result<Option<Arc<Route>>, StepError> {
         self.proxy.as_ref().filter(|_| self.socket.is_none()).map_or(Ok(None), |proxy| proxy.route(uri))
     }
 
-    async fn open(&self, uri: &Uri, deadline: Instant) -> Result<Stream, StepError> {
+    async fn open_connections(&self, uri: &Uri, deadline: Instant) -> Result<Stream, StepError> {
         let is_tls = uri.scheme_str() == Some("https");
         let (host, port) = host_and_port(uri)?;
         let host = &*host;
@@ -80,19 +80,19 @@ impl Parts {
                     StepError::new(Step::Connect, format!("{}: {error}", path.display()))
                 })?),
                 (None, None) => Box::new(self.dial(host, port, deadline).await?),
-                (None, Some(route)) => self.through(route, is_tls, host, port, deadline).await?,
+                (None, Some(route)) => self.connect_via_proxy(route, is_tls, host, port, deadline).await?,
             };
         if !is_tls {
             let is_proxied = route.is_some_and(|route| route.kind != Kind::Socks5);
-            return Ok(Stream::new(io, is_proxied, self.is_http2, self.open.clone()));
+            return Ok(Stream::new(io, is_proxied, self.is_http2, self.open_connections.clone()));
         }
         let io = self.handshake(io, host, self.tls_config()?).await?;
         let is_http2 = io.get_ref().1.alpn_protocol() == Some(b"h2");
-        Ok(Stream::new(Box::new(io), false, is_http2, self.open.clone()))
+        Ok(Stream::new(Box::new(io), false, is_http2, self.open_connections.clone()))
     }
 
     /// Connects to the proxy and, if needed, opens a tunnel to the host.
-    async fn through(
+    async fn connect_via_proxy(
         &self,
         route: &Route,
         is_tls: bool,
@@ -101,17 +101,17 @@ impl Parts {
         deadline: Instant,
     ) -> Result<Box<dyn Io>, StepError> {
         let failed = |cause| StepError::new(Step::Proxy, cause);
-        let of_proxy = |error: StepError| {
+        let proxy_error = |error: StepError| {
             StepError::new(error.step, format!("proxy {}:{}: {}", route.host, route.port, error.cause))
         };
-        let io = self.dial(&route.host, route.port, deadline).await.map_err(of_proxy)?;
+        let io = self.dial(&route.host, route.port, deadline).await.map_err(proxy_error)?;
         let mut io: Box<dyn Io> = match route.kind {
             Kind::Http | Kind::Socks5 => Box::new(io),
             Kind::Https => {
                 // Requests to the proxy always use HTTP/1.1.
                 let mut config = ClientConfig::clone(&*self.tls_config()?);
                 config.alpn_protocols = vec![b"http/1.1".to_vec()];
-                Box::new(self.handshake(io, &route.host, Arc::new(config)).await.map_err(of_proxy)?)
+                Box::new(self.handshake(io, &route.host, Arc::new(config)).await.map_err(proxy_error)?)
             }
         };
         match &self.proxy {
@@ -169,40 +169,42 @@ impl Parts {
         port: u16,
         deadline: Instant,
     ) -> Result<TcpStream, StepError> {
-        if let Some(own) = self.internal.as_ref().filter(|own| own.is(host, port)) {
-            return dial(&[own.dial], deadline).await.inspect(|stream| own.own.opened(stream));
+        if let Some(internal) = self.internal.as_ref().filter(|internal| internal.matches(host, port)) {
+            return dial(&[internal.dial], deadline)
+                .await
+                .inspect(|stream| internal.connections.register(stream));
         }
-        if STAYS_HERE.load(Ordering::Relaxed) && !is_here(host) {
+        if LOOPBACK_ONLY.load(Ordering::Relaxed) && !is_loopback_host(host) {
             return Err(StepError::new(Step::Connect, format!("{host} is not a loopback address")));
         }
-        let unknown = |error: &dyn Display| StepError::new(Step::Dns, format!("{host}: {error}"));
+        let dns_error = |error: &dyn Display| StepError::new(Step::Dns, format!("{host}: {error}"));
         if host.contains('%') {
             // This is an IPv6 address with a zone, which only the system resolver can map to an interface
             // index.
             let addresses: Vec<_> =
-                tokio::net::lookup_host((host, port)).await.map_err(|error| unknown(&error))?.collect();
+                tokio::net::lookup_host((host, port)).await.map_err(|error| dns_error(&error))?.collect();
             return dial(&addresses, deadline).await;
         }
-        let found = self.resolver.resolve(host).await.map_err(|error| unknown(&error))?;
+        let resolved = self.resolver.resolve(host).await.map_err(|error| dns_error(&error))?;
         let mut addresses: Vec<SocketAddr> =
-            found.iter().map(|address| SocketAddr::new(*address, port)).collect();
+            resolved.iter().map(|address| SocketAddr::new(*address, port)).collect();
         if self.round_robin_dns {
             addresses = addresses.choose(&mut rand::rng()).copied().into_iter().collect();
         }
-        dial(&addresses, deadline).await.inspect_err(|_| self.resolver.forget(host))
+        dial(&addresses, deadline).await.inspect_err(|_| self.resolver.evict(host))
     }
 }
 
 /// Whether connections are restricted to loopback.
-static STAYS_HERE: AtomicBool = AtomicBool::new(false);
+static LOOPBACK_ONLY: AtomicBool = AtomicBool::new(false);
 
 /// Makes all further connections to other machines fail. For tests that run configurations with the addresses
 /// of real services.
-pub fn stay_here() {
-    STAYS_HERE.store(true, Ordering::Relaxed);
+pub fn restrict_to_loopback() {
+    LOOPBACK_ONLY.store(true, Ordering::Relaxed);
 }
 
-fn is_here(host: &str) -> bool {
+fn is_loopback_host(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
@@ -234,14 +236,17 @@ mod tests {
     use super::*;
     use crate::config::TlsConfig;
 
-    /// Sets up a host with two addresses and listens on those selected by `answering`. Returns the connector
+    /// Sets up a host with two addresses and listens on those selected by `listening`. Returns the connector
     /// parts, the port and the listeners.
-    async fn host(answering: [bool; 2], round_robin_dns: bool) -> (Parts, u16, [Option<TcpListener>; 2]) {
+    async fn host(
+        listening: [bool; 2],
+        round_robin_dns: bool,
+    ) -> (ConnectorState, u16, [Option<TcpListener>; 2]) {
         let ips: [IpAddr; 2] = [[127, 0, 0, 1].into(), [127, 0, 0, 2].into()];
         let first = TcpListener::bind((ips[0], 0)).await.unwrap();
         let port = first.local_addr().unwrap().port();
         let second = TcpListener::bind((ips[1], port)).await.unwrap();
-        let parts = Parts {
+        let parts = ConnectorState {
             tls: TlsSource::new(&TlsConfig::default(), false).unwrap(),
             proxy: None,
             socket: None,
@@ -251,27 +256,28 @@ mod tests {
             internal: None,
             round_robin_dns,
             resolver: Arc::new(Resolver::new(move |_| Box::pin(async move { Ok(ips.to_vec()) }))),
-            open: Open::new(0),
+            open_connections: OpenConnections::new(0),
         };
-        (parts, port, [Some(first).filter(|_| answering[0]), Some(second).filter(|_| answering[1])])
+        (parts, port, [Some(first).filter(|_| listening[0]), Some(second).filter(|_| listening[1])])
     }
 
     /// Connects repeatedly and returns which addresses accepted a connection.
-    async fn taken(parts: &Parts, port: u16) -> [bool; 2] {
-        let mut taken = [false; 2];
+    async fn connected_addresses(parts: &ConnectorState, port: u16) -> [bool; 2] {
+        let mut connected_addresses = [false; 2];
         for _ in 0..40 {
             let io = parts.dial("h.example", port, Instant::now() + parts.timeout).await.unwrap();
-            taken[usize::from(io.peer_addr().unwrap().ip() != IpAddr::from([127, 0, 0, 1]))] = true;
+            connected_addresses[usize::from(io.peer_addr().unwrap().ip() != IpAddr::from([127, 0, 0, 1]))] =
+                true;
         }
-        taken
+        connected_addresses
     }
 
     #[tokio::test]
     async fn connects_to_first_reachable_address() {
         let (parts, port, _listeners) = host([true, true], false).await;
-        assert_eq!(taken(&parts, port).await, [true, false]);
+        assert_eq!(connected_addresses(&parts, port).await, [true, false]);
         let (parts, port, _listeners) = host([false, true], false).await;
-        assert_eq!(taken(&parts, port).await, [false, true]);
+        assert_eq!(connected_addresses(&parts, port).await, [false, true]);
     }
 
     #[tokio::test]
@@ -282,7 +288,7 @@ mod tests {
         let deadline = Instant::now() + parts.timeout;
         assert!(!socket_keepalive(parts.dial("h.example", port, deadline).await.unwrap()).unwrap());
         let liveness = Liveness { idle: Duration::from_secs(20), timeout: Duration::from_secs(9) };
-        let parts = Parts { liveness: Some(liveness), ..parts };
+        let parts = ConnectorState { liveness: Some(liveness), ..parts };
         let socket = parts.dial("h.example", port, deadline).await.unwrap();
         assert!(socket_keepalive(&socket).unwrap());
         assert_eq!(tcp_keepidle(&socket).unwrap(), liveness.idle);
@@ -292,25 +298,25 @@ mod tests {
     #[tokio::test]
     async fn round_robin_uses_every_address() {
         let (parts, port, _listeners) = host([true, true], true).await;
-        assert_eq!(taken(&parts, port).await, [true, true]);
+        assert_eq!(connected_addresses(&parts, port).await, [true, true]);
     }
 
     #[tokio::test]
     async fn unreachable_host_is_resolved_again() {
         let (parts, port, _listeners) = host([false, false], false).await;
-        let asked = Arc::new(AtomicUsize::new(0));
-        let count = asked.clone();
+        let lookups = Arc::new(AtomicUsize::new(0));
+        let count = lookups.clone();
         let resolver = Resolver::new(move |_| {
             count.fetch_add(1, Ordering::SeqCst);
             Box::pin(async { Ok(vec![[127, 0, 0, 1].into()]) })
         });
-        let parts = Parts { resolver: Arc::new(resolver), ..parts };
+        let parts = ConnectorState { resolver: Arc::new(resolver), ..parts };
         for _ in 0..2 {
             assert_eq!(
                 parts.dial("h.example", port, Instant::now() + parts.timeout).await.unwrap_err().step,
                 Step::Connect
             );
         }
-        assert_eq!(asked.load(Ordering::SeqCst), 2);
+        assert_eq!(lookups.load(Ordering::SeqCst), 2);
     }
 }

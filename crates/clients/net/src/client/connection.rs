@@ -17,9 +17,9 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 
-use crate::client::heads::Heads;
-use crate::client::http2::Running;
-use crate::client::pool::Place;
+use crate::client::heads::HeadNormalizer;
+use crate::client::http2::StreamSlot;
+use crate::client::pool::PoolSlot;
 use crate::client::stream::Stream;
 
 /// The maximum number of response headers. It is generous because Go's client has no such limit. Each slot
@@ -30,22 +30,22 @@ const MAX_HEADERS: usize = 1000;
 pub(crate) struct Http1 {
     sender: http1::SendRequest<Full<Bytes>>,
     /// `None` once the connection has ended. Dropping the driver is what wakes the tasks that wait on it.
-    driver: Option<http1::Connection<Heads, Full<Bytes>>>,
+    driver: Option<http1::Connection<HeadNormalizer, Full<Bytes>>>,
 }
 
 /// An error that occurred before a response arrived.
-pub(crate) struct Unanswered {
+pub(crate) struct SendError {
     pub(crate) error: hyper::Error,
     /// Whether no part of the request was sent.
     pub(crate) is_unsent: bool,
     /// Whether the server reported that it did not process the request, which makes any request safe to retry
     /// (RFC 9113, 8.7).
-    pub(crate) is_refused: bool,
+    pub(crate) is_unprocessed: bool,
 }
 
 impl Http1 {
     pub(crate) async fn new(stream: Stream, max_buffer: usize) -> hyper::Result<Box<Self>> {
-        let heads = Heads::new(stream, max_buffer);
+        let heads = HeadNormalizer::new(stream, max_buffer);
         let (sender, driver) =
             http1::Builder::new().max_buf_size(max_buffer).max_headers(MAX_HEADERS).handshake(heads).await?;
         Ok(Box::new(Self { sender, driver: Some(driver) }))
@@ -55,15 +55,15 @@ impl Http1 {
     pub(crate) async fn exchange(
         &mut self,
         request: Request<Full<Bytes>>,
-    ) -> Result<Response<Incoming>, Unanswered> {
-        let mut answer = pin!(self.sender.try_send_request(request));
-        let answered = poll_fn(|context| {
+    ) -> Result<Response<Incoming>, SendError> {
+        let mut response = pin!(self.sender.try_send_request(request));
+        let result = poll_fn(|context| {
             self.drive(context);
-            answer.as_mut().poll(context)
+            response.as_mut().poll(context)
         });
-        answered.await.map_err(|mut failed| Unanswered {
+        result.await.map_err(|mut failed| SendError {
             is_unsent: failed.take_message().is_some(),
-            is_refused: false,
+            is_unprocessed: false,
             error: failed.into_error(),
         })
     }
@@ -79,7 +79,7 @@ impl Http1 {
 
     /// Returns the stream if it can be reused: the response is complete, no extra data follows, and the
     /// server keeps it open.
-    fn into_free_stream(mut self) -> Option<Stream> {
+    fn into_reusable_stream(mut self) -> Option<Stream> {
         self.drive(&mut Context::from_waker(Waker::noop()));
         // A ready sender means that the last request was fully written. The streams support vectored writes,
         // so hyper keeps no copy in its own buffer.
@@ -90,23 +90,23 @@ impl Http1 {
 
 /// A response body. Reading it to the end frees the connection for reuse. Dropping it earlier closes an
 /// HTTP/1.1 connection.
-pub struct AnswerBody {
+pub struct ResponseBody {
     incoming: Source,
     /// The connection resource that is held until the body ends.
-    held: Option<Held>,
+    held: Option<HeldResource>,
 }
 
 enum Source {
     Incoming(Incoming),
     /// A response generated inside the collector.
-    Own(Full<Bytes>),
+    Internal(Full<Bytes>),
 }
 
 impl Source {
     fn poll_frame(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
         match self {
             Self::Incoming(body) => Pin::new(body).poll_frame(context),
-            Self::Own(body) => {
+            Self::Internal(body) => {
                 Pin::new(body).poll_frame(context).map_err(|never: std::convert::Infallible| match never {})
             }
         }
@@ -115,39 +115,39 @@ impl Source {
     fn is_end_stream(&self) -> bool {
         match self {
             Self::Incoming(body) => body.is_end_stream(),
-            Self::Own(body) => body.is_end_stream(),
+            Self::Internal(body) => body.is_end_stream(),
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
             Self::Incoming(body) => body.size_hint(),
-            Self::Own(body) => body.size_hint(),
+            Self::Internal(body) => body.size_hint(),
         }
     }
 }
 
-enum Held {
+enum HeldResource {
     /// The HTTP/1.1 connection, and the pool entry to return it to.
-    Connection(Box<Http1>, Place),
+    Connection(Box<Http1>, PoolSlot),
     /// A stream slot on an HTTP/2 connection.
-    Place(#[expect(dead_code, reason = "the slot is released on drop")] Running),
+    Stream(#[expect(dead_code, reason = "the slot is released on drop")] StreamSlot),
 }
 
-impl AnswerBody {
-    pub(crate) fn new(incoming: Incoming, connection: Box<Http1>, place: Place) -> Self {
-        Self::holding(incoming, Held::Connection(connection, place))
+impl ResponseBody {
+    pub(crate) fn new(incoming: Incoming, connection: Box<Http1>, slot: PoolSlot) -> Self {
+        Self::with_resource(incoming, HeldResource::Connection(connection, slot))
     }
 
     /// Creates the body of an HTTP/2 response, whose connection has its own task.
-    pub(crate) fn of_http2(incoming: Incoming, place: Running) -> Self {
-        Self::holding(incoming, Held::Place(place))
+    pub(crate) fn from_http2(incoming: Incoming, slot: StreamSlot) -> Self {
+        Self::with_resource(incoming, HeldResource::Stream(slot))
     }
 
-    fn holding(incoming: Incoming, held: Held) -> Self {
-        let mut answer = Self { incoming: Source::Incoming(incoming), held: Some(held) };
-        answer.release_at_end();
-        answer
+    fn with_resource(incoming: Incoming, held: HeldResource) -> Self {
+        let mut body = Self { incoming: Source::Incoming(incoming), held: Some(held) };
+        body.release_at_end();
+        body
     }
 
     fn release_at_end(&mut self) {
@@ -157,35 +157,35 @@ impl AnswerBody {
     }
 
     fn release(&mut self) {
-        if let Some(Held::Connection(connection, place)) = self.held.take()
-            && let Some(stream) = connection.into_free_stream()
+        if let Some(HeldResource::Connection(connection, slot)) = self.held.take()
+            && let Some(stream) = connection.into_reusable_stream()
         {
-            place.give_back(stream);
+            slot.release(stream);
         }
     }
 }
 
-impl From<Incoming> for AnswerBody {
+impl From<Incoming> for ResponseBody {
     /// Wraps a body whose connection is driven elsewhere.
     fn from(incoming: Incoming) -> Self {
         Self { incoming: Source::Incoming(incoming), held: None }
     }
 }
 
-impl From<Bytes> for AnswerBody {
+impl From<Bytes> for ResponseBody {
     /// Wraps a body that was produced without a connection.
     fn from(body: Bytes) -> Self {
-        Self { incoming: Source::Own(body.into()), held: None }
+        Self { incoming: Source::Internal(body.into()), held: None }
     }
 }
 
-impl fmt::Debug for AnswerBody {
+impl fmt::Debug for ResponseBody {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ResponseBody")
     }
 }
 
-impl Body for AnswerBody {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = hyper::Error;
 
@@ -195,7 +195,7 @@ impl Body for AnswerBody {
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
         let this = &mut *self;
         let mut frame = this.incoming.poll_frame(context);
-        if let (Poll::Pending, Some(Held::Connection(connection, _))) = (&frame, &mut this.held) {
+        if let (Poll::Pending, Some(HeldResource::Connection(connection, _))) = (&frame, &mut this.held) {
             connection.drive(context);
             frame = this.incoming.poll_frame(context);
         }
@@ -222,19 +222,21 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::client::stream::Open;
+    use crate::client::stream::OpenConnections;
 
     #[tokio::test]
     async fn closed_connection_fails_request_immediately() {
         // Simulate a received FIN: reads return EOF, and writes succeed.
         let half_closed = tokio::io::join(tokio::io::empty(), tokio::io::sink());
         let mut connection =
-            Http1::new(Stream::new(Box::new(half_closed), false, false, Open::new(0)), 8192).await.unwrap();
+            Http1::new(Stream::new(Box::new(half_closed), false, false, OpenConnections::new(0)), 8192)
+                .await
+                .unwrap();
         let request = Request::get("/").body(Full::default()).unwrap();
-        let unanswered = tokio::time::timeout(Duration::from_secs(5), connection.exchange(request))
+        let send_error = tokio::time::timeout(Duration::from_secs(5), connection.exchange(request))
             .await
             .unwrap()
             .unwrap_err();
-        assert!(unanswered.is_unsent || unanswered.error.is_incomplete_message(), "{}", unanswered.error);
+        assert!(send_error.is_unsent || send_error.error.is_incomplete_message(), "{}", send_error.error);
     }
 }

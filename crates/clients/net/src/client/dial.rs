@@ -14,11 +14,11 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::error::{Step, StepError};
 
 /// The delay before the second address family is tried (Go's `fallbackDelay`).
-const HEAD_START: Duration = Duration::from_millis(300);
+const FALLBACK_DELAY: Duration = Duration::from_millis(300);
 /// The minimum timeout per address, if the deadline allows it (Go's `saneMinimum`).
-const MIN_SHARE: Duration = Duration::from_secs(2);
+const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of addresses listed in an error.
-const MAX_NAMED: usize = 3;
+const MAX_LISTED: usize = 3;
 
 /// Connects to one of `addresses`, which must not be empty, before the deadline.
 ///
@@ -27,7 +27,7 @@ const MAX_NAMED: usize = 3;
 pub(crate) async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<TcpStream, StepError> {
     let io = race(addresses, deadline, TcpStream::connect)
         .await
-        .map_err(|failures| StepError::new(Step::Connect, named(&failures)))?;
+        .map_err(|failures| StepError::new(Step::Connect, format_failures(&failures)))?;
     // Requests are written in full, so Nagle's algorithm would only delay them.
     io.set_nodelay(true).map_err(|error| StepError::new(Step::Connect, error))?;
     Ok(io)
@@ -35,11 +35,11 @@ pub(crate) async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<
 
 type Failures = Vec<(SocketAddr, String)>;
 
-fn named(failures: &Failures) -> String {
+fn format_failures(failures: &Failures) -> String {
     let mut text: Vec<String> =
-        failures.iter().take(MAX_NAMED).map(|(address, cause)| format!("{address}: {cause}")).collect();
-    if failures.len() > MAX_NAMED {
-        text.push(format!("and {} other addresses", failures.len() - MAX_NAMED));
+        failures.iter().take(MAX_LISTED).map(|(address, cause)| format!("{address}: {cause}")).collect();
+    if failures.len() > MAX_LISTED {
+        text.push(format!("and {} other addresses", failures.len() - MAX_LISTED));
     }
     text.join("; ")
 }
@@ -57,17 +57,19 @@ where
         |address: &SocketAddr| addresses.first().is_some_and(|first| first.is_ipv4() == address.is_ipv4());
     let (first, others): (Vec<_>, Vec<_>) = addresses.iter().copied().partition(is_first_family);
     if others.is_empty() {
-        return one_by_one(&first, deadline, &connect).await;
+        return dial_sequentially(&first, deadline, &connect).await;
     }
-    let first = pin!(one_by_one(&first, deadline, &connect));
-    let first = match select(first, pin!(sleep(HEAD_START))).await {
+    let first = pin!(dial_sequentially(&first, deadline, &connect));
+    let first = match select(first, pin!(sleep(FALLBACK_DELAY))).await {
         Either::Left((Ok(io), _)) => return Ok(io),
         Either::Left((Err(failures), _)) => {
-            return one_by_one(&others, deadline, &connect).await.map_err(|more| [failures, more].concat());
+            return dial_sequentially(&others, deadline, &connect)
+                .await
+                .map_err(|more| [failures, more].concat());
         }
         Either::Right(((), first)) => first,
     };
-    match select(first, pin!(one_by_one(&others, deadline, &connect))).await {
+    match select(first, pin!(dial_sequentially(&others, deadline, &connect))).await {
         Either::Left((Ok(io), _)) | Either::Right((Ok(io), _)) => Ok(io),
         Either::Left((Err(failures), rest)) => rest.await.map_err(|more| [failures, more].concat()),
         Either::Right((Err(more), rest)) => rest.await.map_err(|failures| [failures, more].concat()),
@@ -75,7 +77,7 @@ where
 }
 
 /// Tries the addresses in order, dividing the remaining time among them.
-async fn one_by_one<T, F>(
+async fn dial_sequentially<T, F>(
     addresses: &[SocketAddr],
     deadline: Instant,
     connect: &impl Fn(SocketAddr) -> F,
@@ -84,16 +86,17 @@ where
     F: Future<Output = io::Result<T>>,
 {
     let mut failures = Failures::new();
-    for (at, address) in addresses.iter().enumerate() {
-        let left = deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() && at > 0 {
+    for (index, address) in addresses.iter().enumerate() {
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        if remaining.is_zero() && index > 0 {
             break;
         }
-        let share = (left / (addresses.len() - at) as u32).max(MIN_SHARE.min(left));
-        let cause = match timeout_at(Instant::now() + share, connect(*address)).await {
+        let attempt_timeout =
+            (remaining / (addresses.len() - index) as u32).max(MIN_ATTEMPT_TIMEOUT.min(remaining));
+        let cause = match timeout_at(Instant::now() + attempt_timeout, connect(*address)).await {
             Ok(Ok(io)) => return Ok(io),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no response within {share:?}"),
+            Err(_) => format!("no response within {attempt_timeout:?}"),
         };
         failures.push((*address, cause));
     }
@@ -114,71 +117,72 @@ mod tests {
 
     /// Races simulated addresses on a paused clock. Returns the winner, the elapsed time and the start of
     /// each attempt, in milliseconds.
-    async fn raced(model: Model) -> (Result<SocketAddr, Failures>, u64, Vec<(u64, String)>) {
-        raced_within(Duration::from_secs(30), model).await
+    async fn simulate(model: Model) -> (Result<SocketAddr, Failures>, u64, Vec<(u64, String)>) {
+        simulate_with_timeout(Duration::from_secs(30), model).await
     }
 
-    async fn raced_within(
-        all: Duration,
+    async fn simulate_with_timeout(
+        timeout: Duration,
         model: Model,
     ) -> (Result<SocketAddr, Failures>, u64, Vec<(u64, String)>) {
-        let began = Instant::now();
-        let asked = Mutex::new(Vec::new());
+        let started = Instant::now();
+        let attempts = Mutex::new(Vec::new());
         let addresses: Vec<SocketAddr> = model.iter().map(|(address, ..)| address.parse().unwrap()).collect();
-        let now = || began.elapsed().as_millis() as u64;
-        let result = race(&addresses, began + all, |address| {
-            asked.lock().unwrap().push((now(), address.to_string()));
-            let (_, after, is_good) = *model.iter().find(|(name, ..)| name.parse() == Ok(address)).unwrap();
+        let now = || started.elapsed().as_millis() as u64;
+        let result = race(&addresses, started + timeout, |address| {
+            attempts.lock().unwrap().push((now(), address.to_string()));
+            let (_, after, succeeds) = *model.iter().find(|(name, ..)| name.parse() == Ok(address)).unwrap();
             async move {
                 sleep(Duration::from_millis(after)).await;
-                if is_good { Ok(address) } else { Err(io::ErrorKind::ConnectionRefused.into()) }
+                if succeeds { Ok(address) } else { Err(io::ErrorKind::ConnectionRefused.into()) }
             }
         })
         .await;
-        (result, now(), asked.into_inner().unwrap())
+        (result, now(), attempts.into_inner().unwrap())
     }
 
     #[tokio::test(start_paused = true)]
     async fn fallback_family_is_not_tried_if_primary_is_fast() {
-        let (winner, took, asked) = raced(&[(LAN6, 299, true), (LAN4, 0, true)]).await;
-        assert_eq!((winner.unwrap(), took, asked.len()), (LAN6.parse().unwrap(), 299, 1));
+        let (winner, elapsed, attempts) = simulate(&[(LAN6, 299, true), (LAN4, 0, true)]).await;
+        assert_eq!((winner.unwrap(), elapsed, attempts.len()), (LAN6.parse().unwrap(), 299, 1));
     }
 
     #[tokio::test(start_paused = true)]
     async fn both_families_race_after_300_ms() {
-        let (winner, took, asked) = raced(&[(LAN6, 10_000, true), (LAN4, 50, true)]).await;
-        assert_eq!((winner.unwrap(), took), (LAN4.parse().unwrap(), 350));
-        assert_eq!(asked, [(0, LAN6.to_owned()), (300, LAN4.to_owned())]);
-        let (winner, took, _) = raced(&[(LAN6, 400, true), (LAN4, 200, true)]).await;
-        assert_eq!((winner.unwrap(), took), (LAN6.parse().unwrap(), 400));
+        let (winner, elapsed, attempts) = simulate(&[(LAN6, 10_000, true), (LAN4, 50, true)]).await;
+        assert_eq!((winner.unwrap(), elapsed), (LAN4.parse().unwrap(), 350));
+        assert_eq!(attempts, [(0, LAN6.to_owned()), (300, LAN4.to_owned())]);
+        let (winner, elapsed, _) = simulate(&[(LAN6, 400, true), (LAN4, 200, true)]).await;
+        assert_eq!((winner.unwrap(), elapsed), (LAN6.parse().unwrap(), 400));
     }
 
     #[tokio::test(start_paused = true)]
     async fn failure_of_one_family_falls_back_to_the_other() {
-        let (winner, took, _) = raced(&[(LAN4, 5, false), (LAN6, 7, true)]).await;
-        assert_eq!((winner.unwrap(), took), (LAN6.parse().unwrap(), 12));
-        let (winner, took, _) = raced(&[(LAN4, 310, false), (LAN6, 100, true)]).await;
-        assert_eq!((winner.unwrap(), took), (LAN6.parse().unwrap(), 400));
-        let (winner, took, _) = raced(&[(LAN4, 500, true), (LAN6, 100, false)]).await;
-        assert_eq!((winner.unwrap(), took), (LAN4.parse().unwrap(), 500));
+        let (winner, elapsed, _) = simulate(&[(LAN4, 5, false), (LAN6, 7, true)]).await;
+        assert_eq!((winner.unwrap(), elapsed), (LAN6.parse().unwrap(), 12));
+        let (winner, elapsed, _) = simulate(&[(LAN4, 310, false), (LAN6, 100, true)]).await;
+        assert_eq!((winner.unwrap(), elapsed), (LAN6.parse().unwrap(), 400));
+        let (winner, elapsed, _) = simulate(&[(LAN4, 500, true), (LAN6, 100, false)]).await;
+        assert_eq!((winner.unwrap(), elapsed), (LAN4.parse().unwrap(), 500));
     }
 
     #[tokio::test(start_paused = true)]
     async fn addresses_of_one_family_share_the_timeout() {
-        let (winner, took, _) =
-            raced(&[(LAN4, 60_000, true), ("10.0.0.2:80", 60_000, true), ("10.0.0.3:80", 1, true)]).await;
-        assert_eq!((winner.unwrap(), took), ("10.0.0.3:80".parse().unwrap(), 20_001));
+        let (winner, elapsed, _) =
+            simulate(&[(LAN4, 60_000, true), ("10.0.0.2:80", 60_000, true), ("10.0.0.3:80", 1, true)]).await;
+        assert_eq!((winner.unwrap(), elapsed), ("10.0.0.3:80".parse().unwrap(), 20_001));
         let slow: Model = &[(LAN4, 1900, true), ("10.0.0.2:80", 0, true), ("10.0.0.3:80", 0, true)];
-        let (winner, took, _) = raced_within(Duration::from_secs(3), slow).await;
+        let (winner, elapsed, _) = simulate_with_timeout(Duration::from_secs(3), slow).await;
         assert_eq!(
-            (winner.unwrap(), took),
+            (winner.unwrap(), elapsed),
             (LAN4.parse().unwrap(), 1900),
             "each attempt gets at least two seconds"
         );
-        let (result, took, asked) =
-            raced_within(Duration::from_secs(1), &[(LAN4, 9000, true), ("10.0.0.2:80", 0, true)]).await;
+        let (result, elapsed, attempts) =
+            simulate_with_timeout(Duration::from_secs(1), &[(LAN4, 9000, true), ("10.0.0.2:80", 0, true)])
+                .await;
         assert_eq!(
-            (result.is_err(), took, asked.len()),
+            (result.is_err(), elapsed, attempts.len()),
             (true, 1000, 1),
             "an attempt never exceeds the deadline"
         );
@@ -186,24 +190,24 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn error_lists_failed_addresses() {
-        let (result, ..) = raced(&[(LAN6, 60_000, true), (LAN4, 0, false)]).await;
-        let text = named(&result.unwrap_err());
+        let (result, ..) = simulate(&[(LAN6, 60_000, true), (LAN4, 0, false)]).await;
+        let text = format_failures(&result.unwrap_err());
         assert_eq!(text, "[fd00::1]:80: no response within 30s; 10.0.0.1:80: connection refused");
         let many: Failures =
             (1..=5_u16).map(|port| (SocketAddr::from(([1, 1, 1, 1], port)), "x".to_owned())).collect();
-        assert_eq!(named(&many), "1.1.1.1:1: x; 1.1.1.1:2: x; 1.1.1.1:3: x; and 2 other addresses");
+        assert_eq!(format_failures(&many), "1.1.1.1:1: x; 1.1.1.1:2: x; 1.1.1.1:3: x; and 2 other addresses");
     }
 
     #[tokio::test]
     async fn opens_real_connection() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let gone = {
+        let closed = {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
             listener.local_addr().unwrap()
         };
         let deadline = Instant::now() + Duration::from_secs(30);
-        assert!(dial(&[gone, listener.local_addr().unwrap()], deadline).await.is_ok());
-        let error = dial(&[gone], deadline).await.unwrap_err();
-        assert!(error.cause.contains(&gone.to_string()) && error.cause.contains("refused"), "{error}");
+        assert!(dial(&[closed, listener.local_addr().unwrap()], deadline).await.is_ok());
+        let error = dial(&[closed], deadline).await.unwrap_err();
+        assert!(error.cause.contains(&closed.to_string()) && error.cause.contains("refused"), "{error}");
     }
 }

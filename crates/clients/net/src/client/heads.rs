@@ -17,69 +17,69 @@ use crate::client::stream::Stream;
 /// The prefix of every response.
 const MAGIC: &[u8] = b"HTTP/";
 /// The read size until the head is complete. Most responses arrive in one read.
-const PIECE: usize = 8 << 10;
+const CHUNK_SIZE: usize = 8 << 10;
 
 /// Wraps a connection and normalizes the head of the next response.
-pub(crate) struct Heads {
+pub(crate) struct HeadNormalizer {
     stream: Stream,
     /// The maximum size of a head that is normalized.
     max: usize,
     /// Whether a head is expected, as opposed to a body.
     is_head: bool,
     /// The incomplete head read so far.
-    begun: Vec<u8>,
-    /// The data to pass to hyper. `handed` is the number of bytes already passed.
+    partial_head: Vec<u8>,
+    /// The data to pass to hyper. `delivered` is the number of bytes already passed.
     ready: Vec<u8>,
-    handed: usize,
+    delivered: usize,
 }
 
-impl Heads {
+impl HeadNormalizer {
     pub(crate) fn new(stream: Stream, max: usize) -> Self {
-        Self { stream, max, is_head: true, begun: Vec::new(), ready: Vec::new(), handed: 0 }
+        Self { stream, max, is_head: true, partial_head: Vec::new(), ready: Vec::new(), delivered: 0 }
     }
 
     /// Returns the connection, unless buffered data remains.
     pub(crate) fn into_stream(self) -> Option<Stream> {
-        (self.begun.is_empty() && self.handed == self.ready.len()).then_some(self.stream)
+        (self.partial_head.is_empty() && self.delivered == self.ready.len()).then_some(self.stream)
     }
 
     /// Processes data that arrived while a head was expected.
-    fn take(&mut self, piece: &[u8]) {
+    fn process(&mut self, chunk: &[u8]) {
         // The blank line may have started in the previous read.
-        let mut looked_at = self.begun.len().saturating_sub(2);
-        self.begun.extend_from_slice(piece);
+        let mut scanned = self.partial_head.len().saturating_sub(2);
+        self.partial_head.extend_from_slice(chunk);
         while self.is_head {
-            let is_http = self.begun.starts_with(MAGIC) || MAGIC.starts_with(&self.begun);
-            let head = match end(&self.begun, looked_at) {
-                None if is_http && self.begun.len() <= self.max => return,
-                Some(end) if is_http => rewritten(&self.begun[..end]).map(|head| (head, end)),
+            let is_http = self.partial_head.starts_with(MAGIC) || MAGIC.starts_with(&self.partial_head);
+            let head = match end(&self.partial_head, scanned) {
+                None if is_http && self.partial_head.len() <= self.max => return,
+                Some(end) if is_http => rewrite_head(&self.partial_head[..end]).map(|head| (head, end)),
                 _ => None,
             };
             let Some((head, end)) = head else { break };
             self.ready.extend_from_slice(&head.text);
-            self.begun.drain(..end);
+            self.partial_head.drain(..end);
             // An interim response is followed by another head.
             self.is_head = head.is_interim;
-            looked_at = 0;
+            scanned = 0;
         }
-        self.give_up();
+        self.pass_through();
     }
 
     /// Passes all further data through unchanged.
-    fn give_up(&mut self) {
+    fn pass_through(&mut self) {
         self.is_head = false;
-        self.ready.append(&mut std::mem::take(&mut self.begun)); // also frees the buffer
+        self.ready.append(&mut std::mem::take(&mut self.partial_head)); // also frees the buffer
     }
 }
 
 /// Returns the offset after the first blank line that starts at or after `from`.
 fn end(text: &[u8], from: usize) -> Option<usize> {
-    let mut at = from;
+    let mut offset = from;
     loop {
-        at += text[at..].iter().position(|byte| *byte == b'\n')? + 1;
-        match &text[at..] {
-            [b'\n', ..] => return Some(at + 1),
-            [b'\r', b'\n', ..] => return Some(at + 2),
+        offset += text[offset..].iter().position(|byte| *byte == b'\n')? + 1;
+        match &text[offset..] {
+            [b'\n', ..] => return Some(offset + 1),
+            [b'\r', b'\n', ..] => return Some(offset + 2),
             _ => {}
         }
     }
@@ -92,26 +92,26 @@ struct Head {
 }
 
 /// Rewrites a head without the parts that hyper rejects. Returns `None` if the status line is invalid.
-fn rewritten(head: &[u8]) -> Option<Head> {
+fn rewrite_head(head: &[u8]) -> Option<Head> {
     let mut lines =
         head.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line)).peekable();
     let status = Status::parse(lines.next()?)?;
     let mut text = Vec::with_capacity(head.len() + 64);
-    text.extend_from_slice(if status.is_old { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
+    text.extend_from_slice(if status.is_http10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
     text.extend_from_slice(status.code);
     text.push(b' ');
     text.extend_from_slice(status.reason);
     text.extend_from_slice(b"\r\n");
     while let Some(line) = lines.next().filter(|line| !line.is_empty()) {
         let begin = text.len();
-        let mut is_good = field(line, status.is_old, &mut text);
+        let mut is_valid = field(line, status.is_http10, &mut text);
         // A folded header continues on lines that start with whitespace.
         while let Some(more) = lines.next_if(|line| line.starts_with(b" ") || line.starts_with(b"\t")) {
             text.push(b' ');
             text.extend_from_slice(more.trim_ascii());
-            is_good &= is_value(more);
+            is_valid &= is_value(more);
         }
-        if is_good {
+        if is_valid {
             text.extend_from_slice(b"\r\n");
         } else {
             text.truncate(begin);
@@ -122,7 +122,7 @@ fn rewritten(head: &[u8]) -> Option<Head> {
 }
 
 /// Writes the first line of a header and returns whether it is valid.
-fn field(line: &[u8], is_old: bool, text: &mut Vec<u8>) -> bool {
+fn field(line: &[u8], is_http10: bool, text: &mut Vec<u8>) -> bool {
     let Some(colon) = line.iter().position(|byte| *byte == b':') else { return false };
     let (name, value) = (line[..colon].trim_ascii_end(), &line[colon + 1..]);
     text.extend_from_slice(name);
@@ -132,7 +132,7 @@ fn field(line: &[u8], is_old: bool, text: &mut Vec<u8>) -> bool {
     !name.is_empty()
         && name.iter().all(is_token)
         && is_value(value)
-        && !(is_old && name.eq_ignore_ascii_case(b"transfer-encoding"))
+        && !(is_http10 && name.eq_ignore_ascii_case(b"transfer-encoding"))
 }
 
 /// RFC 9110, 5.6.2.
@@ -147,7 +147,7 @@ fn is_value(text: &[u8]) -> bool {
 
 struct Status<'a> {
     /// HTTP/1.0 or older.
-    is_old: bool,
+    is_http10: bool,
     code: &'a [u8],
     reason: &'a [u8],
 }
@@ -163,44 +163,48 @@ impl<'a> Status<'a> {
         let is_code =
             code.iter().all(u8::is_ascii_digit) && code[0] != b'0' && matches!(rest, [] | [b' ', ..]);
         let reason = if is_value(rest) { rest.trim_ascii() } else { b"" };
-        is_code.then_some(Self { is_old: *major == b'0' || (*major, *minor) == (b'1', b'0'), code, reason })
+        is_code.then_some(Self {
+            is_http10: *major == b'0' || (*major, *minor) == (b'1', b'0'),
+            code,
+            reason,
+        })
     }
 }
 
-impl Read for Heads {
+impl Read for HeadNormalizer {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         mut buf: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        while this.handed == this.ready.len() {
+        while this.delivered == this.ready.len() {
             if !this.is_head {
                 return Pin::new(&mut this.stream).poll_read(cx, buf);
             }
-            let mut piece = [MaybeUninit::uninit(); PIECE];
-            let mut piece = ReadBuf::uninit(&mut piece);
-            ready!(Pin::new(&mut this.stream).poll_read(cx, piece.unfilled()))?;
-            if piece.filled().is_empty() {
-                this.give_up(); // end of stream
-                if this.handed == this.ready.len() {
+            let mut chunk = [MaybeUninit::uninit(); CHUNK_SIZE];
+            let mut chunk = ReadBuf::uninit(&mut chunk);
+            ready!(Pin::new(&mut this.stream).poll_read(cx, chunk.unfilled()))?;
+            if chunk.filled().is_empty() {
+                this.pass_through(); // end of stream
+                if this.delivered == this.ready.len() {
                     return Poll::Ready(Ok(()));
                 }
             } else {
-                this.take(piece.filled());
+                this.process(chunk.filled());
             }
         }
-        let len = buf.remaining().min(this.ready.len() - this.handed);
-        buf.put_slice(&this.ready[this.handed..this.handed + len]);
-        this.handed += len;
-        if this.handed == this.ready.len() {
-            (this.ready, this.handed) = (Vec::new(), 0);
+        let len = buf.remaining().min(this.ready.len() - this.delivered);
+        buf.put_slice(&this.ready[this.delivered..this.delivered + len]);
+        this.delivered += len;
+        if this.delivered == this.ready.len() {
+            (this.ready, this.delivered) = (Vec::new(), 0);
         }
         Poll::Ready(Ok(()))
     }
 }
 
-impl Write for Heads {
+impl Write for HeadNormalizer {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }
@@ -232,23 +236,24 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::client::stream::Open;
+    use crate::client::stream::OpenConnections;
 
     /// Returns the data that is passed to hyper when these chunks arrive.
-    fn handed(pieces: &[&[u8]]) -> Vec<u8> {
-        let nothing = tokio::io::join(tokio::io::empty(), tokio::io::sink());
-        let mut heads = Heads::new(Stream::new(Box::new(nothing), false, false, Open::new(0)), 200);
-        for piece in pieces {
+    fn delivered(chunks: &[&[u8]]) -> Vec<u8> {
+        let empty_io = tokio::io::join(tokio::io::empty(), tokio::io::sink());
+        let mut heads =
+            HeadNormalizer::new(Stream::new(Box::new(empty_io), false, false, OpenConnections::new(0)), 200);
+        for chunk in chunks {
             // As in `poll_read`, data after the last head is not processed.
-            if heads.is_head { heads.take(piece) } else { heads.ready.extend_from_slice(piece) }
+            if heads.is_head { heads.process(chunk) } else { heads.ready.extend_from_slice(chunk) }
         }
-        heads.give_up();
+        heads.pass_through();
         heads.ready
     }
 
     #[test]
     fn normalizes_only_malformed_parts() {
-        for (given, expected) in [
+        for (input, expected) in [
             ("HTTP/1.1 200 OK\r\nA: b\r\n\r\nbody", "HTTP/1.1 200 OK\r\nA: b\r\n\r\nbody"),
             ("HTTP/2.0  404\nA:b\n\nbody", "HTTP/1.1 404 \r\nA: b\r\n\r\nbody"),
             (
@@ -262,14 +267,14 @@ mod tests {
             ("HTTP/1.1 103 E\r\n\r\nHTTP/1.1 200\r\n\r\nb", "HTTP/1.1 103 E\r\n\r\nHTTP/1.1 200 \r\n\r\nb"),
             ("HTTP/1.1 101 S\r\n\r\nHTTP/1.1  200\r\n\r\n", "HTTP/1.1 101 S\r\n\r\nHTTP/1.1  200\r\n\r\n"),
         ] {
-            assert_eq!(String::from_utf8(handed(&[given.as_bytes()])).unwrap(), expected);
+            assert_eq!(String::from_utf8(delivered(&[input.as_bytes()])).unwrap(), expected);
         }
     }
 
     #[test]
     fn invalid_heads_pass_through_unchanged() {
         let long = format!("HTTP/1.1 200 OK\r\nA: {}\r\n\r\n", "b".repeat(200));
-        for given in [
+        for input in [
             "SSH-2.0-x\r\n",
             "http/1.0 200\r\n\r\n",
             "HTTP/1.1 20 OK\r\n\r\n",
@@ -277,23 +282,23 @@ mod tests {
             "HTTP/1.1 200 OK\r\nA",
             &long,
         ] {
-            assert_eq!(handed(&[given.as_bytes()]), given.as_bytes(), "{given}");
+            assert_eq!(delivered(&[input.as_bytes()]), input.as_bytes(), "{input}");
         }
     }
 
     proptest! {
         #[test]
-        fn output_is_independent_of_chunk_boundaries(answer in "HTTP/[12]\\.[01] (103|200)( a)?(\r?\n[AB]?( b)?:?){0,3}\r?\n\r?\n.{0,5}", at in 0_usize..40) {
-            let answer = answer.as_bytes();
-            let (head, tail) = answer.split_at(at.min(answer.len()));
-            prop_assert_eq!(handed(&[answer]), handed(&[head, tail]));
-            prop_assert_eq!(handed(&[answer]), handed(&answer.chunks(1).collect::<Vec<_>>()));
+        fn output_is_independent_of_chunk_boundaries(response in "HTTP/[12]\\.[01] (103|200)( a)?(\r?\n[AB]?( b)?:?){0,3}\r?\n\r?\n.{0,5}", offset in 0_usize..40) {
+            let response = response.as_bytes();
+            let (head, tail) = response.split_at(offset.min(response.len()));
+            prop_assert_eq!(delivered(&[response]), delivered(&[head, tail]));
+            prop_assert_eq!(delivered(&[response]), delivered(&response.chunks(1).collect::<Vec<_>>()));
         }
 
         #[test]
         fn remaining_headers_are_valid(lines in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..8), 0..6)) {
             let head = [&b"HTTP/1.1 200 OK\n"[..], &lines.join(&b"\n"[..]), b"\n\n"].concat();
-            let text = rewritten(&head).unwrap().text;
+            let text = rewrite_head(&head).unwrap().text;
             let text = text.strip_prefix(b"HTTP/1.1 200 OK\r\n").unwrap().strip_suffix(b"\r\n").unwrap();
             for line in text.split_inclusive(|byte| *byte == b'\n') {
                 let line = line.strip_suffix(b"\r\n").unwrap();

@@ -16,7 +16,7 @@ use hyper::client::conn::http2::{Builder, Connection, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use parking_lot::Mutex;
 
-use crate::client::connection::Unanswered;
+use crate::client::connection::SendError;
 use crate::client::liveness::Liveness;
 use crate::client::stream::Stream;
 
@@ -28,13 +28,13 @@ pub(crate) struct Http2 {
     sender: SendRequest<Full<Bytes>>,
     /// The connection driver, which tracks the server's stream limit. `None` once the connection has ended.
     driver: Arc<Mutex<Option<Driver>>>,
-    running: Arc<AtomicUsize>,
+    active_streams: Arc<AtomicUsize>,
 }
 
 /// A request's stream slot on a connection, released on drop.
-pub(crate) struct Running(Arc<AtomicUsize>);
+pub(crate) struct StreamSlot(Arc<AtomicUsize>);
 
-impl Drop for Running {
+impl Drop for StreamSlot {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -54,7 +54,7 @@ impl Http2 {
             .await?;
         let driver = Arc::new(Mutex::new(Some(driver)));
         tokio::spawn(drive(driver.clone()));
-        Ok(Self { sender, driver, running: Arc::default() })
+        Ok(Self { sender, driver, active_streams: Arc::default() })
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -63,17 +63,17 @@ impl Http2 {
 
     /// Whether the server allows another concurrent request. Until its settings arrive the limit is one,
     /// because the server might reject more.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         let allowed = self.driver.lock().as_ref().map_or(0, Driver::current_max_send_streams);
-        !self.is_closed() && self.running.load(Ordering::Relaxed) < allowed
+        !self.is_closed() && self.active_streams.load(Ordering::Relaxed) < allowed
     }
 
     /// Reserves a stream slot even if none is free. In that case, the request waits for another one to
     /// finish.
-    pub(crate) fn entered(self) -> (Self, Running) {
-        self.running.fetch_add(1, Ordering::Relaxed);
-        let place = Running(self.running.clone());
-        (self, place)
+    pub(crate) fn reserve_stream(self) -> (Self, StreamSlot) {
+        self.active_streams.fetch_add(1, Ordering::Relaxed);
+        let slot = StreamSlot(self.active_streams.clone());
+        (self, slot)
     }
 
     /// Sends a request and waits for the response head. `is_reused` is true if the connection has served
@@ -82,11 +82,11 @@ impl Http2 {
         mut self,
         request: Request<Full<Bytes>>,
         is_reused: bool,
-    ) -> Result<Response<Incoming>, Unanswered> {
+    ) -> Result<Response<Incoming>, SendError> {
         self.sender.try_send_request(request).await.map_err(|mut failed| {
             let is_unsent = failed.take_message().is_some();
             let error = failed.into_error();
-            Unanswered { is_refused: is_unsent || is_refused(&error, is_reused), is_unsent, error }
+            SendError { is_unprocessed: is_unsent || is_unprocessed(&error, is_reused), is_unsent, error }
         })
     }
 }
@@ -112,7 +112,7 @@ async fn drive(driver: Arc<Mutex<Option<Driver>>>) {
 /// later streams. As in Go (golang/go#47635), `PROTOCOL_ERROR` also counts, because servers use it for
 /// requests that raced with the settings that forbid them. A GOAWAY with an error on the first request does
 /// not count, because a retry would fail in the same way.
-fn is_refused(error: &hyper::Error, is_reused: bool) -> bool {
+fn is_unprocessed(error: &hyper::Error, is_reused: bool) -> bool {
     use h2::Reason;
     // The request was still waiting for a stream when the connection closed.
     if error.is_user() {

@@ -10,7 +10,7 @@ use crate::error::StepError;
 
 /// The backoff after a failed fetch. Meanwhile, callers get the old value if it is still valid, or else the
 /// same error, so that they do not queue up behind an unavailable server.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A value and its period of validity.
 pub(crate) struct Lease<T> {
@@ -22,49 +22,50 @@ pub(crate) struct Lease<T> {
 }
 
 impl<T> Lease<T> {
-    /// Creates a lease that is renewed `early` before `lifetime` ends. With `None`, it never expires.
-    pub(crate) fn new(value: T, lifetime: Option<Duration>, early: Duration) -> Self {
-        let at = |lifetime| Instant::now() + lifetime;
+    /// Creates a lease that is renewed `renewal_margin` before `lifetime` ends. With `None`, it never expires.
+    pub(crate) fn new(value: T, lifetime: Option<Duration>, renewal_margin: Duration) -> Self {
+        let deadline = |lifetime| Instant::now() + lifetime;
         Self {
             value,
-            renew_at: lifetime.map(|all| at(all.saturating_sub(early))),
-            expires_at: lifetime.map(at),
+            renew_at: lifetime.map(|total| deadline(total.saturating_sub(renewal_margin))),
+            expires_at: lifetime.map(deadline),
         }
     }
 }
 
 /// A cached lease. Concurrent callers that need a new value share one fetch.
-pub(crate) struct Leased<T>(Mutex<State<T>>);
+pub(crate) struct LeaseCache<T>(Mutex<State<T>>);
 
 struct State<T> {
     lease: Option<Lease<T>>,
     failed: Option<(Instant, StepError)>,
 }
 
-impl<T: Clone> Leased<T> {
+impl<T: Clone> LeaseCache<T> {
     pub(crate) fn new() -> Self {
         Self(Mutex::new(State { lease: None, failed: None }))
     }
 
-    /// Returns the cached value if it is fresh and `fits` accepts it. Otherwise calls `fetch`.
+    /// Returns the cached value if it is fresh and `is_usable` accepts it. Otherwise calls `fetch`.
     ///
     /// # Errors
     /// Returns the error of `fetch` if no valid value is cached.
     pub(crate) async fn get<F>(
         &self,
-        fits: impl Fn(&T) -> bool,
+        is_usable: impl Fn(&T) -> bool,
         fetch: impl FnOnce() -> F,
     ) -> Result<T, StepError>
     where
         F: Future<Output = Result<Lease<T>, StepError>>,
     {
         let mut state = self.0.lock().await;
-        let holds = |until: &Option<Instant>| until.is_none_or(|until| Instant::now() < until);
-        state.lease = state.lease.take().filter(|lease| holds(&lease.expires_at) && fits(&lease.value));
-        if let Some(lease) = state.lease.as_ref().filter(|lease| holds(&lease.renew_at)) {
+        let is_before = |until: &Option<Instant>| until.is_none_or(|until| Instant::now() < until);
+        state.lease =
+            state.lease.take().filter(|lease| is_before(&lease.expires_at) && is_usable(&lease.value));
+        if let Some(lease) = state.lease.as_ref().filter(|lease| is_before(&lease.renew_at)) {
             return Ok(lease.value.clone());
         }
-        let recent = state.failed.take().filter(|(at, _)| at.elapsed() < PAUSE);
+        let recent = state.failed.take().filter(|(deadline, _)| deadline.elapsed() < RETRY_BACKOFF);
         let fetched = match recent.clone() {
             Some((_, error)) => Err(error),
             None => fetch().await,
@@ -97,14 +98,14 @@ mod tests {
 
     /// A source of numbers that are valid for an hour. Fetches fail while `fails` is set.
     struct Source {
-        leased: Leased<u32>,
+        cache: LeaseCache<u32>,
         fetched: Cell<u32>,
         fails: Cell<bool>,
     }
 
     impl Source {
         fn new() -> Self {
-            Self { leased: Leased::new(), fetched: Cell::new(0), fails: Cell::new(false) }
+            Self { cache: LeaseCache::new(), fetched: Cell::new(0), fails: Cell::new(false) }
         }
 
         async fn get(&self) -> Result<u32, String> {
@@ -115,7 +116,7 @@ mod tests {
                     false => Ok(Lease::new(self.fetched.get(), Some(HOUR), MINUTE)),
                 }
             };
-            self.leased.get(|_| true, fetch).await.map_err(|error| error.cause)
+            self.cache.get(|_| true, fetch).await.map_err(|error| error.cause)
         }
     }
 
@@ -137,27 +138,27 @@ mod tests {
         advance(HOUR - MINUTE).await;
         assert_eq!((source.get().await, source.get().await), (Ok(1), Ok(1)));
         assert_eq!(source.fetched.get(), 2, "the fetch is not retried immediately");
-        advance(PAUSE).await;
+        advance(RETRY_BACKOFF).await;
         assert_eq!((source.get().await, source.fetched.get()), (Ok(1), 3));
         advance(MINUTE).await;
         assert_eq!(source.get().await, Err("down".to_owned()));
         source.fails.set(false);
         assert_eq!(source.get().await, Err("down".to_owned()), "the error is cached during the backoff");
-        advance(PAUSE).await;
+        advance(RETRY_BACKOFF).await;
         assert_eq!(source.get().await, Ok(5));
     }
 
     #[tokio::test(start_paused = true)]
     async fn unusable_value_is_fetched_again() {
-        let leased = Leased::new();
-        for (wanted, fetches) in [("a", true), ("a", false), ("b", true)] {
-            let asked = Cell::new(false);
+        let cache = LeaseCache::new();
+        for (expected, fetches) in [("a", true), ("a", false), ("b", true)] {
+            let did_fetch = Cell::new(false);
             let fetch = || async {
-                asked.set(true);
-                Ok(Lease::new(wanted, None, MINUTE))
+                did_fetch.set(true);
+                Ok(Lease::new(expected, None, MINUTE))
             };
-            let got = leased.get(|value| *value == wanted, fetch).await;
-            assert_eq!((got.unwrap(), asked.get()), (wanted, fetches));
+            let got = cache.get(|value| *value == expected, fetch).await;
+            assert_eq!((got.unwrap(), did_fetch.get()), (expected, fetches));
         }
     }
 }

@@ -19,26 +19,26 @@ use tokio::time::Instant;
 
 use crate::client::ClientOptions;
 use crate::client::connect::Connector;
-use crate::client::connection::{AnswerBody, Http1, Unanswered};
-use crate::client::http2::{Http2, Running};
+use crate::client::connection::{Http1, ResponseBody, SendError};
+use crate::client::http2::{Http2, StreamSlot};
 use crate::client::stream::Stream;
-use crate::error::{Step, StepError, chain};
+use crate::error::{Step, StepError, format_chain};
 
 /// How often the pool removes connections that have timed out or were closed by the server.
-const SWEEP_EVERY: Duration = Duration::from_secs(30);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The connections of a client.
 pub(crate) struct Pool {
     connector: Connector,
     options: ClientOptions,
-    kept: Arc<Kept>,
+    idle_connections: Arc<IdleConnections>,
 }
 
 /// The pool key: whether TLS is used, and the host and port.
 type Peer = (bool, Authority);
 
 /// The connections that are available for reuse.
-struct Kept {
+struct IdleConnections {
     max_idle_per_host: usize,
     idle_timeout: Duration,
     state: Mutex<State>,
@@ -49,31 +49,31 @@ struct State {
     /// The generation of the TLS files that the connections were opened with.
     generation: u64,
     /// The idle HTTP/1.1 connections of each peer, with the most recently used last.
-    http1: HashMap<Peer, Vec<Idle>>,
+    http1: HashMap<Peer, Vec<IdleConnection>>,
     /// The HTTP/2 connections of each peer. The first one with capacity is used, so surplus connections
     /// become idle.
-    http2: HashMap<Peer, Vec<Shared>>,
+    http2: HashMap<Peer, Vec<SharedConnection>>,
     /// Whether the sweeper task is running.
-    is_swept: bool,
+    is_sweeper_running: bool,
     sweeper: Option<AbortHandle>,
 }
 
-struct Idle {
+struct IdleConnection {
     stream: Stream,
     since: Instant,
 }
 
 /// An HTTP/2 connection, which serves many requests to its peer.
-struct Shared {
+struct SharedConnection {
     connection: Http2,
-    used: Instant,
+    last_used: Instant,
 }
 
 /// The pool entry that a connection is returned to.
-pub(crate) struct Place {
+pub(crate) struct PoolSlot {
     peer: Peer,
     generation: u64,
-    kept: Weak<Kept>,
+    idle_connections: Weak<IdleConnections>,
     /// Whether to close the connection instead, because keep-alive is disabled or too many are open.
     is_surplus: bool,
 }
@@ -85,25 +85,25 @@ pub(crate) struct Failure {
     /// unsent.
     pub(crate) is_stale: bool,
     /// Whether a retry is safe because the server did not process the request. The retry may be rejected too.
-    pub(crate) is_refused: bool,
+    pub(crate) is_unprocessed: bool,
 }
 
 impl From<StepError> for Failure {
     fn from(error: StepError) -> Self {
-        Self { error, is_stale: false, is_refused: false }
+        Self { error, is_stale: false, is_unprocessed: false }
     }
 }
 
-enum Taken {
+enum Checkout {
     Http1(Stream),
-    Http2(Http2, Running),
+    Http2(Http2, StreamSlot),
 }
 
 impl Pool {
     pub(crate) fn new(connector: Connector, options: ClientOptions) -> Self {
         let (max_idle_per_host, idle_timeout) = (options.max_idle_per_host, options.idle_timeout);
-        let kept = Kept { max_idle_per_host, idle_timeout, state: Mutex::default() };
-        Self { connector, options, kept: Arc::new(kept) }
+        let idle_connections = IdleConnections { max_idle_per_host, idle_timeout, state: Mutex::default() };
+        Self { connector, options, idle_connections: Arc::new(idle_connections) }
     }
 
     /// Sends a request on a pooled or new connection. `uses_tls` is true if the connection to the server or
@@ -112,36 +112,42 @@ impl Pool {
         &self,
         mut request: Request<Full<Bytes>>,
         uses_tls: bool,
-    ) -> Result<Response<AnswerBody>, Failure> {
+    ) -> Result<Response<ResponseBody>, Failure> {
         let uri = request.uri();
         let Some(authority) = uri.authority() else {
             return Err(StepError::new(Step::Request, "the URL has no host").into());
         };
         let peer = (uri.scheme_str() == Some("https"), authority.clone());
         let generation = self.generation(uses_tls)?;
-        let (taken, is_reused) = match self.kept.take(&peer) {
-            Some(taken) => (taken, true),
+        let (checkout, is_reused) = match self.idle_connections.take(&peer) {
+            Some(checkout) => (checkout, true),
             None => (self.open(uri, &peer, generation).await?, false),
         };
-        let only_reads =
+        let is_read_only =
             matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE);
-        let failed = |Unanswered { error, is_unsent, is_refused }| {
-            let is_stale = is_reused && (is_unsent || only_reads && is_closed(&error));
-            Failure { is_stale, is_refused, error: StepError::new(Step::Exchange, chain(&error)) }
+        let failed = |SendError { error, is_unsent, is_unprocessed }| {
+            let is_stale = is_reused && (is_unsent || is_read_only && is_closed(&error));
+            Failure { is_stale, is_unprocessed, error: StepError::new(Step::Exchange, format_chain(&error)) }
         };
-        match taken {
-            Taken::Http1(stream) => {
-                address(&mut request, stream.is_proxied());
+        match checkout {
+            Checkout::Http1(stream) => {
+                prepare_http1(&mut request, stream.is_proxied());
                 let mut connection = Http1::new(stream, self.max_buffer()).await.map_err(connect_error)?;
                 let response = connection.exchange(request).await.map_err(failed)?;
-                let is_surplus = !self.options.keep_alive || self.connector.0.open.is_too_many();
-                let place = Place { peer, generation, kept: Arc::downgrade(&self.kept), is_surplus };
-                Ok(response.map(|body| AnswerBody::new(body, connection, place)))
+                let is_surplus =
+                    !self.options.keep_alive || self.connector.0.open_connections.exceeds_limit();
+                let slot = PoolSlot {
+                    peer,
+                    generation,
+                    idle_connections: Arc::downgrade(&self.idle_connections),
+                    is_surplus,
+                };
+                Ok(response.map(|body| ResponseBody::new(body, connection, slot)))
             }
-            Taken::Http2(connection, place) => {
-                address_for_http2(&mut request);
+            Checkout::Http2(connection, slot) => {
+                prepare_http2(&mut request);
                 let response = connection.exchange(request, is_reused).await.map_err(failed)?;
-                Ok(response.map(|body| AnswerBody::of_http2(body, place)))
+                Ok(response.map(|body| ResponseBody::from_http2(body, slot)))
             }
         }
     }
@@ -152,9 +158,9 @@ impl Pool {
         if uses_tls {
             let material =
                 self.connector.0.tls.current().map_err(|error| StepError::new(Step::Tls, error))?;
-            return Ok(self.kept.renew(material.generation));
+            return Ok(self.idle_connections.renew(material.generation));
         }
-        Ok(self.kept.state.lock().generation)
+        Ok(self.idle_connections.state.lock().generation)
     }
 
     /// Returns the size limit of a response head, which is at least hyper's minimum.
@@ -163,46 +169,49 @@ impl Pool {
     }
 
     /// Opens a new connection.
-    async fn open(&self, uri: &Uri, peer: &Peer, generation: u64) -> Result<Taken, StepError> {
+    async fn open(&self, uri: &Uri, peer: &Peer, generation: u64) -> Result<Checkout, StepError> {
         let stream = self.connector.connect(uri).await?;
         if !stream.is_http2() {
-            return Ok(Taken::Http1(stream));
+            return Ok(Checkout::Http1(stream));
         }
         let pings = self.options.liveness.unwrap_or(crate::Liveness::HTTP2);
-        let own = Http2::new(stream, self.max_buffer(), pings).await.map_err(connect_error)?;
-        let is_kept = self.options.keep_alive && !self.connector.0.open.is_too_many();
-        let (connection, place) =
-            if is_kept { self.kept.share(peer, own, generation) } else { own.entered() };
-        Ok(Taken::Http2(connection, place))
+        let new_connection = Http2::new(stream, self.max_buffer(), pings).await.map_err(connect_error)?;
+        let is_pooled = self.options.keep_alive && !self.connector.0.open_connections.exceeds_limit();
+        let (connection, slot) = if is_pooled {
+            self.idle_connections.share(peer, new_connection, generation)
+        } else {
+            new_connection.reserve_stream()
+        };
+        Ok(Checkout::Http2(connection, slot))
     }
 }
 
 fn connect_error(error: hyper::Error) -> StepError {
-    StepError::new(Step::Connect, chain(&error))
+    StepError::new(Step::Connect, format_chain(&error))
 }
 
 impl State {
     /// Reserves a stream slot on an HTTP/2 connection to `peer`, if one has capacity.
-    fn enter(&mut self, peer: &Peer) -> Option<(Http2, Running)> {
-        let free = self.http2.get_mut(peer)?.iter_mut().find(|shared| shared.connection.has_room())?;
-        free.used = Instant::now();
-        Some(free.connection.clone().entered())
+    fn reserve_stream(&mut self, peer: &Peer) -> Option<(Http2, StreamSlot)> {
+        let free = self.http2.get_mut(peer)?.iter_mut().find(|shared| shared.connection.has_capacity())?;
+        free.last_used = Instant::now();
+        Some(free.connection.clone().reserve_stream())
     }
 }
 
-impl Kept {
+impl IdleConnections {
     /// Takes an available connection to `peer`.
-    fn take(&self, peer: &Peer) -> Option<Taken> {
+    fn take(&self, peer: &Peer) -> Option<Checkout> {
         loop {
             let mut idle = {
                 let mut state = self.state.lock();
-                if let Some((connection, place)) = state.enter(peer) {
-                    return Some(Taken::Http2(connection, place));
+                if let Some((connection, slot)) = state.reserve_stream(peer) {
+                    return Some(Checkout::Http2(connection, slot));
                 }
                 state.http1.get_mut(peer)?.pop()?
             };
-            if idle.since.elapsed() < self.idle_timeout && idle.stream.is_quiet() {
-                return Some(Taken::Http1(idle.stream));
+            if idle.since.elapsed() < self.idle_timeout && idle.stream.is_reusable() {
+                return Some(Checkout::Http1(idle.stream));
             }
         }
     }
@@ -218,50 +227,50 @@ impl Kept {
     }
 
     /// Adds an HTTP/2 connection to the pool, unless another one has capacity. Returns the connection to use.
-    fn share(self: &Arc<Self>, peer: &Peer, own: Http2, generation: u64) -> (Http2, Running) {
+    fn share(self: &Arc<Self>, peer: &Peer, new_connection: Http2, generation: u64) -> (Http2, StreamSlot) {
         let mut state = self.state.lock();
         if state.generation != generation {
-            return own.entered();
+            return new_connection.reserve_stream();
         }
-        if let Some(entered) = state.enter(peer) {
-            return entered;
+        if let Some(reserved) = state.reserve_stream(peer) {
+            return reserved;
         }
         state
             .http2
             .entry(peer.clone())
             .or_default()
-            .push(Shared { connection: own.clone(), used: Instant::now() });
-        self.see_to_sweeping(&mut state);
-        own.entered()
+            .push(SharedConnection { connection: new_connection.clone(), last_used: Instant::now() });
+        self.ensure_sweeper(&mut state);
+        new_connection.reserve_stream()
     }
 
-    fn give_back(self: &Arc<Self>, peer: Peer, generation: u64, stream: Stream) {
+    fn release(self: &Arc<Self>, peer: Peer, generation: u64, stream: Stream) {
         let mut state = self.state.lock();
         if state.generation != generation || self.max_idle_per_host == 0 {
             return;
         }
         let idle = state.http1.entry(peer).or_default();
         if idle.len() < self.max_idle_per_host {
-            idle.push(Idle { stream, since: Instant::now() });
-            self.see_to_sweeping(&mut state);
+            idle.push(IdleConnection { stream, since: Instant::now() });
+            self.ensure_sweeper(&mut state);
         }
     }
 
     /// Starts the sweeper task if it is not running.
-    fn see_to_sweeping(self: &Arc<Self>, state: &mut State) {
+    fn ensure_sweeper(self: &Arc<Self>, state: &mut State) {
         // A body can be read to its end outside a runtime. A later call then starts the task.
-        if state.is_swept || tokio::runtime::Handle::try_current().is_err() {
+        if state.is_sweeper_running || tokio::runtime::Handle::try_current().is_err() {
             return;
         }
-        state.is_swept = true;
-        let kept = Arc::downgrade(self);
-        let every = SWEEP_EVERY.min(self.idle_timeout);
+        state.is_sweeper_running = true;
+        let idle_connections = Arc::downgrade(self);
+        let interval = SWEEP_INTERVAL.min(self.idle_timeout);
         // Disable cooperative scheduling, because no socket appears ready once the task's budget is
         // exhausted.
         let sweeping = tokio::spawn(tokio::task::unconstrained(async move {
             loop {
-                tokio::time::sleep(every).await;
-                if !kept.upgrade().is_some_and(|kept| kept.sweep()) {
+                tokio::time::sleep(interval).await;
+                if !idle_connections.upgrade().is_some_and(|idle_connections| idle_connections.sweep()) {
                     return;
                 }
             }
@@ -272,21 +281,21 @@ impl Kept {
     /// Removes connections that have timed out or were closed by the server. Returns whether any remain.
     fn sweep(&self) -> bool {
         let mut state = self.state.lock();
-        let lasts = |since: Instant| since.elapsed() < self.idle_timeout;
+        let is_fresh = |since: Instant| since.elapsed() < self.idle_timeout;
         for idle in state.http1.values_mut() {
-            idle.retain_mut(|idle| lasts(idle.since) && idle.stream.is_quiet());
+            idle.retain_mut(|idle| is_fresh(idle.since) && idle.stream.is_reusable());
         }
         state.http1.retain(|_, idle| !idle.is_empty());
         for shared in state.http2.values_mut() {
-            shared.retain(|shared| lasts(shared.used) && !shared.connection.is_closed());
+            shared.retain(|shared| is_fresh(shared.last_used) && !shared.connection.is_closed());
         }
         state.http2.retain(|_, shared| !shared.is_empty());
-        state.is_swept = !(state.http1.is_empty() && state.http2.is_empty());
-        state.is_swept
+        state.is_sweeper_running = !(state.http1.is_empty() && state.http2.is_empty());
+        state.is_sweeper_running
     }
 }
 
-impl Drop for Kept {
+impl Drop for IdleConnections {
     fn drop(&mut self) {
         if let Some(sweeper) = &self.state.get_mut().sweeper {
             sweeper.abort();
@@ -294,18 +303,18 @@ impl Drop for Kept {
     }
 }
 
-impl Place {
+impl PoolSlot {
     /// Returns an idle connection to the pool, if the pool has capacity.
-    pub(crate) fn give_back(self, stream: Stream) {
-        if let Some(kept) = self.kept.upgrade().filter(|_| !self.is_surplus) {
-            kept.give_back(self.peer, self.generation, stream);
+    pub(crate) fn release(self, stream: Stream) {
+        if let Some(idle_connections) = self.idle_connections.upgrade().filter(|_| !self.is_surplus) {
+            idle_connections.release(self.peer, self.generation, stream);
         }
     }
 }
 
 /// Prepares a request for HTTP/1.1: sets `Host`, and reduces the URL to its path unless a proxy needs all of
 /// it (RFC 9112, 3.2).
-fn address(request: &mut Request<Full<Bytes>>, is_proxied: bool) {
+fn prepare_http1(request: &mut Request<Full<Bytes>>, is_proxied: bool) {
     let uri = request.uri().clone();
     if !request.headers().contains_key(HOST)
         && let Some(host) = host(&uri)
@@ -319,10 +328,10 @@ fn address(request: &mut Request<Full<Bytes>>, is_proxied: bool) {
 }
 
 /// Prepares a request for HTTP/2, in which `:authority` replaces `Host` (RFC 9113, 8.3.1).
-fn address_for_http2(request: &mut Request<Full<Bytes>>) {
+fn prepare_http2(request: &mut Request<Full<Bytes>>) {
     *request.version_mut() = Version::HTTP_2;
-    let named = request.headers().get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
-    let Some(authority) = named else { return };
+    let host_header = request.headers().get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    let Some(authority) = host_header else { return };
     let mut parts = request.uri().clone().into_parts();
     parts.authority = Some(authority);
     if let Ok(uri) = Uri::from_parts(parts) {
@@ -334,8 +343,8 @@ fn address_for_http2(request: &mut Request<Full<Bytes>>) {
 /// Returns the `Host` value for a URL, omitting the default port.
 fn host(uri: &Uri) -> Option<HeaderValue> {
     let host = without_zone(uri.host()?);
-    let usual = if uri.scheme_str() == Some("https") { 443 } else { 80 };
-    match uri.port_u16().filter(|port| *port != usual) {
+    let default_port = if uri.scheme_str() == Some("https") { 443 } else { 80 };
+    match uri.port_u16().filter(|port| *port != default_port) {
         Some(port) => HeaderValue::try_from(format!("{host}:{port}")).ok(),
         None => HeaderValue::from_str(&host).ok(),
     }
@@ -343,7 +352,7 @@ fn host(uri: &Uri) -> Option<HeaderValue> {
 
 /// Strips the zone from an IPv6 address, because it is only meaningful locally (RFC 6874, 4).
 fn without_zone(host: &str) -> Cow<'_, str> {
-    host.split_once('%').map_or(host.into(), |(address, _)| format!("{address}]").into())
+    host.split_once('%').map_or(host.into(), |(prepare_http1, _)| format!("{prepare_http1}]").into())
 }
 
 /// Whether the connection closed before the response. This happens when a server closes an idle connection
@@ -351,14 +360,14 @@ fn without_zone(host: &str) -> Cow<'_, str> {
 fn is_closed(error: &hyper::Error) -> bool {
     let mut next: Option<&(dyn StdError + 'static)> = Some(error);
     while let Some(cause) = next {
-        let is_cut_off = cause
+        let is_truncated = cause
             .downcast_ref::<hyper::Error>()
             .is_some_and(|error| error.is_incomplete_message() || error.is_closed());
         let is_broken = cause.downcast_ref::<io::Error>().is_some_and(|error| {
             use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
             matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof)
         });
-        if is_cut_off || is_broken {
+        if is_truncated || is_broken {
             return true;
         }
         next = cause.source();

@@ -16,7 +16,7 @@ use crate::client::headers;
 use crate::config::ProxyConfig;
 use crate::environment::Environment;
 use crate::error::{ConfigError, Step, StepError};
-use crate::url::{ProxyUrl, decoded};
+use crate::url::{ProxyUrl, decode_userinfo};
 use no_proxy::NoProxy;
 use socks5::Login;
 
@@ -26,9 +26,9 @@ pub(crate) struct Proxy {
     https: Option<Arc<Route>>,
     /// The hosts that bypass the proxy. As in Go, a fixed proxy without `no_proxy` has no exceptions, not
     /// even for loopback addresses.
-    spared: Option<NoProxy>,
+    bypass: Option<NoProxy>,
     /// Why the environment's proxy for `http` must not be used.
-    forbidden: Option<&'static str>,
+    forbidden_reason: Option<&'static str>,
     connect_headers: HeaderMap,
 }
 
@@ -64,34 +64,34 @@ impl Proxy {
         let connect_headers = headers::parse_any(&config.proxy_connect_header)
             .map_err(|error| ConfigError::new("proxy_connect_header", error))?;
         if config.proxy_from_environment {
-            return Self::of_environment(environment, connect_headers).map(Some);
+            return Self::from_environment(environment, connect_headers).map(Some);
         }
         let Some(url) = config.proxy_url.parsed() else { return Ok(None) };
         let route = Arc::new(Route::parse(url).map_err(|error| ConfigError::new("proxy_url", error))?);
-        let spared = (!config.no_proxy.is_empty()).then(|| NoProxy::parse(&config.no_proxy));
+        let bypass = (!config.no_proxy.is_empty()).then(|| NoProxy::parse(&config.no_proxy));
         Ok(Some(Self {
             http: Some(route.clone()),
             https: Some(route),
-            spared,
-            forbidden: None,
+            bypass,
+            forbidden_reason: None,
             connect_headers,
         }))
     }
 
-    fn of_environment(environment: &Environment, connect_headers: HeaderMap) -> Result<Self, ConfigError> {
+    fn from_environment(environment: &Environment, connect_headers: HeaderMap) -> Result<Self, ConfigError> {
         let route = |names: [&str; 2]| {
             let Some(value) = environment.first(&names) else { return Ok(None) };
-            let wrong =
+            let invalid =
                 |error: String| ConfigError::new("proxy_from_environment", format!("{}: {error}", names[0]));
-            let url: ProxyUrl = value.parse().map_err(wrong)?;
-            url.parsed().map(|url| Route::parse(url).map(Arc::new).map_err(wrong)).transpose()
+            let url: ProxyUrl = value.parse().map_err(invalid)?;
+            url.parsed().map(|url| Route::parse(url).map(Arc::new).map_err(invalid)).transpose()
         };
         Ok(Self {
             http: route(["HTTP_PROXY", "http_proxy"])?,
             https: route(["HTTPS_PROXY", "https_proxy"])?,
-            spared: Some(NoProxy::parse(&environment.first(&["NO_PROXY", "no_proxy"]).unwrap_or_default())),
+            bypass: Some(NoProxy::parse(&environment.first(&["NO_PROXY", "no_proxy"]).unwrap_or_default())),
             // Under CGI, a client's `Proxy` header becomes HTTP_PROXY (https://httpoxy.org).
-            forbidden: environment
+            forbidden_reason: environment
                 .get("REQUEST_METHOD")
                 .map(|_| "cannot use HTTP_PROXY in a CGI environment (REQUEST_METHOD is set)"),
             connect_headers,
@@ -105,12 +105,12 @@ impl Proxy {
     pub(crate) fn route(&self, uri: &Uri) -> Result<Option<Arc<Route>>, StepError> {
         let is_https = uri.scheme_str() == Some("https");
         let Some(route) = (if is_https { &self.https } else { &self.http }) else { return Ok(None) };
-        if let Some(cause) = self.forbidden.filter(|_| !is_https) {
+        if let Some(cause) = self.forbidden_reason.filter(|_| !is_https) {
             return Err(StepError::new(Step::Proxy, cause));
         }
         let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');
         let port = uri.port_u16().unwrap_or(if is_https { 443 } else { 80 });
-        if self.spared.as_ref().is_some_and(|spared| spared.spares(host, port)) {
+        if self.bypass.as_ref().is_some_and(|bypass| bypass.bypasses(host, port)) {
             return Ok(None);
         }
         Ok(Some(route.clone()))
@@ -133,7 +133,8 @@ impl Route {
         };
         let host =
             url.host_str().unwrap_or_default().trim_start_matches('[').trim_end_matches(']').to_owned();
-        let (user, password) = (decoded(url.username()), decoded(url.password().unwrap_or_default()));
+        let (user, password) =
+            (decode_userinfo(url.username()), decode_userinfo(url.password().unwrap_or_default()));
         let has_login = !url.username().is_empty() || url.password().is_some();
         let authorization = (has_login && kind != Kind::Socks5).then(|| basic(&user, &password));
         let login =
@@ -152,11 +153,11 @@ mod tests {
             no_proxy: no_proxy.into(),
             ..ProxyConfig::default()
         };
-        Proxy::new(&config, &Environment::of([])).unwrap()
+        Proxy::new(&config, &Environment::from_pairs([])).unwrap()
     }
 
-    fn of_environment<const N: usize>(variables: [(&str, &str); N]) -> Result<Proxy, ConfigError> {
-        Proxy::new(&ProxyConfig::of_environment(), &Environment::of(variables)).map(Option::unwrap)
+    fn from_environment<const N: usize>(variables: [(&str, &str); N]) -> Result<Proxy, ConfigError> {
+        Proxy::new(&ProxyConfig::from_environment(), &Environment::from_pairs(variables)).map(Option::unwrap)
     }
 
     fn route(proxy: &Proxy, uri: &str) -> Option<(Kind, String)> {
@@ -168,9 +169,9 @@ mod tests {
     fn fixed_proxy_applies_to_all_hosts() {
         let proxy = fixed("http://me:hunter2@proxy:3128", "").unwrap();
         assert_eq!(route(&proxy, "http://localhost/x"), Some((Kind::Http, "proxy:3128".to_owned())));
-        let found = proxy.route(&"https://example.org".parse().unwrap()).unwrap().unwrap();
-        assert_eq!(found.authorization.as_ref().unwrap(), "Basic bWU6aHVudGVyMg==");
-        assert!(!format!("{found:?}").contains("bWU6"), "{found:?}");
+        let selected = proxy.route(&"https://example.org".parse().unwrap()).unwrap().unwrap();
+        assert_eq!(selected.authorization.as_ref().unwrap(), "Basic bWU6aHVudGVyMg==");
+        assert!(!format!("{selected:?}").contains("bWU6"), "{selected:?}");
         assert!(fixed("", "").is_none());
     }
 
@@ -196,14 +197,14 @@ mod tests {
     #[test]
     fn no_proxy_matches_host_and_port() {
         let proxy = fixed("http://proxy:3128", "example.org, 10.0.0.0/8, b.example:443").unwrap();
-        for spared in [
+        for bypass in [
             "http://a.example.org/x",
             "http://10.1.2.3:9100",
             "http://localhost",
             "http://[::1]:9100",
             "https://b.example",
         ] {
-            assert_eq!(route(&proxy, spared), None, "{spared}");
+            assert_eq!(route(&proxy, bypass), None, "{bypass}");
         }
         for proxied in ["http://11.0.0.1", "http://b.example", "https://b.example:444"] {
             assert!(route(&proxy, proxied).is_some(), "{proxied}");
@@ -212,7 +213,7 @@ mod tests {
 
     #[test]
     fn environment_selects_proxy_per_scheme() {
-        let proxy = of_environment([
+        let proxy = from_environment([
             ("HTTP_PROXY", "proxy:1"),
             ("https_proxy", "socks5://proxy:2"),
             ("no_proxy", "spared"),
@@ -223,7 +224,7 @@ mod tests {
         for uri in ["http://spared", "https://spared", "http://127.0.0.1"] {
             assert_eq!(route(&proxy, uri), None, "{uri}");
         }
-        let both = of_environment([
+        let both = from_environment([
             ("HTTP_PROXY", ""),
             ("http_proxy", "lower:1"),
             ("HTTPS_PROXY", "UPPER:2"),
@@ -240,16 +241,16 @@ mod tests {
             Some((Kind::Http, "upper:2".to_owned())),
             "the uppercase variable takes precedence"
         );
-        assert_eq!(route(&of_environment([]).unwrap(), "http://h"), None);
+        assert_eq!(route(&from_environment([]).unwrap(), "http://h"), None);
     }
 
     #[test]
     fn scheme_is_optional_and_errors_do_not_leak_credentials() {
         let proxy =
-            of_environment([("HTTP_PROXY", "10.0.0.1:3128"), ("HTTPS_PROXY", "me:p@10.0.0.1")]).unwrap();
+            from_environment([("HTTP_PROXY", "10.0.0.1:3128"), ("HTTPS_PROXY", "me:p@10.0.0.1")]).unwrap();
         assert_eq!(route(&proxy, "http://h"), Some((Kind::Http, "10.0.0.1:3128".to_owned())));
         assert_eq!(route(&proxy, "https://h"), Some((Kind::Http, "10.0.0.1:80".to_owned())));
-        let error = of_environment([("HTTPS_PROXY", "ftp://me:hunter2@proxy")]).err().unwrap();
+        let error = from_environment([("HTTPS_PROXY", "ftp://me:hunter2@proxy")]).err().unwrap();
         assert_eq!(error.argument, "proxy_from_environment");
         assert!(
             error.cause.starts_with("HTTPS_PROXY: has the scheme \"ftp\"")
@@ -261,7 +262,7 @@ mod tests {
     #[test]
     fn http_proxy_is_rejected_in_cgi_environment() {
         let proxy =
-            of_environment([("HTTP_PROXY", "a:1"), ("HTTPS_PROXY", "b:1"), ("REQUEST_METHOD", "GET")])
+            from_environment([("HTTP_PROXY", "a:1"), ("HTTPS_PROXY", "b:1"), ("REQUEST_METHOD", "GET")])
                 .unwrap();
         let error = proxy.route(&"http://h".parse().unwrap()).unwrap_err();
         assert_eq!(error.step, Step::Proxy);

@@ -20,7 +20,7 @@ pub(crate) struct Redirect {
 }
 
 /// Returns the next request if `response` is a redirect. As in Go, a response without `Location` is not one.
-pub(crate) fn of<B>(
+pub(crate) fn next_request<B>(
     response: &Response<B>,
     uri: &Uri,
     method: &Method,
@@ -38,15 +38,16 @@ pub(crate) fn of<B>(
     else {
         return Ok(None);
     };
-    let broken = |cause: &str| StepError::new(Step::Redirect, format!("the redirect location {cause}"));
+    let invalid_location =
+        |cause: &str| StepError::new(Step::Redirect, format!("the redirect location {cause}"));
     let location = text(location.as_bytes());
-    let from = Url::parse(&uri.to_string()).map_err(|_| broken("cannot be resolved"))?;
-    let mut to = from.join(&location).map_err(|_| broken("is not a URL"))?;
+    let from = Url::parse(&uri.to_string()).map_err(|_| invalid_location("cannot be resolved"))?;
+    let mut to = from.join(&location).map_err(|_| invalid_location("is not a URL"))?;
     if !matches!(to.scheme(), "http" | "https") || !to.has_host() {
-        return Err(broken("is neither http nor https"));
+        return Err(invalid_location("is neither http nor https"));
     }
     to.set_fragment(None);
-    let uri = to.as_str().parse().map_err(|_| broken("is not a URL"))?;
+    let uri = to.as_str().parse().map_err(|_| invalid_location("is not a URL"))?;
     let method = if changes_method { Method::GET } else { method.clone() };
     Ok(Some(Redirect { uri, method, keeps_body }))
 }
@@ -61,18 +62,18 @@ fn text(location: &[u8]) -> Cow<'_, str> {
 /// Whether credentials for `original` may be sent to `next`. As in Go and Prometheus (3.13), they go to the
 /// same host and its subdomains on any port. Unlike there, they are never sent after a downgrade from TLS to
 /// plain text.
-pub(crate) fn may_know_secrets(original: &Uri, next: &Uri) -> bool {
+pub(crate) fn may_forward_credentials(original: &Uri, next: &Uri) -> bool {
     let is_downgrade = original.scheme_str() == Some("https") && next.scheme_str() != Some("https");
     let name = |uri: &Uri| uri.host().unwrap_or_default().to_ascii_lowercase();
-    !is_downgrade && is_host_or_below(&name(next), &name(original))
+    !is_downgrade && is_host_or_subdomain(&name(next), &name(original))
 }
 
-fn is_host_or_below(name: &str, host: &str) -> bool {
+fn is_host_or_subdomain(name: &str, host: &str) -> bool {
     if host.is_empty() || name == host {
         return !host.is_empty();
     }
     // An IP address has no subdomains, although a zone (`[fe80::1%25.example.org]`) can look like one.
-    !name.contains([':', '%']) && name.strip_suffix(host).is_some_and(|above| above.ends_with('.'))
+    !name.contains([':', '%']) && name.strip_suffix(host).is_some_and(|prefix| prefix.ends_with('.'))
 }
 
 /// Removes the headers that another host must not receive: credentials and all values marked as sensitive.
@@ -114,7 +115,7 @@ mod tests {
     fn redirect(status: u16, location: &str, method: Method) -> Option<Redirect> {
         let response =
             Response::builder().status(status).header("location", location.as_bytes()).body(()).unwrap();
-        of(&response, &"http://a:1/x/y?q".parse().unwrap(), &method).unwrap()
+        next_request(&response, &"http://a:1/x/y?q".parse().unwrap(), &method).unwrap()
     }
 
     #[test]
@@ -140,8 +141,8 @@ mod tests {
             (307, Method::POST, true),
             (308, Method::POST, true),
         ] {
-            let found = redirect(status, "/", Method::POST).unwrap();
-            assert_eq!((found.method, found.keeps_body), (method, keeps), "{status}");
+            let next = redirect(status, "/", Method::POST).unwrap();
+            assert_eq!((next.method, next.keeps_body), (method, keeps), "{status}");
         }
         assert_eq!(redirect(302, "/", Method::HEAD).unwrap().method, Method::HEAD);
         assert!(redirect(304, "/", Method::GET).is_none());
@@ -152,10 +153,16 @@ mod tests {
         let uri: Uri = "http://a/".parse().unwrap();
         for location in ["file:///etc/passwd", "http://[", "mailto:x"] {
             let response = Response::builder().status(302).header("location", location).body(()).unwrap();
-            assert_eq!(of(&response, &uri, &Method::GET).unwrap_err().step, Step::Redirect, "{location}");
+            assert_eq!(
+                next_request(&response, &uri, &Method::GET).unwrap_err().step,
+                Step::Redirect,
+                "{location}"
+            );
         }
         assert!(
-            of(&Response::builder().status(302).body(()).unwrap(), &uri, &Method::GET).unwrap().is_none()
+            next_request(&Response::builder().status(302).body(()).unwrap(), &uri, &Method::GET)
+                .unwrap()
+                .is_none()
         );
         assert!(redirect(302, "", Method::GET).is_none());
     }
@@ -175,7 +182,7 @@ mod tests {
             ("http://[fd00::1]/", "http://[fd00::2]/", false),
         ] {
             assert_eq!(
-                may_know_secrets(&original.parse().unwrap(), &next.parse().unwrap()),
+                may_forward_credentials(&original.parse().unwrap(), &next.parse().unwrap()),
                 expected,
                 "{original} {next}"
             );

@@ -16,9 +16,9 @@ use tokio::time::Instant;
 
 /// How long addresses are cached. This is below typical TTLs but covers the connections of one scrape
 /// interval or burst.
-const KEPT: Duration = Duration::from_secs(5);
+const CACHE_TTL: Duration = Duration::from_secs(5);
 /// How long a failed lookup is cached. This is short because the name may be created at any time.
-const FAILURE_KEPT: Duration = Duration::from_secs(1);
+const FAILURE_TTL: Duration = Duration::from_secs(1);
 /// The maximum number of cached names. Additional names are resolved every time.
 const MAX_NAMES: usize = 4096;
 /// The maximum number of concurrent lookups. Each occupies one of tokio's 512 blocking threads.
@@ -27,76 +27,76 @@ const MAX_LOOKUPS: usize = 256;
 type Lookup = dyn Fn(String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> + Send + Sync;
 
 /// The result of a lookup: the addresses in order of preference, or an error message.
-pub(crate) type Answer = Result<Arc<[IpAddr]>, Arc<str>>;
+pub(crate) type LookupResult = Result<Arc<[IpAddr]>, Arc<str>>;
 
 /// A caching resolver.
 pub(crate) struct Resolver {
     lookup: Box<Lookup>,
     lookups: Semaphore,
-    known: Mutex<HashMap<Box<str>, Arc<Slot>>>,
+    cache: Mutex<HashMap<Box<str>, Arc<Slot>>>,
 }
 
 /// The expiry and cached result for one name. The first caller performs the lookup while the others wait.
-type Slot = AsyncMutex<Option<(Instant, Answer)>>;
+type Slot = AsyncMutex<Option<(Instant, LookupResult)>>;
 
 impl Resolver {
     /// Returns the resolver that all clients in the process share.
     pub(crate) fn shared() -> Arc<Self> {
         static SHARED: OnceLock<Arc<Resolver>> = OnceLock::new();
-        SHARED.get_or_init(|| Arc::new(Self::new(system))).clone()
+        SHARED.get_or_init(|| Arc::new(Self::new(system_lookup))).clone()
     }
 
     /// Creates a resolver with a custom lookup function.
     pub(crate) fn new(
         lookup: impl Fn(String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> + Send + Sync + 'static,
     ) -> Self {
-        Self { lookup: Box::new(lookup), lookups: Semaphore::new(MAX_LOOKUPS), known: Mutex::default() }
+        Self { lookup: Box::new(lookup), lookups: Semaphore::new(MAX_LOOKUPS), cache: Mutex::default() }
     }
 
     /// Returns at least one address for `host`. An IP address resolves to itself.
     ///
     /// # Errors
     /// Fails if the lookup fails or returns no addresses.
-    pub(crate) async fn resolve(&self, host: &str) -> Answer {
+    pub(crate) async fn resolve(&self, host: &str) -> LookupResult {
         if let Ok(address) = host.parse::<IpAddr>() {
             return Ok(Arc::new([address]));
         }
-        let Some(slot) = self.slot(host) else { return self.ask(host).await };
+        let Some(slot) = self.slot(host) else { return self.lookup_uncached(host).await };
         let mut slot = slot.lock().await;
-        if let Some((_, answer)) = slot.as_ref().filter(|(until, _)| Instant::now() < *until) {
-            return answer.clone();
+        if let Some((_, result)) = slot.as_ref().filter(|(until, _)| Instant::now() < *until) {
+            return result.clone();
         }
-        let answer = self.ask(host).await;
-        let kept = if answer.is_ok() { KEPT } else { FAILURE_KEPT };
-        *slot = Some((Instant::now() + kept, answer.clone()));
-        answer
+        let result = self.lookup_uncached(host).await;
+        let ttl = if result.is_ok() { CACHE_TTL } else { FAILURE_TTL };
+        *slot = Some((Instant::now() + ttl, result.clone()));
+        result
     }
 
     /// Evicts a name whose addresses were unreachable, since its records may have changed.
-    pub(crate) fn forget(&self, host: &str) {
-        self.known.lock().remove(host);
+    pub(crate) fn evict(&self, host: &str) {
+        self.cache.lock().remove(host);
     }
 
     /// Returns the cache slot for a name, or `None` if the cache is full.
     fn slot(&self, host: &str) -> Option<Arc<Slot>> {
-        let mut known = self.known.lock();
-        if let Some(slot) = known.get(host) {
+        let mut cache = self.cache.lock();
+        if let Some(slot) = cache.get(host) {
             return Some(slot.clone());
         }
-        if known.len() >= MAX_NAMES {
+        if cache.len() >= MAX_NAMES {
             let now = Instant::now();
             // A locked slot has a lookup in progress.
-            known.retain(|_, slot| {
+            cache.retain(|_, slot| {
                 slot.try_lock().map_or(true, |slot| slot.as_ref().is_some_and(|(until, _)| now < *until))
             });
         }
-        if known.len() >= MAX_NAMES {
+        if cache.len() >= MAX_NAMES {
             return None;
         }
-        Some(known.entry(host.into()).or_default().clone())
+        Some(cache.entry(host.into()).or_default().clone())
     }
 
-    async fn ask(&self, host: &str) -> Answer {
+    async fn lookup_uncached(&self, host: &str) -> LookupResult {
         // The semaphore is never closed, and the lookup would be correct without a permit.
         let _permit = self.lookups.acquire().await;
         match (self.lookup)(host.to_owned()).await {
@@ -107,10 +107,12 @@ impl Resolver {
     }
 }
 
-fn system(host: String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> {
+fn system_lookup(host: String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> {
     // The port is irrelevant for the lookup.
     Box::pin(async move {
-        tokio::net::lookup_host((host, 0)).await.map(|found| found.map(|address| address.ip()).collect())
+        tokio::net::lookup_host((host, 0))
+            .await
+            .map(|addresses| addresses.map(|address| address.ip()).collect())
     })
 }
 
@@ -123,9 +125,9 @@ mod tests {
     use super::*;
 
     /// Returns a resolver that resolves names with a dot in 10 ms, and its lookup counter.
-    fn model() -> (Arc<Resolver>, Arc<AtomicUsize>) {
-        let asked = Arc::new(AtomicUsize::new(0));
-        let count = asked.clone();
+    fn mock_resolver() -> (Arc<Resolver>, Arc<AtomicUsize>) {
+        let lookup_count = Arc::new(AtomicUsize::new(0));
+        let count = lookup_count.clone();
         let resolver = Resolver::new(move |host| {
             let number = count.fetch_add(1, Ordering::SeqCst) as u8;
             Box::pin(async move {
@@ -137,68 +139,71 @@ mod tests {
                 }
             })
         });
-        (Arc::new(resolver), asked)
+        (Arc::new(resolver), lookup_count)
     }
 
-    fn address(number: u8) -> Answer {
+    fn address(number: u8) -> LookupResult {
         Ok(Arc::new([[10, 0, 0, number].into()]))
     }
 
     #[tokio::test(start_paused = true)]
     async fn caches_results_and_failures_for_their_ttl() {
-        let (resolver, asked) = model();
+        let (resolver, lookup_count) = mock_resolver();
         for (seconds, number) in [(0, 0), (4, 0), (2, 1)] {
             advance(Duration::from_secs(seconds)).await;
             assert_eq!(resolver.resolve("a.example").await, address(number));
         }
         assert_eq!(resolver.resolve("nowhere").await, Err("no such name".into()));
         assert_eq!(resolver.resolve("nowhere").await, Err("no such name".into()));
-        assert_eq!(asked.load(Ordering::SeqCst), 3);
-        advance(FAILURE_KEPT).await;
+        assert_eq!(lookup_count.load(Ordering::SeqCst), 3);
+        advance(FAILURE_TTL).await;
         assert!(resolver.resolve("nowhere").await.is_err());
-        assert_eq!(asked.load(Ordering::SeqCst), 4);
+        assert_eq!(lookup_count.load(Ordering::SeqCst), 4);
     }
 
     #[tokio::test(start_paused = true)]
     async fn concurrent_lookups_are_shared_and_cancel_safe() {
-        let (resolver, asked) = model();
-        let answers = futures_util::future::join_all((0..50).map(|_| resolver.resolve("a.example"))).await;
-        assert!(answers.iter().all(|answer| *answer == address(0)));
-        assert_eq!(asked.load(Ordering::SeqCst), 1);
-        let gone = tokio::time::timeout(Duration::from_millis(1), resolver.resolve("b.example")).await;
-        assert!(gone.is_err());
+        let (resolver, lookup_count) = mock_resolver();
+        let results = futures_util::future::join_all((0..50).map(|_| resolver.resolve("a.example"))).await;
+        assert!(results.iter().all(|result| *result == address(0)));
+        assert_eq!(lookup_count.load(Ordering::SeqCst), 1);
+        let canceled = tokio::time::timeout(Duration::from_millis(1), resolver.resolve("b.example")).await;
+        assert!(canceled.is_err());
         assert_eq!(resolver.resolve("b.example").await, address(2));
     }
 
     #[tokio::test(start_paused = true)]
     async fn evicted_name_is_resolved_again() {
-        let (resolver, _) = model();
+        let (resolver, _) = mock_resolver();
         assert_eq!(resolver.resolve("a.example").await, address(0));
-        resolver.forget("a.example");
+        resolver.evict("a.example");
         assert_eq!(resolver.resolve("a.example").await, address(1));
     }
 
     #[tokio::test(start_paused = true)]
     async fn ip_addresses_need_no_lookup() {
-        let (resolver, asked) = model();
+        let (resolver, lookup_count) = mock_resolver();
         for address in ["::1", "10.9.9.9"] {
             assert_eq!(resolver.resolve(address).await.unwrap()[..], [address.parse::<IpAddr>().unwrap()]);
         }
-        assert_eq!(asked.load(Ordering::SeqCst), 0);
+        assert_eq!(lookup_count.load(Ordering::SeqCst), 0);
     }
 
     #[tokio::test(start_paused = true)]
     async fn full_cache_evicts_expired_entries() {
-        let (resolver, asked) = model();
+        let (resolver, lookup_count) = mock_resolver();
         let names: Vec<String> = (0..MAX_NAMES).map(|number| format!("{number}.example")).collect();
         futures_util::future::join_all(names.iter().map(|name| resolver.resolve(name))).await;
         for _ in 0..2 {
             assert!(resolver.resolve("one.more").await.is_ok());
         }
-        assert_eq!((resolver.known.lock().len(), asked.load(Ordering::SeqCst)), (MAX_NAMES, MAX_NAMES + 2));
-        advance(KEPT).await;
+        assert_eq!(
+            (resolver.cache.lock().len(), lookup_count.load(Ordering::SeqCst)),
+            (MAX_NAMES, MAX_NAMES + 2)
+        );
+        advance(CACHE_TTL).await;
         assert!(resolver.resolve("one.more").await.is_ok());
-        assert_eq!(resolver.known.lock().len(), 1);
+        assert_eq!(resolver.cache.lock().len(), 1);
     }
 
     #[tokio::test]

@@ -17,19 +17,19 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
 /// The number of open connections of a client, and the limit above which they are not reused.
 #[derive(Clone)]
-pub(crate) struct Open {
-    now: Arc<AtomicUsize>,
-    keeps_below: usize,
+pub(crate) struct OpenConnections {
+    count: Arc<AtomicUsize>,
+    reuse_limit: usize,
 }
 
-impl Open {
-    pub(crate) fn new(keeps_below: usize) -> Self {
-        Self { now: Arc::default(), keeps_below }
+impl OpenConnections {
+    pub(crate) fn new(reuse_limit: usize) -> Self {
+        Self { count: Arc::default(), reuse_limit }
     }
 
     /// Whether the reuse limit is exceeded.
-    pub(crate) fn is_too_many(&self) -> bool {
-        self.now.load(Ordering::Relaxed) > self.keeps_below
+    pub(crate) fn exceeds_limit(&self) -> bool {
+        self.count.load(Ordering::Relaxed) > self.reuse_limit
     }
 }
 
@@ -39,17 +39,17 @@ pub(crate) struct Stream {
     /// Whether the peer is an HTTP proxy, which requires absolute URLs in requests.
     is_proxied: bool,
     is_http2: bool,
-    open: Open,
+    open: OpenConnections,
 }
 
 impl Stream {
-    pub(crate) fn new(io: Box<dyn Io>, is_proxied: bool, is_http2: bool, open: Open) -> Self {
-        open.now.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn new(io: Box<dyn Io>, is_proxied: bool, is_http2: bool, open: OpenConnections) -> Self {
+        open.count.fetch_add(1, Ordering::Relaxed);
         Self { io: TokioIo::new(io), is_proxied, is_http2, open }
     }
 
     /// Whether the peer has neither closed the connection nor sent unsolicited data.
-    pub(crate) fn is_quiet(&mut self) -> bool {
+    pub(crate) fn is_reusable(&mut self) -> bool {
         let mut byte = [0];
         let mut context = Context::from_waker(Waker::noop());
         // A no-op waker suffices, because the runtime already tracks socket readiness.
@@ -67,7 +67,7 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.open.now.fetch_sub(1, Ordering::Relaxed);
+        self.open.count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -9,9 +9,9 @@ use rustls_pki_types::CertificateDer;
 use tokio::net::UnixStream;
 use tokio::time::Instant;
 
-use crate::client::connect::{Parts, without_zone};
+use crate::client::connect::{ConnectorState, without_zone};
 use crate::client::resolve::Resolver;
-use crate::client::stream::{Io, Open};
+use crate::client::stream::{Io, OpenConnections};
 use crate::config::TlsConfig;
 use crate::error::{ConfigError, Error, Step, StepError};
 use crate::tls::TlsSource;
@@ -20,11 +20,11 @@ use crate::tls::TlsSource;
 pub type Wire = Box<dyn Io>;
 
 /// Opens TCP, Unix socket and TLS connections.
-pub struct Dialer(Parts);
+pub struct Dialer(ConnectorState);
 
 /// The negotiated parameters of a TLS connection.
 #[derive(Clone, Debug)]
-pub struct Secured {
+pub struct TlsInfo {
     /// The protocol version in Go's notation, such as `TLS 1.3`.
     pub version: &'static str,
     /// The cipher suite, such as `TLS_AES_128_GCM_SHA256`.
@@ -47,7 +47,7 @@ impl Dialer {
     /// # Errors
     /// Fails if the TLS arguments are unusable.
     pub fn new(tls: &TlsConfig) -> Result<Self, ConfigError> {
-        Ok(Self(Parts {
+        Ok(Self(ConnectorState {
             tls: TlsSource::new(tls, false)?,
             proxy: None,
             socket: None,
@@ -57,14 +57,14 @@ impl Dialer {
             internal: None,
             round_robin_dns: false,
             resolver: Resolver::shared(),
-            open: Open::new(0),
+            open_connections: OpenConnections::new(0),
         }))
     }
 
     /// Disables host name verification. The certificate must still be signed by a trusted CA.
     #[must_use]
-    pub fn for_any_name(self) -> Self {
-        Self(Parts { tls: self.0.tls.for_any_name(), ..self.0 })
+    pub fn without_name_check(self) -> Self {
+        Self(ConnectorState { tls: self.0.tls.without_name_check(), ..self.0 })
     }
 
     /// Connects to a host name or IP address.
@@ -72,11 +72,11 @@ impl Dialer {
     /// # Errors
     /// The error names the host, the port and the step that failed.
     pub async fn connect(&self, host: &str, port: u16, deadline: Instant) -> Result<Wire, Error> {
-        let dialled = tokio::time::timeout_at(deadline, self.0.dial(host, port, deadline)).await;
-        let late = || Err(StepError::new(Step::Connect, "connection timed out"));
-        match dialled.unwrap_or_else(|_| late()) {
+        let result = tokio::time::timeout_at(deadline, self.0.dial(host, port, deadline)).await;
+        let timed_out = || Err(StepError::new(Step::Connect, "connection timed out"));
+        match result.unwrap_or_else(|_| timed_out()) {
             Ok(stream) => Ok(Box::new(stream)),
-            Err(error) => Err(error.of(format!("{host}:{port}"))),
+            Err(error) => Err(error.with_address(format!("{host}:{port}"))),
         }
     }
 
@@ -87,31 +87,31 @@ impl Dialer {
     pub async fn connect_unix(path: &Path) -> Result<Wire, Error> {
         match UnixStream::connect(path).await {
             Ok(stream) => Ok(Box::new(stream)),
-            Err(error) => Err(StepError::new(Step::Connect, error).of(path.display())),
+            Err(error) => Err(StepError::new(Step::Connect, error).with_address(path.display())),
         }
     }
 
-    /// Upgrades a connection to TLS. `offered` lists the ALPN protocols.
+    /// Upgrades a connection to TLS. `alpn_protocols` lists the ALPN protocols.
     ///
     /// # Errors
     /// Fails if the handshake fails or times out.
-    pub async fn secure(
+    pub async fn start_tls(
         &self,
         wire: Wire,
         host: &str,
-        offered: &[&[u8]],
+        alpn_protocols: &[&[u8]],
         deadline: Instant,
-    ) -> Result<(Wire, Secured), Error> {
-        let shaken = async {
+    ) -> Result<(Wire, TlsInfo), Error> {
+        let handshake = async {
             let mut config = rustls::ClientConfig::clone(&*self.0.tls_config()?);
-            config.alpn_protocols = offered.iter().map(|protocol| protocol.to_vec()).collect();
+            config.alpn_protocols = alpn_protocols.iter().map(|protocol| protocol.to_vec()).collect();
             self.0.handshake(wire, without_zone(host), Arc::new(config)).await
         };
-        let late = || Err(StepError::new(Step::Tls, "handshake timed out"));
-        let stream = tokio::time::timeout_at(deadline, shaken).await.unwrap_or_else(|_| late());
-        let stream = stream.map_err(|error| error.of(host))?;
+        let timed_out = || Err(StepError::new(Step::Tls, "handshake timed out"));
+        let stream = tokio::time::timeout_at(deadline, handshake).await.unwrap_or_else(|_| timed_out());
+        let stream = stream.map_err(|error| error.with_address(host))?;
         let session = &stream.get_ref().1;
-        let secured = Secured {
+        let tls_info = TlsInfo {
             version: match session.protocol_version() {
                 Some(rustls::ProtocolVersion::TLSv1_3) => "TLS 1.3",
                 _ => "TLS 1.2",
@@ -123,6 +123,6 @@ impl Dialer {
             chain: session.peer_certificates().unwrap_or_default().to_vec(),
             protocol: session.alpn_protocol().map(<[u8]>::to_vec),
         };
-        Ok((Box::new(stream), secured))
+        Ok((Box::new(stream), tls_info))
     }
 }

@@ -18,19 +18,19 @@ pub(super) fn inflate<'a, E: From<DecodeError>>(
         let status = state
             .decompress(input, output, FlushDecompress::None)
             .map_err(|_| DecodeError::Data(encoding))?;
-        let used = (state.total_in() - before_in) as usize;
-        let made = (state.total_out() - before_out) as usize;
-        input = &input[used..];
-        if made > 0 {
-            sink(&output[..made])?;
+        let consumed = (state.total_in() - before_in) as usize;
+        let produced = (state.total_out() - before_out) as usize;
+        input = &input[consumed..];
+        if produced > 0 {
+            sink(&output[..produced])?;
         }
         if status == Status::StreamEnd {
             return Ok((input, true));
         }
-        if made < output.len() && input.is_empty() {
+        if produced < output.len() && input.is_empty() {
             return Ok((input, false));
         }
-        if used == 0 && made == 0 {
+        if consumed == 0 && produced == 0 {
             return Err(DecodeError::Data(encoding).into());
         }
     }
@@ -39,12 +39,12 @@ pub(super) fn inflate<'a, E: From<DecodeError>>(
 /// The decoder state for a `deflate` body.
 pub(super) struct Inflate {
     state: Decompress,
-    place: Place,
+    position: Position,
 }
 
 /// The position of the next byte in the body.
 #[derive(Clone, Copy)]
-enum Place {
+enum Position {
     /// Within the two bytes that identify the format. Holds the first byte once it has arrived.
     Start(Option<u8>),
     Data,
@@ -54,16 +54,16 @@ enum Place {
 
 impl Inflate {
     pub(super) fn new() -> Self {
-        Self { state: Decompress::new(true), place: Place::Start(None) }
+        Self { state: Decompress::new(true), position: Position::Start(None) }
     }
 
     pub(super) fn reset(&mut self) {
-        self.place = Place::Start(None);
+        self.position = Position::Start(None);
     }
 
-    pub(super) fn is_whole(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         // An empty body is valid, because servers send one when there is no content.
-        matches!(self.place, Place::Start(None) | Place::End)
+        matches!(self.position, Position::Start(None) | Position::End)
     }
 
     pub(super) fn feed<E: From<DecodeError>>(
@@ -72,18 +72,18 @@ impl Inflate {
         output: &mut [u8],
         sink: &mut impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
-        match (self.place, input) {
-            (_, []) | (Place::End, _) => Ok(()),
-            (Place::Data, _) => self.data(input, output, sink),
-            (Place::Start(None), [first]) => {
-                self.place = Place::Start(Some(*first));
+        match (self.position, input) {
+            (_, []) | (Position::End, _) => Ok(()),
+            (Position::Data, _) => self.data(input, output, sink),
+            (Position::Start(None), [first]) => {
+                self.position = Position::Start(Some(*first));
                 Ok(())
             }
-            (Place::Start(None), [first, second, ..]) => {
+            (Position::Start(None), [first, second, ..]) => {
                 self.begin(*first, *second);
                 self.data(input, output, sink)
             }
-            (Place::Start(Some(first)), [second, ..]) => {
+            (Position::Start(Some(first)), [second, ..]) => {
                 self.begin(first, *second);
                 self.data(&[first], output, sink)?;
                 self.data(input, output, sink)
@@ -95,7 +95,7 @@ impl Inflate {
     fn begin(&mut self, first: u8, second: u8) {
         let is_zlib = first & 0x0f == 8 && (u16::from(first) << 8 | u16::from(second)) % 31 == 0;
         self.state.reset(is_zlib);
-        self.place = Place::Data;
+        self.position = Position::Data;
     }
 
     fn data<E: From<DecodeError>>(
@@ -106,7 +106,7 @@ impl Inflate {
     ) -> Result<(), E> {
         let (_, has_ended) = inflate(&mut self.state, Encoding::Deflate, input, output, sink)?;
         if has_ended {
-            self.place = Place::End;
+            self.position = Position::End;
         }
         Ok(())
     }

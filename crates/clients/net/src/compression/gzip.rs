@@ -13,7 +13,7 @@ const FLAG_COMMENT: u8 = 16;
 
 /// The position of the next byte in a member (RFC 1952).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Position {
     /// Before a member.
     Start,
     /// In the ten-byte fixed header, with the number of bytes read.
@@ -35,7 +35,7 @@ enum Place {
 pub(super) struct Gunzip {
     inflate: Decompress,
     crc: Crc,
-    place: Place,
+    position: Position,
     flags: u8,
     trailer: [u8; 8],
     /// The number of complete members.
@@ -47,7 +47,7 @@ impl Gunzip {
         Self {
             inflate: Decompress::new(false),
             crc: Crc::new(),
-            place: Place::Start,
+            position: Position::Start,
             flags: 0,
             trailer: [0; 8],
             members: 0,
@@ -57,7 +57,7 @@ impl Gunzip {
     /// Resets the state for another body.
     pub(super) fn reset(&mut self) {
         self.begin_member();
-        self.place = Place::Start;
+        self.position = Position::Start;
         self.members = 0;
     }
 
@@ -74,10 +74,10 @@ impl Gunzip {
         mut sink: impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
         loop {
-            if self.place == Place::Data {
+            if self.position == Position::Data {
                 // Run even without input, because the last step may have left output pending.
                 input = self.data(input, output, &mut sink)?;
-                if self.place == Place::Data {
+                if self.position == Position::Data {
                     return Ok(());
                 }
             }
@@ -87,8 +87,8 @@ impl Gunzip {
         }
     }
 
-    pub(super) fn is_whole(&self) -> bool {
-        self.place == Place::Start && self.members > 0
+    pub(super) fn is_complete(&self) -> bool {
+        self.position == Position::Start && self.members > 0
     }
 
     /// Inflates until the input or the member ends, and returns the remaining input.
@@ -99,67 +99,70 @@ impl Gunzip {
         sink: &mut impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<&'a [u8], E> {
         let crc = &mut self.crc;
-        let mut checked = |made: &[u8]| {
-            crc.update(made);
-            sink(made)
+        let mut checked = |output_chunk: &[u8]| {
+            crc.update(output_chunk);
+            sink(output_chunk)
         };
         let (rest, has_ended) = inflate(&mut self.inflate, Encoding::Gzip, input, output, &mut checked)?;
         if has_ended {
-            self.place = Place::Trailer(0);
+            self.position = Position::Trailer(0);
         }
         Ok(rest)
     }
 
     /// Consumes one byte of the header or trailer.
     fn frame(&mut self, byte: u8) -> Result<(), DecodeError> {
-        self.place = match self.place {
-            Place::Start => self.fixed(0, byte)?,
-            Place::Fixed(at) => self.fixed(at, byte)?,
-            Place::ExtraLen(0, _) => Place::ExtraLen(1, u16::from(byte)),
-            Place::ExtraLen(_, low) => match low | (u16::from(byte) << 8) {
+        self.position = match self.position {
+            Position::Start => self.fixed(0, byte)?,
+            Position::Fixed(offset) => self.fixed(offset, byte)?,
+            Position::ExtraLen(0, _) => Position::ExtraLen(1, u16::from(byte)),
+            Position::ExtraLen(_, low) => match low | (u16::from(byte) << 8) {
                 0 => self.after(FLAG_EXTRA),
-                len => Place::Extra(len),
+                len => Position::Extra(len),
             },
-            Place::Extra(1) => self.after(FLAG_EXTRA),
-            Place::Extra(left) => Place::Extra(left - 1),
-            Place::Name if byte == 0 => self.after(FLAG_NAME),
-            Place::Comment if byte == 0 => self.after(FLAG_COMMENT),
-            Place::HeaderCrc(0) => Place::HeaderCrc(1),
-            Place::HeaderCrc(_) => Place::Data,
-            Place::Trailer(at) => {
-                self.trailer[usize::from(at)] = byte;
-                if at < 7 { Place::Trailer(at + 1) } else { self.end_member()? }
+            Position::Extra(1) => self.after(FLAG_EXTRA),
+            Position::Extra(remaining) => Position::Extra(remaining - 1),
+            Position::Name if byte == 0 => self.after(FLAG_NAME),
+            Position::Comment if byte == 0 => self.after(FLAG_COMMENT),
+            Position::HeaderCrc(0) => Position::HeaderCrc(1),
+            Position::HeaderCrc(_) => Position::Data,
+            Position::Trailer(offset) => {
+                self.trailer[usize::from(offset)] = byte;
+                if offset < 7 { Position::Trailer(offset + 1) } else { self.end_member()? }
             }
-            inside @ (Place::Name | Place::Comment | Place::Data) => inside,
+            inside @ (Position::Name | Position::Comment | Position::Data) => inside,
         };
         Ok(())
     }
 
-    fn fixed(&mut self, at: u8, byte: u8) -> Result<Place, DecodeError> {
+    fn fixed(&mut self, offset: u8, byte: u8) -> Result<Position, DecodeError> {
         // The magic number and the only defined compression method.
-        if [0x1f, 0x8b, 8].get(usize::from(at)).is_some_and(|expected| *expected != byte) {
+        if [0x1f, 0x8b, 8].get(usize::from(offset)).is_some_and(|expected| *expected != byte) {
             return Err(DecodeError::Header(Encoding::Gzip));
         }
-        if at == 3 {
+        if offset == 3 {
             self.flags = byte;
         }
-        Ok(if at < 9 { Place::Fixed(at + 1) } else { self.after(0) })
+        Ok(if offset < 9 { Position::Fixed(offset + 1) } else { self.after(0) })
     }
 
     /// Returns the field that follows the one with this flag. The flag 0 stands for the fixed header.
-    fn after(&self, flag: u8) -> Place {
-        let fields =
-            [(FLAG_EXTRA, Place::ExtraLen(0, 0)), (FLAG_NAME, Place::Name), (FLAG_COMMENT, Place::Comment)];
+    fn after(&self, flag: u8) -> Position {
+        let fields = [
+            (FLAG_EXTRA, Position::ExtraLen(0, 0)),
+            (FLAG_NAME, Position::Name),
+            (FLAG_COMMENT, Position::Comment),
+        ];
         let next = fields.into_iter().find(|(field, _)| *field > flag && self.flags & field != 0);
         match next {
-            Some((_, place)) => place,
+            Some((_, position)) => position,
             // The header checksum has the lowest flag but is the last field.
-            None if self.flags & FLAG_HEADER_CRC != 0 => Place::HeaderCrc(0),
-            None => Place::Data,
+            None if self.flags & FLAG_HEADER_CRC != 0 => Position::HeaderCrc(0),
+            None => Position::Data,
         }
     }
 
-    fn end_member(&mut self) -> Result<Place, DecodeError> {
+    fn end_member(&mut self) -> Result<Position, DecodeError> {
         let [c0, c1, c2, c3, s0, s1, s2, s3] = self.trailer;
         if u32::from_le_bytes([c0, c1, c2, c3]) != self.crc.sum()
             || u32::from_le_bytes([s0, s1, s2, s3]) != self.crc.amount()
@@ -168,7 +171,7 @@ impl Gunzip {
         }
         self.begin_member();
         self.members += 1;
-        Ok(Place::Start)
+        Ok(Position::Start)
     }
 }
 
@@ -191,13 +194,13 @@ mod tests {
         // Use a small buffer in some runs, so that the output takes many steps.
         let mut output = vec![0; if step == 1000 { 100 } else { 256 << 10 }];
         state.reset();
-        for piece in body.chunks(step) {
-            state.feed::<DecodeError>(piece, &mut output, |bytes| {
+        for chunk in body.chunks(step) {
+            state.feed::<DecodeError>(chunk, &mut output, |bytes| {
                 out.extend_from_slice(bytes);
                 Ok(())
             })?;
         }
-        if state.is_whole() { Ok(out) } else { Err(DecodeError::Truncated(Encoding::Gzip)) }
+        if state.is_complete() { Ok(out) } else { Err(DecodeError::Truncated(Encoding::Gzip)) }
     }
 
     fn text(len: usize) -> Vec<u8> {
@@ -242,36 +245,36 @@ mod tests {
 
     #[test]
     fn detects_corruption() {
-        let whole = gzip(&text(100));
+        let complete = gzip(&text(100));
         let mut state = Gunzip::new();
         assert_eq!(gunzip(&mut state, b"plain text", 3), Err(DecodeError::Header(Encoding::Gzip)));
         assert_eq!(gunzip(&mut state, b"", 3), Err(DecodeError::Truncated(Encoding::Gzip)));
-        for cut in [1, 9, 10, 20, whole.len() - 8, whole.len() - 1] {
+        for cut in [1, 9, 10, 20, complete.len() - 8, complete.len() - 1] {
             assert_eq!(
-                gunzip(&mut state, &whole[..cut], 1000),
+                gunzip(&mut state, &complete[..cut], 1000),
                 Err(DecodeError::Truncated(Encoding::Gzip)),
                 "{cut}"
             );
         }
-        let damaged = |at: usize| {
-            let mut body = whole.clone();
-            body[at] ^= 0x55;
+        let damaged = |offset: usize| {
+            let mut body = complete.clone();
+            body[offset] ^= 0x55;
             body
         };
         assert_eq!(
-            gunzip(&mut state, &damaged(whole.len() - 1), 1000),
+            gunzip(&mut state, &damaged(complete.len() - 1), 1000),
             Err(DecodeError::Checksum(Encoding::Gzip))
         );
         assert_eq!(
-            gunzip(&mut state, &damaged(whole.len() - 5), 1000),
+            gunzip(&mut state, &damaged(complete.len() - 5), 1000),
             Err(DecodeError::Checksum(Encoding::Gzip))
         );
-        assert!(gunzip(&mut state, &damaged(whole.len() / 2), 1000).is_err());
+        assert!(gunzip(&mut state, &damaged(complete.len() / 2), 1000).is_err());
         assert_eq!(
-            gunzip(&mut state, &[&whole[..], b"garbage"].concat(), 1000),
+            gunzip(&mut state, &[&complete[..], b"garbage"].concat(), 1000),
             Err(DecodeError::Header(Encoding::Gzip))
         );
-        assert!(gunzip(&mut state, &whole, 1000).is_ok(), "the decoder is reusable after an error");
+        assert!(gunzip(&mut state, &complete, 1000).is_ok(), "the decoder is reusable after an error");
     }
 
     #[test]

@@ -14,11 +14,11 @@ const MAX_WINDOW_LOG: u32 = 23;
 pub(super) struct Unzstd {
     /// `None` if allocation failed, in which case every body fails.
     state: Option<Decoder<'static>>,
-    place: Place,
+    position: Position,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Position {
     /// Before the first frame.
     Start,
     Inside,
@@ -32,18 +32,18 @@ impl Unzstd {
             state.set_parameter(DParameter::WindowLogMax(MAX_WINDOW_LOG))?;
             Ok(state)
         });
-        Self { state: state.ok(), place: Place::Start }
+        Self { state: state.ok(), position: Position::Start }
     }
 
     pub(super) fn reset(&mut self) {
         if self.state.as_mut().is_none_or(|state| state.reinit().is_err()) {
             *self = Self::new();
         }
-        self.place = Place::Start;
+        self.position = Position::Start;
     }
 
-    pub(super) fn is_whole(&self) -> bool {
-        self.place == Place::Between
+    pub(super) fn is_complete(&self) -> bool {
+        self.position == Position::Between
     }
 
     pub(super) fn feed<E: From<DecodeError>>(
@@ -56,19 +56,19 @@ impl Unzstd {
         let mut input = InBuffer::around(input);
         loop {
             let used_before = input.pos();
-            let mut room = OutBuffer::around(output);
-            if used_before == input.src.len() && self.place == Place::Between {
+            let mut out_buffer = OutBuffer::around(output);
+            if used_before == input.src.len() && self.position == Position::Between {
                 return Ok(());
             }
-            let hint = state.run(&mut input, &mut room).map_err(|error| verdict(&error))?;
-            let (made, is_full) = (room.pos(), room.pos() == room.capacity());
-            if made > 0 {
-                sink(&room.as_slice()[..made])?;
+            let hint = state.run(&mut input, &mut out_buffer).map_err(|error| classify_error(&error))?;
+            let (produced, is_full) = (out_buffer.pos(), out_buffer.pos() == out_buffer.capacity());
+            if produced > 0 {
+                sink(&out_buffer.as_slice()[..produced])?;
             }
             if hint == 0 {
-                self.place = Place::Between;
+                self.position = Position::Between;
             } else if input.pos() > used_before {
-                self.place = Place::Inside;
+                self.position = Position::Inside;
             }
             if input.pos() == input.src.len() && !is_full {
                 return Ok(());
@@ -78,7 +78,7 @@ impl Unzstd {
 }
 
 /// Classifies a zstd error. The library provides only the message.
-fn verdict(error: &std::io::Error) -> DecodeError {
+fn classify_error(error: &std::io::Error) -> DecodeError {
     match error.to_string().as_str() {
         "Unknown frame descriptor" => DecodeError::Header(Encoding::Zstd),
         "Restored data doesn't match checksum" => DecodeError::Checksum(Encoding::Zstd),

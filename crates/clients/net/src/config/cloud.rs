@@ -25,11 +25,11 @@ impl CloudAuthConfig {
     /// # Errors
     /// Fails with the same message as Alloy if several are set.
     pub fn check_with(&self, http: &HttpClientConfig) -> Result<(), String> {
-        let ways =
+        let methods =
             [self.sigv4.is_some(), self.azuread.is_some(), self.google_iam.is_some(), http.authenticates()];
-        if ways.into_iter().filter(|given| *given).count() > 1 {
-            let ways = "sigv4, azuread, google_iam, basic_auth, oauth2, bearer_token & bearer_token_file";
-            return Err(format!("at most one of {ways} must be configured"));
+        if methods.into_iter().filter(|is_set| *is_set).count() > 1 {
+            let methods = "sigv4, azuread, google_iam, basic_auth, oauth2, bearer_token & bearer_token_file";
+            return Err(format!("at most one of {methods} must be configured"));
         }
         Ok(())
     }
@@ -154,17 +154,17 @@ pub struct AzureSdk {
 
 impl AzureAdConfig {
     fn validate(&self) -> Result<(), String> {
-        let ways = [
+        let methods = [
             self.managed_identity.is_some(),
             self.workload_identity.is_some(),
             self.oauth.is_some(),
             self.sdk.is_some(),
         ];
-        match ways.into_iter().filter(|given| *given).count() {
+        match methods.into_iter().filter(|is_set| *is_set).count() {
             1 => {}
             0 => {
-                let ways = "an Azure Managed Identity, Azure Workload Identity, Azure OAuth or Azure SDK";
-                return Err(format!("must provide {ways} in the Azure AD config"));
+                let methods = "an Azure Managed Identity, Azure Workload Identity, Azure OAuth or Azure SDK";
+                return Err(format!("must provide {methods} in the Azure AD config"));
             }
             _ => {
                 return Err(
@@ -173,21 +173,21 @@ impl AzureAdConfig {
             }
         }
         if let Some(identity) = &self.managed_identity {
-            identifier("Azure Managed Identity client_id", &identity.client_id, is_uuid)?;
+            check_identifier("Azure Managed Identity client_id", &identity.client_id, is_uuid)?;
         }
         if let Some(identity) = &self.workload_identity {
-            identifier("Azure Workload Identity client_id", &identity.client_id, is_uuid)?;
-            identifier("Azure Workload Identity tenant_id", &identity.tenant_id, is_uuid)?;
+            check_identifier("Azure Workload Identity client_id", &identity.client_id, is_uuid)?;
+            check_identifier("Azure Workload Identity tenant_id", &identity.tenant_id, is_uuid)?;
         }
         if let Some(oauth) = &self.oauth {
-            identifier("Azure OAuth client_id", &oauth.client_id, is_uuid)?;
+            check_identifier("Azure OAuth client_id", &oauth.client_id, is_uuid)?;
             if oauth.client_secret.is_empty() {
                 return Err("must provide an Azure OAuth client_secret in the Azure AD config".to_owned());
             }
-            identifier("Azure OAuth tenant_id", &oauth.tenant_id, is_tenant)?;
+            check_identifier("Azure OAuth tenant_id", &oauth.tenant_id, is_tenant)?;
         }
         if let Some(sdk) = self.sdk.as_ref().filter(|sdk| !sdk.tenant_id.is_empty()) {
-            identifier("Azure SDK tenant_id", &sdk.tenant_id, is_tenant)?;
+            check_identifier("Azure SDK tenant_id", &sdk.tenant_id, is_tenant)?;
         }
         let in_scope = |c: char| c.is_ascii_alphanumeric() || c.is_ascii_whitespace() || "_:/.-".contains(c);
         if self.scope.chars().all(in_scope) {
@@ -198,11 +198,11 @@ impl AzureAdConfig {
     }
 }
 
-fn identifier(name: &str, text: &str, is_good: impl Fn(&str) -> bool) -> Result<(), String> {
+fn check_identifier(name: &str, text: &str, is_valid: impl Fn(&str) -> bool) -> Result<(), String> {
     if text.is_empty() {
         return Err(format!("must provide an {name} in the Azure AD config"));
     }
-    if is_good(text) { Ok(()) } else { Err(format!("the provided {name} is invalid")) }
+    if is_valid(text) { Ok(()) } else { Err(format!("the provided {name} is invalid")) }
 }
 
 /// Whether Go's `uuid.Parse` accepts the text: with or without dashes, in braces or with a `urn:uuid:`
@@ -213,7 +213,7 @@ fn is_uuid(text: &str) -> bool {
     let is_hex = |text: &str| text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let dashed = urn.or(braces).unwrap_or(text);
     let has_dashes =
-        dashed.len() == 36 && [8, 13, 18, 23].into_iter().all(|at| dashed.as_bytes()[at] == b'-');
+        dashed.len() == 36 && [8, 13, 18, 23].into_iter().all(|index| dashed.as_bytes()[index] == b'-');
     has_dashes && is_hex(&dashed.replace('-', "")) || is_hex(text)
 }
 

@@ -27,7 +27,7 @@ pub struct ProxyConfig {
 impl ProxyConfig {
     /// Returns a configuration that reads the proxy from environment variables.
     #[must_use]
-    pub fn of_environment() -> Self {
+    pub fn from_environment() -> Self {
         Self { proxy_from_environment: true, ..Self::default() }
     }
 

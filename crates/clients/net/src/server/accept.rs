@@ -17,15 +17,15 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use super::admission::{Acceptor, Admitted, Usage};
+use super::admission::{Acceptor, AdmittedStream, Usage};
 use super::config::HttpServerConfig;
 use super::listen::canonical;
-use super::metrics::{Broken, ServerMetrics, method_label};
+use super::metrics::{AbortReason, ServerMetrics, method_label};
 use super::protocols::Http2ServerConfig;
 use super::running::Phase;
-use super::timed::{Activity, Timed, Timeouts};
+use super::timed::{Activity, TimeoutStream, Timeouts};
 use super::tls::TlsSource;
-use super::{Answer, Peer, Reply, RequestBody};
+use super::{Handler, Peer, Reply, RequestBody};
 use crate::error::ConfigError;
 
 /// The number of concurrent connections if no limit is configured, far more than the clients of a large site
@@ -33,14 +33,14 @@ use crate::error::ConfigError;
 const MAX_CONNECTIONS: usize = 16_384;
 /// The maximum number of connections that are being sent a 503 at once. Further ones are closed without a
 /// response.
-const MAX_TURNED_AWAY: usize = 64;
+const MAX_REJECTING: usize = 64;
 /// How long a rejected client has to read the 503 response.
-const TURNING_AWAY: Duration = Duration::from_secs(1);
+const REJECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum size of a request head in bytes, which is also hyper's buffer limit per connection.
 const MAX_HEAD: usize = 64 << 10;
 
 /// The response to connections above the limit. Clients that push data retry after it.
-const TOO_MANY: &[u8] =
+const TOO_MANY_CONNECTIONS: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain; charset=utf-8\r\nretry-after: 1\r\nconnection: close\r\ncontent-length: 34\r\n\r\ntoo many connections; retry later\n";
 
 /// The settings that can change while the server runs.
@@ -50,7 +50,7 @@ pub(super) struct Settings {
     http2: Http2ServerConfig,
     max_age: Duration,
     /// Enforces `conn_limit`, above which new connections are rejected.
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// The number of connections above which idle ones are closed.
     capacity: usize,
 }
@@ -68,13 +68,13 @@ impl Settings {
             limit => (limit.min(Semaphore::MAX_PERMITS), usize::MAX),
         };
         let (http2, max_age) = (config.http2.clone(), config.max_connection_age);
-        Ok(Self { timeouts, tls, http2, max_age, places: Arc::new(Semaphore::new(limit)), capacity })
+        Ok(Self { timeouts, tls, http2, max_age, permits: Arc::new(Semaphore::new(limit)), capacity })
     }
 }
 
 /// The state of the accept task.
-pub(super) struct Accepting {
-    pub answer: Arc<dyn Answer>,
+pub(super) struct AcceptLoop {
+    pub handler: Arc<dyn Handler>,
     pub metrics: ServerMetrics,
     pub settings: Arc<ArcSwap<Settings>>,
     pub phases: watch::Receiver<Phase>,
@@ -82,87 +82,87 @@ pub(super) struct Accepting {
     pub release: oneshot::Sender<()>,
 }
 
-impl Accepting {
+impl AcceptLoop {
     /// Accepts connections until the server closes, then waits for them to finish.
     pub async fn run(mut self, mut socket: Acceptor) {
         let mut connections = JoinSet::new();
-        let turned_away = Arc::new(Semaphore::new(MAX_TURNED_AWAY));
-        let within = loop {
+        let rejecting = Arc::new(Semaphore::new(MAX_REJECTING));
+        let grace_period = loop {
             let capacity = self.settings.load().capacity;
             let (stream, from) = tokio::select! {
-                within = closing(&mut self.phases) => break within,
+                grace_period = wait_for_close(&mut self.phases) => break grace_period,
                 Some(_) = connections.join_next(), if !connections.is_empty() => continue,
                 accepted = socket.accept(capacity) => accepted,
             };
-            self.admit(stream, canonical(from), &mut connections, &turned_away);
+            self.admit(stream, canonical(from), &mut connections, &rejecting);
         };
         drop(socket);
         let _ = self.release.send(()); // the receiver may have been dropped
         // Connections that are still open after the timeout are aborted when the set is dropped.
-        let _ = timeout(within, async { while connections.join_next().await.is_some() {} }).await;
+        let _ = timeout(grace_period, async { while connections.join_next().await.is_some() {} }).await;
     }
 
     fn admit(
         &self,
-        stream: Admitted,
+        stream: AdmittedStream,
         from: SocketAddr,
         connections: &mut JoinSet<()>,
-        turned_away: &Arc<Semaphore>,
+        rejecting: &Arc<Semaphore>,
     ) {
         let settings = self.settings.load_full();
-        let Ok(place) = settings.places.clone().try_acquire_owned() else {
-            self.metrics.broken(Broken::Limit);
-            if let (None, Ok(permit)) = (&settings.tls, turned_away.clone().try_acquire_owned()) {
-                connections.spawn(turn_away(stream, permit));
+        let Ok(connection_permit) = settings.permits.clone().try_acquire_owned() else {
+            self.metrics.broken(AbortReason::Limit);
+            if let (None, Ok(permit)) = (&settings.tls, rejecting.clone().try_acquire_owned()) {
+                connections.spawn(reject_connection(stream, permit));
             }
             return;
         };
-        let answer = self.answer.clone();
+        let handler = self.handler.clone();
         let (usage, metrics, phases) = (stream.usage(), self.metrics.clone(), self.phases.clone());
         let connection =
-            Connection { from, answer, metrics: metrics.clone(), settings, phases, usage: usage.clone() };
+            Connection { from, handler, metrics: metrics.clone(), settings, phases, usage: usage.clone() };
         connections.spawn(async move {
             connection.serve(stream).await;
             if usage.is_evicted() {
-                metrics.broken(Broken::Limit);
+                metrics.broken(AbortReason::Limit);
             }
-            drop(place);
+            drop(connection_permit);
         });
     }
 }
 
 /// Waits until the server closes and returns the grace period. A dropped server has none.
-async fn closing(phases: &mut watch::Receiver<Phase>) -> Duration {
+async fn wait_for_close(phases: &mut watch::Receiver<Phase>) -> Duration {
     match phases.wait_for(|phase| matches!(phase, Phase::Closing(_))).await.map(|phase| *phase) {
-        Ok(Phase::Closing(within)) => within,
+        Ok(Phase::Closing(grace_period)) => grace_period,
         _ => Duration::ZERO,
     }
 }
 
 /// Sends a 503 response and drains some input, because closing with unread data would reset the connection
 /// and discard the response.
-async fn turn_away(mut stream: Admitted, _permit: OwnedSemaphorePermit) {
-    let talk = async {
-        stream.write_all(TOO_MANY).await?;
+async fn reject_connection(mut stream: AdmittedStream, _permit: OwnedSemaphorePermit) {
+    let exchange = async {
+        stream.write_all(TOO_MANY_CONNECTIONS).await?;
         stream.shutdown().await?;
-        let mut left = MAX_HEAD;
+        let mut remaining = MAX_HEAD;
         let mut buffer = [0; 4096];
-        while left > 0 {
+        while remaining > 0 {
             let read = stream.read(&mut buffer).await?;
             if read == 0 {
                 break;
             }
-            left = left.saturating_sub(read);
+            remaining = remaining.saturating_sub(read);
         }
         Ok::<(), std::io::Error>(())
     };
-    let _ = timeout(TURNING_AWAY, talk).await; // best effort
+    let _ = timeout(REJECT_TIMEOUT, exchange).await; // best effort
 }
 
 /// One connection.
 struct Connection {
     from: SocketAddr,
-    answer: Arc<dyn Answer>,
+    handler: Arc<dyn Handler>,
     metrics: ServerMetrics,
     settings: Arc<Settings>,
     phases: watch::Receiver<Phase>,
@@ -170,10 +170,10 @@ struct Connection {
 }
 
 impl Connection {
-    async fn serve(mut self, stream: Admitted) {
+    async fn serve(mut self, stream: AdmittedStream) {
         let _counted = self.metrics.connected();
         let _ = stream.socket().set_nodelay(true); // a failure only adds latency
-        let Some(tls) = self.settings.tls.clone() else { return self.requests(stream).await };
+        let Some(tls) = self.settings.tls.clone() else { return self.serve_requests(stream).await };
         let (config, stale) = tls.current();
         if let Some(error) = stale {
             tracing::warn!(%error, "failed to reload TLS files; keeping the previous configuration");
@@ -181,33 +181,33 @@ impl Connection {
         let handshake = timeout(self.settings.timeouts.read, TlsAcceptor::from(config).accept(stream));
         let outcome = tokio::select! {
             outcome = handshake => outcome,
-            _ = closing(&mut self.phases) => return,
+            _ = wait_for_close(&mut self.phases) => return,
         };
         match outcome {
-            Ok(Ok(stream)) => self.requests(stream).await,
+            Ok(Ok(stream)) => self.serve_requests(stream).await,
             Ok(Err(_)) if self.usage.is_evicted() => {}
             Ok(Err(error)) => {
-                self.metrics.broken(Broken::Tls);
+                self.metrics.broken(AbortReason::Tls);
                 tracing::debug!(from = %self.from, %error, "TLS handshake failed");
             }
-            Err(_) => self.metrics.broken(Broken::Timeout),
+            Err(_) => self.metrics.broken(AbortReason::Timeout),
         }
     }
 
-    async fn requests<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(self, stream: S) {
-        let Self { from, answer, metrics, settings, mut phases, usage } = self;
-        let opened_in = *phases.borrow_and_update();
+    async fn serve_requests<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(self, stream: S) {
+        let Self { from, handler, metrics, settings, mut phases, usage } = self;
+        let initial_phase = *phases.borrow_and_update();
         let activity = Arc::new(Activity::default());
-        let io = TokioIo::new(Timed::new(stream, settings.timeouts, activity.clone()));
+        let io = TokioIo::new(TimeoutStream::new(stream, settings.timeouts, activity.clone()));
         let read_timeout = settings.timeouts.read;
-        let counting = metrics.clone();
+        let service_metrics = metrics.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(Peer(from));
             let running = (activity.begin(), usage.begin_request());
-            let answer = answer.clone();
-            let metrics = counting.clone();
+            let handler = handler.clone();
+            let metrics = service_metrics.clone();
             async move {
-                let reply = respond(answer, &metrics, request, read_timeout).await;
+                let reply = respond(handler, &metrics, request, read_timeout).await;
                 drop(running);
                 Ok::<_, Infallible>(reply)
             }
@@ -217,7 +217,7 @@ impl Connection {
         tokio::pin!(connection);
         let ended = tokio::select! {
             outcome = connection.as_mut() => Some(outcome),
-            _ = phases.wait_for(|phase| *phase != opened_in) => None,
+            _ = phases.wait_for(|phase| *phase != initial_phase) => None,
             () = tokio::time::sleep(settings.max_age), if !settings.max_age.is_zero() => None,
         };
         let outcome = match ended {
@@ -229,7 +229,7 @@ impl Connection {
         };
         if let Err(error) = outcome {
             if is_timeout(&*error) {
-                metrics.broken(Broken::Timeout);
+                metrics.broken(AbortReason::Timeout);
             }
             tracing::debug!(%from, %error, "connection ended");
         }
@@ -238,7 +238,7 @@ impl Connection {
 
 fn builder(http2: &Http2ServerConfig) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
-    // `Timed` enforces the connection's timeouts instead.
+    // `TimeoutStream` enforces the connection's timeouts instead.
     builder.http1().header_read_timeout(None).max_buf_size(MAX_HEAD);
     builder.http2().max_header_list_size(MAX_HEAD as u32);
     http2.apply(builder.http2());
@@ -247,20 +247,21 @@ fn builder(http2: &Http2ServerConfig) -> auto::Builder<TokioExecutor> {
 
 /// Handles one request and records its metrics.
 async fn respond(
-    answer: Arc<dyn Answer>,
+    handler: Arc<dyn Handler>,
     metrics: &ServerMetrics,
     request: Request<Incoming>,
     read_timeout: Duration,
 ) -> Reply {
     let method = method_label(request.method());
-    let route = answer.route(request.uri().path());
+    let route = handler.route(request.uri().path());
     let _running = metrics.running(method, route);
-    let began = Instant::now();
+    let started = Instant::now();
     let read = Arc::new(AtomicU64::new(0));
-    let reply =
-        answer.answer(request.map(|body| RequestBody::new(body, began + read_timeout, read.clone()))).await;
+    let reply = handler
+        .handle(request.map(|body| RequestBody::new(body, started + read_timeout, read.clone())))
+        .await;
     let sent = reply.body().size_hint().exact().unwrap_or(0);
-    metrics.answered(method, route, reply.status(), began.elapsed(), (read.load(Relaxed), sent));
+    metrics.record_request(method, route, reply.status(), started.elapsed(), (read.load(Relaxed), sent));
     reply
 }
 

@@ -138,7 +138,7 @@ impl Acceptor {
 
     /// Waits for the next connection and for the capacity to serve it. `max_connections` limits this listener
     /// alone. Errors are logged and retried. This method is cancel safe.
-    pub async fn accept(&mut self, max_connections: usize) -> (Admitted, SocketAddr) {
+    pub async fn accept(&mut self, max_connections: usize) -> (AdmittedStream, SocketAddr) {
         let budget = self.budget.clone();
         loop {
             if self.pending.is_none() {
@@ -172,7 +172,7 @@ impl Acceptor {
     }
 
     /// Admits the pending connection if there is capacity. Otherwise starts an eviction.
-    fn try_admit(&mut self, max_connections: usize) -> Option<(Admitted, SocketAddr)> {
+    fn try_admit(&mut self, max_connections: usize) -> Option<(AdmittedStream, SocketAddr)> {
         let capacity = (self.budget.capacity)();
         let is_listener_full = self.open.load(Relaxed) >= max_connections;
         let mut open = self.budget.open.lock();
@@ -194,7 +194,7 @@ impl Acceptor {
         let id = self.budget.next_id.fetch_add(1, Relaxed);
         open.insert(id, usage.clone());
         self.open.fetch_add(1, Relaxed);
-        Some((Admitted { stream, permit: Permit { budget: self.budget.clone(), id, usage } }, from))
+        Some((AdmittedStream { stream, permit: Permit { budget: self.budget.clone(), id, usage } }, from))
     }
 
     fn should_warn(&mut self) -> bool {
@@ -310,13 +310,13 @@ impl Drop for Permit {
 }
 
 /// An admitted connection. After an eviction, reads return end of file, as if the client had closed it.
-pub struct Admitted {
+pub struct AdmittedStream {
     // Declared before `permit`, so that the descriptor is closed before the budget is released.
     stream: TcpStream,
     permit: Permit,
 }
 
-impl Admitted {
+impl AdmittedStream {
     pub(super) const fn socket(&self) -> &TcpStream {
         &self.stream
     }
@@ -335,7 +335,7 @@ impl Admitted {
     }
 }
 
-impl AsyncRead for Admitted {
+impl AsyncRead for AdmittedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -356,7 +356,7 @@ impl AsyncRead for Admitted {
     }
 }
 
-impl AsyncWrite for Admitted {
+impl AsyncWrite for AdmittedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let outcome = Pin::new(&mut self.stream).poll_write(cx, buf);
         self.record_write(outcome)

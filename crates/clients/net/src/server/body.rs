@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-use crate::error::chain;
+use crate::error::format_chain;
 
 /// An incoming request body.
 pub struct RequestBody {
@@ -55,32 +55,32 @@ impl Body for RequestBody {
 
 /// The memory budget that all request bodies share.
 #[derive(Clone)]
-pub struct Memory(Arc<Semaphore>);
+pub struct MemoryBudget(Arc<Semaphore>);
 
 /// The number of bytes per permit, chosen so that permit counts fit in 32 bits.
-const PIECE: usize = 1 << 10;
+const BYTES_PER_PERMIT: usize = 1 << 10;
 
-impl Memory {
+impl MemoryBudget {
     /// Creates a budget of `bytes` bytes.
     #[must_use]
     pub fn new(bytes: usize) -> Self {
-        Self(Arc::new(Semaphore::new(bytes / PIECE)))
+        Self(Arc::new(Semaphore::new(bytes / BYTES_PER_PERMIT)))
     }
 
     /// Acquires permits for `bytes` bytes. Memory is only reserved for data that has arrived.
-    fn take(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        let pieces = u32::try_from(bytes.div_ceil(PIECE)).ok()?;
-        self.0.clone().try_acquire_many_owned(pieces).ok()
+    fn try_reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let permits = u32::try_from(bytes.div_ceil(BYTES_PER_PERMIT)).ok()?;
+        self.0.clone().try_acquire_many_owned(permits).ok()
     }
 }
 
 /// A buffered body and its share of the memory budget.
-pub struct ReadBody {
+pub struct BufferedBody {
     bytes: Bytes,
     _memory: Vec<OwnedSemaphorePermit>,
 }
 
-impl ReadBody {
+impl BufferedBody {
     /// Returns a handle to the bytes. It does not count against the budget once this body is dropped.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
@@ -88,7 +88,7 @@ impl ReadBody {
     }
 }
 
-impl std::ops::Deref for ReadBody {
+impl std::ops::Deref for BufferedBody {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
@@ -111,10 +111,10 @@ pub enum ReadError {
     Busy,
     /// The body did not arrive before the deadline.
     #[error("timed out reading the request body")]
-    Late,
+    Timeout,
     /// The client aborted the request.
     #[error("failed to read the request body: {0}")]
-    Broken(String),
+    Interrupted(String),
 }
 
 impl RequestBody {
@@ -125,13 +125,14 @@ impl RequestBody {
     pub async fn read(
         request: Request<Self>,
         limit: usize,
-        memory: &Memory,
-    ) -> Result<(http::request::Parts, ReadBody), ReadError> {
+        memory: &MemoryBudget,
+    ) -> Result<(http::request::Parts, BufferedBody), ReadError> {
         let (parts, mut body) = request.into_parts();
-        let too_large = declared(&parts.headers).is_some_and(|declared| declared > limit as u64);
+        let too_large =
+            content_length(&parts.headers).is_some_and(|content_length| content_length > limit as u64);
         let deadline = body.deadline;
         let read = collect(&mut body, if too_large { 0 } else { limit }, memory);
-        let read = timeout_at(deadline, read).await.unwrap_or(Err(ReadError::Late));
+        let read = timeout_at(deadline, read).await.unwrap_or(Err(ReadError::Timeout));
         if matches!(read, Err(ReadError::TooLarge { .. })) {
             let _ = timeout_at(deadline, discard(body, limit)).await; // the deadline ends a slow upload
             return Err(ReadError::TooLarge { limit });
@@ -143,50 +144,54 @@ impl RequestBody {
 /// Discards up to `limit` more bytes, because closing with unread data would reset the connection and discard
 /// the response.
 async fn discard(mut body: RequestBody, limit: usize) {
-    let mut left = limit;
+    let mut remaining = limit;
     while let Some(Ok(frame)) = body.frame().await {
-        match left.checked_sub(frame.data_ref().map_or(0, Bytes::len)) {
-            Some(rest) => left = rest,
+        match remaining.checked_sub(frame.data_ref().map_or(0, Bytes::len)) {
+            Some(rest) => remaining = rest,
             None => return,
         }
     }
 }
 
-fn declared(headers: &HeaderMap) -> Option<u64> {
+fn content_length(headers: &HeaderMap) -> Option<u64> {
     headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
-async fn collect(body: &mut RequestBody, limit: usize, memory: &Memory) -> Result<ReadBody, ReadError> {
-    let mut held = Vec::new();
+async fn collect(
+    body: &mut RequestBody,
+    limit: usize,
+    memory: &MemoryBudget,
+) -> Result<BufferedBody, ReadError> {
+    let mut permits = Vec::new();
     let mut first = Bytes::new();
-    let mut all: Vec<u8> = Vec::new();
+    let mut buffer: Vec<u8> = Vec::new();
     let mut len = 0;
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| ReadError::Broken(chain(&error)))?;
+        let frame = frame.map_err(|error| ReadError::Interrupted(format_chain(&error)))?;
         let Ok(data) = frame.into_data() else { continue };
         len += data.len();
         if len > limit {
             return Err(ReadError::TooLarge { limit });
         }
         // The buffer doubles as it grows, but only the received bytes are charged.
-        held.push(memory.take(data.len()).ok_or(ReadError::Busy)?);
-        match (first.is_empty(), all.is_empty()) {
+        permits.push(memory.try_reserve(data.len()).ok_or(ReadError::Busy)?);
+        match (first.is_empty(), buffer.is_empty()) {
             (true, true) => first = data, // most bodies are one frame and need no copy
             (_, true) => {
-                all.extend_from_slice(&first);
-                all.extend_from_slice(&data);
+                buffer.extend_from_slice(&first);
+                buffer.extend_from_slice(&data);
             }
-            _ => all.extend_from_slice(&data),
+            _ => buffer.extend_from_slice(&data),
         }
-        merge(&mut held);
+        merge(&mut permits);
     }
-    Ok(ReadBody { bytes: if all.is_empty() { first } else { all.into() }, _memory: held })
+    Ok(BufferedBody { bytes: if buffer.is_empty() { first } else { buffer.into() }, _memory: permits })
 }
 
 /// Merges permits, so that a body with many frames does not hold one permit per frame.
-fn merge(held: &mut Vec<OwnedSemaphorePermit>) {
-    if let [_, _] = held[..]
-        && let (Some(last), Some(first)) = (held.pop(), held.first_mut())
+fn merge(permits: &mut Vec<OwnedSemaphorePermit>) {
+    if let [_, _] = permits[..]
+        && let (Some(last), Some(first)) = (permits.pop(), permits.first_mut())
     {
         first.merge(last);
     }
@@ -198,12 +203,12 @@ mod tests {
 
     #[test]
     fn memory_is_released_on_drop() {
-        let memory = Memory::new(4 * PIECE);
-        let some = memory.take(3 * PIECE).unwrap();
-        assert!(memory.take(PIECE + 1).is_none());
-        let rest = memory.take(1).unwrap();
-        assert!(memory.take(1).is_none());
+        let memory = MemoryBudget::new(4 * BYTES_PER_PERMIT);
+        let some = memory.try_reserve(3 * BYTES_PER_PERMIT).unwrap();
+        assert!(memory.try_reserve(BYTES_PER_PERMIT + 1).is_none());
+        let rest = memory.try_reserve(1).unwrap();
+        assert!(memory.try_reserve(1).is_none());
         drop((some, rest));
-        assert!(memory.take(4 * PIECE).is_some());
+        assert!(memory.try_reserve(4 * BYTES_PER_PERMIT).is_some());
     }
 }

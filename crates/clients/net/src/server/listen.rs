@@ -31,7 +31,7 @@ pub fn listen(address: &str) -> io::Result<TcpListener> {
 ///
 /// # Errors
 /// Fails if the address is invalid, cannot be resolved, is in use or is not local.
-pub fn datagrams(address: &str, buffer: usize) -> io::Result<UdpSocket> {
+pub fn bind_udp(address: &str, buffer: usize) -> io::Result<UdpSocket> {
     let socket: UdpSocket = bound(address, SocketType::DGRAM, |to| UdpSocket::bind(to))?;
     socket.set_nonblocking(true)?;
     sockopt::set_socket_recv_buffer_size(&socket, buffer)?;
@@ -52,7 +52,7 @@ fn bound<S: From<OwnedFd>>(
         addresses.sort_by_key(SocketAddr::is_ipv6);
         return bind(&addresses);
     }
-    match on_both_families(port, kind) {
+    match bind_dual_stack(port, kind) {
         // IPv6 is unavailable or has no addresses.
         Err(error) if !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied) => {
             bind(&[(Ipv4Addr::UNSPECIFIED, port).into()])
@@ -71,7 +71,7 @@ pub fn canonical(from: SocketAddr) -> SocketAddr {
 }
 
 /// Binds a dual-stack socket, regardless of `net.ipv6.bindv6only`.
-fn on_both_families(port: u16, kind: SocketType) -> io::Result<OwnedFd> {
+fn bind_dual_stack(port: u16, kind: SocketType) -> io::Result<OwnedFd> {
     let socket = rustix::net::socket(AddressFamily::INET6, kind, None)?;
     rustix::io::fcntl_setfd(&socket, rustix::io::FdFlags::CLOEXEC)?;
     sockopt::set_ipv6_v6only(&socket, false)?;
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     /// Returns which loopback addresses reach a listener, and checks the reported client address.
-    fn reached(address: &str) -> (bool, bool) {
+    fn reachable_families(address: &str) -> (bool, bool) {
         let listener = listen(address).unwrap();
         listener.set_nonblocking(false).unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -106,21 +106,21 @@ mod tests {
     fn unspecified_address_binds_both_families() {
         let has_ipv6 = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
         for address in [":0", "0.0.0.0:0", "[::]:0", ":::0"] {
-            assert_eq!(reached(address), (true, has_ipv6), "{address}");
+            assert_eq!(reachable_families(address), (true, has_ipv6), "{address}");
         }
         for address in ["127.0.0.1:0", "localhost:0"] {
-            assert_eq!(reached(address), (true, false), "{address}");
+            assert_eq!(reachable_families(address), (true, false), "{address}");
         }
         if has_ipv6 {
-            assert_eq!(reached("[::1]:0"), (false, true));
-            assert_eq!(reached("::1:0"), (false, true));
+            assert_eq!(reachable_families("[::1]:0"), (false, true));
+            assert_eq!(reachable_families("::1:0"), (false, true));
         }
     }
 
     #[test]
     fn port_in_use_by_either_family_is_rejected() {
-        let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = taken.local_addr().unwrap().port();
+        let occupied = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = occupied.local_addr().unwrap().port();
         assert_eq!(listen(&format!(":{port}")).unwrap_err().kind(), io::ErrorKind::AddrInUse);
     }
 

@@ -16,7 +16,7 @@ const HTTP: &str = "http";
 
 /// The reason why a connection was aborted or rejected.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Broken {
+pub(super) enum AbortReason {
     /// The connection limit was reached.
     Limit,
     /// The TLS handshake failed.
@@ -25,7 +25,7 @@ pub(super) enum Broken {
     Timeout,
 }
 
-impl Broken {
+impl AbortReason {
     const fn as_str(self) -> &'static str {
         match self {
             Self::Limit => "limit",
@@ -55,10 +55,13 @@ impl ServerMetrics {
     /// Fails if they are already registered.
     pub fn register(namespace: &str, registry: &Registry) -> Result<Self, Error> {
         let gauges = |name: &str, help: &str, labels: &[&str]| {
-            kept(registry, IntGaugeVec::new(Opts::new(format!("{namespace}_{name}"), help), labels)?)
+            register_collector(
+                registry,
+                IntGaugeVec::new(Opts::new(format!("{namespace}_{name}"), help), labels)?,
+            )
         };
         let histograms = |name: &str, help: &str, buckets: Vec<f64>, labels: &[&str]| {
-            kept(
+            register_collector(
                 registry,
                 HistogramVec::new(
                     HistogramOpts::new(format!("{namespace}_{name}"), help).buckets(buckets),
@@ -107,7 +110,7 @@ impl ServerMetrics {
                 "Current number of inflight requests.",
                 &["method", "route"],
             )?,
-            broken: kept(registry, IntCounterVec::new(broken, &["reason"])?)?,
+            broken: register_collector(registry, IntCounterVec::new(broken, &["reason"])?)?,
         })
     }
 
@@ -116,59 +119,60 @@ impl ServerMetrics {
     }
 
     /// Counts a connection until the result is dropped.
-    pub(super) fn connected(&self) -> Held {
-        Held::new(self.connections.clone())
+    pub(super) fn connected(&self) -> GaugeGuard {
+        GaugeGuard::new(self.connections.clone())
     }
 
     /// Counts a request as running until the result is dropped.
-    pub(super) fn running(&self, method: &str, route: &str) -> Held {
-        Held::new(self.running.with_label_values(&[method, route]))
+    pub(super) fn running(&self, method: &str, route: &str) -> GaugeGuard {
+        GaugeGuard::new(self.running.with_label_values(&[method, route]))
     }
 
     /// Records a completed request.
-    pub(super) fn answered(
+    pub(super) fn record_request(
         &self,
         method: &str,
         route: &str,
         status: StatusCode,
-        took: Duration,
+        elapsed: Duration,
         sizes: (u64, u64),
     ) {
         // The `ws` label is always false, because these servers do not support WebSocket.
         self.durations
             .with_label_values(&[method, route, status.as_str(), "false"])
-            .observe(took.as_secs_f64());
+            .observe(elapsed.as_secs_f64());
         self.requests.with_label_values(&[method, route]).observe(sizes.0 as f64);
         self.responses.with_label_values(&[method, route]).observe(sizes.1 as f64);
     }
 
-    pub(super) fn broken(&self, why: Broken) {
-        self.broken.with_label_values(&[why.as_str()]).inc();
+    pub(super) fn broken(&self, reason: AbortReason) {
+        self.broken.with_label_values(&[reason.as_str()]).inc();
     }
 }
 
 /// Returns the method's label value. All nonstandard methods share one value.
 pub(super) fn method_label(method: &Method) -> &'static str {
-    const KNOWN: [&str; 9] = ["GET", "POST", "PUT", "DELETE", "HEAD", "OPTIONS", "PATCH", "CONNECT", "TRACE"];
-    KNOWN.iter().find(|known| **known == method.as_str()).copied().unwrap_or("other")
+    const STANDARD_METHODS: [&str; 9] =
+        ["GET", "POST", "PUT", "DELETE", "HEAD", "OPTIONS", "PATCH", "CONNECT", "TRACE"];
+    STANDARD_METHODS.iter().find(|name| **name == method.as_str()).copied().unwrap_or("other")
 }
 
-fn kept<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -> Result<C, Error> {
+fn register_collector<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -> Result<C, Error> {
     registry.register(Box::new(collector.clone()))?;
     Ok(collector)
 }
 
 /// Increments a gauge until it is dropped.
-pub(super) struct Held(IntGauge);
+pub(super) struct GaugeGuard(IntGauge);
 
-impl Held {
+impl GaugeGuard {
     fn new(gauge: IntGauge) -> Self {
         gauge.inc();
         Self(gauge)
     }
 }
 
-impl Drop for Held {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         self.0.dec();
     }

@@ -1,7 +1,7 @@
 //! The HTTP server for components that receive pushed data.
 //!
 //! It provides Alloy-compatible arguments and metrics, TLS, connection limits and timeouts. Components handle
-//! requests by implementing [`Answer`].
+//! requests by implementing [`Handler`].
 //!
 //! Connections run on the runtime that started the server. Their number is limited and each has its own
 //! timeouts, so one connection cannot stall another.
@@ -25,10 +25,10 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use http::{Request, Response};
 
-pub use admission::{Acceptor, Admitted, Traffic, admin_connection_limit};
-pub use body::{Memory, ReadBody, ReadError, RequestBody};
+pub use admission::{Acceptor, AdmittedStream, Traffic, admin_connection_limit};
+pub use body::{BufferedBody, MemoryBudget, ReadError, RequestBody};
 pub use config::{ClientAuth, HttpServerConfig, ServerConfig, ServerTlsConfig};
-pub use listen::{canonical, datagrams, listen};
+pub use listen::{bind_udp, canonical, listen};
 pub use metrics::ServerMetrics;
 pub use protocols::{GrpcServerConfig, Http2ServerConfig};
 pub use reply::ReplyBody;
@@ -43,10 +43,10 @@ pub type Reply = Response<ReplyBody>;
 pub struct Peer(pub SocketAddr);
 
 /// Handles the requests of a server.
-pub trait Answer: Send + Sync + 'static {
+pub trait Handler: Send + Sync + 'static {
     /// Returns the route label for a path, such as `api_v1_metrics_write` or `other`.
     fn route(&self, path: &str) -> &'static str;
 
     /// Handles a request. The future is dropped if the client disconnects.
-    fn answer(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply>;
+    fn handle(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply>;
 }

@@ -53,7 +53,7 @@ impl Http2ServerConfig {
     /// Applies the HTTP/2 limits and ping settings.
     pub(super) fn apply<E>(&self, mut builder: Http2Builder<'_, E>) {
         let streams = if self.max_concurrent_streams == 0 { 100 } else { self.max_concurrent_streams };
-        let window = |given: u32| Some(given).filter(|given| *given >= MIN_WINDOW);
+        let window = |configured: u32| Some(configured).filter(|configured| *configured >= MIN_WINDOW);
         builder
             .timer(TokioTimer::new())
             .max_concurrent_streams(streams)

@@ -9,8 +9,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::accept::{Accepting, Settings};
-use super::{Acceptor, Answer, HttpServerConfig, ServerMetrics, Traffic, listen};
+use super::accept::{AcceptLoop, Settings};
+use super::{Acceptor, Handler, HttpServerConfig, ServerMetrics, Traffic, listen};
 use crate::error::ConfigError;
 
 /// An error from starting or reconfiguring a server.
@@ -40,7 +40,7 @@ pub struct Server {
     settings: Arc<ArcSwap<Settings>>,
     metrics: ServerMetrics,
     phase: watch::Sender<Phase>,
-    accepting: JoinHandle<()>,
+    accept_loop: JoinHandle<()>,
     /// Completes when the address has been released.
     released: Option<oneshot::Receiver<()>>,
 }
@@ -63,21 +63,21 @@ impl Server {
     pub fn start(
         config: &HttpServerConfig,
         metrics: ServerMetrics,
-        answer: Arc<dyn Answer>,
+        handler: Arc<dyn Handler>,
     ) -> Result<Self, ServeError> {
         let settings = Settings::new(config)?;
-        let refused = |source| ServeError::Listen { address: config.address(), source };
-        let socket = listen(&config.address()).and_then(TcpListener::from_std).map_err(refused)?;
-        let address = socket.local_addr().map_err(refused)?;
+        let listen_error = |source| ServeError::Listen { address: config.address(), source };
+        let socket = listen(&config.address()).and_then(TcpListener::from_std).map_err(listen_error)?;
+        let address = socket.local_addr().map_err(listen_error)?;
         let settings = Arc::new(ArcSwap::from_pointee(settings));
         let (phase, phases) = watch::channel(Phase::Open(0));
         metrics.limit(config.conn_limit);
         let (release, released) = oneshot::channel();
-        let accepting =
-            Accepting { answer, metrics: metrics.clone(), settings: settings.clone(), phases, release };
-        let accepting = tokio::spawn(accepting.run(Acceptor::new(socket, Traffic::Requests)));
+        let accept_loop =
+            AcceptLoop { handler, metrics: metrics.clone(), settings: settings.clone(), phases, release };
+        let accept_loop = tokio::spawn(accept_loop.run(Acceptor::new(socket, Traffic::Requests)));
         let released = Some(released);
-        Ok(Self { config: config.clone(), address, settings, metrics, phase, accepting, released })
+        Ok(Self { config: config.clone(), address, settings, metrics, phase, accept_loop, released })
     }
 
     /// Returns the bound address.
@@ -86,10 +86,10 @@ impl Server {
         self.address
     }
 
-    /// Whether [`Server::change`] can apply `config`, which requires that the server is listening on the same
+    /// Whether [`Server::reconfigure`] can apply `config`, which requires that the server is listening on the same
     /// address.
     #[must_use]
-    pub fn listens_as(&self, config: &HttpServerConfig) -> bool {
+    pub fn listens_on(&self, config: &HttpServerConfig) -> bool {
         self.released.is_some() && self.config.address() == config.address()
     }
 
@@ -98,7 +98,7 @@ impl Server {
     ///
     /// # Errors
     /// Returns a [`ServeError`] if the TLS material is unusable. The old arguments then stay in effect.
-    pub fn change(&mut self, config: &HttpServerConfig) -> Result<(), ServeError> {
+    pub fn reconfigure(&mut self, config: &HttpServerConfig) -> Result<(), ServeError> {
         if self.config == *config {
             return Ok(());
         }
@@ -114,23 +114,23 @@ impl Server {
     }
 
     /// Stops accepting connections and returns once the address is released. Requests in progress have
-    /// `within` to finish, and [`Server::shutdown`] waits for them.
-    pub async fn close(&mut self, within: Duration) {
-        self.phase.send_replace(Phase::Closing(within));
+    /// `grace_period` to finish, and [`Server::shutdown`] waits for them.
+    pub async fn close(&mut self, grace_period: Duration) {
+        self.phase.send_replace(Phase::Closing(grace_period));
         if let Some(released) = self.released.take() {
             let _ = released.await; // a dropped sender also means that the socket is closed
         }
     }
 
-    /// Stops accepting connections, waits for requests in progress, and aborts those that exceed `within`.
-    pub async fn shutdown(mut self, within: Duration) {
-        self.phase.send_replace(Phase::Closing(within));
-        let _ = (&mut self.accepting).await; // a panic in the task has already been reported
+    /// Stops accepting connections, waits for requests in progress, and aborts those that exceed `grace_period`.
+    pub async fn shutdown(mut self, grace_period: Duration) {
+        self.phase.send_replace(Phase::Closing(grace_period));
+        let _ = (&mut self.accept_loop).await; // a panic in the task has already been reported
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.accept_loop.abort();
     }
 }

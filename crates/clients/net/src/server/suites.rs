@@ -9,7 +9,7 @@ use super::config::ServerTlsConfig;
 use crate::error::ConfigError;
 use crate::tls::provider as usual;
 
-const NEWEST: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13];
+const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13];
 
 /// Returns the versions that `min_version` allows, using dskit's names. Versions before 1.2 are not
 /// supported, so selecting one allows 1.2 and later.
@@ -19,7 +19,7 @@ const NEWEST: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13];
 pub(super) fn versions(min_version: &str) -> Result<&'static [&'static SupportedProtocolVersion], String> {
     match min_version {
         "" | "VersionTLS10" | "VersionTLS11" | "VersionTLS12" => Ok(rustls::ALL_VERSIONS),
-        "VersionTLS13" => Ok(NEWEST),
+        "VersionTLS13" => Ok(TLS13_ONLY),
         other => Err(format!(
             "min_version: {other:?} must be one of VersionTLS10, VersionTLS11, VersionTLS12, VersionTLS13"
         )),
@@ -31,20 +31,22 @@ pub(super) fn versions(min_version: &str) -> Result<&'static [&'static Supported
 /// # Errors
 /// Fails if none of the listed suites is supported.
 pub(super) fn provider(config: &ServerTlsConfig) -> Result<Arc<CryptoProvider>, ConfigError> {
-    let usual = usual();
+    let default_provider = usual();
     if config.cipher_suites.is_empty() || config.min_version == "VersionTLS13" {
-        return Ok(usual);
+        return Ok(default_provider);
     }
-    let mut provider = Arc::unwrap_or_clone(usual);
-    let is_old = |suite: &SupportedCipherSuite| suite.version().version == ProtocolVersion::TLSv1_2;
-    let offered: Vec<_> = provider.cipher_suites.iter().filter(|suite| is_old(suite)).map(name).collect();
-    let named: Vec<_> = config.cipher_suites.split(',').map(str::trim).collect();
+    let mut provider = Arc::unwrap_or_clone(default_provider);
+    let is_tls12 = |suite: &SupportedCipherSuite| suite.version().version == ProtocolVersion::TLSv1_2;
+    let offered: Vec<_> = provider.cipher_suites.iter().filter(|suite| is_tls12(suite)).map(name).collect();
+    let requested: Vec<_> = config.cipher_suites.split(',').map(str::trim).collect();
     // Go also accepts names without the `_SHA256` suffix for two suites.
-    let is_named = |suite: &SupportedCipherSuite| {
-        named.iter().any(|given| *given == name(suite) || format!("{given}_SHA256") == name(suite))
+    let is_requested = |suite: &SupportedCipherSuite| {
+        requested
+            .iter()
+            .any(|configured| *configured == name(suite) || format!("{configured}_SHA256") == name(suite))
     };
-    provider.cipher_suites.retain(|suite| !is_old(suite) || is_named(suite));
-    if !provider.cipher_suites.iter().any(is_old) {
+    provider.cipher_suites.retain(|suite| !is_tls12(suite) || is_requested(suite));
+    if !provider.cipher_suites.iter().any(is_tls12) {
         let cause = format!("none of the listed suites is supported; choose from {}", offered.join(", "));
         return Err(ConfigError::new("tls.cipher_suites", cause));
     }
@@ -59,7 +61,7 @@ fn name(suite: &SupportedCipherSuite) -> &'static str {
 mod tests {
     use super::*;
 
-    fn of_tls12(cipher_suites: &str) -> Result<Vec<&'static str>, String> {
+    fn tls12_suites(cipher_suites: &str) -> Result<Vec<&'static str>, String> {
         let config =
             ServerTlsConfig { cipher_suites: cipher_suites.to_owned(), ..ServerTlsConfig::default() };
         let provider = provider(&config).map_err(|error| error.to_string())?;
@@ -72,14 +74,14 @@ mod tests {
 
     #[test]
     fn selects_suites_by_go_names() {
-        assert_eq!(of_tls12("").unwrap().len(), 6);
+        assert_eq!(tls12_suites("").unwrap().len(), 6);
         let chosen =
-            of_tls12("TLS_RSA_WITH_AES_128_CBC_SHA, TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256").unwrap();
+            tls12_suites("TLS_RSA_WITH_AES_128_CBC_SHA, TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256").unwrap();
         assert_eq!(
             chosen,
             ["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"]
         );
-        let error = of_tls12("TLS_RSA_WITH_AES_128_CBC_SHA").unwrap_err();
+        let error = tls12_suites("TLS_RSA_WITH_AES_128_CBC_SHA").unwrap_err();
         assert!(
             error.starts_with("tls.cipher_suites: ")
                 && error.contains("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"),

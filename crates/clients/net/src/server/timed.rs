@@ -15,7 +15,7 @@ use tokio::time::{Instant, Sleep, sleep};
 /// The request activity that a connection's timeouts depend on.
 #[derive(Default)]
 pub(super) struct Activity {
-    begun: AtomicU64,
+    started: AtomicU64,
     running: AtomicUsize,
     /// The reader to wake when a request ends. The idle timeout starts then, and nothing else would poll the
     /// socket.
@@ -24,17 +24,17 @@ pub(super) struct Activity {
 
 impl Activity {
     /// Records that a request head has arrived. The request is active until the result is dropped.
-    pub fn begin(self: &Arc<Self>) -> Running {
-        self.begun.fetch_add(1, Relaxed);
+    pub fn begin(self: &Arc<Self>) -> ActiveRequest {
+        self.started.fetch_add(1, Relaxed);
         self.running.fetch_add(1, Relaxed);
-        Running(self.clone())
+        ActiveRequest(self.clone())
     }
 }
 
 /// A request in progress.
-pub(super) struct Running(Arc<Activity>);
+pub(super) struct ActiveRequest(Arc<Activity>);
 
-impl Drop for Running {
+impl Drop for ActiveRequest {
     fn drop(&mut self) {
         self.0.running.fetch_sub(1, Relaxed);
         self.0.reader.wake();
@@ -53,64 +53,72 @@ pub(super) struct Timeouts {
 }
 
 /// A stream with read, write and idle timeouts.
-pub(super) struct Timed<S> {
+pub(super) struct TimeoutStream<S> {
     stream: S,
     timeouts: Timeouts,
     activity: Arc<Activity>,
     /// The number of requests that had started when the read deadline was set.
-    begun: u64,
+    started: u64,
     /// Whether the read deadline is for an incoming request rather than for idleness.
-    incoming: bool,
-    reading: Pin<Box<Sleep>>,
-    writing: Option<Pin<Box<Sleep>>>,
+    is_receiving: bool,
+    read_deadline: Pin<Box<Sleep>>,
+    write_deadline: Option<Pin<Box<Sleep>>>,
 }
 
-impl<S> Timed<S> {
+impl<S> TimeoutStream<S> {
     /// Wraps a new connection. The read timeout applies to its first request immediately.
     pub fn new(stream: S, timeouts: Timeouts, activity: Arc<Activity>) -> Self {
         let reading = Box::pin(sleep(timeouts.read));
-        Self { stream, timeouts, activity, begun: 0, incoming: true, reading, writing: None }
+        Self {
+            stream,
+            timeouts,
+            activity,
+            started: 0,
+            is_receiving: true,
+            read_deadline: reading,
+            write_deadline: None,
+        }
     }
 
     /// Switches to the idle deadline if a request has started since the deadline was set.
-    fn settle(&mut self) {
-        let begun = self.activity.begun.load(Relaxed);
-        if begun != self.begun {
-            self.begun = begun;
-            self.incoming = false;
-            self.reading.as_mut().reset(Instant::now() + self.timeouts.idle);
+    fn update_deadline(&mut self) {
+        let started = self.activity.started.load(Relaxed);
+        if started != self.started {
+            self.started = started;
+            self.is_receiving = false;
+            self.read_deadline.as_mut().reset(Instant::now() + self.timeouts.idle);
         }
     }
 }
 
-fn timed_out(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, what.to_owned())
+fn timed_out(message: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, message.to_owned())
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Timed<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for TimeoutStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        this.settle();
+        this.update_deadline();
         match Pin::new(&mut this.stream).poll_read(cx, buf) {
             Poll::Ready(outcome) => {
-                if !this.incoming && this.activity.running.load(Relaxed) == 0 {
-                    this.incoming = true;
-                    this.reading.as_mut().reset(Instant::now() + this.timeouts.read);
+                if !this.is_receiving && this.activity.running.load(Relaxed) == 0 {
+                    this.is_receiving = true;
+                    this.read_deadline.as_mut().reset(Instant::now() + this.timeouts.read);
                 }
                 Poll::Ready(outcome)
             }
             // While a request runs, its body has a deadline of its own.
             Poll::Pending if this.activity.running.load(Relaxed) > 0 => {
                 this.activity.reader.register(cx.waker());
-                this.begun = this.begun.wrapping_sub(1); // the idle timeout starts when the request ends
+                this.started = this.started.wrapping_sub(1); // the idle timeout starts when the request ends
                 Poll::Pending
             }
-            Poll::Pending if this.reading.as_mut().poll(cx).is_ready() => {
-                Poll::Ready(Err(timed_out(if this.incoming {
+            Poll::Pending if this.read_deadline.as_mut().poll(cx).is_ready() => {
+                Poll::Ready(Err(timed_out(if this.is_receiving {
                     "timed out reading the request"
                 } else {
                     "idle timeout exceeded"
@@ -121,15 +129,19 @@ impl<S: AsyncRead + Unpin> AsyncRead for Timed<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> Timed<S> {
+impl<S: AsyncWrite + Unpin> TimeoutStream<S> {
     /// Applies the write timeout to a pending write.
-    fn bounded<T>(&mut self, cx: &mut Context<'_>, outcome: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    fn with_write_timeout<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        outcome: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
         if outcome.is_ready() {
-            self.writing = None;
+            self.write_deadline = None;
             return outcome;
         }
         let write = self.timeouts.write;
-        let deadline = self.writing.get_or_insert_with(|| Box::pin(sleep(write)));
+        let deadline = self.write_deadline.get_or_insert_with(|| Box::pin(sleep(write)));
         match deadline.as_mut().poll(cx) {
             Poll::Ready(()) => Poll::Ready(Err(timed_out("timed out writing the response"))),
             Poll::Pending => Poll::Pending,
@@ -137,10 +149,10 @@ impl<S: AsyncWrite + Unpin> Timed<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Timed<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for TimeoutStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let outcome = Pin::new(&mut self.stream).poll_write(cx, buf);
-        self.bounded(cx, outcome)
+        self.with_write_timeout(cx, outcome)
     }
 
     fn poll_write_vectored(
@@ -149,7 +161,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Timed<S> {
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let outcome = Pin::new(&mut self.stream).poll_write_vectored(cx, bufs);
-        self.bounded(cx, outcome)
+        self.with_write_timeout(cx, outcome)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -158,12 +170,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Timed<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let outcome = Pin::new(&mut self.stream).poll_flush(cx);
-        self.bounded(cx, outcome)
+        self.with_write_timeout(cx, outcome)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let outcome = Pin::new(&mut self.stream).poll_shutdown(cx);
-        self.bounded(cx, outcome)
+        self.with_write_timeout(cx, outcome)
     }
 }
 
@@ -178,34 +190,34 @@ mod tests {
         idle: Duration::from_secs(120),
     };
 
-    fn pair() -> (Timed<DuplexStream>, DuplexStream, Arc<Activity>) {
+    fn pair() -> (TimeoutStream<DuplexStream>, DuplexStream, Arc<Activity>) {
         let (server, client) = duplex(4);
         let activity = Arc::new(Activity::default());
-        (Timed::new(server, TIMEOUTS, activity.clone()), client, activity)
+        (TimeoutStream::new(server, TIMEOUTS, activity.clone()), client, activity)
     }
 
-    async fn read(server: &mut Timed<DuplexStream>) -> io::Result<usize> {
+    async fn read(server: &mut TimeoutStream<DuplexStream>) -> io::Result<usize> {
         server.read(&mut [0; 16]).await
     }
 
     /// Returns the number of seconds until a read times out.
-    async fn gives_up(server: &mut Timed<DuplexStream>) -> u64 {
-        let began = Instant::now();
+    async fn seconds_until_timeout(server: &mut TimeoutStream<DuplexStream>) -> u64 {
+        let started = Instant::now();
         let error = read(server).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
-        began.elapsed().as_secs()
+        started.elapsed().as_secs()
     }
 
     #[tokio::test(start_paused = true)]
     async fn silent_connection_times_out() {
         let (mut server, _client, _) = pair();
-        assert_eq!(gives_up(&mut server).await, 30);
+        assert_eq!(seconds_until_timeout(&mut server).await, 30);
     }
 
     #[tokio::test(start_paused = true)]
     async fn slow_request_head_does_not_extend_deadline() {
         let (mut server, mut client, _) = pair();
-        let began = Instant::now();
+        let started = Instant::now();
         let trickle = async {
             for _ in 0..100 {
                 sleep(Duration::from_secs(7)).await;
@@ -225,7 +237,7 @@ mod tests {
             () = trickle => panic!("the connection did not time out"),
             error = reading => assert_eq!(error.kind(), io::ErrorKind::TimedOut),
         }
-        assert_eq!(began.elapsed().as_secs(), 30);
+        assert_eq!(started.elapsed().as_secs(), 30);
     }
 
     #[tokio::test(start_paused = true)]
@@ -240,7 +252,7 @@ mod tests {
             "a running request has no deadline here"
         );
         drop(running);
-        assert_eq!(gives_up(&mut server).await, 120);
+        assert_eq!(seconds_until_timeout(&mut server).await, 120);
     }
 
     #[tokio::test(start_paused = true)]
@@ -249,7 +261,7 @@ mod tests {
         client.write_all(b"get").await.unwrap();
         read(&mut server).await.unwrap();
         drop(activity.begin());
-        assert_eq!(gives_up(&mut server).await, 120);
+        assert_eq!(seconds_until_timeout(&mut server).await, 120);
     }
 
     #[tokio::test(start_paused = true)]
@@ -258,16 +270,16 @@ mod tests {
         drop(activity.begin());
         client.write_all(b"ge").await.unwrap();
         read(&mut server).await.unwrap();
-        assert_eq!(gives_up(&mut server).await, 30);
+        assert_eq!(seconds_until_timeout(&mut server).await, 30);
     }
 
     #[tokio::test(start_paused = true)]
     async fn unread_response_times_out() {
         let (mut server, mut client, _) = pair();
         server.write_all(b"four").await.unwrap();
-        let began = Instant::now();
+        let started = Instant::now();
         assert_eq!(server.write_all(b"more").await.unwrap_err().kind(), io::ErrorKind::TimedOut);
-        assert_eq!(began.elapsed().as_secs(), 20);
+        assert_eq!(started.elapsed().as_secs(), 20);
         client.read_exact(&mut [0; 4]).await.unwrap();
         server.write_all(b"then").await.unwrap();
     }

@@ -17,12 +17,12 @@ use super::suites;
 use crate::error::ConfigError;
 use crate::file::Stamp;
 use crate::tls::Pem;
-use crate::tls::verify::{signed_12, signed_13};
+use crate::tls::verify::{verify_tls12_with_key, verify_tls13_with_key};
 
 /// Provides a TLS configuration and rebuilds it when its files change.
 pub struct TlsSource {
     config: ServerTlsConfig,
-    known: Mutex<(Vec<Stamp>, Arc<rustls::ServerConfig>)>,
+    cached: Mutex<(Vec<Stamp>, Arc<rustls::ServerConfig>)>,
 }
 
 impl TlsSource {
@@ -32,22 +32,22 @@ impl TlsSource {
     /// Fails if the material is unusable.
     pub fn new(config: &ServerTlsConfig) -> Result<Self, ConfigError> {
         let stamps = stamps(config)?;
-        let known = Mutex::new((stamps, Arc::new(build(config)?)));
-        Ok(Self { config: config.clone(), known })
+        let cached = Mutex::new((stamps, Arc::new(build(config)?)));
+        Ok(Self { config: config.clone(), cached })
     }
 
     /// Returns the configuration for a new connection. If the files are unreadable or unusable, as during a
     /// replacement, returns the last good configuration and the error.
     pub fn current(&self) -> (Arc<rustls::ServerConfig>, Option<ConfigError>) {
-        let mut known = self.known.lock();
-        let renewed = stamps(&self.config).and_then(|stamps| {
-            if stamps == known.0 {
+        let mut cached = self.cached.lock();
+        let reloaded = stamps(&self.config).and_then(|stamps| {
+            if stamps == cached.0 {
                 return Ok(());
             }
-            *known = (stamps, Arc::new(build(&self.config)?));
+            *cached = (stamps, Arc::new(build(&self.config)?));
             Ok(())
         });
-        (known.1.clone(), renewed.err())
+        (cached.1.clone(), reloaded.err())
     }
 }
 
@@ -57,9 +57,11 @@ fn stamps(config: &ServerTlsConfig) -> Result<Vec<Stamp>, ConfigError> {
         ("tls.key_file", &config.key_file),
         ("tls.client_ca_file", &config.client_ca_file),
     ];
-    let given = files.into_iter().filter(|(_, path)| !path.is_empty());
-    given
-        .map(|(argument, path)| Stamp::of(Path::new(path)).map_err(|error| ConfigError::new(argument, error)))
+    let configured = files.into_iter().filter(|(_, path)| !path.is_empty());
+    configured
+        .map(|(argument, path)| {
+            Stamp::read(Path::new(path)).map_err(|error| ConfigError::new(argument, error))
+        })
         .collect()
 }
 
@@ -85,18 +87,22 @@ fn client_verifier(
     config: &ServerTlsConfig,
     provider: Arc<CryptoProvider>,
 ) -> Result<Option<Arc<dyn ClientCertVerifier>>, ConfigError> {
-    let wants = config.client_auth_type.unwrap_or(ClientAuth::None);
-    match wants {
+    let client_auth = config.client_auth_type.unwrap_or(ClientAuth::None);
+    match client_auth {
         ClientAuth::None => return Ok(None),
         ClientAuth::Request | ClientAuth::RequireAny | ClientAuth::Require => {
-            return Ok(Some(Arc::new(AnyCertificate { mandatory: wants != ClientAuth::Request, provider })));
+            return Ok(Some(Arc::new(AnyCertificate {
+                mandatory: client_auth != ClientAuth::Request,
+                provider,
+            })));
         }
         ClientAuth::VerifyIfGiven | ClientAuth::RequireAndVerify => {}
     }
     let ca = pem("tls.client_ca_pem", config.client_ca_text(), "tls.client_ca_file", &config.client_ca_file)?;
-    let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(ca.authorities()?), provider);
-    let builder = if wants == ClientAuth::VerifyIfGiven { builder.allow_unauthenticated() } else { builder };
-    builder.build().map(Some).map_err(|error| ca.wrong(error))
+    let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(ca.root_store()?), provider);
+    let builder =
+        if client_auth == ClientAuth::VerifyIfGiven { builder.allow_unauthenticated() } else { builder };
+    builder.build().map(Some).map_err(|error| ca.error(error))
 }
 
 fn pem<'a>(
@@ -105,7 +111,7 @@ fn pem<'a>(
     from_file: &'static str,
     path: &'a str,
 ) -> Result<Pem<'a>, ConfigError> {
-    Pem::given(inline, text, from_file, path)?.ok_or_else(|| ConfigError::new(from_file, "is missing"))
+    Pem::load(inline, text, from_file, path)?.ok_or_else(|| ConfigError::new(from_file, "is missing"))
 }
 
 /// The verifier for `RequestClientCert` and `RequireAnyClientCert`. It accepts a certificate from any issuer,
@@ -140,7 +146,7 @@ impl ClientCertVerifier for AnyCertificate {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        signed_12(message, cert, dss, &self.provider)
+        verify_tls12_with_key(message, cert, dss, &self.provider)
     }
 
     fn verify_tls13_signature(
@@ -149,7 +155,7 @@ impl ClientCertVerifier for AnyCertificate {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        signed_13(message, cert, dss, &self.provider)
+        verify_tls13_with_key(message, cert, dss, &self.provider)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -13,7 +13,7 @@ struct Der<'a>(&'a [u8]);
 
 impl<'a> Der<'a> {
     /// Reads the next element and returns its tag, its content and its full encoding.
-    fn any(&mut self) -> Option<(u8, &'a [u8], &'a [u8])> {
+    fn next_any(&mut self) -> Option<(u8, &'a [u8], &'a [u8])> {
         let (&tag, rest) = self.0.split_first()?;
         let (&first, rest) = rest.split_first()?;
         let (length, rest) = match first {
@@ -26,14 +26,14 @@ impl<'a> Der<'a> {
             _ => return None,
         };
         let (content, rest) = rest.split_at_checked(length)?;
-        let whole = &self.0[..self.0.len() - rest.len()];
+        let encoded = &self.0[..self.0.len() - rest.len()];
         self.0 = rest;
-        Some((tag, content, whole))
+        Some((tag, content, encoded))
     }
 
     /// Reads the next element and returns its content if it has this tag.
     fn next(&mut self, tag: u8) -> Option<&'a [u8]> {
-        self.any().filter(|(found, ..)| *found == tag).map(|(_, content, _)| content)
+        self.next_any().filter(|(found, ..)| *found == tag).map(|(_, content, _)| content)
     }
 }
 
@@ -41,13 +41,13 @@ impl<'a> Der<'a> {
 pub(super) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
     let mut fields = Der(Der(Der(certificate).next(SEQUENCE)?).next(SEQUENCE)?);
     if fields.0.first() == Some(&VERSION) {
-        fields.any()?;
+        fields.next_any()?;
     }
     // Skip the serial number, signature algorithm, issuer, validity and subject.
     for _ in 0..5 {
-        fields.any()?;
+        fields.next_any()?;
     }
-    fields.any().filter(|(tag, ..)| *tag == SEQUENCE).map(|(.., whole)| whole)
+    fields.next_any().filter(|(tag, ..)| *tag == SEQUENCE).map(|(.., encoded)| encoded)
 }
 
 /// The encoding of a private key. It is detected from the content because the PEM label may be wrong, which
@@ -65,7 +65,7 @@ pub(super) enum KeyFormat {
 pub(super) fn key_format(key: &[u8]) -> Option<KeyFormat> {
     let mut fields = Der(Der(key).next(SEQUENCE)?);
     fields.next(INTEGER)?;
-    match fields.any()?.0 {
+    match fields.next_any()?.0 {
         SEQUENCE => Some(KeyFormat::Pkcs8),
         INTEGER => Some(KeyFormat::Pkcs1),
         OCTET_STRING => Some(KeyFormat::Sec1),
@@ -83,10 +83,10 @@ mod tests {
     fn reads_elements_within_bounds() {
         let mut der = Der(&[0x02, 0x02, 0x00, 0x81, 0x30, 0x81, 0x01, 0x05]);
         assert_eq!(
-            (der.next(INTEGER), der.next(SEQUENCE), der.any().is_none()),
+            (der.next(INTEGER), der.next(SEQUENCE), der.next_any().is_none()),
             (Some(&[0, 0x81][..]), Some(&[5][..]), true)
         );
-        for broken in [
+        for invalid in [
             &[][..],
             &[0x30],
             &[0x30, 2, 0],
@@ -94,7 +94,7 @@ mod tests {
             &[0x30, 0x85, 0, 0, 0, 0, 1, 0],
             &[0x30, 0x84, 0xff],
         ] {
-            assert_eq!(Der(broken).next(SEQUENCE), None, "{broken:x?}");
+            assert_eq!(Der(invalid).next(SEQUENCE), None, "{invalid:x?}");
         }
     }
 

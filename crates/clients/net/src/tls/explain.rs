@@ -8,15 +8,15 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerInco
 use rustls_pki_types::UnixTime;
 
 use super::verify::webpki_error;
-use crate::error::chain;
+use crate::error::format_chain;
 
 /// The minimum requirements, which old servers may not meet.
-const NEEDED: &str = "TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20-Poly1305, is required";
+const REQUIREMENTS: &str = "TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20-Poly1305, is required";
 
 /// Describes the cause of a failed handshake.
 pub(crate) fn explain(error: &io::Error) -> String {
     let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
-        return chain(error);
+        return format_chain(error);
     };
     let remedy = match tls {
         Error::InvalidCertificate(error) => {
@@ -24,14 +24,14 @@ pub(crate) fn explain(error: &io::Error) -> String {
         }
         Error::AlertReceived(AlertDescription::HandshakeFailure) => {
             format!(
-                "the server accepts none of the offered ciphers, or requires a client certificate; {NEEDED}"
+                "the server accepts none of the offered ciphers, or requires a client certificate; {REQUIREMENTS}"
             )
         }
         Error::AlertReceived(AlertDescription::ProtocolVersion | AlertDescription::InsufficientSecurity)
         | Error::PeerIncompatible(
             PeerIncompatible::ServerDoesNotSupportTls12Or13
             | PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig,
-        ) => format!("{NEEDED}; or min_version is higher than the server supports"),
+        ) => format!("{REQUIREMENTS}; or min_version is higher than the server supports"),
         Error::AlertReceived(AlertDescription::CertificateRequired) => {
             "the server requires a client certificate: set cert_file and key_file".to_owned()
         }
@@ -55,9 +55,11 @@ fn certificate(error: &CertificateError) -> String {
         CertificateError::NotValidForNameContext { .. } => {
             format!("{error}; tls_config.server_name sets the expected name")
         }
-        CertificateError::ExpiredContext { not_after, .. } => format!("expired at {}", shown(*not_after)),
+        CertificateError::ExpiredContext { not_after, .. } => {
+            format!("expired at {}", to_timestamp(*not_after))
+        }
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("not valid before {}; check the system clock", shown(*not_before))
+            format!("not valid before {}; check the system clock", to_timestamp(*not_before))
         }
         CertificateError::UnknownIssuer => {
             "UnknownIssuer: not signed by a trusted CA; set the CA in tls_config.ca_file".to_owned()
@@ -81,7 +83,7 @@ fn certificate(error: &CertificateError) -> String {
     }
 }
 
-fn shown(time: UnixTime) -> Timestamp {
+fn to_timestamp(time: UnixTime) -> Timestamp {
     Timestamp::from_second(time.as_secs().try_into().unwrap_or_default()).unwrap_or_default()
 }
 

@@ -20,7 +20,7 @@ use rustls_pki_types::{CertificateDer, UnixTime};
 
 use crate::error::ConfigError;
 use crate::file::Stamp;
-use crate::tls::verify::is_authority_shown;
+use crate::tls::verify::is_ca_used_as_leaf;
 use crate::tls::{Pem, provider};
 
 /// A file, and the flag or argument that names it in errors.
@@ -91,13 +91,13 @@ impl MutualTls {
     /// See [`Self::new`]. Errors also occur while the files are being replaced one at a time. The last good
     /// material stays in effect, and the next call retries.
     pub fn refresh(&self) -> Result<bool, ConfigError> {
-        let mut known = self.stamps.lock();
+        let mut loaded_stamps = self.stamps.lock();
         let stamps = self.files.stamps()?;
-        if stamps == *known {
+        if stamps == *loaded_stamps {
             return Ok(false);
         }
         self.material.store(Arc::new(Material::read(&self.files)?));
-        *known = stamps;
+        *loaded_stamps = stamps;
         Ok(true)
     }
 
@@ -124,7 +124,7 @@ impl MutualTls {
 impl MutualTlsFiles {
     fn stamps(&self) -> Result<[Stamp; 3], ConfigError> {
         let stamp = |file: &NamedFile| {
-            Stamp::of(Path::new(&file.path)).map_err(|error| ConfigError::new(file.argument, error))
+            Stamp::read(Path::new(&file.path)).map_err(|error| ConfigError::new(file.argument, error))
         };
         Ok([stamp(&self.ca)?, stamp(&self.cert)?, stamp(&self.key)?])
     }
@@ -137,16 +137,17 @@ impl Material {
         let ca = ca?;
         let cert = cert?;
         let provider = provider();
-        let roots = Arc::new(ca.authorities()?);
+        let roots = Arc::new(ca.root_store()?);
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
             .allow_unauthenticated();
-        let verifier = verifier.build().map_err(|error| ca.wrong(error))?;
+        let verifier = verifier.build().map_err(|error| ca.error(error))?;
         let chain = cert.certificates()?;
-        check_own(&chain, &roots, &*verifier, &provider).map_err(|error| cert.wrong(refusal(&error)))?;
+        check_own_certificate(&chain, &roots, &*verifier, &provider)
+            .map_err(|error| cert.error(describe_rejection(&error)))?;
         let validity = validity(&chain, &roots, &provider);
         let own = cert.identity(&key?)?;
-        let client = client(provider.clone(), roots, own.clone()).map_err(|error| cert.wrong(error))?;
-        let server = server(provider, verifier, own).map_err(|error| cert.wrong(error))?;
+        let client = client(provider.clone(), roots, own.clone()).map_err(|error| cert.error(error))?;
+        let server = server(provider, verifier, own).map_err(|error| cert.error(error))?;
         Ok(Self { client: Arc::new(client), server: Arc::new(server), validity })
     }
 }
@@ -178,7 +179,7 @@ fn server(
 
 /// Checks that peers with the same CAs would accept this certificate from both a server and a client. Host
 /// names are not checked, because only the peers know which name they use.
-fn check_own(
+fn check_own_certificate(
     chain: &[CertificateDer<'static>],
     roots: &RootCertStore,
     verifier: &dyn ClientCertVerifier,
@@ -200,30 +201,30 @@ fn check_own(
 }
 
 /// The date that RFC 5280 (4.1.2.5) assigns to a certificate without a well-defined expiry.
-const NEVER: UnixTime = UnixTime::since_unix_epoch(Duration::from_secs(253_402_300_799));
+const NO_EXPIRY: UnixTime = UnixTime::since_unix_epoch(Duration::from_secs(253_402_300_799));
 
 /// Returns the validity period of a currently valid chain. The dates come from the errors that the verifier
 /// returns for times outside that period.
 fn validity(chain: &[CertificateDer<'static>], roots: &RootCertStore, provider: &CryptoProvider) -> Validity {
     let mut begin = UnixTime::since_unix_epoch(Duration::ZERO);
-    let mut end = NEVER;
+    let mut end = NO_EXPIRY;
     let Some((own, intermediates)) = chain.split_first() else { return Validity { begin, end } };
     let Ok(own) = ParsedCertificate::try_from(own) else { return Validity { begin, end } };
     let algorithms = provider.signature_verification_algorithms.all;
-    let verdict =
+    let verify_at =
         |now| verify_server_cert_signed_by_trust_anchor(&own, roots, intermediates, now, algorithms);
     // Repeat for each certificate, because an issuer may expire before the certificate that it signed.
     for _ in chain {
         if let Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
             not_after, ..
-        })) = verdict(end)
+        })) = verify_at(end)
         {
             end = not_after;
         }
         if let Err(rustls::Error::InvalidCertificate(CertificateError::NotValidYetContext {
             not_before,
             ..
-        })) = verdict(begin)
+        })) = verify_at(begin)
         {
             begin = not_before;
         }
@@ -231,8 +232,8 @@ fn validity(chain: &[CertificateDer<'static>], roots: &RootCertStore, provider: 
     Validity { begin, end }
 }
 
-fn refusal(error: &rustls::Error) -> String {
-    if is_authority_shown(error) {
+fn describe_rejection(error: &rustls::Error) -> String {
+    if is_ca_used_as_leaf(error) {
         return "is a CA certificate; use it to sign a certificate for the node".to_owned();
     }
     match error {

@@ -30,7 +30,7 @@ impl<'a> Pem<'a> {
     }
 
     /// Returns the inline text or the content of the file, or `None` if neither is set.
-    pub(crate) fn given(
+    pub(crate) fn load(
         inline: &'static str,
         text: &str,
         from_file: &'static str,
@@ -52,20 +52,24 @@ impl<'a> Pem<'a> {
     }
 
     pub(crate) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
-        let found: Vec<_> =
+        let certificates: Vec<_> =
             CertificateDer::pem_slice_iter(self.text.as_bytes()).filter_map(Result::ok).collect();
-        if found.is_empty() { Err(self.wrong("contains no PEM certificate")) } else { Ok(found) }
+        if certificates.is_empty() {
+            Err(self.error("contains no PEM certificate"))
+        } else {
+            Ok(certificates)
+        }
     }
 
     /// Returns the certificates as trusted roots.
-    pub(crate) fn authorities(&self) -> Result<RootCertStore, ConfigError> {
+    pub(crate) fn root_store(&self) -> Result<RootCertStore, ConfigError> {
         let mut roots = RootCertStore::empty();
-        let mut refused = None;
+        let mut parse_error = None;
         for certificate in self.certificates()? {
-            refused = roots.add(certificate).err().or(refused);
+            parse_error = roots.add(certificate).err().or(parse_error);
         }
-        match refused {
-            Some(error) if roots.is_empty() => Err(self.wrong(error)),
+        match parse_error {
+            Some(error) if roots.is_empty() => Err(self.error(error)),
             Some(error) => {
                 tracing::warn!(argument = self.argument, path = self.path, %error, "skipping invalid CA certificates");
                 Ok(roots)
@@ -82,7 +86,7 @@ impl<'a> Pem<'a> {
         let mut sections =
             <(SectionKind, Vec<u8>)>::pem_slice_iter(self.text.as_bytes()).filter_map(Result::ok);
         let Some((_, key)) = sections.find(|(kind, _)| is_key(kind)) else {
-            return Err(self.wrong(match self.text.contains("ENCRYPTED") {
+            return Err(self.error(match self.text.contains("ENCRYPTED") {
                 true => {
                     "contains an encrypted private key, which is not supported; remove the password with \
                      `openssl pkey -in OLD -out NEW`"
@@ -94,7 +98,7 @@ impl<'a> Pem<'a> {
             Some(KeyFormat::Pkcs8) => Ok(PrivateKeyDer::Pkcs8(key.into())),
             Some(KeyFormat::Pkcs1) => Ok(PrivateKeyDer::Pkcs1(key.into())),
             Some(KeyFormat::Sec1) => Ok(PrivateKeyDer::Sec1(key.into())),
-            None => Err(self.wrong("contains a malformed private key")),
+            None => Err(self.error("contains a malformed private key")),
         }
     }
 
@@ -104,19 +108,21 @@ impl<'a> Pem<'a> {
         let chain = self.certificates()?;
         // Replace the library's error, which is not actionable.
         let signing = provider().key_provider.load_private_key(key.key()?).map_err(|_| {
-            key.wrong(
+            key.error(
                 "contains an unsupported private key; use RSA with 2048 to 4096 bits, ECDSA on P-256 or \
                  P-384, or Ed25519",
             )
         })?;
-        let of_key = signing.public_key();
-        if of_key.is_some_and(|of_key| chain.first().and_then(|own| public_key(own)) != Some(&*of_key)) {
-            return Err(self.wrong("the first certificate does not match the private key"));
+        let key_spki = signing.public_key();
+        if key_spki
+            .is_some_and(|key_spki| chain.first().and_then(|leaf| public_key(leaf)) != Some(&*key_spki))
+        {
+            return Err(self.error("the first certificate does not match the private key"));
         }
         Ok(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, signing))))
     }
 
-    pub(crate) fn wrong(&self, cause: impl std::fmt::Display) -> ConfigError {
+    pub(crate) fn error(&self, cause: impl std::fmt::Display) -> ConfigError {
         let cause = if self.path.is_empty() { cause.to_string() } else { format!("{}: {cause}", self.path) };
         ConfigError::new(self.argument, cause)
     }
@@ -136,8 +142,8 @@ mod tests {
         let signed = Authority::new().sign("x");
         let (certificates, key) =
             (pem(&signed.cert).certificates().unwrap(), pem(&signed.key).key().unwrap());
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("pem");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("pem");
         let text = format!("# ours\n{}\n{}", signed.cert, signed.key);
         let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
         for saved in [
@@ -162,8 +168,8 @@ mod tests {
         let good = Authority::new().pem;
         let bad = "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n";
         let broken = "-----BEGIN CERTIFICATE-----\n%%\n-----END CERTIFICATE-----\n";
-        assert_eq!(pem(&format!("{bad}{broken}{good}")).authorities().unwrap().len(), 1);
-        assert!(pem(bad).authorities().is_err());
-        assert!(pem(broken).authorities().unwrap_err().cause.contains("contains no PEM certificate"));
+        assert_eq!(pem(&format!("{bad}{broken}{good}")).root_store().unwrap().len(), 1);
+        assert!(pem(bad).root_store().is_err());
+        assert!(pem(broken).root_store().unwrap_err().cause.contains("contains no PEM certificate"));
     }
 }

@@ -12,7 +12,7 @@ use sha2::{Sha256, Sha384, Sha512};
 /// The minimum key size that Go accepts (crypto/rsa, since Go 1.24).
 const MIN_RSA_BITS: u32 = 1024;
 /// The minimum key size that ring supports.
-const USUAL_RSA_BITS: u32 = 2048;
+const RING_MIN_RSA_BITS: u32 = 2048;
 
 /// Extends one of ring's RSA algorithms to shorter keys.
 #[derive(Debug)]
@@ -58,13 +58,13 @@ impl SignatureVerificationAlgorithm for Rsa {
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
         let short =
-            PublicKey::from_pkcs1_der(public_key).ok().filter(|key| key.n().bit_width() < USUAL_RSA_BITS);
+            PublicKey::from_pkcs1_der(public_key).ok().filter(|key| key.n().bit_width() < RING_MIN_RSA_BITS);
         let Some(key) = short else { return self.usual.verify_signature(public_key, message, signature) };
         if key.n().bit_width() < MIN_RSA_BITS {
             return Err(InvalidSignature);
         }
         let hash = self.hash.of(message);
-        let verdict = match (self.padding, self.hash) {
+        let result = match (self.padding, self.hash) {
             (Padding::Pkcs1, Hash::Sha256) => {
                 key.verify(Pkcs1v15Sign::new::<Sha256>(), hash.as_ref(), signature)
             }
@@ -78,7 +78,7 @@ impl SignatureVerificationAlgorithm for Rsa {
             (Padding::Pss, Hash::Sha384) => key.verify(Pss::<Sha384>::new(), hash.as_ref(), signature),
             (Padding::Pss, Hash::Sha512) => key.verify(Pss::<Sha512>::new(), hash.as_ref(), signature),
         };
-        verdict.map_err(|_| InvalidSignature)
+        result.map_err(|_| InvalidSignature)
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {

@@ -10,7 +10,7 @@ const P521_KEY: &str = "BACBLqs+e1mbffh/s4J8dhHZhJTRSB0IpuretaYycyTwasX5z5wNK9B4
      QP3hVm8KOwISuMujLgJmsaXFBlzWyiLxs9SX8HvaFavTHUpKhbpBdBZVx24Q==";
 
 /// Hash, signature.
-static OF_P521: [(Hash, &str); 3] = [
+static P521_SIGNATURES: [(Hash, &str); 3] = [
     (
         Hash::Sha256,
         "MIGIAkIB3P62jfWxx/yGZ9BL/x5B2RgOrK0YCSQk5yKU/IFNBXaleVX2LdziPw5zvmg6lqgO0Ve4H/C07IIxFKCWDwhDfEQCQgCRUjf0LY6AUXUtdlVClE\
@@ -36,7 +36,7 @@ const KEY_1025: &str = "MIGJAoGBAV93aM0HuJjA9QqadqYxYQAUhvYF25Hjh0tamsYsdshonXhN
      GInijAhBmZdvk4G6eMunsJRb7UAJrX5qL8kmYM2c0a/1mvvxdq6yIut5lNo+x5AgMBAAE=";
 
 /// Key, hash, padding, signature.
-static OF_RSA: [(&str, Hash, Padding, &str); 10] = [
+static RSA_SIGNATURES: [(&str, Hash, Padding, &str); 10] = [
     (
         KEY_1024,
         Hash::Sha256,
@@ -109,19 +109,26 @@ static OF_RSA: [(&str, Hash, Padding, &str); 10] = [
     ),
 ];
 
-fn bytes_of(text: &str) -> Vec<u8> {
+fn decode_base64(text: &str) -> Vec<u8> {
     STANDARD.decode(text).unwrap()
 }
 
 /// Asserts that a signature verifies for its message and key, and fails after any modification.
-fn holds_alone(algorithm: &dyn SignatureVerificationAlgorithm, key: &[u8], signature: &[u8]) {
+fn assert_verifies_only_unmodified(
+    algorithm: &dyn SignatureVerificationAlgorithm,
+    key: &[u8],
+    signature: &[u8],
+) {
     assert!(algorithm.verify_signature(key, b"message", signature).is_ok(), "{algorithm:?}");
     assert!(algorithm.verify_signature(key, b"massage", signature).is_err(), "{algorithm:?}");
-    for at in (0..signature.len()).step_by(16) {
+    for offset in (0..signature.len()).step_by(16) {
         let mut changed = signature.to_vec();
-        changed[at] ^= 1;
-        assert!(algorithm.verify_signature(key, b"message", &changed).is_err(), "byte {at}");
-        assert!(algorithm.verify_signature(key, b"message", &signature[..at]).is_err(), "truncated at {at}");
+        changed[offset] ^= 1;
+        assert!(algorithm.verify_signature(key, b"message", &changed).is_err(), "byte {offset}");
+        assert!(
+            algorithm.verify_signature(key, b"message", &signature[..offset]).is_err(),
+            "truncated at {offset}"
+        );
     }
     for key in [&key[..key.len() - 1], &key[1..], &[4], &[]] {
         assert!(algorithm.verify_signature(key, b"message", signature).is_err());
@@ -130,11 +137,11 @@ fn holds_alone(algorithm: &dyn SignatureVerificationAlgorithm, key: &[u8], signa
 
 #[test]
 fn p521_signature_is_bound_to_message_key_and_hash() {
-    let key = bytes_of(P521_KEY);
-    for (hash, signature) in &OF_P521 {
-        let signature = bytes_of(signature);
-        holds_alone(&P521(*hash), &key, &signature);
-        for (other, _) in &OF_P521 {
+    let key = decode_base64(P521_KEY);
+    for (hash, signature) in &P521_SIGNATURES {
+        let signature = decode_base64(signature);
+        assert_verifies_only_unmodified(&P521(*hash), &key, &signature);
+        for (other, _) in &P521_SIGNATURES {
             assert_eq!(P521(*other).verify_signature(&key, b"message", &signature).is_ok(), other == hash);
         }
     }
@@ -143,9 +150,9 @@ fn p521_signature_is_bound_to_message_key_and_hash() {
 #[test]
 fn short_rsa_signature_is_bound_to_message_hash_and_padding() {
     let usual = RSA_PKCS1_2048_8192_SHA256;
-    for (key, hash, padding, signature) in &OF_RSA {
-        let (key, signature) = (bytes_of(key), bytes_of(signature));
-        holds_alone(&Rsa { usual, hash: *hash, padding: *padding }, &key, &signature);
+    for (key, hash, padding, signature) in &RSA_SIGNATURES {
+        let (key, signature) = (decode_base64(key), decode_base64(signature));
+        assert_verifies_only_unmodified(&Rsa { usual, hash: *hash, padding: *padding }, &key, &signature);
         for other in [Hash::Sha256, Hash::Sha384, Hash::Sha512] {
             for other_padding in [Padding::Pkcs1, Padding::Pss] {
                 let algorithm = Rsa { usual, hash: other, padding: other_padding };
@@ -162,8 +169,8 @@ fn short_rsa_signature_is_bound_to_message_hash_and_padding() {
 
 #[test]
 fn rejects_keys_below_1024_bits() {
-    let mut key = bytes_of(KEY_1024);
+    let mut key = decode_base64(KEY_1024);
     key[7] = 0;
     let algorithm = Rsa { usual: RSA_PKCS1_2048_8192_SHA256, hash: Hash::Sha256, padding: Padding::Pkcs1 };
-    assert!(algorithm.verify_signature(&key, b"message", &bytes_of(OF_RSA[0].3)).is_err());
+    assert!(algorithm.verify_signature(&key, b"message", &decode_base64(RSA_SIGNATURES[0].3)).is_err());
 }

@@ -18,14 +18,14 @@ use super::der;
 /// Many exporters use self-signed certificates from `openssl req -x509`, which are marked as CAs. Other users
 /// configure a server's certificate without its issuer. Go accepts both cases, but webpki accepts neither.
 #[derive(Debug)]
-pub(super) struct PinnedToo {
+pub(super) struct PinningVerifier {
     pub(super) verifier: Arc<WebPkiServerVerifier>,
     pub(super) pinned: Vec<CertificateDer<'static>>,
     /// Whether host name verification is skipped, as with PostgreSQL's `sslmode=verify-ca`.
-    pub(super) any_name: bool,
+    pub(super) skip_name_check: bool,
 }
 
-impl ServerCertVerifier for PinnedToo {
+impl ServerCertVerifier for PinningVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -37,18 +37,20 @@ impl ServerCertVerifier for PinnedToo {
         match self.verifier.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
             // These errors occur after the validity period has been checked, but before the name has.
             Err(error)
-                if (is_authority_shown(&error) || is_untrusted(&error))
+                if (is_ca_used_as_leaf(&error) || is_untrusted(&error))
                     && self.pinned.iter().any(|pinned| pinned == end_entity) =>
             {
-                if !self.any_name {
-                    let shown = ParsedCertificate::try_from(end_entity)?;
-                    rustls::client::verify_server_name(&shown, server_name)?;
+                if !self.skip_name_check {
+                    let presented = ParsedCertificate::try_from(end_entity)?;
+                    rustls::client::verify_server_name(&presented, server_name)?;
                 }
                 Ok(ServerCertVerified::assertion())
             }
             // The name is checked last, so all other checks have passed.
-            Err(error) if self.any_name && is_other_name(&error) => Ok(ServerCertVerified::assertion()),
-            verdict => verdict,
+            Err(error) if self.skip_name_check && is_name_mismatch(&error) => {
+                Ok(ServerCertVerified::assertion())
+            }
+            result => result,
         }
     }
 
@@ -75,7 +77,7 @@ impl ServerCertVerifier for PinnedToo {
     }
 }
 
-pub(crate) fn is_authority_shown(error: &rustls::Error) -> bool {
+pub(crate) fn is_ca_used_as_leaf(error: &rustls::Error) -> bool {
     let rustls::Error::InvalidCertificate(error) = error else { return false };
     matches!(webpki_error(error), Some(webpki::Error::CaUsedAsEndEntity))
 }
@@ -89,7 +91,7 @@ fn is_untrusted(error: &rustls::Error) -> bool {
     )
 }
 
-fn is_other_name(error: &rustls::Error) -> bool {
+fn is_name_mismatch(error: &rustls::Error) -> bool {
     use CertificateError::{NotValidForName, NotValidForNameContext};
     matches!(error, rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }))
 }
@@ -102,7 +104,7 @@ pub(super) fn webpki_error(error: &CertificateError) -> Option<&webpki::Error> {
 
 /// Verifies a TLS 1.2 handshake signature. Unlike rustls' function, this uses only the certificate's public
 /// key, so it supports X.509 version 1.
-pub(crate) fn signed_12(
+pub(crate) fn verify_tls12_with_key(
     message: &[u8],
     cert: &CertificateDer<'_>,
     dss: &DigitallySignedStruct,
@@ -113,13 +115,13 @@ pub(crate) fn signed_12(
     let schemes = provider.signature_verification_algorithms.mapping;
     let algorithms =
         schemes.iter().filter(|(scheme, _)| *scheme == dss.scheme).flat_map(|(_, algorithms)| *algorithms);
-    let mut fitting =
+    let mut matching =
         algorithms.filter(|algorithm| key.verify_signature(**algorithm, message, dss.signature()).is_ok());
-    fitting.next().map(|_| HandshakeSignatureValid::assertion()).ok_or(CertificateError::BadSignature.into())
+    matching.next().map(|_| HandshakeSignatureValid::assertion()).ok_or(CertificateError::BadSignature.into())
 }
 
 /// Verifies a TLS 1.3 handshake signature, using only the certificate's public key.
-pub(crate) fn signed_13(
+pub(crate) fn verify_tls13_with_key(
     message: &[u8],
     cert: &CertificateDer<'_>,
     dss: &DigitallySignedStruct,
@@ -140,9 +142,9 @@ fn public_key<'a>(cert: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDe
 /// The verifier for `insecure_skip_verify`, which accepts any parsable certificate. Handshake signatures are
 /// still verified, because the handshake depends on them.
 #[derive(Debug)]
-pub(super) struct Anything(pub(super) Arc<CryptoProvider>);
+pub(super) struct InsecureVerifier(pub(super) Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anything {
+impl ServerCertVerifier for InsecureVerifier {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,
@@ -160,7 +162,7 @@ impl ServerCertVerifier for Anything {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        signed_12(message, cert, dss, &self.0)
+        verify_tls12_with_key(message, cert, dss, &self.0)
     }
 
     fn verify_tls13_signature(
@@ -169,7 +171,7 @@ impl ServerCertVerifier for Anything {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        signed_13(message, cert, dss, &self.0)
+        verify_tls13_with_key(message, cert, dss, &self.0)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -11,14 +11,14 @@ use http_body_util::{Full, StreamBody};
 use hyper::body::Frame;
 use net::{BodyError, DecodeError, Encoding, read_body};
 
-/// Builds a response whose body arrives in chunks of `piece` bytes.
+/// Builds a response whose body arrives in chunks of `chunk` bytes.
 fn response(
     encoding: &str,
     body: &[u8],
-    piece: usize,
+    chunk: usize,
 ) -> Response<impl http_body::Body<Data = Bytes, Error = Infallible> + Unpin> {
     let frames: Vec<_> =
-        body.chunks(piece.max(1)).map(|part| Ok(Frame::data(Bytes::copy_from_slice(part)))).collect();
+        body.chunks(chunk.max(1)).map(|part| Ok(Frame::data(Bytes::copy_from_slice(part)))).collect();
     let mut builder = Response::builder();
     if !encoding.is_empty() {
         builder = builder.header("content-encoding", encoding);
@@ -69,9 +69,9 @@ async fn decodes_every_encoding_with_any_chunk_size() {
         ("deflate", raw(&text)),
         ("zstd", zstd(&text, 23)),
     ] {
-        for piece in [1, 7, 4096, 1 << 20] {
-            let read = read_body(response(encoding, &body, piece), text.len()).await.unwrap();
-            assert!(read == text, "{encoding} in chunks of {piece}");
+        for chunk in [1, 7, 4096, 1 << 20] {
+            let read = read_body(response(encoding, &body, chunk), text.len()).await.unwrap();
+            assert!(read == text, "{encoding} in chunks of {chunk}");
         }
     }
     let two = [gzip(b"one "), gzip(b"two")].concat();
@@ -148,12 +148,12 @@ async fn corrupt_and_truncated_bodies_are_errors() {
     let read = async |encoding: Encoding, body: &[u8]| {
         read_body(response(encoding.as_str(), body, 100), 1 << 20).await
     };
-    for (encoding, whole) in
+    for (encoding, complete) in
         [(Gzip, gzip(&text)), (Deflate, zlib(&text)), (Deflate, raw(&text)), (Zstd, zstd(&text, 20))]
     {
-        for cut in [1, 9, whole.len() - 1] {
+        for cut in [1, 9, complete.len() - 1] {
             assert_eq!(
-                read(encoding, &whole[..whole.len() - cut]).await,
+                read(encoding, &complete[..complete.len() - cut]).await,
                 Err(Truncated(encoding).into()),
                 "{encoding} truncated by {cut}"
             );
@@ -170,8 +170,8 @@ async fn corrupt_and_truncated_bodies_are_errors() {
         assert_eq!(read(encoding, b"").await.unwrap(), "", "an empty body is accepted with any encoding");
     }
     for (encoding, mut wrong_sum, from_end) in [(Gzip, gzip(&text), 6), (Zstd, zstd(&text, 20), 2)] {
-        let at = wrong_sum.len() - from_end;
-        wrong_sum[at] ^= 1;
+        let offset = wrong_sum.len() - from_end;
+        wrong_sum[offset] ^= 1;
         assert_eq!(read(encoding, &wrong_sum).await, Err(Checksum(encoding).into()));
     }
 }
@@ -183,12 +183,12 @@ async fn decoder_is_reusable() {
         [(Encoding::Gzip, gzip(&text)), (Encoding::Deflate, zlib(&text)), (Encoding::Zstd, zstd(&text, 20))]
     {
         let mut decoder = net::Decoder::new(encoding);
-        let mut decode = |body: &[u8], room: usize| {
+        let mut decode = |body: &[u8], buffer_size: usize| {
             let mut decoded = Vec::new();
             decoder.reset();
-            decoder.feed::<DecodeError>(body, &mut vec![0; room], |piece| {
-                assert!(piece.len() <= room);
-                decoded.extend_from_slice(piece);
+            decoder.feed::<DecodeError>(body, &mut vec![0; buffer_size], |chunk| {
+                assert!(chunk.len() <= buffer_size);
+                decoded.extend_from_slice(chunk);
                 Ok(())
             })?;
             decoder.finish().map(|()| decoded)

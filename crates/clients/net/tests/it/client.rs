@@ -14,8 +14,8 @@ use tokio::sync::Notify;
 #[tokio::test]
 async fn sends_every_kind_of_credential() {
     let server = Server::plain(|_| ok("fine")).await;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("secret");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("secret");
     std::fs::write(&file, "from-file\n").unwrap();
     let file = file.to_str().unwrap();
     for (source, expected) in [
@@ -40,8 +40,8 @@ async fn sends_every_kind_of_credential() {
 #[tokio::test]
 async fn secret_file_is_reread_and_reported_if_missing() {
     let server = Server::plain(|_| ok("")).await;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("token");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("token");
     let client = client(&format!("bearer_token_file = \"{}\"", file.display()));
     let error = fetch(&client, &server.url("/")).await.unwrap_err();
     assert_eq!(error.step, Step::Credentials);
@@ -56,8 +56,8 @@ async fn secret_file_is_reread_and_reported_if_missing() {
 #[tokio::test]
 async fn empty_bearer_token_sends_no_header() {
     let server = Server::plain(|_| ok("")).await;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("token");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("token");
     std::fs::write(&file, "\n").unwrap();
     let file = file.to_str().unwrap();
     for (source, expected) in [
@@ -74,15 +74,15 @@ async fn empty_bearer_token_sends_no_header() {
 async fn request_and_url_credentials_override_configured_ones() {
     let server = Server::plain(|_| ok("")).await;
     let client = client("bearer_token = \"configured\"");
-    let mut own = get(&server.url("/"));
-    own.headers_mut().insert("authorization", "Own".parse().unwrap());
-    client.send(own).await.unwrap();
+    let mut request = get(&server.url("/"));
+    request.headers_mut().insert("authorization", "Own".parse().unwrap());
+    client.send(request).await.unwrap();
     assert_eq!(server.last().header("authorization"), Some("Own"));
     fetch(&client, &format!("http://me:p%40ss+@{}/x?y=1", server.address)).await.unwrap();
-    let asked = server.last();
-    assert_eq!(asked.header("authorization"), Some("Basic bWU6cEBzcys="));
+    let received = server.last();
+    assert_eq!(received.header("authorization"), Some("Basic bWU6cEBzcys="));
     assert_eq!(
-        (asked.uri.to_string().as_str(), asked.header("host")),
+        (received.uri.to_string().as_str(), received.header("host")),
         ("/x?y=1", Some(server.address.to_string().as_str()))
     );
 }
@@ -92,9 +92,9 @@ async fn configured_headers_are_added_to_each_request() {
     let server = Server::plain(|_| ok("")).await;
     let client = client("http_headers = { \"X-Scope-OrgID\" = [\"tenant\"], \"X-Two\" = [\"a\", \"b\"] }");
     fetch(&client, &server.url("/")).await.unwrap();
-    let asked = server.last();
-    assert_eq!(asked.header("x-scope-orgid"), Some("tenant"));
-    assert_eq!(asked.headers.get_all("x-two").iter().collect::<Vec<_>>(), ["a", "b"]);
+    let received = server.last();
+    assert_eq!(received.header("x-scope-orgid"), Some("tenant"));
+    assert_eq!(received.headers.get_all("x-two").iter().collect::<Vec<_>>(), ["a", "b"]);
 }
 
 #[tokio::test]
@@ -102,15 +102,16 @@ async fn same_host_redirect_keeps_credentials_on_any_port() {
     let other = Server::plain(|_| ok("there")).await;
     let target = other.url("/c");
     let server =
-        Server::plain(move |asked| redirect(if asked.uri.path() == "/a" { "/b" } else { &target })).await;
+        Server::plain(move |received| redirect(if received.uri.path() == "/a" { "/b" } else { &target }))
+            .await;
     let client = client("bearer_token = \"t\"\nhttp_headers = { \"X-Key\" = [\"k\"] }");
     assert_eq!(fetch(&client, &server.url("/a")).await.unwrap().1, "there");
-    for asked in [server.last(), other.last()] {
+    for received in [server.last(), other.last()] {
         assert_eq!(
-            (asked.header("authorization"), asked.header("x-key")),
+            (received.header("authorization"), received.header("x-key")),
             (Some("Bearer t"), Some("k")),
             "{}",
-            asked.uri
+            received.uri
         );
     }
     assert_eq!(server.last().uri.path(), "/b");
@@ -122,9 +123,10 @@ async fn cross_host_redirect_drops_credentials_permanently() {
     let to = back.clone();
     let other = Server::plain(move |_| redirect(&to.lock())).await;
     let target = format!("http://localhost:{}/elsewhere", other.address.port());
-    let server =
-        Server::plain(move |asked| if asked.uri.path() == "/a" { redirect(&target) } else { ok("back") })
-            .await;
+    let server = Server::plain(
+        move |received| if received.uri.path() == "/a" { redirect(&target) } else { ok("back") },
+    )
+    .await;
     *back.lock() = server.url("/b");
     let client = client("bearer_token = \"t\"\nhttp_headers = { \"X-Key\" = [\"k\"] }");
     let mut request = get(&server.url("/a"));
@@ -134,13 +136,13 @@ async fn cross_host_redirect_drops_credentials_permanently() {
     request.headers_mut().insert("cookie", "c=1".parse().unwrap());
     request.headers_mut().insert("accept", "text/plain".parse().unwrap());
     assert_eq!(client.send(request).await.unwrap().status(), 200);
-    for asked in [other.last(), server.last()] {
+    for received in [other.last(), server.last()] {
         for secret in ["authorization", "x-key", "x-own-key", "cookie"] {
-            assert_eq!(asked.header(secret), None, "{secret} at {}", asked.uri);
+            assert_eq!(received.header(secret), None, "{secret} at {}", received.uri);
         }
-        assert_eq!(asked.header("accept"), Some("text/plain"));
+        assert_eq!(received.header("accept"), Some("text/plain"));
     }
-    let first = server.asked.lock()[0].clone();
+    let first = server.requests.lock()[0].clone();
     assert_eq!((first.header("authorization"), first.header("x-own-key")), (Some("Bearer t"), Some("own")));
     assert_eq!(server.last().uri.path(), "/b");
 }
@@ -162,7 +164,7 @@ async fn redirects_can_be_disabled_and_are_limited() {
     let error = fetch(&client(""), &server.url("/")).await.unwrap_err();
     assert_eq!((error.step, &*error.cause), (Step::Redirect, "stopped after 10 redirects (redirect loop)"));
     assert_eq!(server.count(), 11, "ten requests, as in Go");
-    let endless = Server::plain(|asked| redirect(&format!("{}x", asked.uri.path()))).await;
+    let endless = Server::plain(|received| redirect(&format!("{}x", received.uri.path()))).await;
     let error = fetch(&client(""), &endless.url("/?token=hunter2")).await.unwrap_err();
     assert_eq!(&*error.cause, "stopped after 10 redirects");
     assert!(!error.to_string().contains("hunter2"));
@@ -175,10 +177,10 @@ async fn redirects_reuse_connection() {
     tokio::spawn(async move {
         let (mut socket, _) = listener.accept().await.unwrap();
         let mut head = [0; 4096];
-        for (head_of_answer, body) in [("302 Found\r\nlocation: /there", "moved"), ("200 OK", "there")] {
+        for (response_head, body) in [("302 Found\r\nlocation: /there", "moved"), ("200 OK", "there")] {
             assert!(socket.read(&mut head).await.unwrap() > 0);
             socket
-                .write_all(format!("HTTP/1.1 {head_of_answer}\r\ncontent-length: 5\r\n\r\n").as_bytes())
+                .write_all(format!("HTTP/1.1 {response_head}\r\ncontent-length: 5\r\n\r\n").as_bytes())
                 .await
                 .unwrap();
             // Send the body after the head, but well within the drain timeout.
@@ -196,10 +198,10 @@ async fn redirected_post_becomes_get_except_for_307() {
     for (code, method, body, content_type) in
         [(302, "GET", "", None), (307, "POST", "payload", Some("text/plain"))]
     {
-        let server = Server::plain(move |asked| {
-            let mut answer = redirect("/b");
-            *answer.status_mut() = http::StatusCode::from_u16(code).unwrap();
-            if asked.uri.path() == "/a" { answer } else { ok("") }
+        let server = Server::plain(move |received| {
+            let mut response = redirect("/b");
+            *response.status_mut() = http::StatusCode::from_u16(code).unwrap();
+            if received.uri.path() == "/a" { response } else { ok("") }
         })
         .await;
         let request = http::Request::post(server.url("/a"))
@@ -207,10 +209,10 @@ async fn redirected_post_becomes_get_except_for_307() {
             .body("payload".into())
             .unwrap();
         client("").send(request).await.unwrap();
-        let asked = server.asked.lock().clone();
-        assert_eq!((asked[0].method.as_str(), &asked[0].body[..]), ("POST", &b"payload"[..]));
-        assert_eq!((asked[1].method.as_str(), &asked[1].body[..]), (method, body.as_bytes()), "{code}");
-        assert_eq!(asked[1].header("content-type"), content_type, "{code}");
+        let received = server.requests.lock().clone();
+        assert_eq!((received[0].method.as_str(), &received[0].body[..]), ("POST", &b"payload"[..]));
+        assert_eq!((received[1].method.as_str(), &received[1].body[..]), (method, body.as_bytes()), "{code}");
+        assert_eq!(received[1].header("content-type"), content_type, "{code}");
     }
 }
 
@@ -243,7 +245,7 @@ async fn disabled_keep_alive_sends_connection_close() {
 #[tokio::test]
 async fn connections_above_pool_limit_are_closed() {
     let server = Server::plain(|_| ok("x")).await;
-    let bounded = |max_kept| client_with("", ClientOptions { max_kept, ..ClientOptions::default() });
+    let bounded = |max_pooled| client_with("", ClientOptions { max_pooled, ..ClientOptions::default() });
     assert_eq!(connections(&bounded(0), &server, 3).await, 3);
     assert_eq!(connections(&bounded(1), &server, 3).await, 4);
 }
@@ -263,21 +265,21 @@ async fn idle_connection_closes_after_five_minutes() {
 
 /// Starts a server that responds once per connection and closes it at the second request. Returns its URL and
 /// a connection counter.
-async fn forgetful() -> (String, Arc<AtomicUsize>) {
+async fn single_response_server() -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     let count = Arc::new(AtomicUsize::new(0));
-    let seen = count.clone();
+    let counter = count.clone();
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
-            seen.fetch_add(1, Ordering::SeqCst);
-            tokio::spawn(answer_once(socket));
+            counter.fetch_add(1, Ordering::SeqCst);
+            tokio::spawn(respond_once(socket));
         }
     });
     (url, count)
 }
 
-async fn answer_once(mut socket: TcpStream) {
+async fn respond_once(mut socket: TcpStream) {
     let mut head = [0; 4096];
     if socket.read(&mut head).await.is_ok_and(|read| read > 0) {
         let _ = socket.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").await;
@@ -287,7 +289,7 @@ async fn answer_once(mut socket: TcpStream) {
 
 #[tokio::test]
 async fn read_only_request_is_retried_on_stale_connection() {
-    let (url, count) = forgetful().await;
+    let (url, count) = single_response_server().await;
     let client = client("");
     for number in 1..=3 {
         assert_eq!(fetch(&client, &url).await.unwrap().1, "ok");
@@ -304,9 +306,9 @@ async fn idle_connection_with_eof_or_data_is_not_reused() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
         let client = client("");
-        let (answer_read, connection_spoilt) = (Notify::new(), Notify::new());
+        let (response_read, connection_invalidated) = (Notify::new(), Notify::new());
         let server = async {
-            let mut kept = Vec::new();
+            let mut sockets = Vec::new();
             for _ in 0..2 {
                 let (mut socket, _) = listener.accept().await.unwrap();
                 let mut head = [0; 4096];
@@ -314,23 +316,23 @@ async fn idle_connection_with_eof_or_data_is_not_reused() {
                 socket.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").await.unwrap();
                 // Wait until the response is read, because data that arrives with it would be detected
                 // immediately.
-                answer_read.notified().await;
+                response_read.notified().await;
                 socket.write_all(after.as_bytes()).await.unwrap();
                 if !after.is_empty() {
-                    kept.push(socket);
+                    sockets.push(socket);
                 }
-                connection_spoilt.notify_one();
+                connection_invalidated.notify_one();
             }
         };
         let posts = async {
             for _ in 0..2 {
-                let answer =
+                let response =
                     client.send(http::Request::post(&url).body("payload".into()).unwrap()).await.unwrap();
-                assert_eq!(net::read_body(answer, 10).await.unwrap(), "ok");
+                assert_eq!(net::read_body(response, 10).await.unwrap(), "ok");
                 // Let the connection return to the pool.
                 tokio::time::sleep(Duration::from_millis(20)).await;
-                answer_read.notify_one();
-                connection_spoilt.notified().await;
+                response_read.notify_one();
+                connection_invalidated.notified().await;
                 // Allow time for delivery over loopback.
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -343,9 +345,9 @@ async fn idle_connection_with_eof_or_data_is_not_reused() {
 async fn response_body_outlives_client() {
     let server = Server::plain(|_| ok("still here")).await;
     let client = client("");
-    let answer = client.send(get(&server.url("/"))).await.unwrap();
+    let response = client.send(get(&server.url("/"))).await.unwrap();
     drop(client);
-    assert_eq!(net::read_body(answer, 100).await.unwrap(), "still here");
+    assert_eq!(net::read_body(response, 100).await.unwrap(), "still here");
 }
 
 #[tokio::test]
@@ -430,8 +432,8 @@ async fn supports_ipv6_zone() {
         };
         let client = client("");
         let url = format!("http://[::1{zone}]:{port}/");
-        let (head, answer) = tokio::join!(server, fetch(&client, &url));
-        assert_eq!(answer.unwrap().1, "ok");
+        let (head, response) = tokio::join!(server, fetch(&client, &url));
+        assert_eq!(response.unwrap().1, "ok");
         assert!(head.contains(&format!("host: [::1]:{port}\r\n")), "{head}");
     }
 }

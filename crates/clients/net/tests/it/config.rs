@@ -171,7 +171,7 @@ fn cloud_auth_secrets_are_redacted() {
 #[test]
 fn allows_at_most_one_authentication_method() {
     let message = "at most one of sigv4, azuread, google_iam, basic_auth, oauth2, bearer_token & bearer_token_file must be configured";
-    for (clouds, http, is_good) in [
+    for (clouds, http, is_valid) in [
         ("", "basic_auth {\n}", true),
         ("sigv4 {\n}", "", true),
         ("sigv4 {\n}\ngoogle_iam {\n}", "", false),
@@ -181,7 +181,7 @@ fn allows_at_most_one_authentication_method() {
         ("google_iam {\n}", "authorization {\n}", false),
     ] {
         let result = cloud(clouds).unwrap().check_with(&decode(http).unwrap());
-        assert_eq!(result, if is_good { Ok(()) } else { Err(message.to_owned()) }, "{clouds} {http}");
+        assert_eq!(result, if is_valid { Ok(()) } else { Err(message.to_owned()) }, "{clouds} {http}");
     }
 }
 

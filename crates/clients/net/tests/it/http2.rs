@@ -18,35 +18,35 @@ use tokio::net::TcpListener;
 use tokio::sync::Barrier;
 
 /// A timeout longer than any test needs, so that a hang fails the test.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-fn trusting(ca: &Authority) -> Client {
+fn client_trusting(ca: &Authority) -> Client {
     client(&format!("tls_config {{\nca_pem = {}\n}}", quoted(&ca.pem)))
 }
 
 #[tokio::test]
 async fn requests_above_stream_limit_open_more_connections() {
-    const ALLOWED: u32 = 2;
-    const AT_ONCE: usize = 9;
+    const MAX_STREAMS: u32 = 2;
+    const CONCURRENCY: usize = 9;
     let ca = Authority::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://{}/", listener.local_addr().unwrap());
     let acceptor = ca.acceptor("127.0.0.1", None);
     let connections = Arc::new(AtomicUsize::new(0));
-    let together = Arc::new(Barrier::new(AT_ONCE));
-    let seen = connections.clone();
+    let barrier = Arc::new(Barrier::new(CONCURRENCY));
+    let counter = connections.clone();
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
-            seen.fetch_add(1, Ordering::SeqCst);
+            counter.fetch_add(1, Ordering::SeqCst);
             let acceptor = acceptor.clone();
-            let together = together.clone();
+            let barrier = barrier.clone();
             tokio::spawn(async move {
                 let socket = acceptor.accept(socket).await.unwrap();
                 let service = service_fn(|request: Request<hyper::body::Incoming>| {
-                    let together = together.clone();
+                    let barrier = barrier.clone();
                     async move {
                         if request.uri().path() == "/slow" {
-                            together.wait().await; // respond only after all requests have arrived
+                            barrier.wait().await; // respond only after all requests have arrived
                         }
                         Ok::<_, Infallible>(Response::new(Full::<Bytes>::from("x")))
                     }
@@ -54,24 +54,24 @@ async fn requests_above_stream_limit_open_more_connections() {
                 let mut builder = http2::Builder::new(TokioExecutor::new());
                 drop(
                     builder
-                        .max_concurrent_streams(ALLOWED)
+                        .max_concurrent_streams(MAX_STREAMS)
                         .serve_connection(TokioIo::new(socket), service)
                         .await,
                 );
             });
         }
     });
-    let client = trusting(&ca);
+    let client = client_trusting(&ca);
     let fetch = async |path: &str| {
         net::read_body(client.send(get(&format!("{url}{path}"))).await.unwrap(), 10).await.unwrap()
     };
     fetch("quick").await; // lets the server's settings arrive
     for _ in 0..2 {
-        let all = futures_util::future::join_all((0..AT_ONCE).map(|_| fetch("slow")));
-        assert_eq!(tokio::time::timeout(PATIENCE, all).await.unwrap().len(), AT_ONCE);
+        let all = futures_util::future::join_all((0..CONCURRENCY).map(|_| fetch("slow")));
+        assert_eq!(tokio::time::timeout(TEST_TIMEOUT, all).await.unwrap().len(), CONCURRENCY);
         fetch("quick").await;
     }
-    assert!(connections.load(Ordering::SeqCst) <= 1 + AT_ONCE, "the second round reuses the connections");
+    assert!(connections.load(Ordering::SeqCst) <= 1 + CONCURRENCY, "the second round reuses the connections");
 }
 
 const HEADERS: u8 = 1;
@@ -82,7 +82,7 @@ const GOAWAY: u8 = 7;
 // Error codes (RFC 9113, 7).
 const NO_ERROR: u32 = 0;
 const INTERNAL_ERROR: u32 = 2;
-const REFUSED_STREAM: u32 = 7;
+const REJECTED_STREAM: u32 = 7;
 const ENHANCE_YOUR_CALM: u32 = 11;
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
@@ -122,41 +122,41 @@ type Frames = fn(u32) -> Vec<u8>;
 
 /// Posts twice to a server that responds on each connection with these frames and then closes it. Returns the
 /// result of the second request.
-async fn second_post(answers: &'static [&'static [Frames]]) -> Result<u16, Error> {
+async fn second_post(responses: &'static [&'static [Frames]]) -> Result<u16, Error> {
     let ca = Authority::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://{}/", listener.local_addr().unwrap());
     let acceptor = ca.acceptor("127.0.0.1", None);
     tokio::spawn(async move {
-        for answers in answers {
+        for responses in responses {
             let (socket, _) = listener.accept().await.unwrap();
             let mut socket = acceptor.accept(socket).await.unwrap();
             socket.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
             socket.read_exact(&mut [0; 24]).await.unwrap(); // the preface
-            for answer in *answers {
+            for response in *responses {
                 let stream = next_request(&mut socket).await.unwrap();
-                socket.write_all(&answer(stream)).await.unwrap();
+                socket.write_all(&response(stream)).await.unwrap();
             }
             socket.shutdown().await.unwrap();
         }
     });
-    let client = trusting(&ca);
+    let client = client_trusting(&ca);
     let post = async || {
         client
             .send(Request::post(&url).body("payload".into()).unwrap())
             .await
-            .map(|answer| answer.status().as_u16())
+            .map(|response| response.status().as_u16())
     };
     let both = async {
         assert_eq!(post().await.unwrap(), 200);
         post().await
     };
-    tokio::time::timeout(PATIENCE, both).await.unwrap()
+    tokio::time::timeout(TEST_TIMEOUT, both).await.unwrap()
 }
 
 #[tokio::test]
 async fn unprocessed_request_is_retried() {
-    assert_eq!(second_post(&[&[ok, |stream| reset(stream, REFUSED_STREAM), ok]]).await.unwrap(), 200);
+    assert_eq!(second_post(&[&[ok, |stream| reset(stream, REJECTED_STREAM), ok]]).await.unwrap(), 200);
     assert_eq!(second_post(&[&[ok, |stream| go_away(stream - 2, NO_ERROR)], &[ok]]).await.unwrap(), 200);
     assert_eq!(
         second_post(&[&[ok, |stream| go_away(stream - 2, ENHANCE_YOUR_CALM)], &[ok]]).await.unwrap(),
@@ -186,5 +186,5 @@ async fn request_fails_when_pings_time_out() {
     let client = crate::support::client_with("", options);
     let response = client.send(get(&format!("http://{}/", listener.local_addr().unwrap())));
     // With the default pings, the request would take 75 s.
-    assert!(tokio::time::timeout(PATIENCE, response).await.unwrap().is_err());
+    assert!(tokio::time::timeout(TEST_TIMEOUT, response).await.unwrap().is_err());
 }

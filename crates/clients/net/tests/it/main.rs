@@ -2,15 +2,15 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
-mod answers;
 mod body;
 mod client;
 mod config;
 mod http2;
+mod internal;
 mod mutual;
 mod oauth2;
-mod own;
 mod proxy;
+mod responses;
 mod server;
 mod sigv4;
 mod sockets;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::support::{Answer, Asked, Authority, Server, client, fetch, ok, quoted, status};
+use crate::support::{Authority, MockResponse, RecordedRequest, Server, client, fetch, ok, quoted, status};
 use net::Step;
 
 fn source(tokens: &Server) -> String {
@@ -15,7 +15,7 @@ fn source(tokens: &Server) -> String {
     )
 }
 
-fn numbered(expires_in: u32) -> impl Fn(&Asked) -> Answer {
+fn numbered_tokens(expires_in: u32) -> impl Fn(&RecordedRequest) -> MockResponse {
     let count = AtomicUsize::new(0);
     move |_| {
         let number = count.fetch_add(1, Ordering::SeqCst);
@@ -27,22 +27,28 @@ fn numbered(expires_in: u32) -> impl Fn(&Asked) -> Answer {
 
 #[tokio::test]
 async fn concurrent_requests_share_one_token() {
-    let tokens = Server::plain(numbered(3600)).await;
+    let tokens = Server::plain(numbered_tokens(3600)).await;
     let server = Server::plain(|_| ok("")).await;
     let client = client(&source(&tokens));
     let url = server.url("/");
     let all = futures_util::future::join_all((0..8).map(|_| fetch(&client, &url))).await;
     assert!(all.iter().all(Result::is_ok));
-    assert!(server.asked.lock().iter().all(|asked| asked.header("authorization") == Some("Bearer token-0")));
+    assert!(
+        server
+            .requests
+            .lock()
+            .iter()
+            .all(|request| request.header("authorization") == Some("Bearer token-0"))
+    );
     assert_eq!(tokens.count(), 1);
-    let asked = tokens.last();
-    assert_eq!(asked.header("authorization"), Some("Basic aWQ6aHVudGVyMislMjY="), "id:hunter2+%26");
-    assert_eq!(&asked.body[..], b"grant_type=client_credentials&scope=a+b&audience=us");
+    let request = tokens.last();
+    assert_eq!(request.header("authorization"), Some("Basic aWQ6aHVudGVyMislMjY="), "id:hunter2+%26");
+    assert_eq!(&request.body[..], b"grant_type=client_credentials&scope=a+b&audience=us");
 }
 
 #[tokio::test]
 async fn token_is_renewed_shortly_before_expiry() {
-    let tokens = Server::plain(numbered(3600)).await;
+    let tokens = Server::plain(numbered_tokens(3600)).await;
     let server = Server::plain(|_| ok("")).await;
     let client = client(&source(&tokens));
     // Real time also passes, so leave a margin on both sides of the renewal.
@@ -57,10 +63,10 @@ async fn token_is_renewed_shortly_before_expiry() {
 
 #[tokio::test]
 async fn rotated_secret_triggers_new_token() {
-    let tokens = Server::plain(numbered(3600)).await;
+    let tokens = Server::plain(numbered_tokens(3600)).await;
     let server = Server::plain(|_| ok("")).await;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("secret");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("secret");
     let url = tokens.url("/");
     let path = file.display();
     let client = client(&format!(
@@ -68,7 +74,7 @@ async fn rotated_secret_triggers_new_token() {
     ));
     let error = fetch(&client, &server.url("/")).await.unwrap_err();
     assert!(error.cause.contains("oauth2.client_secret_file: cannot read"), "{error}");
-    for (secret, token, asked) in
+    for (secret, token, request) in
         [("one", "Bearer token-0", "Basic aWQ6b25l"), ("other", "Bearer token-1", "Basic aWQ6b3RoZXI=")]
     {
         std::fs::write(&file, secret).unwrap();
@@ -76,15 +82,15 @@ async fn rotated_secret_triggers_new_token() {
             fetch(&client, &server.url("/")).await.unwrap();
             assert_eq!(server.last().header("authorization"), Some(token));
         }
-        assert_eq!(tokens.last().header("authorization"), Some(asked));
+        assert_eq!(tokens.last().header("authorization"), Some(request));
     }
 }
 
 #[tokio::test]
 async fn token_requests_use_separate_tls_and_proxy_settings() {
     let ca = Authority::new();
-    let tokens = Server::tls(ca.acceptor("127.0.0.1", None), numbered(60)).await;
-    let proxy = Server::plain(numbered(60)).await;
+    let tokens = Server::tls(ca.acceptor("127.0.0.1", None), numbered_tokens(60)).await;
+    let proxy = Server::plain(numbered_tokens(60)).await;
     let server = Server::plain(|_| ok("")).await;
     let with = |url: &str, more: &str| {
         client(&format!(
@@ -106,10 +112,10 @@ async fn token_requests_use_separate_tls_and_proxy_settings() {
 
 #[tokio::test]
 async fn falls_back_to_credentials_in_body() {
-    let refused = Arc::new(AtomicUsize::new(0));
-    let count = refused.clone();
-    let tokens = Server::plain(move |asked| {
-        if asked.body.windows(10).any(|part| part == b"client_id=") {
+    let rejected = Arc::new(AtomicUsize::new(0));
+    let count = rejected.clone();
+    let tokens = Server::plain(move |request| {
+        if request.body.windows(10).any(|part| part == b"client_id=") {
             return ok("{\"access_token\":\"t\",\"expires_in\":\"11\"}");
         }
         count.fetch_add(1, Ordering::SeqCst);
@@ -123,7 +129,7 @@ async fn falls_back_to_credentials_in_body() {
     tokio::time::advance(Duration::from_secs(2)).await;
     tokio::time::resume();
     fetch(&client, &server.url("/")).await.unwrap();
-    assert_eq!(refused.load(Ordering::SeqCst), 1, "the fallback is remembered");
+    assert_eq!(rejected.load(Ordering::SeqCst), 1, "the fallback is remembered");
     assert!(String::from_utf8_lossy(&tokens.last().body).ends_with("client_id=id&client_secret=hunter2+%26"));
 }
 
@@ -145,7 +151,7 @@ async fn token_error_does_not_leak_secrets() {
 
 #[tokio::test]
 async fn endpoint_params_override_grant_type() {
-    let tokens = Server::plain(numbered(3600)).await;
+    let tokens = Server::plain(numbered_tokens(3600)).await;
     let server = Server::plain(|_| ok("")).await;
     let source = source(&tokens).replace("audience = \"us\"", "grant_type = \"password\"");
     fetch(&client(&source), &server.url("/")).await.unwrap();

@@ -17,22 +17,26 @@ type Heads = Arc<Mutex<Vec<String>>>;
 
 /// Starts a proxy that responds to CONNECT with `status` and, for 200, tunnels to `target`. Returns its
 /// address and the request heads that it received.
-async fn tunnelling(status: &'static str, target: SocketAddr, tls: Option<TlsAcceptor>) -> (String, Heads) {
+async fn connect_proxy(
+    status: &'static str,
+    target: SocketAddr,
+    tls: Option<TlsAcceptor>,
+) -> (String, Heads) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let heads = Heads::default();
-    let seen = heads.clone();
+    let recorded = heads.clone();
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
-            let seen = seen.clone();
+            let recorded = recorded.clone();
             let tls = tls.clone();
             tokio::spawn(async move {
                 match tls {
-                    None => tunnel(socket, status, target, &seen).await,
+                    None => tunnel(socket, status, target, &recorded).await,
                     Some(tls) => {
                         if let Ok(socket) = tls.accept(socket).await {
                             assert_eq!(socket.get_ref().1.alpn_protocol(), Some(&b"http/1.1"[..]));
-                            tunnel(socket, status, target, &seen).await;
+                            tunnel(socket, status, target, &recorded).await;
                         }
                     }
                 }
@@ -42,7 +46,12 @@ async fn tunnelling(status: &'static str, target: SocketAddr, tls: Option<TlsAcc
     (address, heads)
 }
 
-async fn tunnel<I: AsyncRead + AsyncWrite + Unpin>(io: I, status: &str, target: SocketAddr, seen: &Heads) {
+async fn tunnel<I: AsyncRead + AsyncWrite + Unpin>(
+    io: I,
+    status: &str,
+    target: SocketAddr,
+    recorded: &Heads,
+) {
     let mut io = BufReader::new(io);
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
@@ -50,7 +59,7 @@ async fn tunnel<I: AsyncRead + AsyncWrite + Unpin>(io: I, status: &str, target: 
             return;
         }
     }
-    seen.lock().push(head);
+    recorded.lock().push(head);
     io.write_all(format!("HTTP/1.1 {status}\r\nVia: test\r\n\r\n").as_bytes()).await.unwrap();
     io.flush().await.unwrap();
     if status.starts_with("200") {
@@ -60,47 +69,47 @@ async fn tunnel<I: AsyncRead + AsyncWrite + Unpin>(io: I, status: &str, target: 
 
 /// Starts a SOCKS proxy that requires `login`, if given, and always connects to `target`. Returns its address
 /// and the requested destinations.
-async fn socks(target: SocketAddr, login: Option<(&'static str, &'static str)>) -> (String, Heads) {
+async fn socks_proxy(target: SocketAddr, login: Option<(&'static str, &'static str)>) -> (String, Heads) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let asked = Heads::default();
-    let seen = asked.clone();
+    let destinations = Heads::default();
+    let recorded = destinations.clone();
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
-            let seen = seen.clone();
-            tokio::spawn(async move { socks_session(socket, target, login, &seen).await });
+            let recorded = recorded.clone();
+            tokio::spawn(async move { socks_session(socket, target, login, &recorded).await });
         }
     });
-    (address, asked)
+    (address, destinations)
 }
 
 async fn socks_session(
     mut io: TcpStream,
     target: SocketAddr,
     login: Option<(&str, &str)>,
-    seen: &Heads,
+    recorded: &Heads,
 ) -> Option<()> {
-    let methods = counted(&mut io, 1).await?;
+    let methods = read_length_prefixed(&mut io, 1).await?;
     let method = if login.is_some() { 2 } else { 0 };
     io.write_all(&[5, if methods.contains(&method) { method } else { 0xff }]).await.ok()?;
     if let Some((user, password)) = login {
-        let given = (counted(&mut io, 1).await?, counted(&mut io, 0).await?);
-        let is_good = given == (user.as_bytes().to_vec(), password.as_bytes().to_vec());
-        io.write_all(&[1, u8::from(!is_good)]).await.ok()?;
-        if !is_good {
+        let credentials = (read_length_prefixed(&mut io, 1).await?, read_length_prefixed(&mut io, 0).await?);
+        let is_valid = credentials == (user.as_bytes().to_vec(), password.as_bytes().to_vec());
+        io.write_all(&[1, u8::from(!is_valid)]).await.ok()?;
+        if !is_valid {
             return None;
         }
     }
-    let name = counted(&mut io, 4).await?;
+    let name = read_length_prefixed(&mut io, 4).await?;
     let port = io.read_u16().await.ok()?;
-    seen.lock().push(format!("{}:{port}", String::from_utf8(name).unwrap()));
+    recorded.lock().push(format!("{}:{port}", String::from_utf8(name).unwrap()));
     io.write_all(&[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]).await.ok()?;
     drop(copy_bidirectional(&mut io, &mut TcpStream::connect(target).await.ok()?).await);
     None
 }
 
 /// Skips `skipped` bytes, then reads a length-prefixed field.
-async fn counted(io: &mut TcpStream, skipped: usize) -> Option<Vec<u8>> {
+async fn read_length_prefixed(io: &mut TcpStream, skipped: usize) -> Option<Vec<u8>> {
     io.read_exact(&mut vec![0; skipped]).await.ok()?;
     let mut data = vec![0; usize::from(io.read_u8().await.ok()?)];
     io.read_exact(&mut data).await.ok()?;
@@ -109,22 +118,22 @@ async fn counted(io: &mut TcpStream, skipped: usize) -> Option<Vec<u8>> {
 
 #[tokio::test]
 async fn plain_request_is_forwarded_with_absolute_url_and_credentials() {
-    let proxy = Server::plain(|asked| ok(&asked.uri.to_string())).await;
+    let proxy = Server::plain(|request| ok(&request.uri.to_string())).await;
     let client =
         client(&format!("proxy_url = \"http://me:hunter2@{}\"\nbearer_token = \"t\"", proxy.address));
-    let (_, seen) = fetch(&client, "http://target.invalid:9100/metrics?a=b").await.unwrap();
-    assert_eq!(seen, "http://target.invalid:9100/metrics?a=b");
-    let asked = proxy.last();
-    assert_eq!(asked.header("proxy-authorization"), Some("Basic bWU6aHVudGVyMg=="));
-    assert_eq!(asked.header("host"), Some("target.invalid:9100"));
-    assert_eq!(asked.header("authorization"), Some("Bearer t"));
+    let (_, recorded) = fetch(&client, "http://target.invalid:9100/metrics?a=b").await.unwrap();
+    assert_eq!(recorded, "http://target.invalid:9100/metrics?a=b");
+    let request = proxy.last();
+    assert_eq!(request.header("proxy-authorization"), Some("Basic bWU6aHVudGVyMg=="));
+    assert_eq!(request.header("host"), Some("target.invalid:9100"));
+    assert_eq!(request.header("authorization"), Some("Bearer t"));
 }
 
 #[tokio::test]
 async fn tls_is_tunneled_and_proxy_credentials_stay_with_proxy() {
     let ca = Authority::new();
     let server = Server::tls(ca.acceptor("target.invalid", None), |_| ok("inside")).await;
-    let (proxy, heads) = tunnelling("200 OK", server.address, None).await;
+    let (proxy, heads) = connect_proxy("200 OK", server.address, None).await;
     let source = format!(
         "proxy_url = \"http://me:hunter2@{proxy}\"\nproxy_connect_header = {{ \"X-Via\" = [\"us\"] }}\ntls_config {{\n ca_pem = {}\n}}",
         quoted(&ca.pem)
@@ -139,10 +148,10 @@ async fn tls_is_tunneled_and_proxy_credentials_stay_with_proxy() {
         head.contains("proxy-authorization: Basic bWU6aHVudGVyMg==\r\n") && head.contains("x-via: us\r\n"),
         "{head}"
     );
-    let asked = server.last();
-    assert_eq!((asked.header("proxy-authorization"), asked.header("x-via")), (None, None));
+    let request = server.last();
+    assert_eq!((request.header("proxy-authorization"), request.header("x-via")), (None, None));
     assert_eq!(
-        asked.version,
+        request.version,
         http::Version::HTTP_2,
         "the protocol inside the tunnel is negotiated with the server"
     );
@@ -151,27 +160,28 @@ async fn tls_is_tunneled_and_proxy_credentials_stay_with_proxy() {
 #[tokio::test]
 async fn connects_to_proxy_over_tls() {
     let ca = Authority::new();
-    let forwarding = Server::tls(ca.acceptor("127.0.0.1", None), |asked| ok(&asked.uri.to_string())).await;
+    let forwarding =
+        Server::tls(ca.acceptor("127.0.0.1", None), |request| ok(&request.uri.to_string())).await;
     let tls = format!("tls_config {{\n ca_pem = {}\n}}", quoted(&ca.pem));
     let plain = client(&format!("proxy_url = \"https://me:hunter2@{}\"\n{tls}", forwarding.address));
     assert_eq!(fetch(&plain, "http://target.invalid/x").await.unwrap().1, "http://target.invalid/x");
-    let asked = forwarding.last();
+    let request = forwarding.last();
     assert_eq!(
-        (asked.header("proxy-authorization"), asked.version),
+        (request.header("proxy-authorization"), request.version),
         (Some("Basic bWU6aHVudGVyMg=="), http::Version::HTTP_11)
     );
 
     let server = Server::tls(ca.acceptor("target.invalid", None), |_| ok("inside")).await;
-    let (proxy, heads) = tunnelling("200 OK", server.address, Some(ca.acceptor("127.0.0.1", None))).await;
+    let (proxy, heads) = connect_proxy("200 OK", server.address, Some(ca.acceptor("127.0.0.1", None))).await;
     let tunnelled = client(&format!("proxy_url = \"https://{proxy}\"\n{tls}"));
     assert_eq!(fetch(&tunnelled, "https://target.invalid/").await.unwrap().1, "inside");
     assert!(heads.lock()[0].starts_with("CONNECT target.invalid:443 "));
 
-    let stranger = client(&format!(
+    let untrusting = client(&format!(
         "proxy_url = \"https://{proxy}\"\ntls_config {{\n ca_pem = {}\n}}",
         quoted(&Authority::new().pem)
     ));
-    let error = fetch(&stranger, "https://target.invalid/").await.unwrap_err();
+    let error = fetch(&untrusting, "https://target.invalid/").await.unwrap_err();
     assert_eq!(error.step, Step::Tls);
     assert!(error.cause.starts_with(&format!("proxy {proxy}: invalid peer certificate")), "{error}");
 }
@@ -179,9 +189,9 @@ async fn connects_to_proxy_over_tls() {
 #[tokio::test]
 async fn socks_proxy_receives_host_name_and_credentials() {
     let ca = Authority::new();
-    let plain = Server::plain(|asked| ok(&asked.uri.to_string())).await;
+    let plain = Server::plain(|request| ok(&request.uri.to_string())).await;
     let tls = Server::tls(ca.acceptor("target.invalid", None), |_| ok("inside")).await;
-    let (proxy, asked) = socks(plain.address, Some(("me", "p@ss"))).await;
+    let (proxy, request) = socks_proxy(plain.address, Some(("me", "p@ss"))).await;
     let client =
         client_with(&format!("proxy_url = \"socks5://me:p%40ss@{proxy}\""), ClientOptions::default());
     assert_eq!(
@@ -190,7 +200,7 @@ async fn socks_proxy_receives_host_name_and_credentials() {
         "the request is the same as without a proxy"
     );
     assert_eq!(plain.last().header("proxy-authorization"), None);
-    let (proxy, also_asked) = socks(tls.address, None).await;
+    let (proxy, tls_destinations) = socks_proxy(tls.address, None).await;
     let source =
         format!("proxy_url = \"socks5h://{proxy}\"\ntls_config {{\n ca_pem = {}\n}}", quoted(&ca.pem));
     assert_eq!(
@@ -198,22 +208,22 @@ async fn socks_proxy_receives_host_name_and_credentials() {
         "inside"
     );
     assert_eq!(
-        (asked.lock()[0].as_str(), also_asked.lock()[0].as_str()),
+        (request.lock()[0].as_str(), tls_destinations.lock()[0].as_str()),
         ("target.invalid:80", "target.invalid:8443")
     );
 }
 
 #[tokio::test]
 async fn proxy_failure_reports_failed_step() {
-    let nowhere = ([127, 0, 0, 1], 1).into();
-    let (proxy, _) = tunnelling("407 Proxy Authentication Required", nowhere, None).await;
+    let unreachable = ([127, 0, 0, 1], 1).into();
+    let (proxy, _) = connect_proxy("407 Proxy Authentication Required", unreachable, None).await;
     let error =
         fetch(&client(&format!("proxy_url = \"http://me:hunter2@{proxy}\"")), "https://target.invalid/")
             .await
             .unwrap_err();
     assert_eq!(error.step, Step::Proxy);
     assert_eq!(&*error.cause, "CONNECT request failed: HTTP/1.1 407 Proxy Authentication Required");
-    let (proxy, _) = socks(nowhere, Some(("me", "other"))).await;
+    let (proxy, _) = socks_proxy(unreachable, Some(("me", "other"))).await;
     let error =
         fetch(&client(&format!("proxy_url = \"socks5://me:hunter2@{proxy}\"")), "http://target.invalid/")
             .await
@@ -243,7 +253,7 @@ async fn no_proxy_hosts_connect_directly() {
 async fn environment_proxy_requires_proxy_from_environment() {
     let proxy = Server::plain(|_| ok("by proxy")).await;
     let address = proxy.address.to_string();
-    let environment = Environment::of([("http_proxy", &address), ("NO_PROXY", "spared.invalid")]);
+    let environment = Environment::from_pairs([("http_proxy", &address), ("NO_PROXY", "spared.invalid")]);
     let with = |source: &str| {
         client_with(source, ClientOptions { environment: environment.clone(), ..ClientOptions::default() })
     };

@@ -3,16 +3,16 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::{Answer, Asked, Server, config, fetch, ok, redirect, status};
+use crate::support::{MockResponse, RecordedRequest, Server, config, fetch, ok, redirect, status};
 use net::{Client, ClientOptions, CloudAuthConfig, Environment, Error, HttpClientConfig, Step};
 
 /// Creates a client with the arguments of this `sigv4` block.
-fn signing(block: &str, variables: &[(&str, &str)]) -> Client {
+fn signing_client(block: &str, variables: &[(&str, &str)]) -> Client {
     let cloud: CloudAuthConfig =
         syntax::decode_str(&format!("sigv4 {{\n{block}\n}}"), &syntax::Scope::new()).unwrap();
     let mut all = [("", ""); 8];
     all[..variables.len()].copy_from_slice(variables);
-    let options = ClientOptions { environment: Environment::of(all), ..ClientOptions::default() };
+    let options = ClientOptions { environment: Environment::from_pairs(all), ..ClientOptions::default() };
     Client::with_cloud_auth(&HttpClientConfig::default(), &cloud, options).unwrap()
 }
 
@@ -22,8 +22,8 @@ async fn receiver() -> Server {
 }
 
 /// Returns the access key that a request was signed with, and the signature's region and service.
-fn signed(asked: &Asked) -> (String, String) {
-    let header = asked.header("authorization").unwrap_or("none at all");
+fn signature_scope(request: &RecordedRequest) -> (String, String) {
+    let header = request.header("authorization").unwrap_or("none at all");
     let credential = header
         .strip_prefix("AWS4-HMAC-SHA256 Credential=")
         .and_then(|rest| rest.split(',').next())
@@ -32,19 +32,19 @@ fn signed(asked: &Asked) -> (String, String) {
     (parts[0].to_owned(), format!("{} {}", parts[2], parts[3]))
 }
 
-async fn key_of(client: &Client, server: &Server) -> Result<String, Error> {
+async fn access_key_used(client: &Client, server: &Server) -> Result<String, Error> {
     fetch(client, &server.url("/")).await?;
-    Ok(signed(&server.last()).0)
+    Ok(signature_scope(&server.last()).0)
 }
 
-fn form(asked: &Asked) -> Vec<(String, String)> {
-    url::form_urlencoded::parse(&asked.body)
+fn form(request: &RecordedRequest) -> Vec<(String, String)> {
+    url::form_urlencoded::parse(&request.body)
         .map(|(name, value)| (name.into_owned(), value.into_owned()))
         .collect()
 }
 
 fn has(form: &[(String, String)], name: &str, value: &str) -> bool {
-    form.iter().any(|(field, of)| field == name && of == value)
+    form.iter().any(|(field, actual)| field == name && actual == value)
 }
 
 fn in_an_hour() -> String {
@@ -52,8 +52,8 @@ fn in_an_hour() -> String {
 }
 
 /// Mocks STS, returning keys that are named after the role.
-fn roles(asked: &Asked) -> Answer {
-    let form = form(asked);
+fn mock_sts(request: &RecordedRequest) -> MockResponse {
+    let form = form(request);
     let role = &form.iter().find(|(name, _)| name == "RoleArn").unwrap().1;
     ok(&format!(
         "<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>OF-{role}</AccessKeyId>\
@@ -64,7 +64,7 @@ fn roles(asked: &Asked) -> Answer {
 }
 
 /// Builds the credentials response of a container agent or metadata service.
-fn keys(id: &str) -> Answer {
+fn keys(id: &str) -> MockResponse {
     let expiry = in_an_hour();
     ok(&format!(
         r#"{{"Code":"Success","AccessKeyId":"{id}","SecretAccessKey":"secret","Token":"session","Expiration":"{expiry}"}}"#
@@ -76,22 +76,23 @@ const STATIC: &str = "region = \"eu-central-1\"\naccess_key = \"AKIDCONFIGURED\"
 #[tokio::test]
 async fn static_keys_sign_for_region_and_service() {
     let server = receiver().await;
-    fetch(&signing(STATIC, &[]), &server.url("//api/../write")).await.unwrap();
-    let asked = server.last();
-    assert_eq!(signed(&asked), ("AKIDCONFIGURED".to_owned(), "eu-central-1 aps".to_owned()));
-    assert_eq!(asked.uri.path(), "/write", "the request uses the normalized path that was signed");
-    fetch(&signing(STATIC, &[]), &server.url("/api/v1/remote_write/")).await.unwrap();
+    fetch(&signing_client(STATIC, &[]), &server.url("//api/../write")).await.unwrap();
+    let request = server.last();
+    assert_eq!(signature_scope(&request), ("AKIDCONFIGURED".to_owned(), "eu-central-1 aps".to_owned()));
+    assert_eq!(request.uri.path(), "/write", "the request uses the normalized path that was signed");
+    fetch(&signing_client(STATIC, &[]), &server.url("/api/v1/remote_write/")).await.unwrap();
     assert_eq!(
         server.last().uri.path(),
         "/api/v1/remote_write",
         "the trailing slash is removed, as in Prometheus"
     );
     assert!(
-        asked.header("x-amz-date").unwrap().ends_with('Z') && asked.header("x-amz-security-token").is_none()
+        request.header("x-amz-date").unwrap().ends_with('Z')
+            && request.header("x-amz-security-token").is_none()
     );
-    assert!(!format!("{:?}", asked.headers).contains("hunter2"));
-    fetch(&signing(&format!("{STATIC}\nservice_name = \"es\""), &[]), &server.url("/")).await.unwrap();
-    assert_eq!(signed(&server.last()).1, "eu-central-1 es");
+    assert!(!format!("{:?}", request.headers).contains("hunter2"));
+    fetch(&signing_client(&format!("{STATIC}\nservice_name = \"es\""), &[]), &server.url("/")).await.unwrap();
+    assert_eq!(signature_scope(&server.last()).1, "eu-central-1 es");
 }
 
 #[tokio::test]
@@ -99,7 +100,7 @@ async fn signature_is_not_forwarded_to_another_host() {
     let other = receiver().await;
     let target = format!("http://localhost:{}/", other.address.port());
     let server = Server::plain(move |_| redirect(&target)).await;
-    fetch(&signing(STATIC, &[]), &server.url("/")).await.unwrap();
+    fetch(&signing_client(STATIC, &[]), &server.url("/")).await.unwrap();
     assert!(server.last().header("authorization").is_some());
     assert_eq!((other.last().header("authorization"), other.last().header("x-amz-date")), (None, None));
 }
@@ -107,7 +108,7 @@ async fn signature_is_not_forwarded_to_another_host() {
 #[tokio::test]
 async fn reads_keys_and_region_from_environment() {
     let server = receiver().await;
-    let client = signing(
+    let client = signing_client(
         "",
         &[
             ("AWS_ACCESS_KEY_ID", "ENV"),
@@ -117,31 +118,31 @@ async fn reads_keys_and_region_from_environment() {
         ],
     );
     fetch(&client, &server.url("/")).await.unwrap();
-    let asked = server.last();
-    assert_eq!(signed(&asked), ("ENV".to_owned(), "r-1 aps".to_owned()));
-    assert_eq!(asked.header("x-amz-security-token"), Some("session"));
+    let request = server.last();
+    assert_eq!(signature_scope(&request), ("ENV".to_owned(), "r-1 aps".to_owned()));
+    assert_eq!(request.header("x-amz-security-token"), Some("session"));
 }
 
 #[tokio::test]
 async fn errors_name_missing_setting() {
     let server = receiver().await;
     let keys = [("AWS_ACCESS_KEY_ID", "ENV"), ("AWS_SECRET_ACCESS_KEY", "s")];
-    let nowhere = [("HOME", "/nowhere"), ("AWS_EC2_METADATA_DISABLED", "true")];
+    let no_sources = [("HOME", "/nowhere"), ("AWS_EC2_METADATA_DISABLED", "true")];
     for (block, variables, part) in [
         ("", &keys[..], "region not configured in sigv4 or in default credentials chain"),
         (
             "region = \"r\"",
-            &nowhere[..],
+            &no_sources[..],
             "no credentials in environment variables, /nowhere/.aws/credentials or /nowhere/.aws/config",
         ),
         (
             "region = \"r\"\nprofile = \"gone\"",
-            &nowhere[..],
+            &no_sources[..],
             "profile \"gone\" not found in /nowhere/.aws/credentials",
         ),
         ("region = \"r\"", &[("AWS_WEB_IDENTITY_TOKEN_FILE", "/t")], "AWS_ROLE_ARN is not"),
     ] {
-        let error = fetch(&signing(block, variables), &server.url("/")).await.unwrap_err();
+        let error = fetch(&signing_client(block, variables), &server.url("/")).await.unwrap_err();
         assert_eq!(error.step, Step::Credentials);
         assert!(error.cause.starts_with("sigv4: ") && error.cause.contains(part), "{error}");
     }
@@ -151,8 +152,8 @@ async fn errors_name_missing_setting() {
 #[tokio::test]
 async fn assumed_role_credentials_are_cached() {
     let server = receiver().await;
-    let sts = Server::plain(roles).await;
-    let client = signing(
+    let sts = Server::plain(mock_sts).await;
+    let client = signing_client(
         &format!("{STATIC}\nrole_arn = \"arn:aws:iam::1:role/r\"\nexternal_id = \"ext\""),
         &[("AWS_ENDPOINT_URL_STS", &sts.url("/"))],
     );
@@ -160,9 +161,9 @@ async fn assumed_role_credentials_are_cached() {
         fetch(&client, &server.url("/")).await.unwrap();
     }
     assert_eq!(sts.count(), 1);
-    let asked = sts.last();
-    assert_eq!(signed(&asked), ("AKIDCONFIGURED".to_owned(), "eu-central-1 sts".to_owned()));
-    let form = form(&asked);
+    let request = sts.last();
+    assert_eq!(signature_scope(&request), ("AKIDCONFIGURED".to_owned(), "eu-central-1 sts".to_owned()));
+    let form = form(&request);
     for (name, value) in [
         ("Action", "AssumeRole"),
         ("Version", "2011-06-15"),
@@ -184,7 +185,7 @@ async fn assumed_role_credentials_are_cached() {
 #[tokio::test]
 async fn sts_error_omits_echoed_request_data() {
     let server = receiver().await;
-    for (code, shown) in
+    for (code, expected) in
         [("AccessDenied", "AccessDenied: details"), ("SignatureDoesNotMatch", "SignatureDoesNotMatch")]
     {
         let sts = Server::plain(move |_| {
@@ -195,18 +196,18 @@ async fn sts_error_omits_echoed_request_data() {
         })
         .await;
         let client =
-            signing(&format!("{STATIC}\nrole_arn = \"arn\""), &[("AWS_ENDPOINT_URL", &sts.url("/"))]);
+            signing_client(&format!("{STATIC}\nrole_arn = \"arn\""), &[("AWS_ENDPOINT_URL", &sts.url("/"))]);
         let error = fetch(&client, &server.url("/")).await.unwrap_err();
-        assert_eq!(&*error.cause, format!("sigv4: cannot assume role arn: 403 Forbidden: {shown}"));
+        assert_eq!(&*error.cause, format!("sigv4: cannot assume role arn: 403 Forbidden: {expected}"));
     }
 }
 
 #[tokio::test]
 async fn exchanges_web_identity_without_keys() {
     let server = receiver().await;
-    let sts = Server::plain(roles).await;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("token");
+    let sts = Server::plain(mock_sts).await;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("token");
     std::fs::write(&file, "jwt\n").unwrap();
     let variables = [
         ("AWS_WEB_IDENTITY_TOKEN_FILE", file.to_str().unwrap()),
@@ -215,7 +216,7 @@ async fn exchanges_web_identity_without_keys() {
         ("AWS_REGION", "r"),
         ("AWS_ENDPOINT_URL_STS", &sts.url("/")),
     ];
-    assert_eq!(key_of(&signing("", &variables), &server).await.unwrap(), "OF-web");
+    assert_eq!(access_key_used(&signing_client("", &variables), &server).await.unwrap(), "OF-web");
     let form = form(&sts.last());
     for (name, value) in
         [("Action", "AssumeRoleWithWebIdentity"), ("WebIdentityToken", "jwt"), ("RoleSessionName", "me")]
@@ -241,7 +242,7 @@ fn path(path: &Path) -> &str {
 #[tokio::test]
 async fn resolves_profiles_and_source_profiles() {
     let server = receiver().await;
-    let sts = Server::plain(roles).await;
+    let sts = Server::plain(mock_sts).await;
     let home = home(
         "[default]\nregion = of-default\n[profile chained]\nregion = of-chained\nrole_arn = second\nsource_profile = middle\n\
          external_id = e\nduration_seconds = 1200\n[profile middle]\nregion = x\nrole_arn = first\nsource_profile = base\n\
@@ -254,14 +255,17 @@ async fn resolves_profiles_and_source_profiles() {
     );
     let sts_url = sts.url("/");
     let variables = [("HOME", path(home.path())), ("AWS_ENDPOINT_URL_STS", &sts_url)];
-    fetch(&signing("", &variables), &server.url("/")).await.unwrap();
-    assert_eq!(signed(&server.last()), ("DEFAULT".to_owned(), "of-default aps".to_owned()));
+    fetch(&signing_client("", &variables), &server.url("/")).await.unwrap();
+    assert_eq!(signature_scope(&server.last()), ("DEFAULT".to_owned(), "of-default aps".to_owned()));
 
-    fetch(&signing("profile = \"chained\"", &variables), &server.url("/")).await.unwrap();
-    assert_eq!(signed(&server.last()), ("OF-second".to_owned(), "of-chained aps".to_owned()));
-    let asked = sts.asked.lock().clone();
-    assert_eq!((signed(&asked[0]).0.as_str(), signed(&asked[1]).0.as_str()), ("BASE", "OF-first"));
-    assert!(has(&form(&asked[1]), "ExternalId", "e") && has(&form(&asked[1]), "DurationSeconds", "1200"));
+    fetch(&signing_client("profile = \"chained\"", &variables), &server.url("/")).await.unwrap();
+    assert_eq!(signature_scope(&server.last()), ("OF-second".to_owned(), "of-chained aps".to_owned()));
+    let request = sts.requests.lock().clone();
+    assert_eq!(
+        (signature_scope(&request[0]).0.as_str(), signature_scope(&request[1]).0.as_str()),
+        ("BASE", "OF-first")
+    );
+    assert!(has(&form(&request[1]), "ExternalId", "e") && has(&form(&request[1]), "DurationSeconds", "1200"));
 
     let with_keys = [
         variables[0],
@@ -271,23 +275,30 @@ async fn resolves_profiles_and_source_profiles() {
         ("AWS_PROFILE", "own"),
     ];
     assert_eq!(
-        key_of(&signing("", &[variables[0], variables[1], ("AWS_PROFILE", "own")]), &server).await.unwrap(),
+        access_key_used(&signing_client("", &[variables[0], variables[1], ("AWS_PROFILE", "own")]), &server)
+            .await
+            .unwrap(),
         "OF-own"
     );
-    assert_eq!(signed(&sts.last()).0, "OWN");
+    assert_eq!(signature_scope(&sts.last()).0, "OWN");
     assert_eq!(
-        key_of(&signing("region = \"r\"", &with_keys), &server).await.unwrap(),
+        access_key_used(&signing_client("region = \"r\"", &with_keys), &server).await.unwrap(),
         "ENV",
         "environment keys take precedence over AWS_PROFILE"
     );
-    assert_eq!(key_of(&signing("profile = \"env\"", &with_keys), &server).await.unwrap(), "OF-of-env");
+    assert_eq!(
+        access_key_used(&signing_client("profile = \"env\"", &with_keys), &server).await.unwrap(),
+        "OF-of-env"
+    );
     for (profile, part) in [
         ("circle", "the source_profile chain is longer than"),
         ("sso", "sso_session of profile \"sso\" is not supported"),
         ("mfa", "requires interactive MFA"),
     ] {
         let error =
-            key_of(&signing(&format!("profile = \"{profile}\""), &variables), &server).await.unwrap_err();
+            access_key_used(&signing_client(&format!("profile = \"{profile}\""), &variables), &server)
+                .await
+                .unwrap_err();
         assert!(error.cause.contains(part), "{error}");
     }
 }
@@ -298,24 +309,24 @@ async fn rereads_rotated_credentials_file() {
     let keys =
         |id: &str| format!("[default]\nregion = r\naws_access_key_id = {id}\naws_secret_access_key = s\n");
     let home = home("", &keys("FIRST"));
-    let client = signing("", &[("HOME", path(home.path()))]);
-    assert_eq!(key_of(&client, &server).await.unwrap(), "FIRST");
+    let client = signing_client("", &[("HOME", path(home.path()))]);
+    assert_eq!(access_key_used(&client, &server).await.unwrap(), "FIRST");
     std::fs::write(home.path().join(".aws/credentials"), keys("SECOND")).unwrap();
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(61)).await;
     tokio::time::resume();
-    assert_eq!(key_of(&client, &server).await.unwrap(), "SECOND");
+    assert_eq!(access_key_used(&client, &server).await.unwrap(), "SECOND");
 }
 
 #[tokio::test]
 async fn container_credentials_use_authorization_token() {
     let server = receiver().await;
-    let agent = Server::plain(|asked| {
-        if asked.header("authorization") == Some("token") { keys("CONTAINER") } else { status(401) }
+    let agent = Server::plain(|request| {
+        if request.header("authorization") == Some("token") { keys("CONTAINER") } else { status(401) }
     })
     .await;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("token");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("token");
     std::fs::write(&file, "token\n").unwrap();
     let url = agent.url("/v1/credentials");
     let full = ("AWS_CONTAINER_CREDENTIALS_FULL_URI", url.as_str());
@@ -323,26 +334,27 @@ async fn container_credentials_use_authorization_token() {
         ("AWS_CONTAINER_AUTHORIZATION_TOKEN", "token"),
         ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", path(&file)),
     ] {
-        let client = signing("region = \"r\"", &[full, token]);
+        let client = signing_client("region = \"r\"", &[full, token]);
         for _ in 0..2 {
-            assert_eq!(key_of(&client, &server).await.unwrap(), "CONTAINER");
+            assert_eq!(access_key_used(&client, &server).await.unwrap(), "CONTAINER");
         }
     }
     assert_eq!((agent.count(), agent.last().uri.path()), (2, "/v1/credentials"));
-    let error = key_of(&signing("region = \"r\"", &[full]), &server).await.unwrap_err();
+    let error = access_key_used(&signing_client("region = \"r\"", &[full]), &server).await.unwrap_err();
     assert_eq!(&*error.cause, "sigv4: /v1/credentials returned 401 Unauthorized");
-    let far = signing("region = \"r\"", &[("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://evil.example/")]);
-    assert!(key_of(&far, &server).await.unwrap_err().cause.contains("must use https unless"));
+    let remote =
+        signing_client("region = \"r\"", &[("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://evil.example/")]);
+    assert!(access_key_used(&remote, &server).await.unwrap_err().cause.contains("must use https unless"));
 }
 
 #[tokio::test]
 async fn uses_instance_role_credentials() {
     let server = receiver().await;
-    let metadata = Server::plain(|asked| {
-        let has_token = asked.header("x-aws-ec2-metadata-token") == Some("once");
-        match (asked.method.as_str(), asked.uri.path(), has_token) {
+    let metadata = Server::plain(|request| {
+        let has_token = request.header("x-aws-ec2-metadata-token") == Some("once");
+        match (request.method.as_str(), request.uri.path(), has_token) {
             ("PUT", "/latest/api/token", _)
-                if asked.header("x-aws-ec2-metadata-token-ttl-seconds").is_some() =>
+                if request.header("x-aws-ec2-metadata-token-ttl-seconds").is_some() =>
             {
                 ok("once")
             }
@@ -354,10 +366,12 @@ async fn uses_instance_role_credentials() {
     .await;
     let variables =
         [("AWS_EC2_METADATA_SERVICE_ENDPOINT", metadata.url("/")), ("HOME", "/nowhere".to_owned())];
-    let client =
-        signing("region = \"r\"", &[(variables[0].0, &variables[0].1), (variables[1].0, &variables[1].1)]);
-    assert_eq!(key_of(&client, &server).await.unwrap(), "MACHINE");
-    assert_eq!(key_of(&client, &server).await.unwrap(), "MACHINE");
+    let client = signing_client(
+        "region = \"r\"",
+        &[(variables[0].0, &variables[0].1), (variables[1].0, &variables[1].1)],
+    );
+    assert_eq!(access_key_used(&client, &server).await.unwrap(), "MACHINE");
+    assert_eq!(access_key_used(&client, &server).await.unwrap(), "MACHINE");
     assert_eq!(metadata.count(), 3);
     assert_eq!(server.last().header("x-amz-security-token"), Some("session"));
 }
@@ -365,24 +379,24 @@ async fn uses_instance_role_credentials() {
 /// Returns the access key obtained from the mock metadata service at `endpoint`.
 async fn machine_key(endpoint: &str, more: (&str, &str)) -> Result<String, Error> {
     let variables = [("AWS_EC2_METADATA_SERVICE_ENDPOINT", endpoint), ("HOME", "/nowhere"), more];
-    key_of(&signing("region = \"r\"", &variables), &receiver().await).await
+    access_key_used(&signing_client("region = \"r\"", &variables), &receiver().await).await
 }
 
 #[tokio::test]
 async fn falls_back_to_imdsv1_without_token() {
-    let answer = |asked: &Asked, token: u16| match (
-        asked.method.as_str(),
-        asked.uri.path(),
-        asked.header("x-aws-ec2-metadata-token"),
+    let response = |request: &RecordedRequest, token: u16| match (
+        request.method.as_str(),
+        request.uri.path(),
+        request.header("x-aws-ec2-metadata-token"),
     ) {
         ("PUT", ..) => status(token),
         (_, "/latest/meta-data/iam/security-credentials/", None) => ok("my-role"),
         (_, "/latest/meta-data/iam/security-credentials/my-role", None) => keys("MACHINE"),
         _ => status(404),
     };
-    for refusal in [403, 404, 405, 500] {
-        let metadata = Server::plain(move |asked| answer(asked, refusal)).await;
-        assert_eq!(machine_key(&metadata.url(""), ("", "")).await.unwrap(), "MACHINE", "{refusal}");
+    for token_status in [403, 404, 405, 500] {
+        let metadata = Server::plain(move |request| response(request, token_status)).await;
+        assert_eq!(machine_key(&metadata.url(""), ("", "")).await.unwrap(), "MACHINE", "{token_status}");
         let error =
             machine_key(&metadata.url(""), ("AWS_EC2_METADATA_V1_DISABLED", "true")).await.unwrap_err();
         assert!(
@@ -390,9 +404,10 @@ async fn falls_back_to_imdsv1_without_token() {
             "{error}"
         );
     }
-    let metadata = Server::plain(move |asked| answer(asked, 400)).await;
+    let metadata = Server::plain(move |request| response(request, 400)).await;
     assert!(machine_key(&metadata.url(""), ("", "")).await.unwrap_err().cause.contains("400"));
-    let strict = Server::plain(|asked| if asked.method == "PUT" { status(403) } else { status(401) }).await;
+    let strict =
+        Server::plain(|request| if request.method == "PUT" { status(403) } else { status(401) }).await;
     let error = machine_key(&strict.url(""), ("", "")).await.unwrap_err();
     assert!(
         error.cause.contains(
@@ -405,17 +420,18 @@ async fn falls_back_to_imdsv1_without_token() {
 #[tokio::test]
 async fn falls_back_to_imdsv1_after_token_timeout() {
     let metadata =
-        Server::plain(|asked| if asked.uri.path().ends_with("/r") { keys("MACHINE") } else { ok("r") }).await;
+        Server::plain(|request| if request.uri.path().ends_with("/r") { keys("MACHINE") } else { ok("r") })
+            .await;
     // Simulate a hop limit of 1: all requests arrive, but the token response is lost.
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, target) = (silent.local_addr().unwrap(), metadata.address);
     tokio::spawn(async move {
-        let mut kept = Vec::new();
+        let mut held = Vec::new();
         while let Ok((mut socket, _)) = silent.accept().await {
             let mut first = [0];
             socket.peek(&mut first).await.unwrap();
             if first == *b"P" {
-                kept.push(socket);
+                held.push(socket);
                 continue;
             }
             tokio::spawn(async move {
@@ -441,8 +457,8 @@ async fn rejects_expired_and_malformed_credentials() {
         (r#"{"Code":"AssumeRoleUnauthorizedAccess"}"#, "AssumeRoleUnauthorizedAccess"),
     ] {
         let agent = Server::plain(move |_| ok(body)).await;
-        let error = key_of(
-            &signing("region = \"r\"", &[("AWS_CONTAINER_CREDENTIALS_FULL_URI", &agent.url("/"))]),
+        let error = access_key_used(
+            &signing_client("region = \"r\"", &[("AWS_CONTAINER_CREDENTIALS_FULL_URI", &agent.url("/"))]),
             &server,
         )
         .await

@@ -11,7 +11,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use net::server::{Answer, HttpServerConfig, Reply, ReplyBody, RequestBody, Server, ServerMetrics};
+use net::server::{Handler, HttpServerConfig, Reply, ReplyBody, RequestBody, Server, ServerMetrics};
 use net::{Client, ClientOptions, Http2Use, HttpClientConfig};
 use syntax::Scope;
 use tokio::net::UnixListener;
@@ -23,16 +23,16 @@ fn client(http2: Http2Use, socket: Option<PathBuf>) -> Client {
 
 #[tokio::test]
 async fn unix_socket_is_used_for_any_host() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("engine.sock");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("engine.sock");
     let listener = UnixListener::bind(&path).unwrap();
     tokio::spawn(async move {
         let (stream, _) = listener.accept().await.unwrap();
-        let answer = service_fn(|request: Request<Incoming>| async move {
+        let response = service_fn(|request: Request<Incoming>| async move {
             let host = request.headers()["host"].to_str().unwrap().to_owned();
             Ok::<_, hyper::Error>(Response::new(Full::new(Bytes::from(host + request.uri().path()))))
         });
-        hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), answer).await
+        hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), response).await
     });
     let client = client(Http2Use::Offered, Some(path));
     for _ in 0..2 {
@@ -40,26 +40,26 @@ async fn unix_socket_is_used_for_any_host() {
         let body = net::read_body(client.send(request).await.unwrap(), 100).await.unwrap();
         assert_eq!(body, "docker/containers/json", "the second request on the same connection");
     }
-    let nowhere = self::client(Http2Use::Offered, Some(folder.path().join("none")));
+    let missing_socket = self::client(Http2Use::Offered, Some(dir.path().join("none")));
     let request = Request::get("http://docker/").body(Full::default()).unwrap();
-    let error = nowhere.send(request).await.unwrap_err().to_string();
+    let error = missing_socket.send(request).await.unwrap_err().to_string();
     assert!(error.contains("/none: "), "{error}");
 }
 
 /// Responds like a gRPC server, with the status in trailers.
 struct Grpc;
 
-impl Answer for Grpc {
+impl Handler for Grpc {
     fn route(&self, _: &str) -> &'static str {
         "call"
     }
 
-    fn answer(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
             assert_eq!(request.version(), Version::HTTP_2);
-            let mut outcome = HeaderMap::new();
-            outcome.insert("grpc-status", HeaderValue::from_static("0"));
-            Response::new(ReplyBody::from("data").with_trailers(outcome))
+            let mut trailers = HeaderMap::new();
+            trailers.insert("grpc-status", HeaderValue::from_static("0"));
+            Response::new(ReplyBody::from("data").with_trailers(trailers))
         })
     }
 }
@@ -72,7 +72,7 @@ async fn http2_without_tls_delivers_trailers() {
     let server = Server::start(&config, metrics, Arc::new(Grpc)).unwrap();
     let client = client(Http2Use::Always, None);
     let request = Request::post(format!("http://{}/call", server.address())).body(Full::default()).unwrap();
-    let whole = client.send(request).await.unwrap().into_body().collect().await.unwrap();
-    assert_eq!(whole.trailers().unwrap()["grpc-status"], "0");
-    assert_eq!(whole.to_bytes(), "data");
+    let collected = client.send(request).await.unwrap().into_body().collect().await.unwrap();
+    assert_eq!(collected.trailers().unwrap()["grpc-status"], "0");
+    assert_eq!(collected.to_bytes(), "data");
 }

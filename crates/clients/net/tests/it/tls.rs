@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::support::{Authority, Server, Signed, client, config, fetch, ok, quoted};
+use crate::support::{Authority, CertAndKey, Server, client, config, fetch, ok, quoted};
 use http::Version;
 use net::{Client, ClientOptions, Step};
 use tokio::io::copy_bidirectional;
@@ -35,15 +35,15 @@ async fn trusts_configured_ca_and_negotiates_http2() {
 }
 
 /// Forwards connections to a server. On a signal, it silently stops forwarding the first one.
-async fn passing_on(server: &Server) -> (SocketAddr, Arc<AtomicUsize>, watch::Sender<bool>) {
+async fn start_forwarder(server: &Server) -> (SocketAddr, Arc<AtomicUsize>, watch::Sender<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, target) = (listener.local_addr().unwrap(), server.address);
     let (cut, is_cut) = watch::channel(false);
     let count = Arc::new(AtomicUsize::new(0));
-    let seen = count.clone();
+    let counter = count.clone();
     tokio::spawn(async move {
         while let Ok((mut socket, _)) = listener.accept().await {
-            let is_first = seen.fetch_add(1, Ordering::SeqCst) == 0;
+            let is_first = counter.fetch_add(1, Ordering::SeqCst) == 0;
             let mut is_cut = is_cut.clone();
             tokio::spawn(async move {
                 let mut upstream = TcpStream::connect(target).await.unwrap();
@@ -63,7 +63,7 @@ async fn passing_on(server: &Server) -> (SocketAddr, Arc<AtomicUsize>, watch::Se
 async fn dead_http2_connection_is_detected_and_replaced() {
     let ca = Authority::new();
     let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("")).await;
-    let (address, connections, cut) = passing_on(&server).await;
+    let (address, connections, cut) = start_forwarder(&server).await;
     let (client, url) = (client(&trusting(&ca, "")), format!("https://{address}/"));
     let idle_for = async |seconds: u64| {
         tokio::time::pause();
@@ -132,25 +132,25 @@ async fn presents_client_certificate() {
     let server = Server::tls(ca.acceptor("127.0.0.1", Some(&clients)), |_| ok("known")).await;
     assert!(fetch(&client(&trusting(&ca, "")), &server.url("/")).await.is_err());
     let me = clients.sign("me");
-    let own =
+    let client_identity =
         format!("cert_pem = {}\n key_pem = {}\n min_version = \"TLS13\"", quoted(&me.cert), quoted(&me.key));
-    assert_eq!(fetch(&client(&trusting(&ca, &own)), &server.url("/")).await.unwrap().1, "known");
+    assert_eq!(fetch(&client(&trusting(&ca, &client_identity)), &server.url("/")).await.unwrap().1, "known");
 }
 
 #[tokio::test]
 async fn certificate_files_are_loaded_lazily_and_reloaded() {
     let (ca, old) = (Authority::new(), Authority::new());
     let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("")).await;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("ca.pem");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("ca.pem");
     let client = client(&format!("tls_config {{\n ca_file = \"{}\"\n}}", file.display()));
     let error = fetch(&client, &server.url("/")).await.unwrap_err();
     assert_eq!(error.step, Step::Tls);
     assert!(error.cause.contains("tls_config.ca_file: cannot read"), "{error}");
     std::fs::write(&file, &old.pem).unwrap();
     assert!(fetch(&client, &server.url("/")).await.unwrap_err().cause.contains("invalid peer certificate"));
-    std::fs::write(folder.path().join("next"), &ca.pem).unwrap();
-    std::fs::rename(folder.path().join("next"), &file).unwrap();
+    std::fs::write(dir.path().join("next"), &ca.pem).unwrap();
+    std::fs::rename(dir.path().join("next"), &file).unwrap();
     assert!(fetch(&client, &server.url("/")).await.is_ok());
 }
 
@@ -158,25 +158,25 @@ async fn certificate_files_are_loaded_lazily_and_reloaded() {
 async fn changed_client_certificate_forces_new_connection() {
     let (ca, clients) = (Authority::new(), Authority::new());
     let server = Server::tls(ca.acceptor("127.0.0.1", Some(&clients)), |_| ok("")).await;
-    let folder = tempfile::tempdir().unwrap();
-    let (cert, key) = (folder.path().join("cert.pem"), folder.path().join("key.pem"));
-    let place = |signed: &Signed| {
+    let dir = tempfile::tempdir().unwrap();
+    let (cert, key) = (dir.path().join("cert.pem"), dir.path().join("key.pem"));
+    let write_files = |signed: &CertAndKey| {
         for (path, text) in [(&cert, &signed.cert), (&key, &signed.key)] {
-            std::fs::write(folder.path().join("next"), text).unwrap();
-            std::fs::rename(folder.path().join("next"), path).unwrap();
+            std::fs::write(dir.path().join("next"), text).unwrap();
+            std::fs::rename(dir.path().join("next"), path).unwrap();
         }
     };
-    let own = format!("cert_file = \"{}\"\n key_file = \"{}\"", cert.display(), key.display());
-    let client = client(&trusting(&ca, &own));
+    let client_identity = format!("cert_file = \"{}\"\n key_file = \"{}\"", cert.display(), key.display());
+    let client = client(&trusting(&ca, &client_identity));
     let connections = || server.connections.load(Ordering::SeqCst);
     for expected in [1, 2] {
-        place(&clients.sign("me"));
+        write_files(&clients.sign("me"));
         for _ in 0..3 {
             fetch(&client, &server.url("/")).await.unwrap();
         }
         assert_eq!(connections(), expected);
     }
-    place(&Authority::new().sign("me"));
+    write_files(&Authority::new().sign("me"));
     assert!(
         fetch(&client, &server.url("/")).await.is_err(),
         "an untrusted certificate is rejected although the old connection was accepted"
@@ -185,18 +185,19 @@ async fn changed_client_certificate_forces_new_connection() {
 
 #[tokio::test]
 async fn trusts_configured_self_signed_certificate() {
-    let alone = Signed::by_itself("127.0.0.1", 4000);
-    let server = Server::tls(alone.acceptor(None, rustls::ALL_VERSIONS), |_| ok("alone")).await;
+    let self_signed = CertAndKey::self_signed("127.0.0.1", 4000);
+    let server = Server::tls(self_signed.acceptor(None, rustls::ALL_VERSIONS), |_| ok("alone")).await;
     let with = |cert: &str| client(&format!("tls_config {{\n ca_pem = {}\n}}", quoted(cert)));
-    assert_eq!(fetch(&with(&alone.cert), &server.url("/")).await.unwrap().1, "alone");
-    let error = fetch(&with(&Signed::by_itself("127.0.0.1", 4000).cert), &server.url("/")).await.unwrap_err();
+    assert_eq!(fetch(&with(&self_signed.cert), &server.url("/")).await.unwrap().1, "alone");
+    let error =
+        fetch(&with(&CertAndKey::self_signed("127.0.0.1", 4000).cert), &server.url("/")).await.unwrap_err();
     assert!(error.cause.contains("invalid peer certificate"), "{error}");
-    for (wrong, part) in [
-        (Signed::by_itself("other.example", 4000), "not valid for name"),
-        (Signed::by_itself("127.0.0.1", 2020), "expired"),
+    for (invalid, part) in [
+        (CertAndKey::self_signed("other.example", 4000), "not valid for name"),
+        (CertAndKey::self_signed("127.0.0.1", 2020), "expired"),
     ] {
-        let server = Server::tls(wrong.acceptor(None, rustls::ALL_VERSIONS), |_| ok("")).await;
-        let error = fetch(&with(&wrong.cert), &server.url("/")).await.unwrap_err();
+        let server = Server::tls(invalid.acceptor(None, rustls::ALL_VERSIONS), |_| ok("")).await;
+        let error = fetch(&with(&invalid.cert), &server.url("/")).await.unwrap_err();
         assert!(error.cause.contains(part), "{error}");
     }
 }
@@ -245,25 +246,25 @@ async fn rejects_versions_below_min_version() {
 #[tokio::test]
 async fn invalid_file_errors_include_path() {
     let server = Server::tls(Authority::new().acceptor("127.0.0.1", None), |_| ok("")).await;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let path = |name: &str, text: &str| {
-        std::fs::write(folder.path().join(name), text).unwrap();
-        folder.path().join(name).to_str().unwrap().to_owned()
+        std::fs::write(dir.path().join(name), text).unwrap();
+        dir.path().join(name).to_str().unwrap().to_owned()
     };
     let (me, other) = (Authority::new().sign("me"), Authority::new().sign("me"));
-    let (rubbish, cert, key) = (path("rubbish", "hunter2"), path("cert", &me.cert), path("key", &other.key));
+    let (garbage, cert, key) = (path("rubbish", "hunter2"), path("cert", &me.cert), path("key", &other.key));
     let encrypted = path(
         "encrypted",
         "-----BEGIN ENCRYPTED PRIVATE KEY-----\naHVudGVyMg==\n-----END ENCRYPTED PRIVATE KEY-----\n",
     );
     for (arguments, message) in [
         (
-            format!("ca_file = \"{rubbish}\""),
-            format!("tls_config.ca_file: {rubbish}: contains no PEM certificate"),
+            format!("ca_file = \"{garbage}\""),
+            format!("tls_config.ca_file: {garbage}: contains no PEM certificate"),
         ),
         (
-            format!("cert_file = \"{cert}\"\nkey_file = \"{rubbish}\""),
-            format!("tls_config.key_file: {rubbish}: contains no PEM private key"),
+            format!("cert_file = \"{cert}\"\nkey_file = \"{garbage}\""),
+            format!("tls_config.key_file: {garbage}: contains no PEM private key"),
         ),
         (
             format!("cert_file = \"{cert}\"\nkey_file = \"{encrypted}\""),

@@ -18,7 +18,7 @@ const EXEMPT_DIVISOR: u64 = 32;
 
 /// A measurement of a volume, in bytes.
 #[derive(Clone, Copy)]
-pub(super) struct Space {
+pub(super) struct VolumeSpace {
     /// Zero if the file system does not report a size.
     pub size: u64,
     pub available: u64,
@@ -26,7 +26,7 @@ pub(super) struct Space {
 
 /// Identifies a log.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Key {
+pub(super) struct LogKey {
     quota: u64,
     log: u64,
 }
@@ -54,9 +54,9 @@ struct Usage {
 }
 
 /// Selects the figure of [`Usage`] by which shares are compared.
-type Metric = fn(Usage) -> u64;
-const CLAIMED: Metric = |usage| usage.claimed;
-const PROJECTED: Metric = |usage| usage.projected;
+type UsageMetric = fn(Usage) -> u64;
+const CLAIMED: UsageMetric = |usage| usage.claimed;
+const PROJECTED: UsageMetric = |usage| usage.projected;
 
 #[derive(Default)]
 struct LogEntry {
@@ -98,7 +98,7 @@ impl QuotaEntry {
 /// The quotas and logs of one volume.
 pub(super) struct Ledger {
     /// The last measurement, adjusted for what the logs have written and deleted since.
-    space: Space,
+    space: VolumeSpace,
     /// Bytes written minus bytes deleted.
     net_written: i64,
     quotas: BTreeMap<u64, QuotaEntry>,
@@ -106,7 +106,7 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    pub fn new(space: Space) -> Self {
+    pub fn new(space: VolumeSpace) -> Self {
         Self { space, net_written: 0, quotas: BTreeMap::new(), next_id: 0 }
     }
 
@@ -115,9 +115,9 @@ impl Ledger {
     }
 
     /// Applies a measurement that started when [`Ledger::net_written`] was `written`.
-    pub fn set_space(&mut self, space: Space, written: i64) {
+    pub fn set_space(&mut self, space: VolumeSpace, written: i64) {
         let available = space.available.saturating_add_signed(written - self.net_written);
-        self.space = Space { available, ..space };
+        self.space = VolumeSpace { available, ..space };
     }
 
     pub fn add_quota(&mut self, max_bytes: Option<u64>) -> u64 {
@@ -131,18 +131,18 @@ impl Ledger {
         self.quotas.remove(&quota);
     }
 
-    pub fn add_log(&mut self, quota: u64, stored: u64, wake: Arc<Notify>) -> Key {
+    pub fn add_log(&mut self, quota: u64, stored: u64, wake: Arc<Notify>) -> LogKey {
         self.next_id += 1;
         if let Some(quota) = self.quotas.get_mut(&quota) {
             let log = LogEntry { stored, behind: stored > 0, wake, ..LogEntry::default() };
             quota.replace(Usage::default(), log.usage());
             quota.logs.insert(self.next_id, log);
         }
-        Key { quota, log: self.next_id }
+        LogKey { quota, log: self.next_id }
     }
 
     /// Removes a log. Files that it leaves behind count like those of any other program.
-    pub fn remove_log(&mut self, key: Key) {
+    pub fn remove_log(&mut self, key: LogKey) {
         if let Some(quota) = self.quotas.get_mut(&key.quota)
             && let Some(log) = quota.logs.remove(&key.log)
         {
@@ -150,26 +150,26 @@ impl Ledger {
         }
     }
 
-    pub fn set_stored(&mut self, key: Key, bytes: u64) {
+    pub fn set_stored(&mut self, key: LogKey, bytes: u64) {
         let change = bytes as i64 - self.log(key).map_or(bytes, |log| log.stored) as i64;
         self.net_written += change;
         self.space.available = self.space.available.saturating_add_signed(-change);
         self.update(key, |log| (log.stored, log.reserved) = (bytes, 0));
     }
 
-    pub fn set_backlog(&mut self, key: Key, buffered: u64, behind: Option<bool>) {
+    pub fn set_backlog(&mut self, key: LogKey, buffered: u64, behind: Option<bool>) {
         self.update(key, |log| (log.buffered, log.behind) = (buffered, behind.unwrap_or(log.behind)));
     }
 
-    pub fn protect(&mut self, key: Key) {
+    pub fn protect(&mut self, key: LogKey) {
         self.update(key, |log| log.protected = true);
     }
 
-    fn log(&self, key: Key) -> Option<&LogEntry> {
+    fn log(&self, key: LogKey) -> Option<&LogEntry> {
         self.quotas.get(&key.quota)?.logs.get(&key.log)
     }
 
-    fn update(&mut self, key: Key, change: impl FnOnce(&mut LogEntry)) {
+    fn update(&mut self, key: LogKey, change: impl FnOnce(&mut LogEntry)) {
         let Some(quota) = self.quotas.get_mut(&key.quota) else { return };
         let Some(log) = quota.logs.get_mut(&key.log) else { return };
         let old = log.usage();
@@ -178,7 +178,7 @@ impl Ledger {
         quota.replace(old, new);
     }
 
-    fn total(&self, metric: Metric) -> u64 {
+    fn total(&self, metric: UsageMetric) -> u64 {
         self.quotas.values().map(|quota| metric(quota.total)).sum()
     }
 
@@ -230,36 +230,36 @@ impl Ledger {
         self.quota_share(quota, CLAIMED)
     }
 
-    pub fn log_limit(&self, key: Key) -> u64 {
+    pub fn log_limit(&self, key: LogKey) -> u64 {
         self.log_share(key, CLAIMED)
     }
 
-    fn quota_share(&self, quota: u64, metric: Metric) -> u64 {
+    fn quota_share(&self, quota: u64, metric: UsageMetric) -> u64 {
         let others = self.quotas.iter().filter(|(id, _)| **id != quota).map(|(_, other)| metric(other.total));
         fair_share(self.capacity(), others.collect()).min(self.quota_max(quota))
     }
 
-    fn log_share(&self, key: Key, metric: Metric) -> u64 {
+    fn log_share(&self, key: LogKey, metric: UsageMetric) -> u64 {
         let logs = self.quotas.get(&key.quota).into_iter().flat_map(|quota| &quota.logs);
         let others = logs.filter(|(id, _)| **id != key.log).map(|(_, other)| metric(other.usage()));
         fair_share(self.quota_share(key.quota, metric), others.collect())
     }
 
-    pub fn guaranteed(&self, key: Key) -> u64 {
+    pub fn guaranteed(&self, key: LogKey) -> u64 {
         let logs = self.quotas.get(&key.quota).map_or(1, |quota| quota.logs.len().max(1));
-        let of_volume = self.capacity() / self.quotas.len().max(1) as u64;
-        of_volume.min(self.quota_max(key.quota)) / logs as u64
+        let volume_share = self.capacity() / self.quotas.len().max(1) as u64;
+        volume_share.min(self.quota_max(key.quota)) / logs as u64
     }
 
     /// Returns whether both levels have `bytes` of unused space.
-    pub fn fits(&self, key: Key, bytes: u64) -> bool {
+    pub fn fits(&self, key: LogKey, bytes: u64) -> bool {
         self.quota_total(key.quota).claimed + bytes <= self.quota_max(key.quota)
             && self.total(CLAIMED) + bytes <= self.capacity()
     }
 
     /// Decides on a write. A log within its fair share does not wait for the others to free space unless the
     /// volume is physically full, so the budget can be exceeded until they have done so.
-    pub fn reserve(&mut self, key: Key, bytes: u64) -> Admission {
+    pub fn reserve(&mut self, key: LogKey, bytes: u64) -> Admission {
         self.update(key, |log| log.reserved = 0);
         if self.fits(key, bytes) {
             self.update(key, |log| log.reserved = bytes);
@@ -280,7 +280,7 @@ impl Ledger {
 
     /// Returns the log that must free space for a write to `quota`. When a level is over its budget, its
     /// largest member is always above the fair share.
-    fn victim(&self, quota: u64) -> Option<Key> {
+    fn victim(&self, quota: u64) -> Option<LogKey> {
         if self.quota_total(quota).claimed > self.quota_max(quota) {
             self.largest_log(quota, CLAIMED)
         } else if self.total(CLAIMED) > self.capacity() && !self.is_filled_by_others() {
@@ -290,13 +290,13 @@ impl Ledger {
         }
     }
 
-    fn largest_quota(&self, metric: Metric) -> Option<u64> {
+    fn largest_quota(&self, metric: UsageMetric) -> Option<u64> {
         self.quotas.iter().max_by_key(|(_, quota)| metric(quota.total)).map(|(id, _)| *id)
     }
 
-    fn largest_log(&self, quota: u64, metric: Metric) -> Option<Key> {
+    fn largest_log(&self, quota: u64, metric: UsageMetric) -> Option<LogKey> {
         let largest = self.quotas.get(&quota)?.logs.iter().max_by_key(|(_, log)| metric(log.usage()));
-        largest.map(|(log, _)| Key { quota, log: *log })
+        largest.map(|(log, _)| LogKey { quota, log: *log })
     }
 
     fn request_eviction(&mut self, quota: u64) {
@@ -310,7 +310,7 @@ impl Ledger {
 
     /// Returns whether a log must drop a segment. Only a write starts an eviction: a backlog that exceeds a
     /// lowered budget is kept until the space is needed.
-    pub fn must_evict(&mut self, key: Key) -> bool {
+    pub fn must_evict(&mut self, key: LogKey) -> bool {
         let Some(log) = self.log(key).filter(|log| log.eviction_requested) else { return false };
         let is_victim = self.victim(key.quota) == Some(key);
         if is_victim && log.stored > 0 {
@@ -324,7 +324,7 @@ impl Ledger {
     }
 
     /// Returns whether more data for this log would soon cost data of a log whose sources can wait.
-    pub fn needs_backpressure(&self, key: Key) -> bool {
+    pub fn needs_backpressure(&self, key: LogKey) -> bool {
         let Some(log) = self.log(key) else { return false };
         let max_bytes = self.quota_max(key.quota);
         if !log.behind && log.buffered <= max_bytes.min(self.default_budget()) / EXEMPT_DIVISOR {

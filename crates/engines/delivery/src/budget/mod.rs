@@ -22,7 +22,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 pub(crate) use ledger::Admission;
-use ledger::{Key, Ledger, Space};
+use ledger::{Ledger, LogKey, VolumeSpace};
 
 /// Free space is measured at most this often while writes succeed.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,18 +31,18 @@ const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 static VOLUMES: Mutex<BTreeMap<u64, Weak<Volume>>> = Mutex::new(BTreeMap::new());
 
 /// Measures the volume that contains a directory.
-type Measure = Box<dyn Fn(&Path) -> io::Result<Space> + Send + Sync>;
+type MeasureFn = Box<dyn Fn(&Path) -> io::Result<VolumeSpace> + Send + Sync>;
 
 /// The budget of one file system.
 struct Volume {
     /// The data path takes this lock, so it is never held during a system call.
     ledger: Mutex<Ledger>,
-    measure: Measure,
+    measure: MeasureFn,
     measured_at: Mutex<Instant>,
 }
 
 impl Volume {
-    fn new(space: Space, measure: Measure) -> Arc<Self> {
+    fn new(space: VolumeSpace, measure: MeasureFn) -> Arc<Self> {
         let ledger = Mutex::new(Ledger::new(space));
         Arc::new(Self { ledger, measure, measured_at: Mutex::new(Instant::now()) })
     }
@@ -69,10 +69,10 @@ impl Volume {
     }
 }
 
-fn measure(directory: &Path) -> io::Result<Space> {
+fn measure(directory: &Path) -> io::Result<VolumeSpace> {
     let volume = rustix::fs::statvfs(directory)?;
     let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize);
-    Ok(Space { size: bytes(volume.f_blocks), available: bytes(volume.f_bavail) })
+    Ok(VolumeSpace { size: bytes(volume.f_blocks), available: bytes(volume.f_bavail) })
 }
 
 /// The disk space of one endpoint. Clones refer to the same quota, and any number of logs can share it.
@@ -94,10 +94,10 @@ impl Quota {
     /// The directory cannot be created, or its volume cannot be measured.
     pub fn new(directory: &Path, max_bytes: Option<u64>) -> io::Result<Self> {
         crate::spool::create_private_directory(directory)?;
-        Ok(Self::on(Volume::containing(directory)?, max_bytes))
+        Ok(Self::on_volume(Volume::containing(directory)?, max_bytes))
     }
 
-    fn on(volume: Arc<Volume>, max_bytes: Option<u64>) -> Self {
+    fn on_volume(volume: Arc<Volume>, max_bytes: Option<u64>) -> Self {
         let id = volume.ledger.lock().add_quota(max_bytes);
         Self(Arc::new(Registration { volume, id }))
     }
@@ -143,7 +143,7 @@ impl Drop for Registration {
 /// One log's part of a [`Quota`].
 pub(crate) struct Account {
     quota: Quota,
-    key: Key,
+    key: LogKey,
     directory: PathBuf,
     wake: Arc<Notify>,
 }

@@ -17,26 +17,30 @@ const RECORDS: usize = 250;
 const WRITE: u64 = 44 * RECORDS as u64;
 
 /// A volume of [`SIZE`] bytes that contains the files of its logs and `foreign` bytes of other programs.
-struct Disk {
+struct SimulatedDisk {
     root: TempDir,
     volume: Arc<Volume>,
     foreign: Arc<AtomicU64>,
 }
 
-impl Disk {
+impl SimulatedDisk {
     fn new() -> Self {
         let (root, foreign) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(0)));
         let (path, other) = (root.path().to_owned(), foreign.clone());
         let measure = move |_: &Path| {
             let files = fs::read_dir(&path)?.flat_map(|log| fs::read_dir(log.unwrap().path()).unwrap());
             let used: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
-            Ok(Space { size: SIZE, available: SIZE.saturating_sub(used + other.load(Relaxed)) })
+            Ok(VolumeSpace { size: SIZE, available: SIZE.saturating_sub(used + other.load(Relaxed)) })
         };
-        Self { root, volume: Volume::new(Space { size: SIZE, available: SIZE }, Box::new(measure)), foreign }
+        Self {
+            root,
+            volume: Volume::new(VolumeSpace { size: SIZE, available: SIZE }, Box::new(measure)),
+            foreign,
+        }
     }
 
     fn quota(&self, max_bytes: Option<u64>) -> Quota {
-        Quota::on(self.volume.clone(), max_bytes)
+        Quota::on_volume(self.volume.clone(), max_bytes)
     }
 
     fn log(&self, name: &str, quota: &Quota) -> Writer {
@@ -82,9 +86,9 @@ impl Writer {
 }
 
 /// Two logs that compete for [`BUDGET`], at the level of the volume and at the level of a quota.
-fn competitors() -> [(Disk, Writer, Writer); 2] {
+fn competitors() -> [(SimulatedDisk, Writer, Writer); 2] {
     [false, true].map(|share_quota| {
-        let disk = Disk::new();
+        let disk = SimulatedDisk::new();
         let quota = disk.quota(None);
         let other = if share_quota { quota.clone() } else { disk.quota(None) };
         let (first, second) = (disk.log("first", &quota), disk.log("second", &other));
@@ -126,7 +130,7 @@ fn idle_log_above_fair_share_frees_space() {
 
 #[test]
 fn log_count_does_not_increase_quota_share() {
-    let disk = Disk::new();
+    let disk = SimulatedDisk::new();
     let (shared, single) = (disk.quota(None), disk.quota(None));
     let mut logs: Vec<Writer> = (0..4).map(|name| disk.log(&name.to_string(), &shared)).collect();
     logs.push(disk.log("single", &single));
@@ -176,7 +180,7 @@ fn protected_log_reclaims_share_from_drop_oldest_log() {
 
 #[test]
 fn budget_never_exceeds_free_space() {
-    let disk = Disk::new();
+    let disk = SimulatedDisk::new();
     let quota = disk.quota(Some(10 * SIZE));
     let (mut first, mut second) = (disk.log("first", &quota), disk.log("second", &disk.quota(None)));
     assert!((BUDGET + 1..SIZE).contains(&quota.limit()), "max_bytes raises the default budget");
@@ -196,7 +200,7 @@ fn budget_never_exceeds_free_space() {
 
 #[test]
 fn volume_filled_by_other_program_loses_no_stored_data() {
-    let disk = Disk::new();
+    let disk = SimulatedDisk::new();
     let mut writer = disk.log("log", &disk.quota(None));
     writer.fill(BUDGET / 2);
     disk.set_foreign(SIZE);

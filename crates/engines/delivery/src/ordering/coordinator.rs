@@ -38,7 +38,7 @@ pub struct Coordinator {
     timeout: Duration,
     last_round: Option<Instant>,
     /// Whether nothing has been held since the last round.
-    is_resting: bool,
+    is_suspended: bool,
     /// How long each member has not responded, or has failed to deliver while others could.
     unavailable_for: BTreeMap<String, Duration>,
     /// How long this node has been out of memory while the nodes that it waits for did nothing.
@@ -53,7 +53,7 @@ impl Coordinator {
         Self {
             timeout,
             last_round: None,
-            is_resting: true,
+            is_suspended: true,
             unavailable_for: BTreeMap::new(),
             stalled_for: Duration::ZERO,
             previous: Decision::default(),
@@ -61,14 +61,14 @@ impl Coordinator {
     }
 
     /// Notes that nothing is held. The time until the next round counts towards no timeout.
-    pub fn rest(&mut self) {
-        (self.is_resting, self.stalled_for, self.previous) = (true, Duration::ZERO, Decision::default());
+    pub fn suspend(&mut self) {
+        (self.is_suspended, self.stalled_for, self.previous) = (true, Duration::ZERO, Decision::default());
     }
 
     /// Decides what may be sent, given the state of every other node.
     pub fn decide(&mut self, round: &Round, peers: &BTreeMap<String, PeerState>, now: Instant) -> Decision {
         let mut elapsed = self.last_round.replace(now).map_or(Duration::ZERO, |last| now - last);
-        if std::mem::take(&mut self.is_resting) {
+        if std::mem::take(&mut self.is_suspended) {
             // An unavailable peer may have recovered unnoticed during a long rest.
             if elapsed > self.timeout {
                 self.unavailable_for.clear();
@@ -81,9 +81,11 @@ impl Coordinator {
                 _ => None,
             })
         };
-        let any = |activity| round.activity == activity || reports().any(|(_, one)| one.activity == activity);
-        let is_receiver_up = any(Activity::Delivering);
-        let is_outage = !is_receiver_up && any(Activity::Failing) && !self.timeout.is_zero();
+        let any_node_is = |activity| {
+            round.activity == activity || reports().any(|(_, peer_report)| peer_report.activity == activity)
+        };
+        let is_receiver_up = any_node_is(Activity::Delivering);
+        let is_outage = !is_receiver_up && any_node_is(Activity::Failing) && !self.timeout.is_zero();
         self.advance_timeouts(peers, elapsed, is_receiver_up);
 
         let mut limits: HashMap<u64, i64> = round.sources.iter().map(|source| (*source, i64::MAX)).collect();
@@ -142,7 +144,7 @@ impl Coordinator {
         elapsed: Duration,
         is_receiver_up: bool,
     ) {
-        let mut before = std::mem::take(&mut self.unavailable_for);
+        let mut previous_times = std::mem::take(&mut self.unavailable_for);
         for (name, state) in peers {
             let counts = match state {
                 PeerState::Unresponsive => true,
@@ -150,7 +152,7 @@ impl Coordinator {
                 PeerState::Reported(report) if report.activity == Activity::Failing => is_receiver_up,
                 PeerState::Reported(_) | PeerState::Missing(_) => continue,
             };
-            let time = before.remove(name).map(|time| if counts { time + elapsed } else { time });
+            let time = previous_times.remove(name).map(|time| if counts { time + elapsed } else { time });
             self.unavailable_for.insert(name.clone(), time.unwrap_or_default());
         }
     }
@@ -199,32 +201,33 @@ mod tests {
         }
     }
 
-    fn has(time: i64, activity: Activity) -> PeerState {
+    fn reported(time: i64, activity: Activity) -> PeerState {
         PeerState::Reported(BacklogReport { activity, oldest: vec![(7, time)] })
     }
 
     #[test]
     fn limit_is_oldest_data_of_any_peer() {
         let empty = PeerState::Reported(BacklogReport::default());
-        let decision = Node::new().run(1, Idle, &[("a", has(20, Idle)), ("b", has(10, Idle)), ("c", empty)]);
+        let decision =
+            Node::new().run(1, Idle, &[("a", reported(20, Idle)), ("b", reported(10, Idle)), ("c", empty)]);
         assert_eq!((decision.limits, decision.awaited.len()), (vec![(7, 10)], 2));
         assert_eq!(Node::new().run(1, Idle, &[]).limits, [(7, i64::MAX)]);
     }
 
     #[test]
     fn idle_node_detects_outage_from_peer_reports() {
-        assert_eq!(Node::new().run(3600, Idle, &[("a", has(10, Failing))]).limits, [(7, 10)]);
+        assert_eq!(Node::new().run(3600, Idle, &[("a", reported(10, Failing))]).limits, [(7, 10)]);
     }
 
     #[test]
     fn peer_draining_long_backlog_never_times_out() {
         let mut node = Node { is_full: true, ..Node::new() };
-        assert_eq!(node.run(3600, Idle, &[("a", has(10, Delivering))]).limits, [(7, 10)]);
+        assert_eq!(node.run(3600, Idle, &[("a", reported(10, Delivering))]).limits, [(7, 10)]);
     }
 
     #[test]
     fn failing_or_unresponsive_peer_times_out() {
-        for state in [has(10, Failing), PeerState::Unresponsive] {
+        for state in [reported(10, Failing), PeerState::Unresponsive] {
             let (mut node, peers) = (Node::new(), [("a", state)]);
             assert_eq!(node.run(30, Delivering, &peers).awaited.len(), 1);
             let decision = node.run(1, Delivering, &peers);
@@ -238,18 +241,18 @@ mod tests {
 
     #[test]
     fn peer_with_failed_disk_times_out_while_no_node_delivers() {
-        let (mut node, peers) = (Node::new(), [("a", has(i64::MIN, Activity::Stuck))]);
+        let (mut node, peers) = (Node::new(), [("a", reported(i64::MIN, Activity::Stuck))]);
         assert_eq!(node.run(30, Idle, &peers).limits, [(7, i64::MIN)]);
         assert_eq!(node.run(1, Idle, &peers).limits, [(7, i64::MAX)]);
     }
 
     #[test]
     fn timeout_restarts_after_long_suspension() {
-        let (mut node, peers) = (Node::new(), [("a", has(10, Failing))]);
+        let (mut node, peers) = (Node::new(), [("a", reported(10, Failing))]);
         node.run(31, Delivering, &peers);
-        node.coordinator.rest();
+        node.coordinator.suspend();
         assert_eq!(node.run(1, Delivering, &peers).limits, [(7, i64::MAX)]);
-        node.coordinator.rest();
+        node.coordinator.suspend();
         node.now += 2 * TIMEOUT;
         assert_eq!(node.run(1, Delivering, &peers).limits, [(7, 10)]);
     }
@@ -266,9 +269,9 @@ mod tests {
     #[test]
     fn node_blocked_on_own_log_stops_waiting_for_busy_peer() {
         let mut node = Node { is_full: true, waits_for_own_log: true, ..Node::new() };
-        assert_eq!(node.run(100, Idle, &[("a", has(10, Failing))]).limits, [(7, 10)]);
-        assert_eq!(node.run(29, Idle, &[("a", has(10, Delivering))]).limits, [(7, 10)]);
-        assert_eq!(node.run(1, Idle, &[("a", has(10, Delivering))]).limits, [(7, i64::MAX)]);
+        assert_eq!(node.run(100, Idle, &[("a", reported(10, Failing))]).limits, [(7, 10)]);
+        assert_eq!(node.run(29, Idle, &[("a", reported(10, Delivering))]).limits, [(7, 10)]);
+        assert_eq!(node.run(1, Idle, &[("a", reported(10, Delivering))]).limits, [(7, i64::MAX)]);
     }
 
     #[test]
@@ -282,7 +285,7 @@ mod tests {
 
     #[test]
     fn out_of_memory_node_stops_waiting_for_idle_peer() {
-        let (mut node, peers) = (Node::new(), [("a", has(10, Idle))]);
+        let (mut node, peers) = (Node::new(), [("a", reported(10, Idle))]);
         assert_eq!(node.run(100, Idle, &peers).limits, [(7, 10)]);
         node.is_full = true;
         assert_eq!(node.run(29, Idle, &peers).limits, [(7, 10)]);

@@ -77,14 +77,14 @@ impl<P: Payload> Endpoint<P> {
     /// Returns the sources for which peers must report.
     pub fn begin_round(&self) -> Round {
         let ((epoch, sources), is_full) =
-            self.with(|queue| (queue.awaiting_peers(MAX_ROUND_SOURCES), queue.is_full_of_holds()));
-        let waits_for_own_log = is_full && self.with(|queue| queue.waits_for_own_log());
+            self.with_queue(|queue| (queue.awaiting_peers(MAX_ROUND_SOURCES), queue.is_full_of_holds()));
+        let waits_for_own_log = is_full && self.with_queue(|queue| queue.waits_for_own_log());
         Round { sources, activity: self.activity(), is_full, waits_for_own_log, epoch }
     }
 
     /// Releases what the decision allows.
     pub fn end_round(&self, round: &Round, decision: &Decision) {
-        self.change(|queue| queue.permit(round.epoch, decision.limits.iter().copied()));
+        self.update_queue(|queue| queue.permit(round.epoch, decision.limits.iter().copied()));
         if !decision.abandoned.is_empty() {
             self.counters.pauses_expired.inc_by(round.sources.len() as u64);
         }
@@ -95,32 +95,33 @@ impl<P: Payload> Endpoint<P> {
         let sources: HashSet<u64> = sources.iter().copied().collect();
         let mut oldest = HashMap::new();
         // Data moves from the main queue to a partition, so this order cannot miss any.
-        self.with(|queue| queue.find_oldest(&sources, &mut oldest));
-        for partition in self.family.tenants() {
-            partition.with(|queue| queue.find_oldest(&sources, &mut oldest));
+        self.with_queue(|queue| queue.find_oldest(&sources, &mut oldest));
+        for partition in self.partitions.tenants() {
+            partition.with_queue(|queue| queue.find_oldest(&sources, &mut oldest));
         }
         BacklogReport { activity: self.activity(), oldest: oldest.into_iter().collect() }
     }
 
     /// Reports the undelivered data of all sources.
     pub fn report_all(&self) -> BacklogReport {
-        let mut sources = self.with(|queue| queue.sources());
-        for partition in self.family.tenants() {
-            sources.extend(partition.with(|queue| queue.sources()));
+        let mut sources = self.with_queue(|queue| queue.sources());
+        for partition in self.partitions.tenants() {
+            sources.extend(partition.with_queue(|queue| queue.sources()));
         }
         self.report(&Vec::from_iter(sources))
     }
 
     /// Notes a successful request of this queue or one of its partitions.
-    pub(crate) fn note_delivered(&self) {
+    pub(crate) fn record_delivery(&self) {
         *self.delivered_at.lock() = Some(Instant::now());
     }
 
     fn activity(&self) -> Activity {
-        let is_failing = |endpoint: &Self| endpoint.with(|queue| queue.is_failing());
+        let is_failing = |endpoint: &Self| endpoint.with_queue(|queue| queue.is_failing());
         if self.delivered_at.lock().is_some_and(|at| at.elapsed() < DELIVERING_FOR) {
             Activity::Delivering
-        } else if is_failing(self) || self.family.tenants().iter().any(|partition| is_failing(partition)) {
+        } else if is_failing(self) || self.partitions.tenants().iter().any(|partition| is_failing(partition))
+        {
             Activity::Failing
         } else if self.own_status().disk.is_some() {
             Activity::Stuck

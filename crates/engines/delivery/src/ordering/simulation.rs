@@ -54,11 +54,11 @@ impl Node {
             disk: true,
         };
         let mut queue = Queue::new(limits, 1, 1);
-        queue.coordinate(coordination);
+        queue.set_coordination(coordination);
         let mut index = DiskIndex::default();
         self.disk.iter().for_each(|(record, rows)| index.push(rows.source, *record, rows.time));
-        queue.inherit(index);
-        queue.settle(!self.disk.is_empty(), now);
+        queue.load_index(index);
+        queue.finish_write(!self.disk.is_empty(), now);
         let (coordinator, unread) = (Coordinator::new(Duration::MAX), self.disk.keys().copied().collect());
         self.process = Some(Process { queue, coordinator, unread, round: None });
         self.has_crashed = false;
@@ -70,7 +70,7 @@ impl Node {
         for record in queue.take_acknowledged() {
             self.disk.remove(&record);
         }
-        let read = if queue.room() > 0 { read } else { 0 };
+        let read = if queue.read_capacity() > 0 { read } else { 0 };
         let mut written = Vec::new();
         for write in queue.begin_write(now, true, usize::MAX) {
             self.next_record += 1;
@@ -78,10 +78,10 @@ impl Node {
             unread.extend(write.front.is_none().then_some(self.next_record));
             written.push((write, self.next_record));
         }
-        queue.written(written);
+        queue.mark_written(written);
         let records = unread.drain(..read.min(unread.len()));
         queue.feed(records.map(|record| (record, self.disk[&record])).collect(), now);
-        queue.settle(!unread.is_empty(), now);
+        queue.finish_write(!unread.is_empty(), now);
     }
 
     fn stop(&mut self, now: Instant) {
@@ -133,7 +133,7 @@ impl Simulation {
         let Some(queue) = self.queue(node) else { return };
         let Some((rows, _)) = queue.peek(0, 0) else { return };
         if is_outage {
-            queue.note_failing();
+            queue.mark_failing();
             queue.release(0);
         } else {
             queue.complete(0, 1, 0, now);
@@ -177,7 +177,7 @@ impl Simulation {
             return;
         };
         let sources: HashSet<u64> = open.round.sources.iter().copied().collect();
-        // A peer that has restarted during the round counts as unresponsive; see `restarted`.
+        // A peer that has restarted during the round counts as unresponsive; see `restart`.
         let state = self.queue(peer).map_or(PeerState::Unresponsive, |queue| {
             let mut oldest = HashMap::new();
             queue.find_oldest(&sources, &mut oldest);
@@ -188,7 +188,7 @@ impl Simulation {
     }
 
     /// Starts a node. A round is valid only if no member has changed during it.
-    fn restarted(&mut self, node: usize) {
+    fn restart(&mut self, node: usize) {
         self.nodes[node].start(self.coordination, self.now);
         let rounds = self.nodes.iter_mut().filter_map(|other| other.process.as_mut()?.round.as_mut());
         for open in rounds {
@@ -201,7 +201,7 @@ impl Simulation {
         match self.rng.random_range(0..200) {
             0 => self.stop(node, true),
             1 | 2 => self.stop(node, false),
-            3..20 if self.nodes[node].process.is_none() => self.restarted(node),
+            3..20 if self.nodes[node].process.is_none() => self.restart(node),
             20 | 21 => self.is_outage = !self.is_outage,
             22..30 => self.acquire(node, source),
             30..50 => self.scrape(source),
@@ -224,7 +224,7 @@ impl Simulation {
             produced: Vec::new(),
             received: Vec::new(),
         };
-        (0..NODES).for_each(|node| simulation.restarted(node));
+        (0..NODES).for_each(|node| simulation.restart(node));
         (0..1500).for_each(|_| simulation.step());
         simulation.is_outage = false;
         for node in (0..NODES).cycle().take(20_000) {
@@ -232,7 +232,7 @@ impl Simulation {
                 break;
             }
             if simulation.nodes[node].process.is_none() {
-                simulation.restarted(node);
+                simulation.restart(node);
             }
             simulation.nodes[node].spool(3, simulation.now);
             simulation.coordinate(node);

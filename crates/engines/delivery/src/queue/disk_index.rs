@@ -48,7 +48,7 @@ impl DiskIndex {
     }
 
     /// Notes that the log was read up to and including `record`.
-    pub fn note_read(&mut self, source: u64, record: u64, time: i64) {
+    pub fn mark_read(&mut self, source: u64, record: u64, time: i64) {
         self.cursor = record + 1;
         let Some(runs) = self.sources.get_mut(&source) else { return };
         let ends_run = runs.iter().any(|run| run.last_record == record);
@@ -90,10 +90,10 @@ mod tests {
         let mut index = DiskIndex::default();
         (0..3).for_each(|record| index.push(7, record, 10 + record as i64));
         assert_eq!(index.range(7), Some((10, 12)));
-        index.note_read(7, 0, 10);
-        index.note_read(7, 1, 11);
+        index.mark_read(7, 0, 10);
+        index.mark_read(7, 1, 11);
         assert_eq!(index.range(7), Some((11, 12)));
-        index.note_read(7, 2, 12);
+        index.mark_read(7, 2, 12);
         assert_eq!((index.range(7), index.sources().count()), (None, 0));
     }
 
@@ -106,7 +106,7 @@ mod tests {
             let mut index = DiskIndex::default();
             (0..).zip(&log).for_each(|(record, (source, time, _))| index.push(*source, record, *time));
             for (record, (source, time, _)) in log.iter().enumerate().filter(|(_, entry)| entry.2) {
-                index.note_read(*source, record as u64, *time);
+                index.mark_read(*source, record as u64, *time);
                 for (source, time, _) in &log[record + 1..] {
                     let range = index.range(*source);
                     prop_assert!(range.is_some_and(|(oldest, newest)| (oldest..=newest).contains(time)));

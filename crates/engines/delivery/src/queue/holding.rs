@@ -10,7 +10,7 @@ use hashbrown::{HashMap, HashSet};
 use tokio::time::Instant;
 
 use super::holds::Pause;
-use super::{DiskIndex, Item, Queue, Refused, Wake};
+use super::{DiskIndex, EnqueueError, Item, Queue, Wake};
 use crate::payload::Payload;
 
 /// The longest explicit pause, not counting the time in which requests fail. It prevents a deadlock between
@@ -29,15 +29,15 @@ pub(crate) enum Coordination {
 }
 
 /// The oldest and the newest timestamp of some data.
-type Range = (i64, i64);
+type TimeRange = (i64, i64);
 
-fn union(a: Option<Range>, b: Option<Range>) -> Option<Range> {
+fn union(a: Option<TimeRange>, b: Option<TimeRange>) -> Option<TimeRange> {
     a.into_iter().chain(b).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
 }
 
 impl<P: Payload> Queue<P> {
     /// Sets the coordination. The queue must still be empty.
-    pub fn coordinate(&mut self, coordination: Coordination) {
+    pub fn set_coordination(&mut self, coordination: Coordination) {
         self.coordination = coordination;
         self.is_indexed = !self.limits.disk;
     }
@@ -48,7 +48,7 @@ impl<P: Payload> Queue<P> {
     }
 
     /// Accepts the index of the records that an earlier process has left, and holds their sources.
-    pub fn inherit(&mut self, index: DiskIndex) {
+    pub fn load_index(&mut self, index: DiskIndex) {
         if self.coordination == Coordination::Holds {
             for source in index.sources().filter(|source| P::can_move(*source)) {
                 self.hold(source, index.range(source).map_or(i64::MIN, |(_, newest)| newest));
@@ -67,7 +67,7 @@ impl<P: Payload> Queue<P> {
     }
 
     /// Notes a payload that this node has produced.
-    pub(super) fn note_produced(&mut self, payload: &P) {
+    pub(super) fn record_produced(&mut self, payload: &P) {
         if let Some(hold) = self.holds.get_mut(payload.source()) {
             (hold.newest, hold.awaits_data) = (hold.newest.max(payload.time()), false);
         }
@@ -80,7 +80,7 @@ impl<P: Payload> Queue<P> {
             return;
         }
         let held = self.holds.get(source).and_then(|hold| hold.range());
-        let until = union(held, self.outside_front(source)).map_or(i64::MIN, |(_, newest)| newest);
+        let until = union(held, self.time_range_outside_front(source)).map_or(i64::MIN, |(_, newest)| newest);
         self.hold(source, until);
         if let Some(hold) = self.holds.get_mut(source) {
             let exempt_until = hold.pause.map_or(until, |pause| pause.exempt_until);
@@ -93,7 +93,8 @@ impl<P: Payload> Queue<P> {
     pub fn resume(&mut self, source: u64) -> Wake {
         let Some(hold) = self.holds.get_mut(source) else { return Wake::default() };
         hold.pause = None;
-        let released = self.release_source(source, self.outside_front(source).map(|(oldest, _)| oldest));
+        let released =
+            self.release_source(source, self.time_range_outside_front(source).map(|(oldest, _)| oldest));
         self.wake_after(released)
     }
 
@@ -101,21 +102,21 @@ impl<P: Payload> Queue<P> {
     ///
     /// # Errors
     /// As [`Queue::enqueue`].
-    pub fn adopt(&mut self, payloads: Vec<P>, now: Instant) -> Result<Wake, Refused> {
+    pub fn adopt(&mut self, payloads: Vec<P>, now: Instant) -> Result<Wake, EnqueueError> {
         if self.closed {
-            return Err(Refused::Closed);
+            return Err(EnqueueError::Closed);
         }
         let used = self.usage().bytes;
         let bytes = payloads.iter().map(P::bytes).sum::<usize>();
         if used > 0 && used + bytes > self.limits.total {
-            return Err(Refused::Full);
+            return Err(EnqueueError::Full);
         }
         for payload in payloads {
             if self.coordination == Coordination::Holds && P::can_move(payload.source()) {
                 self.hold(payload.source(), payload.time());
             }
             let bytes = payload.bytes();
-            let item = self.item(payload, bytes, now);
+            let item = self.new_item(payload, bytes, now);
             self.route(item);
         }
         self.release_ready();
@@ -146,12 +147,14 @@ impl<P: Payload> Queue<P> {
             oldest.entry(source).and_modify(|oldest| *oldest = time.min(*oldest)).or_insert(time);
         };
         let in_memory = self.lanes.iter().flat_map(|lane| lane.items()).chain(&self.back);
-        for payload in in_memory.map(|item| &item.payload).filter(|one| sources.contains(&one.source())) {
+        for payload in
+            in_memory.map(|item| &item.payload).filter(|candidate| sources.contains(&candidate.source()))
+        {
             lower(payload.source(), payload.time());
         }
         for &source in sources {
             let held = self.holds.get(source).and_then(|hold| hold.range());
-            if let Some((time, _)) = union(held, self.on_disk(source)) {
+            if let Some((time, _)) = union(held, self.disk_time_range(source)) {
                 lower(source, time);
             }
         }
@@ -172,7 +175,7 @@ impl<P: Payload> Queue<P> {
     /// Returns whether the unread part of the log may have older data than the held payloads of a source.
     pub fn waits_for_own_log(&self) -> bool {
         self.holds.iter().any(|(source, hold)| {
-            hold.range().zip(self.on_disk(source)).is_some_and(|(held, unread)| unread.0 < held.0)
+            hold.range().zip(self.disk_time_range(source)).is_some_and(|(held, unread)| unread.0 < held.0)
         })
     }
 
@@ -207,7 +210,7 @@ impl<P: Payload> Queue<P> {
     pub fn is_acknowledged(&self, source: u64) -> bool {
         let hold = self.holds.get(source);
         let until = hold.and_then(|hold| hold.pause).map_or(i64::MAX, |pause| pause.awaited_until);
-        let waiting = union(hold.and_then(|hold| hold.range()), self.outside_front(source));
+        let waiting = union(hold.and_then(|hold| hold.range()), self.time_range_outside_front(source));
         let in_lane = self.lanes[self.lane_of(source)].items().any(|item| item.payload.source() == source);
         // A local queue indexes held sources only.
         let is_unknown = !self.is_coordinated() && self.behind;
@@ -215,21 +218,23 @@ impl<P: Payload> Queue<P> {
     }
 
     /// Notes that a payload now exists only on disk.
-    pub(super) fn note_unread(&mut self, payload: &P, record: u64) {
+    pub(super) fn index_unread(&mut self, payload: &P, record: u64) {
         if self.is_coordinated() || self.holds.get(payload.source()).is_some() {
             self.index.push(payload.source(), record, payload.time());
         }
     }
 
     /// Returns the times of the unread records of `source`. Any time is possible until the log is indexed.
-    fn on_disk(&self, source: u64) -> Option<Range> {
+    fn disk_time_range(&self, source: u64) -> Option<TimeRange> {
         if self.is_indexed { self.index.range(source) } else { Some((i64::MIN, i64::MIN)) }
     }
 
     /// Returns the times of the payloads of `source` that are on disk or in the back.
-    fn outside_front(&self, source: u64) -> Option<Range> {
+    fn time_range_outside_front(&self, source: u64) -> Option<TimeRange> {
         let in_back = self.back.iter().filter(|item| item.payload.source() == source);
-        in_back.map(|item| Some((item.payload.time(), item.payload.time()))).fold(self.on_disk(source), union)
+        in_back
+            .map(|item| Some((item.payload.time(), item.payload.time())))
+            .fold(self.disk_time_range(source), union)
     }
 
     /// Releases the payloads that nothing older precedes. Returns whether there were any.
@@ -245,12 +250,14 @@ impl<P: Payload> Queue<P> {
         let sources: Vec<u64> = self.holds.iter().map(|(source, _)| source).collect();
         let mut released = false;
         for &source in &sources {
-            let on_disk = self.on_disk(source).map(|(oldest, _)| oldest);
-            released |=
-                self.release_source(source, on_disk.into_iter().chain(in_back.get(&source).copied()).min());
+            let disk_time_range = self.disk_time_range(source).map(|(oldest, _)| oldest);
+            released |= self.release_source(
+                source,
+                disk_time_range.into_iter().chain(in_back.get(&source).copied()).min(),
+            );
         }
         // The older records cannot be read until memory is freed, and no other node is going to free it.
-        if self.is_full_of_holds() && self.holds.iter().all(|(_, hold)| hold.allowed() == i64::MAX) {
+        if self.is_full_of_holds() && self.holds.iter().all(|(_, hold)| hold.allowed_until() == i64::MAX) {
             for source in sources {
                 let items = self.holds.take(source, i64::MAX);
                 self.overtaken += usize::from(!items.is_empty());
@@ -262,7 +269,7 @@ impl<P: Payload> Queue<P> {
 
     /// Releases what may be sent of `source`, whose oldest payload outside the front has the time `outside`.
     fn release_source(&mut self, source: u64, outside: Option<i64>) -> bool {
-        let Some(allowed) = self.holds.get(source).map(|hold| hold.allowed()) else { return false };
+        let Some(allowed) = self.holds.get(source).map(|hold| hold.allowed_until()) else { return false };
         let items = match outside {
             None if allowed == i64::MAX => self.holds.end(source),
             _ => self.holds.take(source, outside.map_or(allowed, |oldest| oldest.min(allowed))),
@@ -282,7 +289,7 @@ impl<P: Payload> Queue<P> {
         let any = !items.is_empty();
         for mut item in items {
             let before = item.order;
-            self.number(&mut item);
+            self.assign_order(&mut item);
             if self.writing {
                 self.holds.renumber(before, item.order);
             }

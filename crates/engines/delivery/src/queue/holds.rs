@@ -41,7 +41,7 @@ impl<P: Payload> Hold<P> {
     }
 
     /// Returns the newest time that other nodes allow this one to send.
-    pub fn allowed(&self) -> i64 {
+    pub fn allowed_until(&self) -> i64 {
         self.pause.map_or(self.limit, |pause| self.limit.min(pause.exempt_until))
     }
 }
@@ -97,12 +97,12 @@ impl<P: Payload> Holds<P> {
     }
 
     /// Keeps an item if its source is held, and returns it otherwise.
-    pub fn keep(&mut self, item: Item<P>) -> Option<Item<P>> {
+    pub fn try_hold(&mut self, item: Item<P>) -> Option<Item<P>> {
         let Some(hold) = self.sources.get_mut(&item.payload.source()) else { return Some(item) };
         self.rows += item.payload.rows();
         self.bytes += item.bytes;
-        let at = hold.items.partition_point(|other| other.payload.time() <= item.payload.time());
-        hold.items.insert(at, item);
+        let index = hold.items.partition_point(|other| other.payload.time() <= item.payload.time());
+        hold.items.insert(index, item);
         None
     }
 
@@ -159,17 +159,17 @@ impl<P: Payload> Holds<P> {
     }
 
     /// Notes that an item was released with a new order while it was being written.
-    pub fn renumber(&mut self, before: u64, now: u64) {
-        self.renumbered.insert(before, now);
+    pub fn renumber(&mut self, old_order: u64, new_order: u64) {
+        self.renumbered.insert(old_order, new_order);
     }
 
     /// Returns the current order of an item that had `order` when its write began.
-    pub fn current(&self, order: u64) -> u64 {
+    pub fn current_order(&self, order: u64) -> u64 {
         self.renumbered.get(&order).copied().unwrap_or(order)
     }
 
     /// Notes that no write is in progress.
-    pub fn forget_numbers(&mut self) {
+    pub fn clear_renumbered(&mut self) {
         self.renumbered.clear();
     }
 }

@@ -58,8 +58,8 @@ impl<P: Payload> Lane<P> {
 
     /// Sets the record of the item with this order. Returns false if the item is not in the lane.
     pub fn set_record(&mut self, order: u64, record: u64) -> bool {
-        let Ok(at) = self.items.binary_search_by_key(&order, |item| item.order) else { return false };
-        self.items[at].record = Some(record);
+        let Ok(index) = self.items.binary_search_by_key(&order, |item| item.order) else { return false };
+        self.items[index].record = Some(record);
         while self.items.get(self.written).is_some_and(|item| item.record.is_some()) {
             self.written += 1;
         }

@@ -12,12 +12,12 @@
 //! memory once it is written.
 
 mod disk_index;
-mod disk_side;
-mod ending;
+mod disk_io;
 mod holding;
 mod holds;
 mod lane;
 mod sending;
+mod shutdown;
 #[cfg(test)]
 mod tests;
 
@@ -27,7 +27,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 pub(crate) use disk_index::DiskIndex;
-pub(crate) use disk_side::Write;
+pub(crate) use disk_io::PendingWrite;
 pub(crate) use holding::{Coordination, MAX_PAUSE};
 use holds::Holds;
 use lane::Lane;
@@ -36,13 +36,13 @@ pub(crate) use sending::{Position, Resolution, Slice};
 
 use crate::payload::Payload;
 
-/// Weight of the newest request in [`Queue::note_kept`].
+/// Weight of the newest request in [`Queue::record_kept_rows`].
 const KEPT_WEIGHT: f64 = 0.1;
 /// The lower bound of the kept fraction, which limits how many rows a lane waits for.
 const MIN_KEPT: f64 = 1.0 / 16.0;
 /// Batches that arrive within [`Limits::spill_after`] divided by this are written together, when the first is
-/// due. Each write round wakes several threads.
-const SPILL_TOGETHER: u32 = 4;
+/// due. SpanListVisitor write round wakes several threads.
+const SPILL_WINDOW_DIVISOR: u32 = 4;
 /// The longest grace period. Data that its sources retain is written [`Limits::deadline`] later, so that it
 /// needs no write while the receiver is healthy. A longer deadline disables the grace period.
 const MAX_GRACE: Duration = Duration::from_secs(1);
@@ -56,9 +56,9 @@ pub(crate) struct Limits {
     pub front_while_failing: usize,
     /// The maximum bytes of batches in memory.
     pub total: usize,
-    /// How long a batch waits for others before it is sent.
+    /// ResolverKind long a batch waits for others before it is sent.
     pub deadline: Duration,
-    /// How long a batch may be unacknowledged before it is written to disk, but see [`MAX_GRACE`].
+    /// ResolverKind long a batch may be unacknowledged before it is written to disk, but see [`MAX_GRACE`].
     pub spill_after: Duration,
     /// Whether there is a disk.
     pub disk: bool,
@@ -66,7 +66,7 @@ pub(crate) struct Limits {
 
 /// The reason why a batch was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refused {
+pub enum EnqueueError {
     /// The memory limit is reached.
     Full,
     /// The queue is closed.
@@ -89,7 +89,7 @@ struct Item<P: Payload> {
     /// The bytes that count against the limits.
     bytes: usize,
     /// The counts of its contents.
-    tally: P::Tally,
+    counts: P::Counts,
     /// Its record on disk, if it was written.
     record: Option<u64>,
 }
@@ -146,20 +146,20 @@ pub(crate) struct Queue<P: Payload> {
     overtaken: usize,
     front_bytes: usize,
     back_bytes: usize,
-    pending: P::Tally,
+    pending: P::Counts,
     pending_rows: usize,
     next_order: u64,
     /// When the newest batch is to be written to disk.
     spill_at: Option<Instant>,
     /// Front items below this order have no grace period, because they were flushed or precede an item
     /// without one.
-    hurry_below: u64,
+    no_grace_below: u64,
     /// Items of the front below this order are due.
     flush_below: u64,
     /// Samples that fill a request.
     max_samples: usize,
     /// The moving average of the fraction of rows that write relabelling keeps.
-    kept: f64,
+    kept_fraction: f64,
     /// The number of rows at which a lane is sent without waiting.
     ready_rows: usize,
     /// Whether any payload has named a partition.
@@ -170,17 +170,17 @@ pub(crate) struct Queue<P: Payload> {
     /// Whether requests are failing or slow.
     failing: bool,
     /// The lane count to switch to once no request is in flight.
-    moving: Option<usize>,
+    target_lanes: Option<usize>,
     /// Whether the disk has records that must enter the front before any other batch.
     behind: bool,
     /// Whether the spool is sleeping without a write deadline.
-    spool_sleeps: bool,
+    is_spool_sleeping: bool,
     /// Whether a disk write is in progress, during which batches must not leave the back.
     writing: bool,
     /// Records that were acknowledged since the spool last collected them.
     acknowledged: Vec<u64>,
-    /// See [`Queue::take_safe`].
-    safe: Vec<P>,
+    /// See [`Queue::take_ready_to_ack`].
+    ready_to_ack: Vec<P>,
 }
 
 impl<P: Payload> Queue<P> {
@@ -199,43 +199,43 @@ impl<P: Payload> Queue<P> {
             overtaken: 0,
             front_bytes: 0,
             back_bytes: 0,
-            pending: P::Tally::default(),
+            pending: P::Counts::default(),
             pending_rows: 0,
             next_order: 0,
             spill_at: None,
-            hurry_below: 0,
+            no_grace_below: 0,
             flush_below: 0,
             max_samples,
-            kept: 1.0,
+            kept_fraction: 1.0,
             ready_rows: max_samples,
             has_tenants: false,
             closed: false,
             halted: false,
             failing: false,
-            moving: None,
+            target_lanes: None,
             behind: limits.disk,
-            spool_sleeps: false,
+            is_spool_sleeping: false,
             writing: false,
             acknowledged: Vec::new(),
-            safe: Vec::new(),
+            ready_to_ack: Vec::new(),
         }
     }
 
     /// Adds a batch.
     ///
     /// # Errors
-    /// Returns [`Refused::Full`] at the memory limit, and [`Refused::Closed`] after [`Queue::close`].
-    pub fn enqueue(&mut self, payload: P, now: Instant) -> Result<Wake, Refused> {
+    /// Returns [`EnqueueError::Full`] at the memory limit, and [`EnqueueError::Closed`] after [`Queue::close`].
+    pub fn enqueue(&mut self, payload: P, now: Instant) -> Result<Wake, EnqueueError> {
         if self.closed {
-            return Err(Refused::Closed);
+            return Err(EnqueueError::Closed);
         }
         let bytes = payload.bytes();
         let used = self.usage().bytes;
         if used > 0 && used + bytes > self.limits.total {
-            return Err(Refused::Full);
+            return Err(EnqueueError::Full);
         }
-        self.note_produced(&payload);
-        let item = self.item(payload, bytes, now);
+        self.record_produced(&payload);
+        let item = self.new_item(payload, bytes, now);
         Ok(self.route(item))
     }
 
@@ -251,18 +251,18 @@ impl<P: Payload> Queue<P> {
 
     /// Returns whether sources that support backpressure may send. A fifth of the memory is reserved for
     /// other sources and for concurrent sends.
-    pub fn takes_more(&self) -> bool {
+    pub fn has_capacity(&self) -> bool {
         !self.closed && self.usage().bytes <= self.limits.total / 5 * 4
     }
 
     /// Creates the item for a new batch and adds it to the pending counts.
-    fn item(&mut self, payload: P, bytes: usize, now: Instant) -> Item<P> {
+    fn new_item(&mut self, payload: P, bytes: usize, now: Instant) -> Item<P> {
         self.has_tenants |= !payload.partition().is_empty();
-        let tally = payload.tally();
-        self.pending += tally;
+        let counts = payload.counts();
+        self.pending += counts;
         self.pending_rows += payload.rows();
         let (latest, due) = (now + self.limits.spill_after, now + self.limits.deadline);
-        self.spill_at.take_if(|at| *at + self.limits.spill_after / SPILL_TOGETHER <= latest);
+        self.spill_at.take_if(|at| *at + self.limits.spill_after / SPILL_WINDOW_DIVISOR <= latest);
         let spill_at = *self.spill_at.get_or_insert(latest);
         Item {
             order: 0,
@@ -272,7 +272,7 @@ impl<P: Payload> Queue<P> {
             sent_rows: 0,
             gaps: Gaps::default(),
             bytes,
-            tally,
+            counts,
             record: None,
         }
     }
@@ -287,9 +287,9 @@ impl<P: Payload> Queue<P> {
             self.back.push_back(item);
             return self.wake_spool();
         }
-        let ends_grace = self.hurry_below < self.next_order && !item.payload.is_kept_by_sources();
-        let mut wake = Wake { lane: self.place(item), ..Wake::default() };
-        if self.limits.disk && (self.spool_sleeps || ends_grace) {
+        let ends_grace = self.no_grace_below < self.next_order && !item.payload.is_retained_by_sources();
+        let mut wake = Wake { lane: self.push_to_front(item), ..Wake::default() };
+        if self.limits.disk && (self.is_spool_sleeping || ends_grace) {
             wake.spool = self.wake_spool().spool;
         }
         wake
@@ -298,28 +298,29 @@ impl<P: Payload> Queue<P> {
     /// Returns the current byte limit of the front. The lower limit for failures applies only if no lane is
     /// empty: the shard of an empty lane may be able to deliver, so failing lanes must not block its data.
     pub(super) fn front_limit(&self) -> usize {
-        let fails = self.failing && self.limits.disk && self.lanes.iter().all(|lane| !lane.items.is_empty());
-        if fails { self.limits.front_while_failing } else { self.limits.front }
+        let is_failing =
+            self.failing && self.limits.disk && self.lanes.iter().all(|lane| !lane.items.is_empty());
+        if is_failing { self.limits.front_while_failing } else { self.limits.front }
     }
 
     /// Marks requests as failing or slow, until some rows are resolved.
-    pub fn note_failing(&mut self) {
+    pub fn mark_failing(&mut self) {
         self.failing = true;
     }
 
     /// Adds an item to its lane, unless its source is held. Returns the lane if its shard must be woken.
-    fn place(&mut self, mut item: Item<P>) -> Option<usize> {
+    fn push_to_front(&mut self, mut item: Item<P>) -> Option<usize> {
         self.has_tenants |= !item.payload.partition().is_empty();
-        self.number(&mut item);
-        self.holds.keep(item).and_then(|item| self.push_to_lane(item))
+        self.assign_order(&mut item);
+        self.holds.try_hold(item).and_then(|item| self.push_to_lane(item))
     }
 
     /// Assigns the next sequence number of the front to an item.
-    fn number(&mut self, item: &mut Item<P>) {
+    fn assign_order(&mut self, item: &mut Item<P>) {
         item.order = self.next_order;
         self.next_order += 1;
-        if !item.payload.is_kept_by_sources() {
-            self.hurry_below = self.next_order;
+        if !item.payload.is_retained_by_sources() {
+            self.no_grace_below = self.next_order;
         }
     }
 
@@ -337,7 +338,7 @@ impl<P: Payload> Queue<P> {
     }
 
     fn wake_spool(&mut self) -> Wake {
-        self.spool_sleeps = false;
+        self.is_spool_sleeping = false;
         Wake { spool: true, ..Wake::default() }
     }
 
@@ -345,7 +346,7 @@ impl<P: Payload> Queue<P> {
     pub fn step(&self, lane: usize, now: Instant) -> Step {
         let Some(lane) = self.lanes.get(lane) else { return Step::Wait(None) };
         let Some(first) = lane.items.front() else { return Step::Wait(None) };
-        if self.moving.is_some() || self.halted {
+        if self.target_lanes.is_some() || self.halted {
             return Step::Wait(None);
         }
         let due = first.due <= now || first.order < self.flush_below || self.closed || self.behind;
@@ -354,40 +355,40 @@ impl<P: Payload> Queue<P> {
 
     /// Notes that `samples` of `rows` rows were kept by write relabelling, so that lanes wait for as many
     /// rows as fill a request.
-    pub fn note_kept(&mut self, samples: usize, rows: usize) {
+    pub fn record_kept_rows(&mut self, samples: usize, rows: usize) {
         if rows > 0 {
-            self.kept += KEPT_WEIGHT * (samples as f64 / rows as f64 - self.kept);
-            self.ready_rows = (self.max_samples as f64 / self.kept.max(MIN_KEPT)) as usize;
+            self.kept_fraction += KEPT_WEIGHT * (samples as f64 / rows as f64 - self.kept_fraction);
+            self.ready_rows = (self.max_samples as f64 / self.kept_fraction.max(MIN_KEPT)) as usize;
         }
     }
 
     /// Makes all currently queued data due.
     pub fn flush(&mut self) -> Wake {
         self.flush_below = self.next_order; // the back is due once it reaches the front
-        let spool = std::mem::replace(&mut self.hurry_below, self.next_order) < self.next_order;
+        let spool = std::mem::replace(&mut self.no_grace_below, self.next_order) < self.next_order;
         Wake { all_lanes: true, spool, ..Wake::default() }
     }
 
     /// Changes the number of lanes once no request is in flight, so that the batches of a source stay in
     /// order.
     pub fn set_lanes(&mut self, lanes: usize) -> Wake {
-        self.moving = (lanes != self.lanes.len()).then_some(lanes.max(1));
-        Wake { all_lanes: self.move_lanes(), ..Wake::default() }
+        self.target_lanes = (lanes != self.lanes.len()).then_some(lanes.max(1));
+        Wake { all_lanes: self.try_reshard(), ..Wake::default() }
     }
 
     /// Cancels a pending change of the lane count. Returns whether there was one.
-    pub fn cancel_move(&mut self) -> bool {
-        self.moving.take().is_some()
+    pub fn cancel_reshard(&mut self) -> bool {
+        self.target_lanes.take().is_some()
     }
 
-    fn move_lanes(&mut self) -> bool {
-        let Some(lanes) = self.moving.filter(|_| self.lanes.iter().all(|lane| !lane.is_sending)) else {
+    fn try_reshard(&mut self) -> bool {
+        let Some(lanes) = self.target_lanes.filter(|_| self.lanes.iter().all(|lane| !lane.is_sending)) else {
             return false;
         };
         let mut items: Vec<Item<P>> = self.lanes.iter_mut().flat_map(|lane| lane.items.drain(..)).collect();
         items.sort_unstable_by_key(|item| item.order);
         self.lanes = (0..lanes).map(|_| Lane::default()).collect();
-        self.moving = None;
+        self.target_lanes = None;
         for item in items {
             let lane = self.lane_of(item.payload.source());
             self.lanes[lane].push(item, self.ready_rows);
@@ -396,27 +397,27 @@ impl<P: Payload> Queue<P> {
     }
 
     /// Removes an item from the pending counts.
-    fn forget(&mut self, item: &Item<P>) {
-        self.pending -= item.tally;
+    fn subtract_pending(&mut self, item: &Item<P>) {
+        self.pending -= item.counts;
         self.pending_rows -= item.payload.rows();
     }
 
     /// Returns the memory use.
-    pub fn usage(&self) -> Usage<P::Tally> {
+    pub fn usage(&self) -> Usage<P::Counts> {
         let bytes = self.front_bytes + self.back_bytes + self.holds.bytes();
         Usage { bytes, pending: self.pending, rows: self.pending_rows, held_rows: self.holds.rows() }
     }
 
     /// Notes that a payload is on disk.
-    fn note_safe(&mut self, payload: &P) {
-        if P::SETTLES && !payload.awaits_response() {
-            self.safe.push(payload.clone());
+    fn mark_ready_to_ack(&mut self, payload: &P) {
+        if P::NEEDS_ACK && !payload.awaits_response() {
+            self.ready_to_ack.push(payload.clone());
         }
     }
 
     /// Returns the payloads to settle. The caller must settle them after releasing the lock.
-    pub fn take_safe(&mut self) -> Vec<P> {
-        std::mem::take(&mut self.safe)
+    pub fn take_ready_to_ack(&mut self) -> Vec<P> {
+        std::mem::take(&mut self.ready_to_ack)
     }
 
     /// Returns the number of lanes.

@@ -59,7 +59,7 @@ impl<P: Payload> Slice<P> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resolution {
     /// They were delivered, stored in a partition, or dropped and counted.
-    Settled,
+    Final,
     /// They are only in the memory of a partition.
     Moved,
 }
@@ -138,26 +138,29 @@ impl<P: Payload> Queue<P> {
         let Some(lane) = self.lanes.get_mut(lane) else { return Wake::default() };
         self.failing &= slices.is_empty();
         for slice in slices {
-            let Ok(at) = lane.items.binary_search_by_key(&slice.order, |item| item.order) else { continue };
-            let item = &mut lane.items[at];
+            let Ok(index) = lane.items.binary_search_by_key(&slice.order, |item| item.order) else {
+                continue;
+            };
+            let item = &mut lane.items[index];
             item.gaps.has_moved_rows |= resolution == Resolution::Moved;
             lane.rows -= item.resolve(slice.rows.clone());
             if item.sent_rows < item.payload.rows() {
                 continue;
             }
-            let Some(item) = lane.remove(at) else { continue };
+            let Some(item) = lane.remove(index) else { continue };
             self.front_bytes -= item.bytes;
-            self.pending -= item.tally;
+            self.pending -= item.counts;
             self.pending_rows -= item.payload.rows();
             self.acknowledged.extend(item.record);
-            if P::SETTLES && !item.gaps.has_moved_rows {
-                self.safe.push(item.payload);
+            if P::NEEDS_ACK && !item.gaps.has_moved_rows {
+                self.ready_to_ack.push(item.payload);
             }
         }
-        let all_lanes = self.pull_up(now);
-        let feed = self.room() > 0;
-        let spool = (feed || self.spool_sleeps && !self.acknowledged.is_empty()) && self.wake_spool().spool;
-        Wake { lane: None, all_lanes, spool, idle: self.is_at_rest() }
+        let all_lanes = self.promote_from_back(now);
+        let needs_read = self.read_capacity() > 0;
+        let spool = (needs_read || self.is_spool_sleeping && !self.acknowledged.is_empty())
+            && self.wake_spool().spool;
+        Wake { lane: None, all_lanes, spool, idle: self.is_quiescent() }
     }
 
     /// Ends what [`Queue::next_slice`] began. Unresolved rows will be sent again.
@@ -165,7 +168,7 @@ impl<P: Payload> Queue<P> {
         if let Some(lane) = self.lanes.get_mut(lane) {
             lane.is_sending = false;
         }
-        Wake { all_lanes: self.move_lanes(), idle: self.is_at_rest(), ..Wake::default() }
+        Wake { all_lanes: self.try_reshard(), idle: self.is_quiescent(), ..Wake::default() }
     }
 }
 
@@ -189,7 +192,7 @@ impl<P: Payload> Queue<P> {
         };
         let items = self.lanes[lane].items().enumerate().take(whole + usize::from(part > 0));
         let slices: Vec<_> = items.map(slice).collect();
-        let resolved = self.resolve(lane, &slices, Resolution::Settled, now);
+        let resolved = self.resolve(lane, &slices, Resolution::Final, now);
         let released = self.release(lane);
         Wake { all_lanes: resolved.all_lanes || released.all_lanes, idle: released.idle, ..resolved }
     }

@@ -3,7 +3,7 @@
 mod pausing;
 
 use super::*;
-use crate::testing::{KEEPS, OVERHEAD, Rows};
+use crate::testing::{OVERHEAD, RETAINING_SOURCE, Rows};
 
 const DEADLINE: Duration = Duration::from_secs(5);
 const SPILL: Duration = Duration::from_millis(500);
@@ -34,14 +34,14 @@ fn limits(front_batches: usize, total_batches: usize, disk: bool) -> Limits {
     }
 }
 
-fn memory(total_batches: usize) -> Queue<Rows> {
+fn in_memory_queue(total_batches: usize) -> Queue<Rows> {
     Queue::new(limits(total_batches, total_batches, false), 1, 100)
 }
 
 /// Returns a queue with an empty disk.
 fn with_disk(front_batches: usize, now: Instant) -> Queue<Rows> {
     let mut queue = Queue::new(limits(front_batches, 100, true), 1, 100);
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     queue
 }
 
@@ -52,15 +52,15 @@ fn lane(queue: &mut Queue<Rows>, lane: usize) -> Vec<i64> {
     all
 }
 
-fn stamps(items: &[Write<Rows>]) -> Vec<i64> {
+fn timestamps(items: &[PendingWrite<Rows>]) -> Vec<i64> {
     items.iter().map(|item| item.payload.time).collect()
 }
 
 /// Simulates writing the due batches, and numbers their records from `record`.
-fn write(queue: &mut Queue<Rows>, now: Instant, record: &mut u64) -> Vec<Write<Rows>> {
+fn write(queue: &mut Queue<Rows>, now: Instant, record: &mut u64) -> Vec<PendingWrite<Rows>> {
     let items = queue.begin_write(now, false, usize::MAX);
     let again = queue.begin_write(now, false, usize::MAX);
-    queue.written(items.into_iter().map(|item| {
+    queue.mark_written(items.into_iter().map(|item| {
         *record += 1;
         (item, *record)
     }));
@@ -69,12 +69,12 @@ fn write(queue: &mut Queue<Rows>, now: Instant, record: &mut u64) -> Vec<Write<R
 
 #[test]
 fn full_queue_rejects_until_batch_is_acknowledged() {
-    let mut queue = memory(2);
+    let mut queue = in_memory_queue(2);
     let source = Source::new(10);
     let now = Instant::now();
     assert!(queue.enqueue(source.batch(1, 1), now).is_ok());
     assert!(queue.enqueue(source.batch(1, 2), now).is_ok());
-    assert_eq!(queue.enqueue(source.batch(1, 3), now), Err(Refused::Full));
+    assert_eq!(queue.enqueue(source.batch(1, 3), now), Err(EnqueueError::Full));
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
     assert!(queue.enqueue(source.batch(1, 4), now).is_ok());
@@ -83,15 +83,15 @@ fn full_queue_rejects_until_batch_is_acknowledged() {
 
 #[test]
 fn oversized_batch_is_accepted_by_empty_queue() {
-    let mut queue = memory(2);
+    let mut queue = in_memory_queue(2);
     let now = Instant::now();
     assert!(queue.enqueue(Source::new(10_000).batch(1, 1), now).is_ok());
-    assert_eq!(queue.enqueue(Source::new(1).batch(1, 2), now), Err(Refused::Full));
+    assert_eq!(queue.enqueue(Source::new(1).batch(1, 2), now), Err(EnqueueError::Full));
 }
 
 #[test]
 fn lane_is_sent_when_full_due_or_flushed() {
-    let mut queue = memory(100);
+    let mut queue = in_memory_queue(100);
     let source = Source::new(10);
     let now = Instant::now();
     assert_eq!(queue.step(0, now), Step::Wait(None));
@@ -121,7 +121,7 @@ fn lane_is_sent_when_full_due_or_flushed() {
 
 #[test]
 fn multi_request_batch_resumes_at_first_unsent_row() {
-    let mut queue = memory(100);
+    let mut queue = in_memory_queue(100);
     let now = Instant::now();
     queue.enqueue(Source::new(250).batch(1, 1), now).unwrap();
     assert_eq!(queue.peek(0, 0).unwrap().1, 0);
@@ -136,7 +136,7 @@ fn multi_request_batch_resumes_at_first_unsent_row() {
 
 #[test]
 fn unresolved_batch_stays_in_lane() {
-    let mut queue = memory(100);
+    let mut queue = in_memory_queue(100);
     let source = Source::new(10);
     let now = Instant::now();
     queue.enqueue(source.batch(1, 1), now).unwrap();
@@ -147,7 +147,7 @@ fn unresolved_batch_stays_in_lane() {
 
 #[test]
 fn resharding_waits_for_requests_and_keeps_source_order() {
-    let mut queue = memory(1000);
+    let mut queue = in_memory_queue(1000);
     let source = Source::new(1);
     let now = Instant::now();
     for at in 0..60 {
@@ -163,12 +163,13 @@ fn resharding_waits_for_requests_and_keeps_source_order() {
     let mut lanes: Vec<Vec<i64>> = (0..4).map(|at| lane(&mut queue, at)).collect();
     assert!(lanes.iter().filter(|lane| !lane.is_empty()).count() > 1, "sources are spread across lanes");
     for source in 0..6 {
-        let of_source =
+        let filter_source =
             |lane: &Vec<i64>| lane.iter().copied().filter(|at| at % 6 == source).collect::<Vec<_>>();
-        let homes: Vec<Vec<i64>> = lanes.iter().map(of_source).filter(|lane| !lane.is_empty()).collect();
-        assert_eq!(homes.len(), 1, "a source has one lane");
-        assert!(homes[0].is_sorted());
-        assert_eq!(homes[0].len(), 10 - usize::from(source == 0) + usize::from(source == 3));
+        let source_lanes: Vec<Vec<i64>> =
+            lanes.iter().map(filter_source).filter(|lane| !lane.is_empty()).collect();
+        assert_eq!(source_lanes.len(), 1, "a source has one lane");
+        assert!(source_lanes[0].is_sorted());
+        assert_eq!(source_lanes[0].len(), 10 - usize::from(source == 0) + usize::from(source == 3));
     }
     assert!(queue.set_lanes(1).all_lanes);
     let mut all: Vec<i64> = lanes.drain(..).flatten().collect();
@@ -178,20 +179,20 @@ fn resharding_waits_for_requests_and_keeps_source_order() {
 
 #[test]
 fn pending_reshard_can_be_canceled() {
-    let mut queue = memory(10);
+    let mut queue = in_memory_queue(10);
     let source = Source::new(1);
     let now = Instant::now();
     queue.enqueue(source.batch(1, 1), now).unwrap();
     queue.peek(0, 0);
     queue.set_lanes(2);
-    assert!(queue.cancel_move());
+    assert!(queue.cancel_reshard());
     queue.complete(0, 1, 0, now);
     assert_eq!(queue.lanes(), 1);
 }
 
 #[test]
 fn closed_queue_rejects_new_batches_and_flushes() {
-    let mut queue = memory(10);
+    let mut queue = in_memory_queue(10);
     let source = Source::new(1);
     let now = Instant::now();
     queue.enqueue(source.batch(1, 1), now).unwrap();
@@ -200,7 +201,7 @@ fn closed_queue_rejects_new_batches_and_flushes() {
     assert!(!queue.close().idle);
     assert_eq!(queue.step(0, now), Step::Send);
     assert_eq!(lane(&mut queue, 0), [1, 2], "closing releases all holds");
-    assert_eq!(queue.enqueue(source.batch(1, 3), now), Err(Refused::Closed));
+    assert_eq!(queue.enqueue(source.batch(1, 3), now), Err(EnqueueError::Closed));
     assert!(queue.complete(0, 2, 0, now).idle);
 }
 
@@ -214,7 +215,7 @@ fn only_batches_unacknowledged_after_spill_delay_are_written() {
     assert!(queue.begin_write(now + SPILL / 2, false, usize::MAX).is_empty());
     assert_eq!(queue.next_write(now), Some(now + SPILL));
     let mut record = 100;
-    assert_eq!(stamps(&write(&mut queue, now + SPILL, &mut record)), [1]);
+    assert_eq!(timestamps(&write(&mut queue, now + SPILL, &mut record)), [1]);
     assert_eq!(queue.next_write(now), Some(now + SPILL / 2 + SPILL));
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now + SPILL);
@@ -229,7 +230,7 @@ fn batches_within_spill_window_are_written_together() {
     for (time, after) in [(1, Duration::ZERO), (2, SPILL / 5), (3, SPILL / 4)] {
         queue.enqueue(Source::new(10).batch(1, time), now + after).unwrap();
     }
-    assert_eq!(stamps(&write(&mut queue, now + SPILL, &mut 0)), [1, 2]);
+    assert_eq!(timestamps(&write(&mut queue, now + SPILL, &mut 0)), [1, 2]);
     assert_eq!(queue.next_write(now), Some(now + SPILL / 4 + SPILL));
 }
 
@@ -238,12 +239,12 @@ fn retained_batch_is_written_only_after_send_deadline() {
     let (now, source) = (Instant::now(), Source::new(10));
     let waiting = |deadline| {
         let mut queue = Queue::new(Limits { deadline, ..limits(100, 100, true) }, 1, 100);
-        queue.settle(false, now);
-        queue.enqueue(source.batch(KEEPS, 1), now).unwrap();
+        queue.finish_write(false, now);
+        queue.enqueue(source.batch(RETAINING_SOURCE, 1), now).unwrap();
         queue
     };
     assert_eq!(waiting(MAX_GRACE).next_write(now), Some(now + MAX_GRACE + SPILL));
-    assert_eq!(stamps(&write(&mut waiting(MAX_GRACE), now + MAX_GRACE + SPILL, &mut 0)), [1]);
+    assert_eq!(timestamps(&write(&mut waiting(MAX_GRACE), now + MAX_GRACE + SPILL, &mut 0)), [1]);
     assert_eq!(
         waiting(DEADLINE).next_write(now),
         Some(now + SPILL),
@@ -257,7 +258,7 @@ fn retained_batch_is_written_only_after_send_deadline() {
     let mut queue = waiting(MAX_GRACE);
     assert!(queue.enqueue(source.batch(1, 2), now).unwrap().spool);
     assert_eq!(
-        stamps(&write(&mut queue, now + SPILL, &mut 0)),
+        timestamps(&write(&mut queue, now + SPILL, &mut 0)),
         [1, 2],
         "the grace period does not delay other batches"
     );
@@ -272,7 +273,7 @@ fn sleeping_spool_is_woken_by_enqueue_and_acknowledgment() {
     assert!(queue.enqueue(source.batch(1, 1), now).unwrap().spool);
     assert!(!queue.enqueue(source.batch(1, 2), now).unwrap().spool, "the spool is woken only once");
     write(&mut queue, now + SPILL, &mut 0);
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     assert_eq!(queue.next_write(now), None);
     queue.peek(0, 0);
     assert!(queue.complete(0, 1, 0, now).spool);
@@ -287,7 +288,7 @@ fn batch_acknowledged_during_write_is_acknowledged_on_disk() {
     let items = queue.begin_write(now + SPILL, false, usize::MAX);
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
-    queue.written(items.into_iter().map(|item| (item, 5)));
+    queue.mark_written(items.into_iter().map(|item| (item, 5)));
     assert_eq!(queue.take_acknowledged(), [5]);
 }
 
@@ -303,20 +304,20 @@ fn front_overflow_spills_to_disk_and_replays_in_order() {
     assert_eq!(lane(&mut queue, 0), [1, 2]);
     let mut record = 0;
     assert_eq!(
-        stamps(&write(&mut queue, now, &mut record)),
+        timestamps(&write(&mut queue, now, &mut record)),
         [1, 2, 3, 4],
         "the front is older and is written first"
     );
-    queue.settle(true, now);
+    queue.finish_write(true, now);
     queue.enqueue(source.batch(1, 5), now).unwrap();
     assert_eq!(queue.step(0, now), Step::Send, "a backlog is sent immediately");
     queue.peek(0, 1);
     assert!(queue.complete(0, 2, 0, now).spool, "the spool must be woken to read");
     assert!(lane(&mut queue, 0).is_empty(), "5 must not overtake what is on disk");
-    assert!(queue.room() > 0 && !queue.is_empty() && !queue.is_acknowledged(1));
+    assert!(queue.read_capacity() > 0 && !queue.is_empty() && !queue.is_acknowledged(1));
 
     queue.feed(vec![(3, source.batch(1, 3)), (4, source.batch(1, 4))], now);
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now);
     assert_eq!(lane(&mut queue, 0), [5], "5 moves up from memory because the disk has no older data");
@@ -332,22 +333,22 @@ fn front_limit_shrinks_while_requests_fail() {
     let source = Source::new(10);
     let small = limits(2, 100, true).front;
     let mut queue = Queue::new(Limits { front_while_failing: small, ..limits(10, 100, true) }, 1, 100);
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
-    queue.note_failing();
+    queue.mark_failing();
     queue.enqueue(source.batch(1, 4), now).unwrap();
     assert_eq!(lane(&mut queue, 0), [1, 2, 3], "batches already in the front stay there");
     let written = queue.begin_write(now, false, usize::MAX);
-    assert_eq!(stamps(&written), [1, 2, 3, 4]);
-    queue.written(written.into_iter().zip(0..));
-    queue.settle(true, now);
-    assert_eq!(queue.room(), 0, "nothing is read back");
+    assert_eq!(timestamps(&written), [1, 2, 3, 4]);
+    queue.mark_written(written.into_iter().zip(0..));
+    queue.finish_write(true, now);
+    assert_eq!(queue.read_capacity(), 0, "nothing is read back");
     queue.complete(0, 2, 0, now);
-    assert_eq!(queue.room(), 9 * (small / 2), "the full limit applies again after a success");
-    queue.note_failing();
-    assert_eq!(queue.room(), small / 2);
+    assert_eq!(queue.read_capacity(), 9 * (small / 2), "the full limit applies again after a success");
+    queue.mark_failing();
+    assert_eq!(queue.read_capacity(), small / 2);
 }
 
 #[test]
@@ -356,15 +357,15 @@ fn failing_lane_does_not_block_other_lanes() {
     let source = Source::new(10);
     let small = limits(1, 100, true).front;
     let mut queue = Queue::new(Limits { front_while_failing: small, ..limits(10, 100, true) }, 2, 100);
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     let other = (2..).find(|other| queue.lane_of(*other) != queue.lane_of(1)).unwrap();
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
-    queue.note_failing();
+    queue.mark_failing();
     queue.enqueue(source.batch(other, 4), now).unwrap();
-    let its = queue.lane_of(other);
-    assert_eq!(lane(&mut queue, its), [4]);
+    let other_lane = queue.lane_of(other);
+    assert_eq!(lane(&mut queue, other_lane), [4]);
 }
 
 #[test]
@@ -388,17 +389,17 @@ fn disk_failure_keeps_batches_in_memory_and_in_order() {
     let now = Instant::now();
     let source = Source::new(10);
     let mut queue = Queue::new(limits(1, 3, true), 1, 100);
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
-    assert_eq!(queue.enqueue(source.batch(1, 4), now), Err(Refused::Full));
+    assert_eq!(queue.enqueue(source.batch(1, 4), now), Err(EnqueueError::Full));
     let failed = queue.begin_write(now, false, usize::MAX);
     assert_eq!(failed.len(), 3);
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
     assert!(lane(&mut queue, 0).is_empty(), "the back stays while it is being written");
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     assert_eq!(lane(&mut queue, 0), [2]);
     queue.complete(0, 1, 0, now);
     assert_eq!(lane(&mut queue, 0), [3]);
@@ -414,7 +415,7 @@ fn backlog_of_previous_process_is_sent_first() {
     let mut record = 50;
     write(&mut queue, now, &mut record);
     queue.feed(vec![(1, source.batch(1, 1)), (51, source.batch(1, 9))], now);
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     assert_eq!(lane(&mut queue, 0), [1, 9]);
 }
 
@@ -424,21 +425,21 @@ fn write_size_is_bounded() {
     let mut queue = with_disk(100, now);
     let source = Source::new(10);
     (1..=5).for_each(|at| drop(queue.enqueue(source.batch(1, at), now)));
-    let two = 2 * (OVERHEAD + 80);
-    assert_eq!(stamps(&queue.begin_write(now, true, two)), [1, 2]);
+    let two_batches = 2 * (OVERHEAD + 80);
+    assert_eq!(timestamps(&queue.begin_write(now, true, two_batches)), [1, 2]);
     assert_eq!(queue.begin_write(now, true, 1).len(), 1, "at least one batch is written");
 }
 
 #[test]
 fn lane_waits_for_more_rows_when_relabeling_drops_rows() {
-    let mut queue = memory(1000);
+    let mut queue = in_memory_queue(1000);
     let source = Source::new(10);
     let now = Instant::now();
-    (0..100).for_each(|_| queue.note_kept(50, 100));
+    (0..100).for_each(|_| queue.record_kept_rows(50, 100));
     (0..19).for_each(|at| drop(queue.enqueue(source.batch(1, at), now)));
     assert_eq!(queue.step(0, now), Step::Wait(Some(now + DEADLINE)));
     (0..3).for_each(|at| drop(queue.enqueue(source.batch(1, at), now)));
     assert_eq!(queue.step(0, now), Step::Send);
-    (0..100).for_each(|_| queue.note_kept(0, 100));
+    (0..100).for_each(|_| queue.record_kept_rows(0, 100));
     assert_eq!(queue.ready_rows, 1600, "the row threshold is capped");
 }

@@ -17,35 +17,43 @@ const FIRST_PROBE_IN_OUTAGE: (u32, Duration) = (8, Duration::from_secs(5));
 const FAILURES_PER_PROBE_IN_OUTAGE: u32 = 4;
 /// A request is the cause once this many probes in a row have succeeded, each followed by its failure. With a
 /// receiver that fails at random, such a sequence has a probability of at most 1 in 64.
-const PROOF: u32 = 3;
+const PROBES_TO_CONFIRM: u32 = 3;
 
 /// The retry state of one request.
-pub(super) struct Attempts {
+pub(super) struct RetryState {
     failures: u32,
     started: Instant,
     backoff: Backoff,
     /// Whether the request is a part of one that failed while others succeeded, or follows such a request.
     pub is_suspect: bool,
     /// Probes that have succeeded in a row.
-    evidence: u32,
+    successful_probes: u32,
     /// Probes that have failed.
     failed_probes: u32,
     /// The number of failures at the last failed probe.
     probed_at: Option<u32>,
 }
 
-impl Attempts {
+impl RetryState {
     /// `failures` counts attempts that another queue has already made.
     pub fn new(config: &QueueConfig, failures: u32, is_suspect: bool, now: Instant) -> Self {
         let backoff = Backoff::new(config.min_backoff, config.max_backoff);
-        Self { failures, started: now, backoff, is_suspect, evidence: 0, failed_probes: 0, probed_at: None }
+        Self {
+            failures,
+            started: now,
+            backoff,
+            is_suspect,
+            successful_probes: 0,
+            failed_probes: 0,
+            probed_at: None,
+        }
     }
 
     pub const fn failures(&self) -> u32 {
         self.failures
     }
 
-    pub const fn note_failure(&mut self) {
+    pub const fn record_failure(&mut self) {
         self.failures = self.failures.saturating_add(1);
     }
 
@@ -53,18 +61,18 @@ impl Attempts {
     pub fn is_exhausted(&self, config: &QueueConfig, response: &Response, now: Instant) -> bool {
         let limit = config.retry_limit;
         response.is_throttled() && !config.retry_on_http_429
-            || limit.retries.is_some_and(|retries| self.failures - self.evidence > retries)
+            || limit.retries.is_some_and(|retries| self.failures - self.successful_probes > retries)
             || limit.elapsed.is_some_and(|elapsed| now - self.started >= elapsed)
     }
 
     /// Returns whether the request fails because of its content.
-    pub const fn is_proven(&self) -> bool {
-        self.evidence >= PROOF
+    pub const fn is_confirmed_cause(&self) -> bool {
+        self.successful_probes >= PROBES_TO_CONFIRM
     }
 
     /// Returns whether a probe should follow this failure.
     pub fn is_probe_due(&self, response: &Response, now: Instant) -> bool {
-        if self.is_suspect || self.evidence > 0 {
+        if self.is_suspect || self.successful_probes > 0 {
             return true;
         }
         let (failures, elapsed) =
@@ -76,15 +84,15 @@ impl Attempts {
     }
 
     /// Selects the next probe. It stays the same while probes succeed.
-    pub const fn probe_turn(&self) -> u32 {
+    pub const fn probe_index(&self) -> u32 {
         self.failed_probes
     }
 
-    pub const fn note_probe(&mut self, is_accepted: bool) {
+    pub const fn record_probe(&mut self, is_accepted: bool) {
         if is_accepted {
-            self.evidence += 1;
+            self.successful_probes += 1;
         } else {
-            self.evidence = 0;
+            self.successful_probes = 0;
             self.failed_probes = self.failed_probes.saturating_add(1);
             self.probed_at = Some(self.failures);
         }
@@ -92,6 +100,6 @@ impl Attempts {
 
     /// Returns the delay before the next attempt.
     pub fn delay(&mut self, response: &Response) -> Duration {
-        self.backoff.pause(response.retry_after, rand::random())
+        self.backoff.next_delay(response.retry_after, rand::random())
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::attempts::Attempts;
+use super::attempts::RetryState;
 use super::request::Request;
 use super::splits::Cost;
-use super::{Attempt, Context, SLOW, Shard, describe, probe};
-use crate::partitions::{Key, Role, requeue};
+use super::{AttemptResult, SLOW_RESPONSE, Shard, ShardContext, describe, probe};
+use crate::partitions::{PartitionKey, QueueRole, requeue};
 use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::queue::{Position, Slice};
@@ -17,14 +17,14 @@ use crate::response::{Outcome, Response};
 
 /// For this long after an isolation, a failed request is split without delay. An invalid series usually
 /// returns with every scrape.
-const SUSPICION: Duration = Duration::from_secs(150);
+const SUSPECT_PERIOD: Duration = Duration::from_secs(150);
 /// Isolated rows are dropped if they still fail after this long.
 const ISOLATION_RETENTION: Duration = Duration::from_secs(3600);
 /// The rows of a tenant are dropped once its credentials have been rejected for this long. A forwarded token
 /// is stored with its request, so an expired one can never be corrected.
 const DENIED_RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// Both retentions apply only if the receiver has accepted other data within this time.
-const RECENTLY: Duration = Duration::from_secs(300);
+const RECENT_SUCCESS_WINDOW: Duration = Duration::from_secs(300);
 /// The longest backoff of the isolation queue, whose payloads take turns.
 const MAX_ISOLATION_BACKOFF: Duration = Duration::from_secs(30);
 /// During a backoff, a shard checks this often for data that should not wait behind the failing request.
@@ -35,7 +35,7 @@ const MAX_EMPTY_PROBES: usize = 256;
 const MOVE_BYTES: usize = 4 << 20;
 
 /// The result of a probe.
-enum Probe {
+enum ProbeResult {
     Accepted,
     Failed(Response),
     /// No row is suitable, or the receiver rejected the row itself.
@@ -44,27 +44,29 @@ enum Probe {
 
 impl<R: Protocol> Shard<R> {
     /// Sends a request until it is resolved, split or moved.
-    pub(super) async fn deliver(&mut self, mut request: Request<R>, mut attempts: Attempts) {
+    pub(super) async fn deliver(&mut self, mut request: Request<R>, mut attempts: RetryState) {
         let context = self.context.clone();
         loop {
             let started = Instant::now();
-            let Attempt::Failed(response) = self.attempt(&request, attempts.failures()).await else { return };
-            let is_prompt = started.elapsed() < SLOW && response.retry_after.is_none();
-            attempts.note_failure();
+            let AttemptResult::Failed(response) = self.attempt(&request, attempts.failures()).await else {
+                return;
+            };
+            let is_prompt = started.elapsed() < SLOW_RESPONSE && response.retry_after.is_none();
+            attempts.record_failure();
             if self.must_drop(&request, &attempts, &response) {
                 return self.discard(&request, &response);
             }
             context.protocol.count_retry(&request.built.request);
-            context.queue.with(|queue| queue.note_failing());
-            if context.role == Role::Isolation {
+            context.queue.with_queue(|queue| queue.mark_failing());
+            if context.role == QueueRole::Isolation {
                 return self.rotate(&request, &response, attempts).await;
             }
             if self.partition_tenant(&request, &response, &mut attempts).await
-                || self.narrow_down(&request, &response, &attempts).await
+                || self.split_or_isolate(&request, &response, &attempts).await
             {
                 return;
             }
-            context.queue.retrying(attempts.failures(), &describe(request.first(), &response));
+            context.queue.report_retry(attempts.failures(), &describe(request.first(), &response));
             let is_probe_due = attempts.is_probe_due(&response, Instant::now());
             if is_probe_due {
                 self.probe_and_back_off(&request, &response, &mut attempts, is_prompt).await;
@@ -80,35 +82,35 @@ impl<R: Protocol> Shard<R> {
     }
 
     pub(super) fn has_isolated_recently(&self) -> bool {
-        self.isolated_at.is_some_and(|at| at.elapsed() < SUSPICION)
+        self.isolated_at.is_some_and(|at| at.elapsed() < SUSPECT_PERIOD)
     }
 
     /// Returns whether a failed request has no further attempts.
-    fn must_drop(&self, request: &Request<R>, attempts: &Attempts, response: &Response) -> bool {
-        let Context { config, main, partitions, role, denied_since, .. } = &*self.context;
-        let accepts_others = || main.accepted_at().is_some_and(|at| at.elapsed() < RECENTLY);
+    fn must_drop(&self, request: &Request<R>, attempts: &RetryState, response: &Response) -> bool {
+        let ShardContext { config, main, partitions, role, denied_since, .. } = &*self.context;
+        let accepts_others = || main.accepted_at().is_some_and(|at| at.elapsed() < RECENT_SUCCESS_WINDOW);
         let is_exhausted = || attempts.is_exhausted(config, response, Instant::now());
         match role {
-            Role::Isolation => {
+            QueueRole::Isolation => {
                 let retention = config.retry_limit.elapsed.unwrap_or(Duration::MAX).min(ISOLATION_RETENTION);
                 let age = partitions.upgrade().map(|partitions| partitions.isolation_age(request.first()));
                 age.is_some_and(|age| age >= retention) && accepts_others()
             }
-            Role::Tenant if response.is_denied() => {
+            QueueRole::Tenant if response.is_denied() => {
                 let denied_for = denied_since.lock().map_or(Duration::ZERO, |since| since.elapsed());
                 is_exhausted() || denied_for >= DENIED_RETENTION && accepts_others()
             }
             // The receiver accepts other requests of about this size, and will never accept this row.
-            _ if response.outcome == Outcome::TooLarge && attempts.is_proven() => true,
-            Role::Main | Role::Tenant => is_exhausted(),
+            _ if response.outcome == Outcome::TooLarge && attempts.is_confirmed_cause() => true,
+            QueueRole::Main | QueueRole::Tenant => is_exhausted(),
         }
     }
 
     /// Returns whether the payload's tenant should get a partition when its request fails. Data without a
     /// tenant needs one only if there are tenants that it could block.
     fn needs_partition(&self, payload: &R::Payload) -> bool {
-        self.context.role == Role::Main
-            && (!payload.partition().is_empty() || self.context.main.with(|queue| queue.has_tenants()))
+        self.context.role == QueueRole::Main
+            && (!payload.partition().is_empty() || self.context.main.with_queue(|queue| queue.has_tenants()))
     }
 
     /// Moves the tenant of a failed request out of the main queue. Returns whether it did.
@@ -116,12 +118,14 @@ impl<R: Protocol> Shard<R> {
         &mut self,
         request: &Request<R>,
         response: &Response,
-        attempts: &mut Attempts,
+        attempts: &mut RetryState,
     ) -> bool {
-        let Context { main, partitions, role, .. } = &*self.context;
+        let ShardContext { main, partitions, role, .. } = &*self.context;
         match role {
-            Role::Main => main.family.note_main_failure(),
-            Role::Tenant | Role::Isolation => main.family.note_partition_failure(request.first(), response),
+            QueueRole::Main => main.partitions.record_main_failure(),
+            QueueRole::Tenant | QueueRole::Isolation => {
+                main.partitions.record_partition_failure(request.first(), response)
+            }
         }
         if !self.needs_partition(request.first()) {
             return false;
@@ -132,25 +136,27 @@ impl<R: Protocol> Shard<R> {
             return false;
         }
         let resume_at = Instant::now() + attempts.delay(response);
-        let Some(partition) = partitions.open(Key::of(request.first()), Some(resume_at)).await else {
+        let Some(partition) =
+            partitions.open(PartitionKey::for_payload(request.first()), Some(resume_at)).await
+        else {
             // All partitions are in use. A failure that is specific to the tenant still must not block
             // others.
             return (response.is_denied() || response.is_throttled())
                 && self.isolate(request, response).await;
         };
-        main.stopped_retrying();
-        partition.retrying(attempts.failures(), &describe(request.first(), response));
+        main.clear_retrying();
+        partition.report_retry(attempts.failures(), &describe(request.first(), response));
         self.move_to_partitions().await
     }
 
     /// If the tenant of `first` has a partition with a backlog, moves its payloads behind that backlog and
     /// returns true.
     pub(super) async fn follow_partition(&mut self, first: &Slice<R::Payload>) -> bool {
-        if self.context.role != Role::Main || self.context.main.family.is_empty() {
+        if self.context.role != QueueRole::Main || self.context.main.partitions.is_empty() {
             return false;
         }
         let Some(partitions) = self.context.partitions.upgrade() else { return false };
-        if !partitions.has_backlog(Key::of(&first.payload)).await {
+        if !partitions.has_backlog(PartitionKey::for_payload(&first.payload)).await {
             return false;
         }
         if !self.move_to_partitions().await {
@@ -164,14 +170,14 @@ impl<R: Protocol> Shard<R> {
     async fn move_to_partitions(&mut self) -> bool {
         let Some(partitions) = self.context.partitions.upgrade() else { return false };
         let mut bytes = 0;
-        let keyed = self.slices().map(|slice| (Key::of(&slice.payload), slice));
+        let keyed = self.slices().map(|slice| (PartitionKey::for_payload(&slice.payload), slice));
         let moving =
-            keyed.filter(|(key, _)| self.context.main.family.contains(*key)).take_while(|(_, slice)| {
+            keyed.filter(|(key, _)| self.context.main.partitions.contains(*key)).take_while(|(_, slice)| {
                 let has_capacity = bytes < MOVE_BYTES;
                 bytes += slice.payload.bytes();
                 has_capacity
             });
-        let (keys, slices): (Vec<Key>, Vec<_>) = moving.unzip();
+        let (keys, slices): (Vec<PartitionKey>, Vec<_>) = moving.unzip();
         let payloads = keys.into_iter().zip(slices.iter().map(|slice| self.payload_of(slice))).collect();
         let (moved, resolution) = partitions.store(payloads, is_on_disk(&slices)).await;
         self.resolve(&slices[..moved], resolution);
@@ -187,18 +193,23 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Splits or isolates a request that seems to fail because of its content. Returns whether it did.
-    async fn narrow_down(&mut self, request: &Request<R>, response: &Response, attempts: &Attempts) -> bool {
+    async fn split_or_isolate(
+        &mut self,
+        request: &Request<R>,
+        response: &Response,
+        attempts: &RetryState,
+    ) -> bool {
         // Under a rate limit, small requests succeed where large ones fail. The halves are then ordinary
         // requests with their own backoff.
-        let is_split = match (response.is_throttled(), attempts.is_proven()) {
+        let is_split = match (response.is_throttled(), attempts.is_confirmed_cause()) {
             (true, true) => self.splits.split(&request.slices, Cost::Free, false, Instant::now()),
             (true, false) => false,
-            (false, is_proven) => {
-                (is_proven || attempts.is_suspect)
+            (false, is_confirmed) => {
+                (is_confirmed || attempts.is_suspect)
                     && self.splits.split(&request.slices, Cost::Budgeted, true, Instant::now())
             }
         };
-        let is_handled = is_split || attempts.is_proven() && self.isolate(request, response).await;
+        let is_handled = is_split || attempts.is_confirmed_cause() && self.isolate(request, response).await;
         if let Some(delay) = response.retry_after.filter(|_| is_handled) {
             sleep(delay).await;
         }
@@ -209,15 +220,18 @@ impl<R: Protocol> Shard<R> {
     async fn isolate(&mut self, request: &Request<R>, response: &Response) -> bool {
         let Some(partitions) = self.context.partitions.upgrade() else { return false };
         let resume_at = Instant::now() + response.retry_after.unwrap_or(self.context.config.min_backoff);
-        let Some(isolation) = partitions.open(Key::Isolation, Some(resume_at)).await else { return false };
-        let payloads = request.slices.iter().map(|slice| (Key::Isolation, self.payload_of(slice))).collect();
+        let Some(isolation) = partitions.open(PartitionKey::Isolation, Some(resume_at)).await else {
+            return false;
+        };
+        let payloads =
+            request.slices.iter().map(|slice| (PartitionKey::Isolation, self.payload_of(slice))).collect();
         let (moved, resolution) = partitions.store(payloads, is_on_disk(&request.slices)).await;
         if moved > 0 {
             let message = describe(request.first(), response);
             let rows = request.slices[..moved].iter().map(|slice| slice.rows.len()).sum();
-            self.context.main.isolated(rows, &message);
-            isolation.note_failure(&isolated(&message));
-            self.context.queue.stopped_retrying();
+            self.context.main.report_isolated(rows, &message);
+            isolation.record_failure(&isolation_message(&message));
+            self.context.queue.clear_retrying();
             self.resolve(&request.slices[..moved], resolution);
             self.isolated_at = Some(Instant::now());
         }
@@ -226,9 +240,9 @@ impl<R: Protocol> Shard<R> {
 
     /// Moves a failed request of the isolation queue to the back of that queue, in halves if it has several
     /// rows, and backs off. Every isolated row thus gets its turn.
-    async fn rotate(&mut self, request: &Request<R>, response: &Response, mut attempts: Attempts) {
-        let Context { protocol, queue, .. } = &*self.context;
-        queue.retrying(attempts.failures(), &isolated(&describe(request.first(), response)));
+    async fn rotate(&mut self, request: &Request<R>, response: &Response, mut attempts: RetryState) {
+        let ShardContext { protocol, queue, .. } = &*self.context;
+        queue.report_retry(attempts.failures(), &isolation_message(&describe(request.first(), response)));
         let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;
         let payloads = if slice.rows.len() > 1 && !response.is_denied() && !response.is_throttled() {
@@ -255,12 +269,12 @@ impl<R: Protocol> Shard<R> {
         &mut self,
         request: &Request<R>,
         response: &Response,
-        attempts: &mut Attempts,
+        attempts: &mut RetryState,
         is_prompt: bool,
     ) {
-        let turn = attempts.probe_turn();
-        if self.select_probe(request, turn, is_prompt).is_none() {
-            let has_probe = |shard: &Self| shard.select_probe(request, turn, is_prompt).is_some();
+        let probe_index = attempts.probe_index();
+        if self.select_probe(request, probe_index, is_prompt).is_none() {
+            let has_probe = |shard: &Self| shard.select_probe(request, probe_index, is_prompt).is_some();
             let may_wake = response.retry_after.is_none();
             return self
                 .back_off(request, attempts.delay(response), |shard| may_wake && has_probe(shard))
@@ -269,38 +283,43 @@ impl<R: Protocol> Shard<R> {
         if let Some(delay) = response.retry_after {
             sleep(delay).await;
         }
-        let delay = match self.probe(request, turn, is_prompt).await {
-            Probe::Accepted => return attempts.note_probe(true),
-            Probe::Failed(response) => attempts.delay(&response),
-            Probe::Inconclusive => attempts.delay(response),
+        let delay = match self.probe(request, probe_index, is_prompt).await {
+            ProbeResult::Accepted => return attempts.record_probe(true),
+            ProbeResult::Failed(response) => attempts.delay(&response),
+            ProbeResult::Inconclusive => attempts.delay(response),
         };
-        attempts.note_probe(false);
+        attempts.record_probe(false);
         self.back_off(request, delay, |_| false).await;
     }
 
     /// `is_prompt`: the probe follows the failure at once, so the receiver has hardly had time to recover.
-    fn select_probe(&self, failing: &Request<R>, turn: u32, is_prompt: bool) -> Option<Slice<R::Payload>> {
+    fn select_probe(
+        &self,
+        failing: &Request<R>,
+        probe_index: u32,
+        is_prompt: bool,
+    ) -> Option<Slice<R::Payload>> {
         let partition = failing.first().partition();
         let lane: Vec<_> = self.slices().filter(|slice| slice.payload.partition() == partition).collect();
-        probe::select(&lane, &failing.slices, turn, is_prompt)
+        probe::select(&lane, &failing.slices, probe_index, is_prompt)
     }
 
-    async fn probe(&mut self, failing: &Request<R>, turn: u32, is_prompt: bool) -> Probe {
+    async fn probe(&mut self, failing: &Request<R>, probe_index: u32, is_prompt: bool) -> ProbeResult {
         for _ in 0..MAX_EMPTY_PROBES {
-            let Some(row) = self.select_probe(failing, turn, is_prompt) else { break };
+            let Some(row) = self.select_probe(failing, probe_index, is_prompt) else { break };
             let end = row.end();
             let request = self.build(row, end);
             match self.attempt(&request, 0).await {
-                Attempt::Stored => return Probe::Accepted,
-                Attempt::Failed(response) => {
+                AttemptResult::Stored => return ProbeResult::Accepted,
+                AttemptResult::Failed(response) => {
                     self.context.protocol.count_retry(&request.built.request);
-                    return Probe::Failed(response);
+                    return ProbeResult::Failed(response);
                 }
-                Attempt::Finished if request.built.is_empty => {}
-                Attempt::Finished => break,
+                AttemptResult::Finished if request.built.is_empty => {}
+                AttemptResult::Finished => break,
             }
         }
-        Probe::Inconclusive
+        ProbeResult::Inconclusive
     }
 
     /// Waits for `delay`, or until `should_wake` or the first tenant arrives behind the failing request.
@@ -322,6 +341,6 @@ fn is_on_disk<P>(slices: &[Slice<P>]) -> bool {
 }
 
 /// Marks a failure as one of the isolation queue.
-fn isolated(message: &str) -> String {
+fn isolation_message(message: &str) -> String {
     format!("isolated data keeps failing while other data is delivered: {message}")
 }

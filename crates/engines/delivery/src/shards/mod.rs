@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | accepted, or stored in part | The rows leave the queue. | this one |
 //! | rejected as a whole | Split between payloads, then between rows. Only rejected rows are dropped. | `splits` |
-//! | too large | Split, and build smaller requests for a while. | `splits`, `largest` |
+//! | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` |
 //! | failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` |
 //! | failed | Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` |
 //! | failed while probes succeed | Split, and move the failing rows to the isolation queue. | `failure` |
@@ -31,30 +31,30 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::config::QueueConfig;
 use crate::endpoint::Endpoint;
-use crate::largest::{Largest, MIN_LIMIT};
-use crate::partitions::{Partitions, Role};
+use crate::partitions::{Partitions, QueueRole};
 use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::queue::{Position, Resolution, Slice, Step};
 use crate::response::{Outcome, Response};
-use attempts::Attempts;
+use crate::size_limit::{LearnedSizeLimit, MIN_LIMIT};
+use attempts::RetryState;
 use request::Request;
 use splits::{Cost, Splits};
 
 /// A receiver that takes longer than this to respond counts as failing for the purpose of memory limits.
-const SLOW: Duration = Duration::from_secs(2);
+const SLOW_RESPONSE: Duration = Duration::from_secs(2);
 
 /// The state that the shards of one queue share.
-pub(crate) struct Context<R: Protocol> {
+pub(crate) struct ShardContext<R: Protocol> {
     pub protocol: Arc<R>,
     /// The queue that the shards drain.
     pub queue: Arc<Endpoint<R::Payload>>,
     /// The endpoint's main queue, which reports for all of its partitions. It may be the same as `queue`.
     pub main: Arc<Endpoint<R::Payload>>,
     pub partitions: Weak<Partitions<R::Payload>>,
-    pub role: Role,
+    pub role: QueueRole,
     pub config: QueueConfig,
-    pub largest: Largest,
+    pub size_limit: LearnedSizeLimit,
     /// In a partition that a failure has created, the end of the backoff from that failure.
     pub resume_at: Option<Instant>,
     /// Since when the receiver has responded to this queue with nothing but denials.
@@ -64,17 +64,17 @@ pub(crate) struct Context<R: Protocol> {
 /// A shard. It runs until it is aborted; shards beyond the current number of lanes only wait.
 pub(crate) struct Shard<R: Protocol> {
     lane: usize,
-    context: Arc<Context<R>>,
+    context: Arc<ShardContext<R>>,
     state: R::Shard,
     splits: Splits,
     /// Retry state that the next request inherits.
-    inherited: Option<Attempts>,
+    inherited: Option<RetryState>,
     /// When this shard last isolated rows.
     isolated_at: Option<Instant>,
 }
 
 /// The result of an attempt, once the policy has handled every final outcome.
-enum Attempt {
+enum AttemptResult {
     /// The receiver stored rows, and the request is resolved.
     Stored,
     /// The request is resolved, or other requests replace it.
@@ -84,11 +84,11 @@ enum Attempt {
 }
 
 impl<R: Protocol> Shard<R> {
-    pub fn new(lane: usize, context: Arc<Context<R>>) -> Self {
+    pub fn new(lane: usize, context: Arc<ShardContext<R>>) -> Self {
         let now = Instant::now();
         // A new partition has one lane, and its first request has already failed once.
         let inherited =
-            context.resume_at.filter(|_| lane == 0).map(|_| Attempts::new(&context.config, 1, false, now));
+            context.resume_at.filter(|_| lane == 0).map(|_| RetryState::new(&context.config, 1, false, now));
         Self {
             lane,
             context,
@@ -108,15 +108,15 @@ impl<R: Protocol> Shard<R> {
             // The parts of a split request are due, because the request was.
             let head_start =
                 self.splits.current().map_or(Duration::ZERO, |_| self.context.config.batch_send_deadline);
-            match queue.with(|queue| queue.step(self.lane, Instant::now() + head_start)) {
+            match queue.with_queue(|queue| queue.step(self.lane, Instant::now() + head_start)) {
                 Step::Send => {
                     self.send().await;
-                    queue.change(|queue| queue.release(self.lane));
+                    queue.update_queue(|queue| queue.release(self.lane));
                 }
-                Step::Wait(None) => queue.woken(self.lane).await,
+                Step::Wait(None) => queue.wait_for_wakeup(self.lane).await,
                 Step::Wait(Some(until)) => tokio::select! {
                     () = sleep_until(until) => {}
-                    () = queue.woken(self.lane) => {}
+                    () = queue.wait_for_wakeup(self.lane) => {}
                 },
             }
         }
@@ -131,16 +131,18 @@ impl<R: Protocol> Shard<R> {
             return;
         }
         let request = self.build(first, end);
-        self.context.queue.with(|queue| queue.note_kept(request.built.kept, request.built.rows));
+        self.context
+            .queue
+            .with_queue(|queue| queue.record_kept_rows(request.built.kept_rows, request.built.rows));
         let is_suspect = part.is_some_and(|part| part.is_suspect) || self.has_isolated_recently();
         let attempts = self.inherited.take();
         let attempts =
-            attempts.unwrap_or_else(|| Attempts::new(&self.context.config, 0, is_suspect, Instant::now()));
+            attempts.unwrap_or_else(|| RetryState::new(&self.context.config, 0, is_suspect, Instant::now()));
         self.deliver(request, attempts).await;
     }
 
     fn next_slice(&self, from: Position, end: Position) -> Option<Slice<R::Payload>> {
-        self.context.queue.with(|queue| queue.next_slice(self.lane, from, end))
+        self.context.queue.with_queue(|queue| queue.next_slice(self.lane, from, end))
     }
 
     /// Returns every unresolved slice of the lane.
@@ -151,54 +153,54 @@ impl<R: Protocol> Shard<R> {
 
     /// Builds a request from `first` and the rows after it, up to `end`.
     fn build(&mut self, first: Slice<R::Payload>, end: Position) -> Request<R> {
-        let Context { protocol, queue, largest, role, .. } = &*self.context;
+        let ShardContext { protocol, queue, size_limit, role, .. } = &*self.context;
         // Isolated payloads fail for reasons of their own, so they do not share requests.
-        let end = if *role == Role::Isolation { first.end() } else { end };
-        let more = |from| queue.with(|queue| queue.next_slice(self.lane, from, end));
-        Request::build(&**protocol, first, more, largest.limit(Instant::now()), &mut self.state)
+        let end = if *role == QueueRole::Isolation { first.end() } else { end };
+        let next_slice_from = |from| queue.with_queue(|queue| queue.next_slice(self.lane, from, end));
+        Request::build(&**protocol, first, next_slice_from, size_limit.limit(Instant::now()), &mut self.state)
     }
 
     /// Sends a request once, and handles every outcome except a failure.
-    async fn attempt(&mut self, request: &Request<R>, attempt: u32) -> Attempt {
+    async fn attempt(&mut self, request: &Request<R>, attempt: u32) -> AttemptResult {
         let context = self.context.clone();
         let Request { built, slices, .. } = request;
         let started = Instant::now();
         if built.is_empty {
             self.finish(request, started);
-            return Attempt::Finished;
+            return AttemptResult::Finished;
         }
         let mut sending = pin!(context.protocol.send(&built.request, attempt));
-        let response = match timeout(SLOW, &mut sending).await {
+        let response = match timeout(SLOW_RESPONSE, &mut sending).await {
             Ok(response) => response,
             Err(_) => {
-                context.queue.with(|queue| queue.note_failing());
+                context.queue.with_queue(|queue| queue.mark_failing());
                 sending.await
             }
         };
         let now = Instant::now();
-        if context.role == Role::Tenant {
+        if context.role == QueueRole::Tenant {
             let mut since = context.denied_since.lock();
             *since = response.is_denied().then(|| since.unwrap_or(now));
         }
         let is_replaced = match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
-                self.note_stored(request, &response);
+                self.record_stored(request, &response);
                 self.finish(request, started);
-                return Attempt::Stored;
+                return AttemptResult::Stored;
             }
-            Outcome::Failed => return Attempt::Failed(response),
+            Outcome::Failed => return AttemptResult::Failed(response),
             Outcome::Renegotiated => true,
             Outcome::Rejected => self.splits.split(slices, Cost::Budgeted, false, now),
             Outcome::TooLarge if self.splits.split(slices, Cost::Free, false, now) => {
-                if context.largest.lower(built.bytes, request.max_bytes, now) {
-                    context.main.too_large(built.bytes, &response.message);
+                if context.size_limit.lower(built.bytes, request.max_bytes, now) {
+                    context.main.report_too_large(built.bytes, &response.message);
                 }
                 true
             }
             // No receiver has such a low limit, so the response is probably about something else.
-            Outcome::TooLarge if built.bytes < MIN_LIMIT => return Attempt::Failed(response),
+            Outcome::TooLarge if built.bytes < MIN_LIMIT => return AttemptResult::Failed(response),
             Outcome::TooLarge => {
-                context.largest.blame_row(built.bytes);
+                context.size_limit.record_oversized_row(built.bytes);
                 false
             }
             Outcome::Unsendable => false,
@@ -208,54 +210,54 @@ impl<R: Protocol> Shard<R> {
         } else {
             self.discard(request, &response);
         }
-        Attempt::Finished
+        AttemptResult::Finished
     }
 
-    fn note_stored(&mut self, request: &Request<R>, response: &Response) {
-        let Context { queue, main, role, .. } = &*self.context;
-        queue.recovered();
-        queue.note_accepted();
-        main.note_delivered();
-        if *role == Role::Main {
-            main.family.note_main_success(request.first());
+    fn record_stored(&mut self, request: &Request<R>, response: &Response) {
+        let ShardContext { queue, main, role, .. } = &*self.context;
+        queue.report_recovery();
+        queue.record_accepted();
+        main.record_delivery();
+        if *role == QueueRole::Main {
+            main.partitions.record_main_success(request.first());
         } else {
-            main.note_accepted();
+            main.record_accepted();
         }
-        self.splits.note_accepted();
+        self.splits.record_accepted();
         match response.outcome {
             Outcome::Partial(rejected) => {
-                let (lost, unconfirmed) = rejected.of(request.built.kept);
+                let (lost, unconfirmed) = rejected.split_counts(request.built.kept_rows);
                 let message = describe(request.first(), response);
-                main.partially_rejected(lost, unconfirmed, &message);
+                main.report_partial_rejection(lost, unconfirmed, &message);
                 // The response does not identify the rejected rows, so no sender can be sure of a success.
                 if response.status >= 400 {
                     request.reject(response.status, &message);
                 }
             }
             _ if response.message.is_empty() => {}
-            _ => main.accepted_with_warning(&describe(request.first(), response)),
+            _ => main.report_warning(&describe(request.first(), response)),
         }
     }
 
     /// Drops the rows of a request, reports the loss, and passes the status to senders that wait for it.
     fn discard(&mut self, request: &Request<R>, response: &Response) {
         let message = describe(request.first(), response);
-        self.context.queue.stopped_retrying();
+        self.context.queue.clear_retrying();
         self.context.protocol.count_drop(&request.built.request, response);
-        self.context.main.dropped(request.built.kept, response.outcome, &message);
+        self.context.main.report_dropped(request.built.kept_rows, response.outcome, &message);
         request.reject(response.status, &message);
         self.finish(request, Instant::now());
     }
 
     /// Removes the rows of a request from the queue.
     fn finish(&self, request: &Request<R>, started: Instant) {
-        self.context.protocol.done(&request.built.request);
-        self.resolve(&request.slices, Resolution::Settled);
-        self.context.queue.went(request.built.rows, started.elapsed());
+        self.context.protocol.on_complete(&request.built.request);
+        self.resolve(&request.slices, Resolution::Final);
+        self.context.queue.record_processed(request.built.rows, started.elapsed());
     }
 
     fn resolve(&self, slices: &[Slice<R::Payload>], resolution: Resolution) {
-        self.context.queue.change(|queue| queue.resolve(self.lane, slices, resolution, Instant::now()));
+        self.context.queue.update_queue(|queue| queue.resolve(self.lane, slices, resolution, Instant::now()));
     }
 }
 

@@ -5,15 +5,15 @@ use std::ops::Range;
 
 use hashbrown::HashMap;
 
-use crate::payload::{Order, Payload};
+use crate::payload::{OrderRequirement, Payload};
 use crate::queue::{Position, Slice};
 
-/// How many payloads of its source a probe of [`Order::ByRow`] may overtake. If the receiver recovers exactly
+/// How many payloads of its source a probe of [`OrderRequirement::ByRow`] may overtake. If the receiver recovers exactly
 /// between the failure and the probe, it may reject the overtaken samples of that one series.
 const MAX_OVERTAKEN: usize = 8;
 
 /// The state of one source during a pass over a lane.
-struct Source {
+struct SourceState {
     /// The start of the current payload.
     payload: Position,
     earlier_payloads: usize,
@@ -23,7 +23,7 @@ struct Source {
     rows: Range<usize>,
 }
 
-impl Source {
+impl SourceState {
     fn new<P: Payload>(first: &Slice<P>) -> Self {
         Self { payload: first.position(0), earlier_payloads: 0, earlier_rows: None, rows: first.rows.clone() }
     }
@@ -39,35 +39,35 @@ impl Source {
 
 /// Selects a row from `lane`, the unresolved slices in order.
 ///
-/// Each `turn` selects another row, because the previous one may have been invalid too. `failing` is the
+/// Each `probe_index` selects another row, because the previous one may have been invalid too. `failing` is the
 /// failing request, which is never selected as a whole. `may_overtake` permits a row to overtake earlier
 /// rows of its source, although the receiver may depend on their order.
 pub(super) fn select<P: Payload>(
     lane: &[Slice<P>],
     failing: &[Slice<P>],
-    turn: u32,
+    probe_index: u32,
     may_overtake: bool,
 ) -> Option<Slice<P>> {
     let is_single_row = matches!(failing, [only] if only.rows.len() == 1);
-    let mut sources = HashMap::<u64, Source>::new();
+    let mut sources = HashMap::<u64, SourceState>::new();
     let mut candidates = Vec::new();
     for (index, slice) in lane.iter().enumerate() {
         let is_first_slice = !sources.contains_key(&slice.payload.source());
-        let source = sources.entry(slice.payload.source()).or_insert_with(|| Source::new(slice));
+        let source = sources.entry(slice.payload.source()).or_insert_with(|| SourceState::new(slice));
         source.advance(slice);
         let mut rows = slice.rows.clone();
         match (slice.payload.order(), &source.earlier_rows) {
-            (Order::Preferred, _) | (Order::ByPayload, None) => {}
+            (OrderRequirement::Preferred, _) | (OrderRequirement::ByPayload, None) => {}
             // Consecutive scrapes have almost the same series in the same rows, so a row that is resolved in
             // all earlier ones overtakes nothing of its series.
-            (Order::ByPayload, Some(span)) if may_overtake => {
+            (OrderRequirement::ByPayload, Some(span)) if may_overtake => {
                 let before = rows.start..rows.end.min(span.start);
                 let after = rows.start.max(span.end)..rows.end;
                 rows = if before.len() >= after.len() { before } else { after };
             }
-            (Order::ByRow, _) if may_overtake && source.earlier_payloads <= MAX_OVERTAKEN => {}
-            (Order::ByRow, _) if is_first_slice => rows.end = rows.end.min(rows.start + 1),
-            (Order::ByPayload | Order::ByRow, _) => continue,
+            (OrderRequirement::ByRow, _) if may_overtake && source.earlier_payloads <= MAX_OVERTAKEN => {}
+            (OrderRequirement::ByRow, _) if is_first_slice => rows.end = rows.end.min(rows.start + 1),
+            (OrderRequirement::ByPayload | OrderRequirement::ByRow, _) => continue,
         }
         rows.start += usize::from(index == 0 && is_single_row);
         if !rows.is_empty() {
@@ -78,17 +78,18 @@ pub(super) fn select<P: Payload>(
     let is_other = |slice: &Slice<P>| {
         failing.first().is_some_and(|first| first.payload.source() != slice.payload.source())
     };
-    if turn.is_multiple_of(2) && candidates.iter().any(|(slice, _)| is_other(slice)) {
+    if probe_index.is_multiple_of(2) && candidates.iter().any(|(slice, _)| is_other(slice)) {
         candidates.retain(|(slice, _)| is_other(slice));
     }
     // The newest row is the least likely to share the cause, and the oldest one overtakes nothing. After
     // those, multiples of the golden ratio spread the probes evenly.
-    let fraction = match turn {
+    let fraction = match probe_index {
         0 => 1.0 - f64::EPSILON,
-        _ => (f64::from(turn - 1) * 0.618_033_988_749_895).fract(),
+        _ => (f64::from(probe_index - 1) * 0.618_033_988_749_895).fract(),
     };
     let scaled = fraction * candidates.len() as f64;
     let (slice, rows) = candidates.get(scaled as usize).or(candidates.last())?;
-    let offset = if turn == 0 { rows.len() - 1 } else { (scaled.fract() * rows.len() as f64) as usize };
+    let offset =
+        if probe_index == 0 { rows.len() - 1 } else { (scaled.fract() * rows.len() as f64) as usize };
     Some(slice.row(rows.start + offset.min(rows.len() - 1)))
 }

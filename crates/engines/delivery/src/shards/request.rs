@@ -4,7 +4,7 @@ use hashbrown::HashSet;
 use model::Rejection;
 
 use crate::payload::Payload;
-use crate::protocol::{Built, Protocol};
+use crate::protocol::{BuiltRequest, Protocol};
 use crate::queue::{Position, Slice};
 
 /// The maximum number of payloads that a request skips while searching for more of its group.
@@ -12,7 +12,7 @@ const MAX_SKIPPED: usize = 2048;
 
 /// An encoded request and the rows that it covers.
 pub(super) struct Request<R: Protocol> {
-    pub built: Built<R::Request>,
+    pub built: BuiltRequest<R::Request>,
     /// In order, and never empty.
     pub slices: Vec<Slice<R::Payload>>,
     /// The size limit that it was built with.
@@ -20,12 +20,12 @@ pub(super) struct Request<R: Protocol> {
 }
 
 impl<R: Protocol> Request<R> {
-    /// Builds a request that starts with `first` and may continue with `more`. Only payloads of one partition
+    /// Builds a request that starts with `first` and may continue with `next_slice`. Only payloads of one partition
     /// and one group share a request. Payloads of other groups are skipped and stay in the lane.
     pub fn build(
         protocol: &R,
         first: Slice<R::Payload>,
-        mut more: impl FnMut(Position) -> Option<Slice<R::Payload>>,
+        mut next_slice: impl FnMut(Position) -> Option<Slice<R::Payload>>,
         max_bytes: usize,
         state: &mut R::Shard,
     ) -> Self {
@@ -35,7 +35,7 @@ impl<R: Protocol> Request<R> {
         let mut offered = 0;
         let mut payloads = std::iter::from_fn(|| {
             if offered == slices.len() {
-                let mut next = more(slices[offered - 1].end())?;
+                let mut next = next_slice(slices[offered - 1].end())?;
                 // A payload must not overtake a skipped payload of its own source.
                 while next.payload.group() != group || skipped_sources.contains(&next.payload.source()) {
                     if skipped == MAX_SKIPPED {
@@ -43,7 +43,7 @@ impl<R: Protocol> Request<R> {
                     }
                     skipped += 1;
                     skipped_sources.insert(next.payload.source());
-                    next = more(next.end())?;
+                    next = next_slice(next.end())?;
                 }
                 if next.payload.partition() != slices[0].payload.partition() {
                     return None;

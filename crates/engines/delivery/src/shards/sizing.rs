@@ -16,11 +16,11 @@ const TOLERANCE: f64 = 0.3;
 
 /// The activity since the last evaluation.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Observed {
+pub(crate) struct Observation {
     /// The received samples.
-    pub came: f64,
+    pub rows_in: f64,
     /// The sent or dropped samples.
-    pub went: f64,
+    pub rows_out: f64,
     /// The time that all shards together spent on those samples.
     pub busy: Duration,
     /// The queued samples beyond those needed to fill requests.
@@ -31,11 +31,11 @@ pub(crate) struct Observed {
 
 /// The moving averages of the observations.
 #[derive(Debug)]
-pub(crate) struct Sizing {
+pub(crate) struct ShardSizer {
     min: usize,
     max: usize,
-    came: Average,
-    went: Average,
+    rows_in: Average,
+    rows_out: Average,
     busy: Average,
 }
 
@@ -52,32 +52,33 @@ impl Average {
 
 /// The result of an evaluation.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Advice {
+pub(crate) struct Recommendation {
     /// The shard count that the rates require, clamped to the limits.
     pub desired: usize,
     /// The new shard count, or `None` to keep the current one.
     pub change: Option<usize>,
 }
 
-impl Sizing {
+impl ShardSizer {
     /// Creates a sizing that stays between `min` and `max` shards.
     pub fn new(min: usize, max: usize) -> Self {
-        Self { min, max, came: Average::default(), went: Average::default(), busy: Average::default() }
+        Self { min, max, rows_in: Average::default(), rows_out: Average::default(), busy: Average::default() }
     }
 
-    /// Evaluates the last [`INTERVAL`]. `now` is the current shard count.
-    pub fn look(&mut self, now: usize, seen: Observed) -> Advice {
-        let came = self.came.update(seen.came);
-        if seen.failed || seen.went == 0.0 {
-            return Advice { desired: now, change: None };
+    /// Evaluates the last [`INTERVAL`]. `current` is the current shard count.
+    pub fn evaluate(&mut self, current: usize, observation: Observation) -> Recommendation {
+        let rows_in = self.rows_in.update(observation.rows_in);
+        if observation.failed || observation.rows_out == 0.0 {
+            return Recommendation { desired: current, change: None };
         }
-        let (went, busy) = (self.went.update(seen.went), self.busy.update(seen.busy.as_secs_f64()));
-        let seconds_per_sample = busy / went;
-        let rate = came / INTERVAL.as_secs_f64() + seen.backlog / CATCH_UP.as_secs_f64();
-        let wanted = rate * seconds_per_sample;
-        let desired = (wanted.ceil() as usize).clamp(self.min, self.max);
-        let near = (wanted - now as f64).abs() <= TOLERANCE * now as f64;
-        Advice { desired, change: (desired != now && !near).then_some(desired) }
+        let (rows_out, busy) =
+            (self.rows_out.update(observation.rows_out), self.busy.update(observation.busy.as_secs_f64()));
+        let seconds_per_sample = busy / rows_out;
+        let rate = rows_in / INTERVAL.as_secs_f64() + observation.backlog / CATCH_UP.as_secs_f64();
+        let required = rate * seconds_per_sample;
+        let desired = (required.ceil() as usize).clamp(self.min, self.max);
+        let is_within_tolerance = (required - current as f64).abs() <= TOLERANCE * current as f64;
+        Recommendation { desired, change: (desired != current && !is_within_tolerance).then_some(desired) }
     }
 }
 
@@ -85,46 +86,49 @@ impl Sizing {
 mod tests {
     use super::*;
 
-    fn seen(came: f64, went: f64, busy_seconds: u64, backlog: f64) -> Observed {
-        Observed { came, went, busy: Duration::from_secs(busy_seconds), backlog, failed: false }
+    fn observation(rows_in: f64, rows_out: f64, busy_seconds: u64, backlog: f64) -> Observation {
+        Observation { rows_in, rows_out, busy: Duration::from_secs(busy_seconds), backlog, failed: false }
     }
 
     #[test]
     fn single_shard_that_keeps_up_is_not_scaled() {
-        let mut sizing = Sizing::new(1, 50);
+        let mut sizing = ShardSizer::new(1, 50);
         for _ in 0..100 {
-            assert_eq!(sizing.look(1, seen(10_000.0, 10_000.0, 9, 0.0)), Advice { desired: 1, change: None });
+            assert_eq!(
+                sizing.evaluate(1, observation(10_000.0, 10_000.0, 9, 0.0)),
+                Recommendation { desired: 1, change: None }
+            );
         }
     }
 
     #[test]
     fn shard_count_scales_to_incoming_rate() {
         // A shard sends 1,000 per second, and 5,000 arrive.
-        let advice = Sizing::new(1, 50).look(1, seen(50_000.0, 10_000.0, 10, 0.0));
-        assert_eq!(advice, Advice { desired: 5, change: Some(5) });
+        let recommendation = ShardSizer::new(1, 50).evaluate(1, observation(50_000.0, 10_000.0, 10, 0.0));
+        assert_eq!(recommendation, Recommendation { desired: 5, change: Some(5) });
     }
 
     #[test]
     fn backlog_increases_desired_shards() {
         // 900 arrive per second, a shard sends 1,000, and the backlog takes two minutes to send.
-        let advice = Sizing::new(1, 50).look(1, seen(9000.0, 10_000.0, 10, 120_000.0));
-        assert_eq!(advice, Advice { desired: 3, change: Some(3) });
+        let recommendation = ShardSizer::new(1, 50).evaluate(1, observation(9000.0, 10_000.0, 10, 120_000.0));
+        assert_eq!(recommendation, Recommendation { desired: 3, change: Some(3) });
     }
 
     #[test]
     fn shard_count_stays_within_bounds() {
-        assert_eq!(Sizing::new(1, 8).look(1, seen(1e9, 1000.0, 10, 1e9)).change, Some(8));
-        assert_eq!(Sizing::new(3, 8).look(8, seen(10.0, 10.0, 0, 0.0)).change, Some(3));
+        assert_eq!(ShardSizer::new(1, 8).evaluate(1, observation(1e9, 1000.0, 10, 1e9)).change, Some(8));
+        assert_eq!(ShardSizer::new(3, 8).evaluate(8, observation(10.0, 10.0, 0, 0.0)).change, Some(3));
     }
 
     #[test]
     fn small_deviations_and_failures_keep_shard_count() {
         assert_eq!(
-            Sizing::new(1, 50).look(10, seen(122_000.0, 100_000.0, 100, 0.0)),
-            Advice { desired: 13, change: None }
+            ShardSizer::new(1, 50).evaluate(10, observation(122_000.0, 100_000.0, 100, 0.0)),
+            Recommendation { desired: 13, change: None }
         );
-        let failed = Observed { failed: true, ..seen(1e6, 100.0, 10, 1e6) };
-        assert_eq!(Sizing::new(1, 50).look(2, failed), Advice { desired: 2, change: None });
-        assert_eq!(Sizing::new(1, 50).look(2, seen(1e6, 0.0, 0, 0.0)).change, None);
+        let failed = Observation { failed: true, ..observation(1e6, 100.0, 10, 1e6) };
+        assert_eq!(ShardSizer::new(1, 50).evaluate(2, failed), Recommendation { desired: 2, change: None });
+        assert_eq!(ShardSizer::new(1, 50).evaluate(2, observation(1e6, 0.0, 0, 0.0)).change, None);
     }
 }

@@ -54,7 +54,7 @@ impl Splits {
     }
 
     /// Refunds a split because a part was accepted. A search therefore costs about one split per invalid row.
-    pub fn note_accepted(&mut self) {
+    pub fn record_accepted(&mut self) {
         if !self.parts.is_empty() {
             self.budget = BUDGET.min(self.budget + 1);
         }
@@ -90,6 +90,6 @@ impl Splits {
             self.budget = u128::from(BUDGET).min(u128::from(self.budget) + refills) as u32;
             self.refilled_at = now;
         }
-        self.budget.checked_sub(1).map(|left| self.budget = left).is_some()
+        self.budget.checked_sub(1).map(|remaining| self.budget = remaining).is_some()
     }
 }

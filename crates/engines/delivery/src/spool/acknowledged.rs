@@ -13,14 +13,14 @@ const MAGIC: &[u8; 8] = b"ack\0\0\0\0\x01";
 
 /// A set of record numbers that grows from below.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(super) struct Acknowledged {
+pub(super) struct AckSet {
     /// All records below are in the set.
     below: u64,
     /// The half-open ranges above `below`. They are not adjacent to each other or to `below`.
     ranges: BTreeMap<u64, u64>,
 }
 
-impl Acknowledged {
+impl AckSet {
     /// Returns the lowest record that is not in the set.
     pub fn below(&self) -> u64 {
         self.below
@@ -37,7 +37,7 @@ impl Acknowledged {
     }
 
     /// Returns how many of the records from `start` to `end` (exclusive) are not in the set.
-    pub fn missing(&self, start: u64, end: u64) -> u64 {
+    pub fn count_missing(&self, start: u64, end: u64) -> u64 {
         let start = start.max(self.below);
         let overlap = |(&first, &last): (&u64, &u64)| last.min(end).saturating_sub(first.max(start));
         end.saturating_sub(start) - self.ranges.range(..end).map(overlap).sum::<u64>()
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn watermark_advances_as_gaps_close() {
-        let mut set = Acknowledged::default();
+        let mut set = AckSet::default();
         set.insert(2, 4);
         set.insert(6, 7);
         assert_eq!((set.below(), set.contains(2), set.contains(4), set.contains(6)), (0, true, false, true));
@@ -132,40 +132,40 @@ mod tests {
     #[test]
     fn corrupt_file_is_an_error_and_missing_file_is_empty() {
         let directory = tempfile::tempdir().unwrap();
-        assert_eq!(Acknowledged::load(directory.path()).unwrap(), Acknowledged::default());
-        let mut set = Acknowledged::default();
+        assert_eq!(AckSet::load(directory.path()).unwrap(), AckSet::default());
+        let mut set = AckSet::default();
         set.insert(0, 5);
         set.insert(9, 11);
         set.save(directory.path()).unwrap();
-        assert_eq!(Acknowledged::load(directory.path()).unwrap(), set);
+        assert_eq!(AckSet::load(directory.path()).unwrap(), set);
         let good = fs::read(path(directory.path())).unwrap();
         for at in 0..good.len() {
             let mut bytes = good.clone();
             bytes[at] ^= 1;
             fs::write(path(directory.path()), bytes).unwrap();
             assert_eq!(
-                Acknowledged::load(directory.path()).unwrap_err().kind(),
+                AckSet::load(directory.path()).unwrap_err().kind(),
                 io::ErrorKind::InvalidData,
                 "byte {at}"
             );
         }
         fs::write(path(directory.path()), b"").unwrap();
-        assert!(Acknowledged::load(directory.path()).is_err());
+        assert!(AckSet::load(directory.path()).is_err());
     }
 
     proptest! {
         #[test]
         fn set_contains_exactly_the_inserted_ranges(ranges in prop::collection::vec((0_u64..100, 0_u64..10), 0..40)) {
-            let mut set = Acknowledged::default();
+            let mut set = AckSet::default();
             let mut model = BTreeSet::new();
             for (start, len) in ranges {
                 set.insert(start, start + len);
                 model.extend(start..start + len);
             }
             (0..120).for_each(|record| assert_eq!(set.contains(record), model.contains(&record)));
-            prop_assert_eq!(set.missing(30, 70), 40 - model.range(30..70).count() as u64);
+            prop_assert_eq!(set.count_missing(30, 70), 40 - model.range(30..70).count() as u64);
             prop_assert_eq!(set.below(), (0..).find(|record| !model.contains(record)).unwrap());
-            prop_assert_eq!(Acknowledged::decode(&set.encode()), Some(set));
+            prop_assert_eq!(AckSet::decode(&set.encode()), Some(set));
         }
     }
 }

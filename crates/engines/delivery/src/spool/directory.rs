@@ -14,7 +14,7 @@ use super::{acknowledged, checkpoint};
 use crate::payload::Payload;
 
 /// A locked directory.
-pub(super) struct Directory {
+pub(super) struct LockedDirectory {
     path: PathBuf,
     /// Holds the lock until it is closed.
     _lock: File,
@@ -22,7 +22,7 @@ pub(super) struct Directory {
     identity: (u64, u64),
 }
 
-impl Directory {
+impl LockedDirectory {
     /// Creates the directory if it is missing, and locks it.
     pub fn lock(path: &Path) -> io::Result<Self> {
         files::create_private_directory(path)?;
@@ -56,7 +56,7 @@ impl Directory {
     pub fn segments<P: Payload>(&self) -> io::Result<Vec<Segment<P>>> {
         let files = files::list(&self.path)?.into_iter();
         let mut segments: Vec<_> =
-            files.filter_map(|(path, bytes)| Segment::<P>::found(path, bytes)).collect();
+            files.filter_map(|(path, bytes)| Segment::<P>::from_path(path, bytes)).collect();
         segments.sort_unstable_by_key(|segment| segment.first);
         Ok(segments)
     }

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
-use super::acknowledged::Acknowledged;
+use super::acknowledged::AckSet;
 use super::checkpoint::{self, Checkpoint};
 use super::peek::is_in_use;
-use super::record::{Next, Records};
+use super::record::{NextRecord, RecordReader};
 use super::segment::Segment;
 use crate::partitions::DIRECTORY as PARTITIONS;
 use crate::payload::{Codec as _, Payload};
@@ -78,7 +78,7 @@ pub enum Cause {
     Missing(u64),
     /// The file of acknowledgements is corrupt.
     #[error("corrupt acknowledgments: delivered items that are still on disk will be sent again")]
-    Acknowledgements,
+    Acknowledgments,
     /// Reading failed. The data may be intact.
     #[error("cannot read: {0}")]
     Io(io::Error),
@@ -145,14 +145,15 @@ impl Inspection {
         let checkpoint = Checkpoint::load(directory)
             .map_err(|error| self.report_io(&directory.join(checkpoint::FILE), 0, error))
             .unwrap_or_default();
-        let found = self.entries(directory).into_iter().filter_map(|path| Segment::<P>::found(path, 0));
-        let mut segments: Vec<_> = found.collect();
+        let next_record =
+            self.entries(directory).into_iter().filter_map(|path| Segment::<P>::from_path(path, 0));
+        let mut segments: Vec<_> = next_record.collect();
         segments.sort_unstable_by_key(|segment| segment.first);
-        let acknowledged = Acknowledged::load(directory).unwrap_or_else(|error| {
+        let acknowledged = AckSet::load(directory).unwrap_or_else(|error| {
             let is_corrupt = error.kind() == io::ErrorKind::InvalidData;
-            let cause = if is_corrupt { Cause::Acknowledgements } else { Cause::Io(error) };
+            let cause = if is_corrupt { Cause::Acknowledgments } else { Cause::Io(error) };
             self.report(&directory.join("acknowledged"), 0, 0, cause);
-            Acknowledged::default()
+            AckSet::default()
         });
         for (index, segment) in segments.iter().enumerate() {
             let next = segments.get(index + 1);
@@ -171,22 +172,22 @@ impl Inspection {
         segment: &Segment<P>,
         end: Checkpoint,
         is_newest: bool,
-        acknowledged: &Acknowledged,
+        acknowledged: &AckSet,
         offset: &mut u64,
     ) -> io::Result<()> {
         let path = &segment.path;
         let length = path.metadata()?.len();
-        let mut records = Records::open(path)?;
+        let mut records = RecordReader::open(path)?;
         let mut codec = P::Codec::default();
         self.files += 1;
         let problems_before = self.problem_count;
         // Records without a payload, such as labels, count towards the size of the next payload.
         let (mut rows, mut shared_bytes) = (0, 0);
         while *offset < length {
-            let found = records.next(length)?;
+            let next_record = records.next(length)?;
             let start = std::mem::replace(offset, records.position());
             let bytes = *offset - start;
-            let Next::Record(content) = found else {
+            let NextRecord::Record(content) = next_record else {
                 if !(self.in_use && is_newest && *offset >= length && is_being_written(path, length)) {
                     self.report(path, start, bytes, Cause::Corrupt);
                 }
@@ -198,7 +199,7 @@ impl Inspection {
                 Ok(Some(head)) => {
                     rows += u64::from(head.rows);
                     let size = bytes + std::mem::take(&mut shared_bytes);
-                    match codec.unpack(&content) {
+                    match codec.decode(&content) {
                         Ok(_) if acknowledged.contains(head.record) => {}
                         Ok(payload) => self.add(&payload, size),
                         Err(_) => self.report(path, start, bytes, Cause::Undecodable),
@@ -322,7 +323,7 @@ mod tests {
         fs::write(directory.path().join(PARTITIONS), "not a directory").unwrap();
         let inspection = inspect::<Rows>(directory.path());
         let causes: Vec<_> = inspection.problems.iter().map(|problem| &problem.cause).collect();
-        assert!(matches!(causes[..], [Cause::Acknowledgements, Cause::Io(_)]), "{causes:?}");
+        assert!(matches!(causes[..], [Cause::Acknowledgments, Cause::Io(_)]), "{causes:?}");
         assert_eq!(inspection.items(), 10);
     }
 }

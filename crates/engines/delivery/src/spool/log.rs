@@ -4,7 +4,7 @@
 //! Records are numbered in write order. Reads skip the records that are also in memory.
 
 mod integrity;
-mod left;
+mod remaining;
 
 use std::collections::VecDeque;
 use std::io;
@@ -13,12 +13,12 @@ use std::sync::Arc;
 
 use tracing::warn;
 
-use super::acknowledged::Acknowledged;
+use super::acknowledged::AckSet;
 use super::checkpoint::Checkpoint;
 use super::damage::{Damage, DamageCause, LostRows};
-use super::directory::Directory;
+use super::directory::LockedDirectory;
 use super::files;
-use super::segment::{Found, Reader, Segment, Writer};
+use super::segment::{Reader, Segment, SegmentEntry, Writer};
 use crate::budget::{Account, Admission, Quota};
 use crate::payload::Payload;
 
@@ -26,7 +26,7 @@ use crate::payload::Payload;
 /// default limit holds 64 segments, and eviction drops one segment at a time.
 pub(crate) const SEGMENT_BYTES: u64 = 128 << 20;
 /// With a small limit, the segment size is the limit divided by this.
-pub(crate) const SEGMENTS_AT_LEAST: u64 = 8;
+pub(crate) const MIN_SEGMENTS: u64 = 8;
 /// Sharing the budget with other logs does not make segments smaller than this.
 const MIN_SEGMENT_BYTES: u64 = 16 << 10;
 /// A fully acknowledged segment is replaced once it reaches this size. Smaller ones are not worth the file
@@ -38,7 +38,7 @@ pub(super) const LOCK: &str = "lock";
 
 /// An append-only log of payloads on disk.
 pub struct Log<P: Payload> {
-    directory: Directory,
+    directory: LockedDirectory,
     account: Arc<Account>,
     /// Whether writes are synced, so that they survive a power loss.
     fsync: bool,
@@ -56,7 +56,7 @@ pub struct Log<P: Payload> {
     cursor: u64,
     /// The total number of rows written before the cursor.
     cursor_samples: u64,
-    acknowledged: Acknowledged,
+    acknowledged: AckSet,
     unsaved: bool,
     /// The checkpoint that is on disk.
     checkpoint: Checkpoint,
@@ -88,7 +88,7 @@ impl<P: Payload> Log<P> {
     /// Opens and locks a directory on the volume of `quota`, and creates it if it is missing.
     /// [`Log::recover`] must follow.
     pub fn open_shared(directory: &Path, quota: &Quota, fsync: bool) -> io::Result<Self> {
-        let directory = Directory::lock(directory)?;
+        let directory = LockedDirectory::lock(directory)?;
         let segments = directory.segments::<P>()?;
         directory.make_private(&segments);
         Ok(Self {
@@ -102,7 +102,7 @@ impl<P: Payload> Log<P> {
             samples: 0,
             cursor: 0,
             cursor_samples: 0,
-            acknowledged: Acknowledged::default(),
+            acknowledged: AckSet::default(),
             unsaved: false,
             checkpoint: Checkpoint::default(),
             directory_unsynced: false,
@@ -116,10 +116,10 @@ impl<P: Payload> Log<P> {
         self.restore_directory()?;
         self.segments = self.directory.segments()?.into();
         self.account.set_stored(self.bytes());
-        self.acknowledged = Acknowledged::load(self.directory.path()).or_else(|error| match error.kind() {
+        self.acknowledged = AckSet::load(self.directory.path()).or_else(|error| match error.kind() {
             io::ErrorKind::InvalidData => {
                 warn!(directory = %self.directory.path().display(), "acknowledgment file is corrupt; resending all data on disk");
-                Ok(Acknowledged::default())
+                Ok(AckSet::default())
             }
             _ => Err(error),
         })?;
@@ -144,7 +144,7 @@ impl<P: Payload> Log<P> {
         let ahead = self.segments.iter().enumerate().filter(|(_, segment)| segment.first >= self.cursor);
         let deleted = ahead.filter(|(_, segment)| segment.is_deleted);
         let deleted: u64 =
-            deleted.map(|(at, segment)| self.end_of(at).1.saturating_sub(segment.rows_before)).sum();
+            deleted.map(|(index, segment)| self.end_of(index).1.saturating_sub(segment.rows_before)).sum();
         self.samples.saturating_sub(self.cursor_samples + deleted)
     }
 
@@ -161,9 +161,8 @@ impl<P: Payload> Log<P> {
     /// Returns the size at which a new segment starts. Data is dropped one segment at a time, so a segment is
     /// a small part of the log's fair share.
     fn segment_bytes(&self) -> u64 {
-        let of_share =
-            (self.account.guaranteed() / SEGMENTS_AT_LEAST).clamp(MIN_SEGMENT_BYTES, SEGMENT_BYTES);
-        of_share.min(self.quota().max_bytes() / SEGMENTS_AT_LEAST)
+        let from_share = (self.account.guaranteed() / MIN_SEGMENTS).clamp(MIN_SEGMENT_BYTES, SEGMENT_BYTES);
+        from_share.min(self.quota().max_bytes() / MIN_SEGMENTS)
     }
 
     /// Returns whether the log is within two segments of its limit, so that eviction is imminent or ongoing.
@@ -177,7 +176,7 @@ impl<P: Payload> Log<P> {
     }
 
     /// Returns whether a record would be read again after a restart.
-    pub(super) fn holds(&self, record: u64) -> bool {
+    pub(super) fn is_pending(&self, record: u64) -> bool {
         !self.acknowledged.contains(record)
     }
 
@@ -205,7 +204,7 @@ impl<P: Payload> Log<P> {
 
     /// Like [`Log::append`], but writes only the first batches if all of them together exceed the log's
     /// limit. Also returns how many were written. Records can be much larger than batches in memory.
-    pub(super) fn append_some(
+    pub(super) fn append_prefix(
         &mut self,
         mut payloads: &[(&P, bool)],
         losses: &mut Losses,
@@ -302,10 +301,10 @@ impl<P: Payload> Log<P> {
                 losses.dropped += if *in_memory { 0 } else { samples };
                 self.acknowledged.insert(self.next, self.next + 1);
             }
-            let passed = self.cursor == self.next && (*in_memory || too_large);
+            let advances_cursor = self.cursor == self.next && (*in_memory || too_large);
             self.next += 1;
             self.samples += if too_large { 0 } else { samples };
-            if passed {
+            if advances_cursor {
                 (self.cursor, self.cursor_samples) = (self.next, self.samples);
             }
         }
@@ -315,7 +314,7 @@ impl<P: Payload> Log<P> {
     /// Reads about `max_bytes` of batches in order, with their record numbers. An I/O error ends the call
     /// early and skips nothing; see [`Log::take_read_error`].
     pub fn read(&mut self, max_bytes: usize, losses: &mut Losses) -> Vec<(u64, P)> {
-        self.read_some(max_bytes, losses, |_| true)
+        self.read_filtered(max_bytes, losses, |_| true)
     }
 
     /// Returns the I/O error that ended the last read. The next read continues at the same record.
@@ -324,7 +323,7 @@ impl<P: Payload> Log<P> {
     }
 
     /// Like [`Log::read`], but skips the records that are not `wanted`.
-    fn read_some(
+    fn read_filtered(
         &mut self,
         max_bytes: usize,
         losses: &mut Losses,
@@ -334,10 +333,10 @@ impl<P: Payload> Log<P> {
         let mut read = Vec::new();
         let mut bytes = 0;
         while bytes < max_bytes && self.is_behind() {
-            let Some(at) = self.segments.iter().rposition(|segment| segment.first <= self.cursor) else {
+            let Some(index) = self.segments.iter().rposition(|segment| segment.first <= self.cursor) else {
                 break;
             };
-            match self.next_batch(at, losses, &wanted) {
+            match self.next_batch(index, losses, &wanted) {
                 Ok(Some((record, payload))) => {
                     bytes += payload.bytes();
                     read.push((record, payload));
@@ -345,10 +344,10 @@ impl<P: Payload> Log<P> {
                 Ok(None) => {}
                 Err(error) => {
                     self.reader = None;
-                    let error = files::with_path(&self.segments[at].path, &error);
-                    let is_gone =
+                    let error = files::with_path(&self.segments[index].path, &error);
+                    let is_missing =
                         matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof);
-                    if !(is_gone && self.verify(losses).unwrap_or(false)) {
+                    if !(is_missing && self.verify(losses).unwrap_or(false)) {
                         self.read_error = Some(error);
                         break;
                     }
@@ -358,46 +357,46 @@ impl<P: Payload> Log<P> {
         read
     }
 
-    /// Advances one step in segment `at`. Returns a batch to send, or `None` if the step produced none.
+    /// Advances one step in segment `index`. Returns a batch to send, or `None` if the step produced none.
     fn next_batch(
         &mut self,
-        at: usize,
+        index: usize,
         losses: &mut Losses,
         wanted: &impl Fn(u64) -> bool,
     ) -> io::Result<Option<(u64, P)>> {
-        let (end, end_rows) = self.end_of(at);
-        let segment = &self.segments[at];
+        let (end, end_rows) = self.end_of(index);
+        let segment = &self.segments[index];
         if segment.is_deleted {
-            self.pass(end, end_rows);
+            self.skip_to(end, end_rows);
             return Ok(None);
         }
         let reader = match &mut self.reader {
             Some((first, reader)) if *first == segment.first => reader,
             reader => &mut reader.insert((segment.first, Reader::open(segment)?)).1,
         };
-        let (found, resumes_at) = match reader.next(segment)? {
-            Found::Payload(head, content) if head.record < end => {
-                (Found::Payload(head, content), head.record)
+        let (entry, resumes_at) = match reader.next(segment)? {
+            SegmentEntry::Payload(head, content) if head.record < end => {
+                (SegmentEntry::Payload(head, content), head.record)
             }
-            Found::Corrupt => (Found::Corrupt, self.cursor),
+            SegmentEntry::Corrupt => (SegmentEntry::Corrupt, self.cursor),
             // A failed write can leave records behind whose numbers the next segment uses again.
-            Found::Payload(..) | Found::End => (Found::End, end),
+            SegmentEntry::Payload(..) | SegmentEntry::End => (SegmentEntry::End, end),
         };
-        if matches!(found, Found::Corrupt) || resumes_at > self.cursor {
+        if matches!(entry, SegmentEntry::Corrupt) || resumes_at > self.cursor {
             let is_audited = segment.audited_bytes.is_some_and(|bytes| reader.position() <= bytes);
-            if !is_audited || self.acknowledged.missing(self.cursor, resumes_at) > 0 {
-                return self.audit(at, losses).map(|()| None);
+            if !is_audited || self.acknowledged.count_missing(self.cursor, resumes_at) > 0 {
+                return self.audit(index, losses).map(|()| None);
             }
         }
-        match found {
-            Found::Payload(head, content) if head.record >= self.cursor => {
+        match entry {
+            SegmentEntry::Payload(head, content) if head.record >= self.cursor => {
                 let rows = u64::from(head.rows);
                 self.cursor = head.record + 1;
                 self.cursor_samples = if self.cursor == end { end_rows } else { self.cursor_samples + rows };
                 if self.acknowledged.contains(head.record) || !wanted(head.record) {
                     return Ok(None);
                 }
-                if let Some(payload) = reader.unpack(&content) {
+                if let Some(payload) = reader.decode(&content) {
                     return Ok(Some((head.record, payload)));
                 }
                 losses.corrupt_records += 1;
@@ -406,22 +405,22 @@ impl<P: Payload> Log<P> {
                 losses.add(Damage { file, cause, bytes: content.len() as u64, lost }, rows);
                 self.acknowledge(&[head.record]);
             }
-            Found::Payload(..) | Found::Corrupt => {}
-            Found::End => {
+            SegmentEntry::Payload(..) | SegmentEntry::Corrupt => {}
+            SegmentEntry::End => {
                 self.reader = None;
-                self.pass(end, end_rows);
+                self.skip_to(end, end_rows);
             }
         }
         Ok(None)
     }
 
-    /// Returns the first record number after segment `at`, and the rows written before that record.
-    fn end_of(&self, at: usize) -> (u64, u64) {
-        self.segments.get(at + 1).map_or((self.next, self.samples), |next| (next.first, next.rows_before))
+    /// Returns the first record number after segment `index`, and the rows written before that record.
+    fn end_of(&self, index: usize) -> (u64, u64) {
+        self.segments.get(index + 1).map_or((self.next, self.samples), |next| (next.first, next.rows_before))
     }
 
     /// Advances the cursor without reading, and acknowledges the skipped records.
-    fn pass(&mut self, end: u64, samples: u64) {
+    fn skip_to(&mut self, end: u64, samples: u64) {
         self.acknowledged.insert(self.cursor, end);
         self.unsaved = true;
         (self.cursor, self.cursor_samples) = (end, samples);
@@ -461,11 +460,11 @@ impl<P: Payload> Log<P> {
     fn drop_oldest(&mut self, losses: &mut Losses) -> io::Result<()> {
         let (end, samples) = self.end_of(0);
         self.remove_first()?;
-        if self.acknowledged.missing(self.cursor, end) > 0 {
+        if self.acknowledged.count_missing(self.cursor, end) > 0 {
             losses.dropped += samples.saturating_sub(self.cursor_samples);
         }
         if self.cursor < end {
-            self.pass(end, samples);
+            self.skip_to(end, samples);
         }
         self.acknowledged.insert(0, end); // includes the records that are now only in memory
         self.unsaved = true;
@@ -488,7 +487,7 @@ impl<P: Payload> Log<P> {
     }
 
     /// Forces the next [`Log::save`] to write, even if nothing changed.
-    pub fn touch(&mut self) {
+    pub fn mark_dirty(&mut self) {
         self.unsaved = true;
     }
 

@@ -30,19 +30,19 @@ pub use damage::{Damage, DamageCause, LostRows};
 pub use files::create_private_directory;
 pub use inspect::{Backlog, Cause, Inspection, Problem, inspect};
 pub use log::{Log, Losses};
-pub(crate) use log::{SEGMENT_BYTES, SEGMENTS_AT_LEAST};
+pub(crate) use log::{MIN_SEGMENTS, SEGMENT_BYTES};
 pub use peek::{is_drained, is_in_use, rows_on_disk};
 pub(crate) use record::put as put_record;
 
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
-use crate::queue::{Queue, Wake, Write};
+use crate::queue::{PendingWrite, Queue, Wake};
 
 /// The maximum size of a write, unless a single batch is larger. It bounds the memory used for encoding.
 const WRITE_BYTES: usize = 4 << 20;
 /// The minimum interval for saving acknowledgements and syncing writes. It bounds the duplicates after a
 /// crash and the loss after a power failure.
-const SAVE_EVERY: Duration = Duration::from_secs(1);
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before a failed disk operation is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How often a log that has segments checks that they still exist. Each write checks the newest one too.
@@ -66,8 +66,8 @@ pub(crate) struct Spool<P: Payload> {
 }
 
 /// A round of file operations.
-struct Work<P: Payload> {
-    write: Vec<Write<P>>,
+struct RoundWork<P: Payload> {
+    write: Vec<PendingWrite<P>>,
     acknowledged: Vec<u64>,
     /// Bytes to read.
     read: usize,
@@ -79,8 +79,8 @@ struct Work<P: Payload> {
 }
 
 /// The result of a round.
-struct Done<P: Payload> {
-    write: Vec<Write<P>>,
+struct RoundResult<P: Payload> {
+    write: Vec<PendingWrite<P>>,
     /// The first record that was written.
     written: io::Result<u64>,
     saved: io::Result<()>,
@@ -112,7 +112,7 @@ impl<P: Payload> Spool<P> {
         let mut finishing = false;
         while !self.recover().await {
             if finishing || self.log.is_none() {
-                self.endpoint.change(|queue| queue.without_disk(Instant::now()));
+                self.endpoint.update_queue(|queue| queue.disable_disk(Instant::now()));
                 return None;
             }
             tokio::select! {
@@ -122,11 +122,11 @@ impl<P: Payload> Spool<P> {
             }
         }
         while !finishing && let Some(account) = self.log.as_ref().map(|log| log.account().clone()) {
-            if self.round(false).await {
+            if self.run_round(false).await {
                 continue;
             }
             self.report_backlog();
-            let until = self.rest();
+            let until = self.next_deadline();
             tokio::select! {
                 biased;
                 _ = &mut finish => break,
@@ -136,7 +136,7 @@ impl<P: Payload> Spool<P> {
             }
         }
         for retries in (0..=FINAL_RETRIES).rev() {
-            while self.log.is_some() && self.round(true).await {}
+            while self.log.is_some() && self.run_round(true).await {}
             if self.retry_at.is_none() || retries == 0 {
                 break;
             }
@@ -149,22 +149,22 @@ impl<P: Payload> Spool<P> {
     /// Marks the batches in memory whose records are no longer on disk as unwritten.
     fn forget_missing_records(&self) {
         if let Some(log) = &self.log {
-            self.endpoint.with(|queue| queue.forget_records(|record| !log.holds(record)));
+            self.endpoint.with_queue(|queue| queue.mark_unwritten(|record| !log.is_pending(record)));
         }
     }
 
     /// Recovers the log; false if that failed. Until it succeeds, new batches wait in memory, because they
     /// must not overtake those on disk.
     async fn recover(&mut self) -> bool {
-        let needs_index = self.endpoint.with(|queue| queue.is_coordinated());
+        let needs_index = self.endpoint.with_queue(|queue| queue.is_coordinated());
         let recover = move |log: &mut Log<P>| {
             let mut losses = Losses::default();
             log.recover(&mut losses).map(|()| (losses, needs_index.then(|| log.index())))
         };
-        match self.lend(recover).await {
+        match self.with_log_blocking(recover).await {
             Some(Ok((losses, index))) => {
                 if let Some(index) = index {
-                    self.endpoint.with(|queue| queue.inherit(index));
+                    self.endpoint.with_queue(|queue| queue.load_index(index));
                     self.endpoint.hold_begun.notify_one();
                 }
                 self.report_damage(&losses);
@@ -176,16 +176,16 @@ impl<P: Payload> Spool<P> {
                         remote_name = &*self.endpoint.name,
                         url = &*self.endpoint.url,
                         at_most = samples,
-                        unit = P::ROWS,
+                        unit = P::ROW_NAME,
                         "replaying the backlog from disk"
                     );
                 }
-                self.show();
-                self.endpoint.change(|queue| queue.settle(behind, Instant::now()));
+                self.update_metrics();
+                self.endpoint.update_queue(|queue| queue.finish_write(behind, Instant::now()));
                 true
             }
             Some(Err(error)) => {
-                self.endpoint.disk_failed(&error);
+                self.endpoint.report_disk_error(&error);
                 self.retry_at = Some(Instant::now()); // the first round then clears the failure
                 false
             }
@@ -196,31 +196,31 @@ impl<P: Payload> Spool<P> {
     fn report_damage(&self, losses: &Losses) {
         self.endpoint.counters.corrupt_records.inc_by(losses.corrupt_records);
         self.endpoint.counters.corrupt.inc_by(losses.corrupt_samples);
-        losses.damage.iter().for_each(|damage| self.endpoint.damaged(damage));
+        losses.damage.iter().for_each(|damage| self.endpoint.report_damage(damage));
     }
 
     /// Performs one round of pending work. Returns false if nothing was written or read. With `last`, all
     /// data is due for writing and nothing is read.
-    async fn round(&mut self, last: bool) -> bool {
+    async fn run_round(&mut self, last: bool) -> bool {
         let now = Instant::now();
         let may_write = last || self.retry_at.is_none_or(|at| at <= now);
         let retries_read = self.read_retry_at.take_if(|at| *at <= now).is_some();
-        let may_be_mended = retries_read || self.retry_at.is_some() && may_write;
-        let verify = last || may_be_mended || self.next_verify().is_some_and(|at| at <= now);
+        let may_have_recovered = retries_read || self.retry_at.is_some() && may_write;
+        let verify = last || may_have_recovered || self.next_verify().is_some_and(|at| at <= now);
         if verify {
             self.verified_at = now;
         }
-        let save = last || may_be_mended || now >= self.saved_at + SAVE_EVERY;
-        if let Some(log) = self.log.as_mut().filter(|_| may_be_mended) {
-            log.touch(); // tests the disk even if nothing is left to write
+        let save = last || may_have_recovered || now >= self.saved_at + SAVE_INTERVAL;
+        if let Some(log) = self.log.as_mut().filter(|_| may_have_recovered) {
+            log.mark_dirty(); // tests the disk even if nothing is left to write
         }
         // A write that exceeds the disk limit would be dropped immediately.
         let limit = self.log.as_ref().map_or(u64::MAX, |log| log.account().limit());
-        let at_once = (limit / 2).min(WRITE_BYTES as u64) as usize;
-        let work = self.endpoint.with(|queue| Work {
-            write: if may_write { queue.begin_write(now, last, at_once) } else { Vec::new() },
+        let max_write_bytes = (limit / 2).min(WRITE_BYTES as u64) as usize;
+        let work = self.endpoint.with_queue(|queue| RoundWork {
+            write: if may_write { queue.begin_write(now, last, max_write_bytes) } else { Vec::new() },
             acknowledged: queue.take_acknowledged(),
-            read: if last || self.read_retry_at.is_some() { 0 } else { queue.room() },
+            read: if last || self.read_retry_at.is_some() { 0 } else { queue.read_capacity() },
             save,
             may_write,
             verify,
@@ -231,22 +231,22 @@ impl<P: Payload> Spool<P> {
         if !(has_data || unsaved || evict || verify) {
             return false;
         }
-        match self.lend(move |log| work.run(log)).await {
-            Some(done) => self.apply(done, save, unsaved),
+        match self.with_log_blocking(move |log| work.run(log)).await {
+            Some(result) => self.apply(result, save, unsaved),
             None => false,
         }
     }
 
     /// Runs file operations on a blocking thread.
-    async fn lend<T: Send + 'static>(
+    async fn with_log_blocking<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&mut Log<P>) -> T + Send + 'static,
     ) -> Option<T> {
-        match lend(&mut self.log, work).await? {
-            Ok(done) => Some(done),
+        match with_log_blocking(&mut self.log, work).await? {
+            Ok(result) => Some(result),
             Err(error) => {
-                self.endpoint.disk_failed(&io::Error::other(error));
-                self.endpoint.change(|queue| queue.without_disk(Instant::now()));
+                self.endpoint.report_disk_error(&io::Error::other(error));
+                self.endpoint.update_queue(|queue| queue.disable_disk(Instant::now()));
                 None
             }
         }
@@ -254,8 +254,9 @@ impl<P: Payload> Spool<P> {
 
     /// Applies the result of a round to the queue. Returns whether anything was written or read. `saved`
     /// indicates that a save was due, and `was_unsaved` that there was state to save.
-    fn apply(&mut self, done: Done<P>, saved: bool, was_unsaved: bool) -> bool {
-        let Done { write, written, saved: save_result, read, read_error, postponed, losses, behind } = done;
+    fn apply(&mut self, result: RoundResult<P>, saved: bool, was_unsaved: bool) -> bool {
+        let RoundResult { write, written, saved: save_result, read, read_error, postponed, losses, behind } =
+            result;
         let now = Instant::now();
         let counters = &self.endpoint.counters;
         let rows =
@@ -269,49 +270,50 @@ impl<P: Payload> Spool<P> {
         let rewrite = !behind && losses.damage.iter().any(|damage| damage.cause == DamageCause::Deleted);
         let progress = wrote || !read.is_empty() || postponed || rewrite;
         if wrote {
-            counters.spilled.inc_by(rows(&mut write.iter().map(|one| &one.payload)));
+            counters.spilled.inc_by(rows(&mut write.iter().map(|pending| &pending.payload)));
         }
         let (written, failure) = match written {
             Ok(first) => (Some(first), save_result.err()),
             Err(error) => (None, Some(error)),
         };
-        self.endpoint.change(|queue| hand_over(queue, write, written, read, behind, now));
+        self.endpoint.update_queue(|queue| apply_to_queue(queue, write, written, read, behind, now));
         if rewrite {
             self.forget_missing_records();
         }
-        self.show();
+        self.update_metrics();
         if saved {
             self.saved_at = now;
         }
         if let Some(log) = self.log.as_ref().filter(|_| losses.dropped > 0) {
-            self.endpoint.no_room(losses.dropped, Some(log.quota().limit()));
+            self.endpoint.report_overflow(losses.dropped, Some(log.quota().limit()));
         }
         if let Some(error) = read_error {
             self.read_retry_at = Some(now + RETRY_AFTER);
-            self.endpoint.disk_failed(&error);
+            self.endpoint.report_disk_error(&error);
         }
         if let Some(error) = failure {
             self.retry_at = Some(now + RETRY_AFTER);
-            self.endpoint.disk_failed(&error);
+            self.endpoint.report_disk_error(&error);
         } else if wrote || was_unsaved {
             self.retry_at = None;
-            self.works();
+            self.record_write_success();
         }
         progress
     }
 
     /// Handles a successful write. The disk counts as recovered only after all due writes are done, because
     /// small writes sometimes succeed on a full disk.
-    fn works(&self) {
-        if self.read_retry_at.is_none() && self.endpoint.with(|queue| queue.is_written(Instant::now())) {
-            self.endpoint.disk_works();
+    fn record_write_success(&self) {
+        if self.read_retry_at.is_none() && self.endpoint.with_queue(|queue| queue.is_written(Instant::now()))
+        {
+            self.endpoint.report_disk_recovery();
             if self.log.as_ref().is_some_and(|log| !log.is_full()) {
-                self.endpoint.has_room();
+                self.endpoint.report_capacity_restored();
             }
         }
     }
 
-    fn show(&self) {
+    fn update_metrics(&self) {
         if let Some(log) = &self.log {
             self.endpoint.counters.disk_bytes.set(log.bytes() as i64);
             self.endpoint.counters.disk_rows.set(log.unread_samples() as i64);
@@ -323,17 +325,17 @@ impl<P: Payload> Spool<P> {
     /// Updates the figures from which the disk budget decides on backpressure.
     fn report_backlog(&self) {
         if let Some(log) = &self.log {
-            let buffered = self.endpoint.with(|queue| queue.usage().bytes);
+            let buffered = self.endpoint.with_queue(|queue| queue.usage().bytes);
             log.account().set_backlog(buffered as u64, log.is_behind());
         }
     }
 
     /// Returns when the next round is due without a wake-up.
-    fn rest(&self) -> Option<Instant> {
-        let write = self.endpoint.with(|queue| queue.next_write(Instant::now()));
+    fn next_deadline(&self) -> Option<Instant> {
+        let write = self.endpoint.with_queue(|queue| queue.next_write(Instant::now()));
         let write = write.map(|at| self.retry_at.map_or(at, |retry| at.max(retry)));
         let unsaved = self.log.as_ref().is_some_and(Log::is_unsaved);
-        let save = unsaved.then(|| self.saved_at + SAVE_EVERY);
+        let save = unsaved.then(|| self.saved_at + SAVE_INTERVAL);
         write
             .into_iter()
             .chain(save)
@@ -350,41 +352,41 @@ impl<P: Payload> Spool<P> {
 
 /// Runs file operations on a blocking thread, or returns `None` if there is no log. If the thread panics, the
 /// log is lost.
-pub async fn lend<P: Payload, T: Send + 'static>(
+pub async fn with_log_blocking<P: Payload, T: Send + 'static>(
     slot: &mut Option<Log<P>>,
     work: impl FnOnce(&mut Log<P>) -> T + Send + 'static,
 ) -> Option<Result<T, JoinError>> {
     let mut log = slot.take()?;
-    let lent = spawn_blocking(move || {
-        let done = work(&mut log);
-        (log, done)
+    let task = spawn_blocking(move || {
+        let result = work(&mut log);
+        (log, result)
     });
-    let (log, done) = match lent.await {
-        Ok(lent) => lent,
+    let (log, result) = match task.await {
+        Ok(task) => task,
         Err(error) => return Some(Err(error)),
     };
     *slot = Some(log);
-    Some(Ok(done))
+    Some(Ok(result))
 }
 
-fn hand_over<P: Payload>(
+fn apply_to_queue<P: Payload>(
     queue: &mut Queue<P>,
-    write: Vec<Write<P>>,
+    write: Vec<PendingWrite<P>>,
     written: Option<u64>,
     read: Vec<(u64, P)>,
     behind: bool,
     now: Instant,
 ) -> Wake {
     if let Some(first) = written {
-        queue.written(write.into_iter().zip(first..));
+        queue.mark_written(write.into_iter().zip(first..));
     }
-    let fed = queue.feed(read, now);
-    let settled = queue.settle(behind, now);
-    Wake { all_lanes: fed.all_lanes || settled.all_lanes, ..settled }
+    let feed_wake = queue.feed(read, now);
+    let finish_wake = queue.finish_write(behind, now);
+    Wake { all_lanes: feed_wake.all_lanes || finish_wake.all_lanes, ..finish_wake }
 }
 
-impl<P: Payload> Work<P> {
-    fn run(mut self, log: &mut Log<P>) -> Done<P> {
+impl<P: Payload> RoundWork<P> {
+    fn run(mut self, log: &mut Log<P>) -> RoundResult<P> {
         let mut losses = Losses::default();
         log.acknowledge(&self.acknowledged);
         let verify = self.verify || !self.write.is_empty() && !log.newest_is_intact();
@@ -395,9 +397,9 @@ impl<P: Payload> Work<P> {
         }
         let evicted = log.evict(&mut losses);
         let payloads: Vec<(&P, bool)> =
-            self.write.iter().map(|one| (&one.payload, one.front.is_some())).collect();
+            self.write.iter().map(|pending| (&pending.payload, pending.front.is_some())).collect();
         let appended = verified.and_then(|_| {
-            if payloads.is_empty() { Ok((0, 0)) } else { log.append_some(&payloads, &mut losses) }
+            if payloads.is_empty() { Ok((0, 0)) } else { log.append_prefix(&payloads, &mut losses) }
         });
         if payloads.is_empty() && self.may_write {
             log.cancel_reservation();
@@ -409,7 +411,7 @@ impl<P: Payload> Work<P> {
         let read = log.read(self.read, &mut losses);
         let saved = if self.save { log.save().and_then(|()| log.sync()) } else { Ok(()) };
         let (saved, read_error) = (saved.and(evicted), log.take_read_error());
-        Done {
+        RoundResult {
             written,
             saved,
             read,

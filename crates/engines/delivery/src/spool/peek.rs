@@ -4,9 +4,9 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::Path;
 
-use super::acknowledged::Acknowledged;
+use super::acknowledged::AckSet;
 use super::log::LOCK;
-use super::segment::{Found, Reader, Segment};
+use super::segment::{Reader, Segment, SegmentEntry};
 use crate::partitions;
 use crate::payload::Payload;
 
@@ -16,26 +16,26 @@ use crate::payload::Payload;
 /// # Errors
 /// Fails if the queue cannot be read.
 pub fn rows_on_disk<P: Payload>(directory: &Path) -> io::Result<u64> {
-    look::<P>(directory).map(|(samples, _)| samples)
+    count_pending::<P>(directory).map(|(samples, _)| samples)
 }
 
 /// Returns whether the queue in `directory` has neither pending nor unreadable records.
 #[must_use]
 pub fn is_drained<P: Payload>(directory: &Path) -> bool {
-    look::<P>(directory).is_ok_and(|found| found == (0, 0))
+    count_pending::<P>(directory).is_ok_and(|counts| counts == (0, 0))
 }
 
 /// Returns the undelivered rows and the damaged records of a queue and its partitions.
-fn look<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
-    let (mut rows, mut damaged) = look_at_log::<P>(directory)?;
+fn count_pending<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
+    let (mut rows, mut damaged) = count_pending_in_log::<P>(directory)?;
     for partition in partitions::directories(directory)? {
-        let found = look_at_log::<P>(&partition)?;
-        (rows, damaged) = (rows + found.0, damaged + found.1);
+        let counts = count_pending_in_log::<P>(&partition)?;
+        (rows, damaged) = (rows + counts.0, damaged + counts.1);
     }
     Ok((rows, damaged))
 }
 
-fn look_at_log<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
+fn count_pending_in_log<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((0, 0)),
@@ -44,20 +44,22 @@ fn look_at_log<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
     let mut segments: Vec<Segment<P>> = Vec::new();
     for entry in entries {
         let entry = entry?;
-        segments.extend(Segment::found(entry.path(), entry.metadata()?.len()));
+        segments.extend(Segment::from_path(entry.path(), entry.metadata()?.len()));
     }
     segments.sort_unstable_by_key(|segment| segment.first);
     let (Some(first), Some(last)) = (segments.first(), segments.last()) else { return Ok((0, 0)) };
-    let acknowledged = Acknowledged::load(directory).unwrap_or_default(); // a corrupt file counts as empty
+    let acknowledged = AckSet::load(directory).unwrap_or_default(); // a corrupt file counts as empty
     let mut samples = last.rows_before - first.rows_before;
     let mut corrupt = 0;
     let mut reader = Reader::open(last)?;
     loop {
         match reader.next(last)? {
-            Found::End => return Ok((samples, corrupt)),
-            Found::Payload(head, _) if !acknowledged.contains(head.record) => samples += u64::from(head.rows),
-            Found::Payload(..) => {}
-            Found::Corrupt => corrupt += 1,
+            SegmentEntry::End => return Ok((samples, corrupt)),
+            SegmentEntry::Payload(head, _) if !acknowledged.contains(head.record) => {
+                samples += u64::from(head.rows)
+            }
+            SegmentEntry::Payload(..) => {}
+            SegmentEntry::Corrupt => corrupt += 1,
         }
     }
 }

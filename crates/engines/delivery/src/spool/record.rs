@@ -11,7 +11,7 @@ use std::path::Path;
 use super::files::File;
 
 /// The marker that starts every record. The value is arbitrary, but it is not text and has no repeated byte.
-const MARK: [u8; 4] = [0xd1, 0x7e, 0xc0, 0x9b];
+const MARKER: [u8; 4] = [0xd1, 0x7e, 0xc0, 0x9b];
 const HEADER: usize = 12;
 /// The buffer size for read-ahead and for the marker search.
 const WINDOW: usize = 64 << 10;
@@ -19,7 +19,7 @@ const WINDOW: usize = 64 << 10;
 /// Appends a record whose content is what `put` appends.
 pub(crate) fn put(out: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>)) {
     let start = out.len();
-    out.extend_from_slice(&MARK);
+    out.extend_from_slice(&MARKER);
     out.extend_from_slice(&[0; HEADER - 4]);
     put(out);
     let length = ((out.len() - start - HEADER) as u32).to_le_bytes(); // batches are far below 4 GiB
@@ -33,7 +33,7 @@ impl crate::payload::Records {
     pub fn contents(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = &self.0[..];
         std::iter::from_fn(move || {
-            let length = u32::from_le_bytes(*rest.get(MARK.len()..)?.first_chunk()?) as usize;
+            let length = u32::from_le_bytes(*rest.get(MARKER.len()..)?.first_chunk()?) as usize;
             let content;
             (content, rest) = rest.get(HEADER..)?.split_at_checked(length)?;
             Some(content)
@@ -49,59 +49,59 @@ fn checksum(length: [u8; 4], content: &[u8]) -> u32 {
 }
 
 /// Reads the records of a file one after the other.
-pub(super) struct Records {
+pub(super) struct RecordReader {
     file: BufReader<File>,
     /// The expected offset of the next record.
-    at: u64,
+    position: u64,
 }
 
 /// The result of [`Records::next`].
-pub(super) enum Next {
+pub(super) enum NextRecord {
     /// The content of a record.
     Record(Vec<u8>),
     /// Corrupt bytes. Reading continues after them.
-    Damaged,
+    Corrupt,
     /// The end of the data.
     End,
 }
 
-impl Records {
+impl RecordReader {
     /// Opens a file from its beginning.
     pub fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self { file: BufReader::with_capacity(WINDOW, File::open(path)?), at: 0 })
+        Ok(Self { file: BufReader::with_capacity(WINDOW, File::open(path)?), position: 0 })
     }
 
     /// The offset at which the next record should start.
     pub fn position(&self) -> u64 {
-        self.at
+        self.position
     }
 
     /// Reads the next record before `end`, the written length of the file.
-    pub fn next(&mut self, end: u64) -> io::Result<Next> {
-        if self.at >= end {
-            return Ok(Next::End);
+    pub fn next(&mut self, end: u64) -> io::Result<NextRecord> {
+        if self.position >= end {
+            return Ok(NextRecord::End);
         }
-        if let Some(content) = self.read_at(self.at, end)? {
-            self.at += (HEADER + content.len()) as u64;
-            return Ok(Next::Record(content));
+        if let Some(content) = self.read_at(self.position, end)? {
+            self.position += (HEADER + content.len()) as u64;
+            return Ok(NextRecord::Record(content));
         }
-        self.at = self.find(self.at + 1, end)?;
-        Ok(Next::Damaged)
+        self.position = self.find_next_record(self.position + 1, end)?;
+        Ok(NextRecord::Corrupt)
     }
 
     /// Returns the content of the record at `at`, if it is intact.
-    fn read_at(&mut self, at: u64, end: u64) -> io::Result<Option<Vec<u8>>> {
-        let room = end.saturating_sub(at);
-        if room < HEADER as u64 {
+    fn read_at(&mut self, position: u64, end: u64) -> io::Result<Option<Vec<u8>>> {
+        let remaining = end.saturating_sub(position);
+        if remaining < HEADER as u64 {
             return Ok(None);
         }
-        self.seek(at)?;
+        self.seek(position)?;
         let mut header = [0; HEADER];
         self.file.read_exact(&mut header)?;
         let [m0, m1, m2, m3, l0, l1, l2, l3, c0, c1, c2, c3] = header;
         let length = [l0, l1, l2, l3];
         let len = u32::from_le_bytes(length) as usize;
-        if [m0, m1, m2, m3] != MARK || len as u64 > room - HEADER as u64 {
+        if [m0, m1, m2, m3] != MARKER || len as u64 > remaining - HEADER as u64 {
             return Ok(None);
         }
         let mut content = vec![0; len]; // not longer than the file
@@ -110,7 +110,7 @@ impl Records {
     }
 
     /// Returns the offset of the first intact record at or after `from`, or `end` if there is none.
-    fn find(&mut self, from: u64, end: u64) -> io::Result<u64> {
+    fn find_next_record(&mut self, from: u64, end: u64) -> io::Result<u64> {
         let mut start = from;
         let mut window = vec![0; WINDOW];
         while start < end {
@@ -118,28 +118,28 @@ impl Records {
             self.seek(start)?;
             self.file.read_exact(&mut window[..len])?;
             for (offset, _) in
-                window[..len].windows(MARK.len()).enumerate().filter(|(_, bytes)| **bytes == MARK)
+                window[..len].windows(MARKER.len()).enumerate().filter(|(_, bytes)| **bytes == MARKER)
             {
-                let at = start + offset as u64;
-                if self.read_at(at, end)?.is_some() {
-                    return Ok(at);
+                let position = start + offset as u64;
+                if self.read_at(position, end)?.is_some() {
+                    return Ok(position);
                 }
             }
             if len < WINDOW {
                 break;
             }
-            start += (len - MARK.len() + 1) as u64; // a marker may span two windows
+            start += (len - MARKER.len() + 1) as u64; // a marker may span two windows
         }
         Ok(end)
     }
 
-    fn seek(&mut self, at: u64) -> io::Result<()> {
-        let now = self.file.stream_position()?;
-        if now != at {
+    fn seek(&mut self, position: u64) -> io::Result<()> {
+        let current = self.file.stream_position()?;
+        if current != position {
             // A relative seek keeps the buffer if possible.
-            match i64::try_from(i128::from(at) - i128::from(now)) {
+            match i64::try_from(i128::from(position) - i128::from(current)) {
                 Ok(step) => self.file.seek_relative(step)?,
-                Err(_) => drop(self.file.seek(SeekFrom::Start(at))?),
+                Err(_) => drop(self.file.seek(SeekFrom::Start(position))?),
             }
         }
         Ok(())
@@ -160,14 +160,14 @@ mod tests {
     fn read(bytes: &[u8]) -> (Vec<Vec<u8>>, usize) {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), bytes).unwrap();
-        let mut records = Records::open(file.path()).unwrap();
+        let mut records = RecordReader::open(file.path()).unwrap();
         let mut contents = Vec::new();
         let mut damaged = 0;
         loop {
             match records.next(bytes.len() as u64).unwrap() {
-                Next::Record(content) => contents.push(content),
-                Next::Damaged => damaged += 1,
-                Next::End => return (contents, damaged),
+                NextRecord::Record(content) => contents.push(content),
+                NextRecord::Corrupt => damaged += 1,
+                NextRecord::End => return (contents, damaged),
             }
         }
     }
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn resync_handles_false_markers_and_window_boundaries() {
-        let mut bytes = MARK.repeat(50);
+        let mut bytes = MARKER.repeat(50);
         bytes.resize(WINDOW - 1, 0x55); // the next marker spans the end of the first window
         bytes.extend(records(&[b"found"]));
         assert_eq!(read(&bytes), (vec![b"found".to_vec()], 1));

@@ -7,8 +7,8 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use super::files::File;
-use super::record::Next;
-use crate::payload::{Codec as _, Head, Payload, Records};
+use super::record::NextRecord;
+use crate::payload::{Codec as _, Payload, RecordHeader, Records};
 
 const SUFFIX: &str = "v1";
 
@@ -55,10 +55,10 @@ impl<P: Payload> Segment<P> {
     /// A segment that does not exist yet.
     pub fn new(directory: &Path, first: u64, rows_before: u64) -> Self {
         let path = directory.join(format!("{first:020}-{rows_before:020}.{SUFFIX}"));
-        Self::at(path, first, rows_before, 0)
+        Self::with_path(path, first, rows_before, 0)
     }
 
-    fn at(path: PathBuf, first: u64, rows_before: u64, bytes: u64) -> Self {
+    fn with_path(path: PathBuf, first: u64, rows_before: u64, bytes: u64) -> Self {
         Self {
             path,
             first,
@@ -73,12 +73,12 @@ impl<P: Payload> Segment<P> {
     }
 
     /// Parses `path` as a segment, or returns `None` if the name does not match.
-    pub fn found(path: PathBuf, bytes: u64) -> Option<Self> {
+    pub fn from_path(path: PathBuf, bytes: u64) -> Option<Self> {
         let name = path.file_name()?.to_str()?;
         let (first, rows_before) = name.strip_suffix(SUFFIX)?.strip_suffix('.')?.split_once('-')?;
         let first = first.parse().ok()?;
         let rows_before = rows_before.parse().ok()?;
-        Some(Self::at(path, first, rows_before, bytes))
+        Some(Self::with_path(path, first, rows_before, bytes))
     }
 }
 
@@ -153,15 +153,15 @@ impl<P: Payload> Writer<P> {
 
 /// Reads the payloads of a segment.
 pub(super) struct Reader<P: Payload> {
-    records: super::record::Records,
+    records: super::record::RecordReader,
     corruption: Corruption,
     codec: P::Codec,
 }
 
 /// The result of [`Reader::next`].
-pub(super) enum Found {
+pub(super) enum SegmentEntry {
     /// The header and the undecoded content of a payload record.
-    Payload(Head, Vec<u8>),
+    Payload(RecordHeader, Vec<u8>),
     /// A corrupt or malformed record.
     Corrupt,
     /// The end of the segment.
@@ -171,7 +171,7 @@ pub(super) enum Found {
 impl<P: Payload> Reader<P> {
     /// Opens a segment at its beginning.
     pub fn open(segment: &Segment<P>) -> io::Result<Self> {
-        let records = super::record::Records::open(&segment.path)?;
+        let records = super::record::RecordReader::open(&segment.path)?;
         Ok(Self { records, corruption: Corruption::default(), codec: segment.codec.reader() })
     }
 
@@ -185,32 +185,32 @@ impl<P: Payload> Reader<P> {
         self.corruption
     }
 
-    fn skipped(&mut self, start: u64) -> Found {
+    fn record_corruption(&mut self, start: u64) -> SegmentEntry {
         self.corruption.records += 1;
         self.corruption.bytes += self.position() - start;
-        Found::Corrupt
+        SegmentEntry::Corrupt
     }
 
     /// Reads the next payload within the written part of `segment`.
-    pub fn next(&mut self, segment: &Segment<P>) -> io::Result<Found> {
+    pub fn next(&mut self, segment: &Segment<P>) -> io::Result<SegmentEntry> {
         loop {
             let start = self.position();
             let content = match self.records.next(segment.bytes)? {
-                Next::End => return Ok(Found::End),
-                Next::Damaged => return Ok(self.skipped(start)),
-                Next::Record(content) => content,
+                NextRecord::End => return Ok(SegmentEntry::End),
+                NextRecord::Corrupt => return Ok(self.record_corruption(start)),
+                NextRecord::Record(content) => content,
             };
             match self.codec.read(&content) {
                 Ok(None) => {}
-                Ok(Some(head)) => return Ok(Found::Payload(head, content)),
-                Err(_) => return Ok(self.skipped(start)),
+                Ok(Some(head)) => return Ok(SegmentEntry::Payload(head, content)),
+                Err(_) => return Ok(self.record_corruption(start)),
             }
         }
     }
 
     /// Decodes a record from this reader. Returns `None` if it, or a record that it depends on, is corrupt.
-    pub fn unpack(&self, content: &[u8]) -> Option<P> {
-        self.codec.unpack(content).ok()
+    pub fn decode(&self, content: &[u8]) -> Option<P> {
+        self.codec.decode(content).ok()
     }
 }
 
@@ -222,10 +222,10 @@ mod tests {
     #[test]
     fn segment_is_parsed_from_its_file_name() {
         let segment = Segment::<Rows>::new(Path::new("/x"), 42, 1_000_000);
-        let found = Segment::<Rows>::found(segment.path.clone(), 7).unwrap();
+        let found = Segment::<Rows>::from_path(segment.path.clone(), 7).unwrap();
         assert_eq!((found.first, found.rows_before, found.bytes), (42, 1_000_000, 7));
         for other in ["acknowledged", "lock", "1-2.v2", "a-b.v1", "1.v1", "x1-2.v1"] {
-            assert!(Segment::<Rows>::found(Path::new("/x").join(other), 0).is_none(), "{other}");
+            assert!(Segment::<Rows>::from_path(Path::new("/x").join(other), 0).is_none(), "{other}");
         }
     }
 }

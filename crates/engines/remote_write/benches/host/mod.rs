@@ -10,7 +10,7 @@ use model::{Batch, Layout, LayoutBuilder, Metadata, MetricType};
 
 /// How a value changes between ticks.
 #[derive(Clone, Copy)]
-enum Habit {
+enum ValuePattern {
     /// A constant.
     Constant(f64),
     /// 1 for every fifth series, else 0.
@@ -28,7 +28,7 @@ enum Habit {
     /// A fraction of a second with nine digits.
     Duration,
 }
-use Habit::{Active, Bytes, Constant, Counter, Duration, Level, Seconds, Small};
+use ValuePattern::{Active, Bytes, Constant, Counter, Duration, Level, Seconds, Small};
 
 const CPU: &str = "cpu=0..22";
 const MODE: &str = "cpu=0..22 mode=idle|iowait|irq|nice|softirq|steal|system|user";
@@ -42,7 +42,7 @@ const COLLECTOR: &str =
 /// The family, labels and value pattern. In labels, `name=a..b` is a numeric range that keeps the surrounding
 /// text, `name=p*n` appends hashes to a prefix, `@p` appends the hash of the first such label to `p`, and `|`
 /// separates alternatives.
-const FAMILIES: &[(&str, &str, Habit)] = &[
+const FAMILIES: &[(&str, &str, ValuePattern)] = &[
     ("node_boot_time_seconds", "", Constant(1_763_600_000.0)),
     ("node_context_switches_total", "", Counter(4200)),
     ("node_cpu_guest_seconds_total", CPU, Constant(0.0)),
@@ -109,7 +109,7 @@ pub struct Host {
     /// Seeds the values, which hosts of one group share.
     group: u64,
     /// The value pattern and the index within the family, per series.
-    habits: Vec<(Habit, u64)>,
+    patterns: Vec<(ValuePattern, u64)>,
 }
 
 impl Host {
@@ -122,13 +122,13 @@ impl Host {
     /// Zero adds no pod labels.
     pub fn with_pods(number: u64, group: u64, pods: u64) -> Self {
         let mut builder = LayoutBuilder::default();
-        let mut habits = Vec::new();
+        let mut patterns = Vec::new();
         let instance = format!("10.0.{}.{}:9100", number / 250, number % 250);
-        for &(family, labels, habit) in FAMILIES {
+        for &(family, labels, pattern) in FAMILIES {
             let metadata = metadata(family).shared();
             for (index, mut series) in expand(labels).into_iter().enumerate() {
                 if pods > 0 {
-                    series.extend(pod(mix(number, (habits.len() as u64) % pods)));
+                    series.extend(pod(mix(number, (patterns.len() as u64) % pods)));
                 }
                 series.extend([
                     ("__name__", family.to_owned()),
@@ -137,17 +137,21 @@ impl Host {
                 ]);
                 series.sort();
                 let pairs = series.iter().map(|(name, value)| (*name, value.as_str()));
-                assert!(builder.push_with(pairs, Some(&metadata)).is_ok());
-                habits.push((habit, index as u64));
+                assert!(builder.push_with_metadata(pairs, Some(&metadata)).is_ok());
+                patterns.push((pattern, index as u64));
             }
         }
-        Self { layout: Arc::new(builder.finish()), source: mix(number, 77), group, habits }
+        Self { layout: Arc::new(builder.finish()), source: mix(number, 77), group, patterns }
     }
 
     /// Returns the scrape result at `tick`.
     pub fn batch(&self, tick: u64) -> Batch {
-        let values: Vec<f64> =
-            self.habits.iter().zip(0..).map(|(habit, row)| value(*habit, row, self.group, tick)).collect();
+        let values: Vec<f64> = self
+            .patterns
+            .iter()
+            .zip(0..)
+            .map(|(pattern, row)| value(*pattern, row, self.group, tick))
+            .collect();
         Batch::new(self.source, self.layout.clone(), NOW + 15_000 * tick as i64, values)
     }
 }
@@ -217,21 +221,21 @@ fn values_of(choices: &str) -> Vec<String> {
     choices.split('|').map(str::to_owned).collect()
 }
 
-fn value((habit, index): (Habit, u64), row: u64, group: u64, tick: u64) -> f64 {
-    let of_series = mix(group << 32, row);
-    let of_tick = mix(of_series, tick);
-    match habit {
+fn value((pattern, index): (ValuePattern, u64), row: u64, group: u64, tick: u64) -> f64 {
+    let series_hash = mix(group << 32, row);
+    let tick_hash = mix(series_hash, tick);
+    match pattern {
         Constant(value) => value,
         Active => f64::from(u8::from(index.is_multiple_of(5))),
         Counter(rate) => {
             let rate = u64::from(rate);
-            (of_series % (rate * 100_000) + tick * rate + of_tick % rate) as f64
+            (series_hash % (rate * 100_000) + tick * rate + tick_hash % rate) as f64
         }
-        Seconds => (of_series % 10_000_000 + tick * 90 + of_tick % 90) as f64 / 100.0,
-        Bytes => (of_series % 1_000_000 + 50_000 + of_tick % 10_000) as f64 * 4096.0,
-        Level(level) => (u64::from(level) + of_tick % (u64::from(level) / 20 + 1)) as f64,
-        Small => (of_tick % 10) as f64,
-        Duration => ((of_tick >> 11) as f64 / (1_u64 << 53) as f64 * 1e7).round() / 1e9,
+        Seconds => (series_hash % 10_000_000 + tick * 90 + tick_hash % 90) as f64 / 100.0,
+        Bytes => (series_hash % 1_000_000 + 50_000 + tick_hash % 10_000) as f64 * 4096.0,
+        Level(level) => (u64::from(level) + tick_hash % (u64::from(level) / 20 + 1)) as f64,
+        Small => (tick_hash % 10) as f64,
+        Duration => ((tick_hash >> 11) as f64 / (1_u64 << 53) as f64 * 1e7).round() / 1e9,
     }
 }
 

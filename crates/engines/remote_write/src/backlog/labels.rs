@@ -7,15 +7,15 @@ use hashbrown::HashMap;
 use model::{Batch, Chunk, Labels, Layout, LayoutBuilder};
 
 /// Adds external labels to batches and caches the result per chunk.
-pub(super) struct Labeller {
+pub(super) struct Labeler {
     external: Labels,
     /// Labelled chunks by the ID of the original chunk. A nearly full chunk may become two.
-    known: HashMap<u64, Vec<Arc<Chunk>>>,
+    cache: HashMap<u64, Vec<Arc<Chunk>>>,
 }
 
-impl Labeller {
+impl Labeler {
     pub fn new(external: Labels) -> Self {
-        Self { external, known: HashMap::new() }
+        Self { external, cache: HashMap::new() }
     }
 
     /// Adds the external labels to each series. Existing labels take precedence.
@@ -25,25 +25,25 @@ impl Labeller {
         }
         let mut chunks = Vec::new();
         for chunk in batch.layout.chunks() {
-            let labelled = self.known.entry(chunk.id()).or_insert_with(|| labelled(chunk, &self.external));
-            chunks.extend(labelled.iter().cloned());
+            let labeled = self.cache.entry(chunk.id()).or_insert_with(|| labeled(chunk, &self.external));
+            chunks.extend(labeled.iter().cloned());
         }
         Batch { layout: Arc::new(Layout::new(chunks)), ..batch }
     }
 
     /// Clears the cache.
-    pub fn forget(&mut self) {
-        self.known.clear();
+    pub fn clear_cache(&mut self) {
+        self.cache.clear();
     }
 }
 
-fn labelled(chunk: &Arc<Chunk>, external: &Labels) -> Vec<Arc<Chunk>> {
+fn labeled(chunk: &Arc<Chunk>, external: &Labels) -> Vec<Arc<Chunk>> {
     let mut builder = LayoutBuilder::default();
     for series in chunk.iter() {
         let missing = external.iter().filter(|(name, _)| series.get(name).is_none());
         let mut labels: Vec<(&str, &str)> = series.iter().chain(missing).collect();
         labels.sort_unstable_by_key(|(name, _)| *name);
-        if builder.push_with(labels.into_iter(), series.metadata()).is_err() {
+        if builder.push_with_metadata(labels.into_iter(), series.metadata()).is_err() {
             return vec![chunk.clone()]; // more labels than any receiver accepts
         }
     }
@@ -60,16 +60,16 @@ mod tests {
         builder.push([("__name__", "a"), ("job", "own")].into_iter()).unwrap();
         builder.push([("__name__", "b")].into_iter()).unwrap();
         let batch = Batch::new(1, Arc::new(builder.finish()), 5, vec![1.0, 2.0]);
-        let mut labeller = Labeller::new([("job", "external"), ("dc", "x")].into_iter().collect());
-        let labelled = labeller.label(batch.clone());
+        let mut labeler = Labeler::new([("job", "external"), ("dc", "x")].into_iter().collect());
+        let labeled = labeler.label(batch.clone());
         let text = |batch: &Batch| -> Vec<String> {
-            let of = |series: model::SeriesRef<'_>| {
+            let format_series = |series: model::SeriesRef<'_>| {
                 series.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
             };
-            batch.layout.iter().map(of).collect()
+            batch.layout.iter().map(format_series).collect()
         };
-        assert_eq!(text(&labelled), ["__name__=a,dc=x,job=own", "__name__=b,dc=x,job=external"]);
-        assert!(Arc::ptr_eq(&labeller.label(batch.clone()).layout.chunks()[0], &labelled.layout.chunks()[0]));
-        assert_eq!(text(&Labeller::new(Labels::empty()).label(batch.clone())), text(&batch));
+        assert_eq!(text(&labeled), ["__name__=a,dc=x,job=own", "__name__=b,dc=x,job=external"]);
+        assert!(Arc::ptr_eq(&labeler.label(batch.clone()).layout.chunks()[0], &labeled.layout.chunks()[0]));
+        assert_eq!(text(&Labeler::new(Labels::empty()).label(batch.clone())), text(&batch));
     }
 }

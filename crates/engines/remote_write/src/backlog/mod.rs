@@ -12,17 +12,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use delivery::{Drained, Endpoint, Log, Losses, lend};
+use delivery::{DrainResult, Endpoint, Log, Losses, with_log_blocking};
 use futures_util::future::join_all;
 use hashbrown::HashMap;
 use model::{Batch, Labels};
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
-use crate::batch::Queued;
-use crate::endpoint::Shown;
-use crate::frame::{FrameWriter, Head, MAX_PLAIN};
-use labels::Labeller;
+use crate::batch::QueuedBatch;
+use crate::endpoint::MetricsGuard;
+use crate::frame::{FrameHeader, FrameWriter, MAX_UNCOMPRESSED_BYTES};
+use labels::Labeler;
 use order::Passes;
 
 /// Bytes of columns that are read and shipped as one window. Each frame repeats the series labels, so a
@@ -32,84 +32,84 @@ const WINDOW_BYTES: usize = 16 << 20;
 /// low.
 const FRAME_BYTES: usize = 4 << 20;
 /// The uncompressed size at which a frame is full.
-const FRAME_PLAIN: usize = MAX_PLAIN / 4;
+const FRAME_UNCOMPRESSED_BYTES: usize = MAX_UNCOMPRESSED_BYTES / 4;
 /// The maximum frame size in bytes. A single batch above it, which has at least 500,000 series, is not
 /// shipped.
 pub const MAX_FRAME_BYTES: usize = 24 << 20;
 /// The maximum number of batches to index, at 32 bytes each. A node cannot ship more during its shutdown.
 const MAX_BATCHES: usize = 1 << 20;
 /// The delay before a frame is retried.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A successor that does not accept a frame within this timeout receives no more frames.
-const FRAME_PATIENCE: Duration = Duration::from_secs(5);
+const FRAME_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The nodes that take over a backlog.
 pub trait Successors: Sync {
     /// Returns the node for the data of `source`, or `None` if no node is left. The result must be stable
     /// until that node is in `failed`.
-    fn of(&self, source: u64, failed: &BTreeSet<Arc<str>>) -> Option<Arc<str>>;
+    fn node_for(&self, source: u64, failed: &BTreeSet<Arc<str>>) -> Option<Arc<str>>;
 
     /// Sends a frame of at most [`MAX_FRAME_BYTES`] to the [`crate::BacklogReceiver`] of the same endpoint on
     /// `node`. Returns when that receiver has accepted the whole frame.
-    fn ship(&self, node: &str, frame: Bytes) -> impl Future<Output = Result<(), NotTaken>> + Send;
+    fn ship(&self, node: &str, frame: Bytes) -> impl Future<Output = Result<(), ShipError>> + Send;
 }
 
 /// The reason why a node did not accept a frame.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotTaken {
+pub enum ShipError {
     /// A retryable failure. The node may have accepted the frame without its response arriving.
     #[error("{0}")]
-    Later(String),
+    Retryable(String),
     /// The node rejects all frames from this node.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 /// The result of shipping a backlog.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Shipped {
+pub struct ShipResult {
     /// Samples that other nodes have accepted.
     pub samples: u64,
     /// Samples that remain on disk and are sent after the next start with the same directory.
-    pub left: u64,
+    pub remaining: u64,
 }
 
 /// The undelivered data of a stopped endpoint. Dropping this value leaves the data on disk.
 pub struct Backlog {
     /// The stopped endpoint.
-    endpoint: Arc<Endpoint<Queued>>,
+    endpoint: Arc<Endpoint<QueuedBatch>>,
     /// Keeps the endpoint's metrics exposed while the backlog exists.
-    shown: Shown,
-    log: Option<Log<Queued>>,
-    drained: Drained,
-    labeller: Labeller,
+    exposed_metrics: MetricsGuard,
+    log: Option<Log<QueuedBatch>>,
+    drained: DrainResult,
+    labeler: Labeler,
     /// The header of the next frame for each node.
-    heads: HashMap<Arc<str>, Head>,
+    next_headers: HashMap<Arc<str>, FrameHeader>,
 }
 
 impl Backlog {
     pub(crate) fn new(
-        endpoint: Arc<Endpoint<Queued>>,
-        shown: Shown,
+        endpoint: Arc<Endpoint<QueuedBatch>>,
+        exposed_metrics: MetricsGuard,
         external_labels: Labels,
-        log: Option<Log<Queued>>,
-        drained: Drained,
+        log: Option<Log<QueuedBatch>>,
+        drained: DrainResult,
     ) -> Self {
-        let labeller = Labeller::new(external_labels);
-        Self { endpoint, shown, log, drained, labeller, heads: HashMap::new() }
+        let labeler = Labeler::new(external_labels);
+        Self { endpoint, exposed_metrics, log, drained, labeler, next_headers: HashMap::new() }
     }
 
     /// Returns the result of the endpoint's shutdown.
     #[must_use]
-    pub fn drained(&self) -> Drained {
+    pub fn drained(&self) -> DrainResult {
         self.drained
     }
 
     /// Ships the backlog to `successors` until the deadline `until`. After a node fails, its data goes to
     /// other nodes, or remains on disk if there are none.
-    pub async fn ship(mut self, successors: &impl Successors, until: Instant) -> Shipped {
-        if self.drained == Drained::default() {
-            return Shipped::default();
+    pub async fn ship(mut self, successors: &impl Successors, until: Instant) -> ShipResult {
+        if self.drained == DrainResult::default() {
+            return ShipResult::default();
         }
         let mut failed = BTreeSet::new();
         let mut samples = 0;
@@ -120,13 +120,13 @@ impl Backlog {
                 break;
             }
         }
-        let shipped = Shipped { samples, left: self.drained.on_disk.saturating_sub(samples) };
+        let shipped = ShipResult { samples, remaining: self.drained.on_disk.saturating_sub(samples) };
         let Endpoint { name, url, .. } = &*self.endpoint;
         info!(
             remote_name = &**name,
             url = &**url,
             samples,
-            on_disk = shipped.left,
+            on_disk = shipped.remaining,
             lost = self.drained.lost,
             "transferred the undelivered backlog to other nodes"
         );
@@ -140,8 +140,8 @@ impl Backlog {
         failed: &mut BTreeSet<Arc<str>>,
         until: Instant,
     ) -> u64 {
-        let left = match self.lend(|log| log.left(MAX_BATCHES)).await {
-            Some(Ok(left)) => left,
+        let remaining = match self.with_log_blocking(|log| log.remaining_headers(MAX_BATCHES)).await {
+            Some(Ok(remaining)) => remaining,
             Some(Err(error)) => {
                 let Endpoint { name, url, .. } = &*self.endpoint;
                 warn!(remote_name = &**name, url = &**url, %error, "failed to read the backlog on disk; it is not transferred to other nodes");
@@ -149,15 +149,18 @@ impl Backlog {
             }
             None => return 0,
         };
-        let passes = Arc::new(Passes::of(left));
+        let passes = Arc::new(Passes::plan(remaining));
         let mut samples = 0;
         for pass in 0..passes.count() {
-            self.lend(Log::rewind).await;
+            self.with_log_blocking(Log::rewind).await;
             while Instant::now() < until {
                 let passes = passes.clone();
-                let wanted = move |record| passes.has(pass, record);
-                let read =
-                    self.lend(move |log| log.read_left(WINDOW_BYTES, &mut Losses::default(), wanted)).await;
+                let wanted = move |record| passes.contains(pass, record);
+                let read = self
+                    .with_log_blocking(move |log| {
+                        log.read_remaining(WINDOW_BYTES, &mut Losses::default(), wanted)
+                    })
+                    .await;
                 let Some(batches) = read.filter(|batches| !batches.is_empty()) else { break };
                 samples += self.ship_window(batches, successors, failed, until).await;
             }
@@ -167,33 +170,33 @@ impl Backlog {
 
     async fn ship_window(
         &mut self,
-        batches: Vec<(u64, Queued)>,
+        batches: Vec<(u64, QueuedBatch)>,
         successors: &impl Successors,
         failed: &mut BTreeSet<Arc<str>>,
         until: Instant,
     ) -> u64 {
-        let mut gifts: BTreeMap<Arc<str>, Vec<(u64, Batch)>> = BTreeMap::new();
-        for (record, Queued(batch)) in batches {
-            if let Some(node) = successors.of(batch.source, failed) {
-                gifts.entry(node).or_default().push((record, self.labeller.label(batch)));
+        let mut transfers: BTreeMap<Arc<str>, Vec<(u64, Batch)>> = BTreeMap::new();
+        for (record, QueuedBatch(batch)) in batches {
+            if let Some(node) = successors.node_for(batch.source, failed) {
+                transfers.entry(node).or_default().push((record, self.labeler.label(batch)));
             }
         }
-        self.labeller.forget();
-        let gifts = gifts.into_iter().map(|(node, mut batches)| {
+        self.labeler.clear_cache();
+        let transfers = transfers.into_iter().map(|(node, mut batches)| {
             batches.sort_by_key(|(_, batch)| batch.source);
-            let head = *self
-                .heads
+            let header = *self
+                .next_headers
                 .entry(node.clone())
-                .or_insert_with(|| Head { shipment: rand::random(), number: 0 });
-            Gift { node, head, batches }
+                .or_insert_with(|| FrameHeader { shipment: rand::random(), number: 0 });
+            Transfer { node, header, batches }
         });
-        let sent = join_all(gifts.map(|gift| gift.send(successors, until))).await;
+        let sent = join_all(transfers.map(|transfer| transfer.send(successors, until))).await;
         let mut samples = 0;
-        for Sent { node, head, records, samples: taken, failure } in sent {
-            samples += taken;
-            self.shown.0.backlog_shipped.inc_by(taken);
-            self.heads.insert(node.clone(), head);
-            self.note(records).await;
+        for TransferResult { node, header, records, samples: accepted, failure } in sent {
+            samples += accepted;
+            self.exposed_metrics.0.backlog_shipped.inc_by(accepted);
+            self.next_headers.insert(node.clone(), header);
+            self.acknowledge(records).await;
             if let Some(error) = failure {
                 let Endpoint { name, url, .. } = &*self.endpoint;
                 warn!(remote_name = &**name, url = &**url, %node, error, "failed to transfer the backlog to a node");
@@ -204,8 +207,8 @@ impl Backlog {
     }
 
     /// Acknowledges these records and saves the acknowledgements.
-    async fn note(&mut self, records: Vec<u64>) {
-        let saved = self.lend(move |log| {
+    async fn acknowledge(&mut self, records: Vec<u64>) {
+        let saved = self.with_log_blocking(move |log| {
             log.acknowledge(&records);
             log.save()
         });
@@ -216,43 +219,50 @@ impl Backlog {
         }
     }
 
-    async fn lend<T: Send + 'static>(
+    async fn with_log_blocking<T: Send + 'static>(
         &mut self,
-        work: impl FnOnce(&mut Log<Queued>) -> T + Send + 'static,
+        work: impl FnOnce(&mut Log<QueuedBatch>) -> T + Send + 'static,
     ) -> Option<T> {
-        lend(&mut self.log, work).await?.ok()
+        with_log_blocking(&mut self.log, work).await?.ok()
     }
 }
 
 /// The batches for one node, with their record numbers.
-struct Gift {
+struct Transfer {
     node: Arc<str>,
-    head: Head,
+    header: FrameHeader,
     batches: Vec<(u64, Batch)>,
 }
 
 /// The result of sending batches to one node.
-struct Sent {
+struct TransferResult {
     node: Arc<str>,
     /// The header of the next frame.
-    head: Head,
+    header: FrameHeader,
     /// The accepted records.
     records: Vec<u64>,
     samples: u64,
     failure: Option<String>,
 }
 
-impl Gift {
-    async fn send(self, successors: &impl Successors, until: Instant) -> Sent {
-        let mut sent =
-            Sent { node: self.node, head: self.head, records: Vec::new(), samples: 0, failure: None };
+impl Transfer {
+    async fn send(self, successors: &impl Successors, until: Instant) -> TransferResult {
+        let mut sent = TransferResult {
+            node: self.node,
+            header: self.header,
+            records: Vec::new(),
+            samples: 0,
+            failure: None,
+        };
         let mut batches = self.batches.into_iter().peekable();
         while batches.peek().is_some() {
-            let mut writer = FrameWriter::new(sent.head);
+            let mut writer = FrameWriter::new(sent.header);
             let mut records = Vec::new();
             let mut samples = 0;
-            let has_room = |writer: &FrameWriter| writer.len() < FRAME_BYTES && writer.plain() < FRAME_PLAIN;
-            while let Some((record, batch)) = batches.next_if(|_| has_room(&writer)) {
+            let has_capacity = |writer: &FrameWriter| {
+                writer.len() < FRAME_BYTES && writer.uncompressed_len() < FRAME_UNCOMPRESSED_BYTES
+            };
+            while let Some((record, batch)) = batches.next_if(|_| has_capacity(&writer)) {
                 writer.add(&batch);
                 records.push(record);
                 samples += batch.len() as u64;
@@ -269,7 +279,7 @@ impl Gift {
             }
             match ship(successors, &sent.node, frame, until).await {
                 Ok(()) => {
-                    sent.head.number += 1;
+                    sent.header.number += 1;
                     sent.records.append(&mut records);
                     sent.samples += samples;
                 }
@@ -285,17 +295,17 @@ impl Gift {
 
 /// Sends a frame to a node, and retries until the timeout or the deadline.
 async fn ship(successors: &impl Successors, node: &str, frame: Bytes, until: Instant) -> Result<(), String> {
-    let patience = until.min(Instant::now() + FRAME_PATIENCE);
+    let deadline = until.min(Instant::now() + FRAME_TIMEOUT);
     loop {
-        let reason = match timeout_at(patience, successors.ship(node, frame.clone())).await {
+        let reason = match timeout_at(deadline, successors.ship(node, frame.clone())).await {
             Ok(Ok(())) => return Ok(()),
-            Ok(Err(NotTaken::Refused(reason))) => return Err(reason),
-            Ok(Err(NotTaken::Later(reason))) => reason,
+            Ok(Err(ShipError::Rejected(reason))) => return Err(reason),
+            Ok(Err(ShipError::Retryable(reason))) => reason,
             Err(_) => "the request timed out".to_owned(),
         };
-        if Instant::now() + PAUSE >= patience {
+        if Instant::now() + RETRY_DELAY >= deadline {
             return Err(reason);
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }

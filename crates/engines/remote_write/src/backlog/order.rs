@@ -3,7 +3,7 @@
 
 use hashbrown::HashMap;
 
-use delivery::Head;
+use delivery::RecordHeader;
 
 /// A plan of passes over the log that yields the batches of each source in time order.
 pub(super) struct Passes {
@@ -16,20 +16,20 @@ pub(super) struct Passes {
 
 impl Passes {
     /// Plans the passes for these batches.
-    pub fn of(mut left: Vec<Head>) -> Self {
-        let end = left.iter().map(|one| one.record + 1).max().unwrap_or(0);
-        left.sort_unstable_by_key(|one| (one.source, one.time, one.record));
+    pub fn plan(mut headers: Vec<RecordHeader>) -> Self {
+        let end = headers.iter().map(|entry| entry.record + 1).max().unwrap_or(0);
+        headers.sort_unstable_by_key(|entry| (entry.source, entry.time, entry.record));
         let mut later = HashMap::new();
-        let mut count = u32::from(!left.is_empty());
+        let mut count = u32::from(!headers.is_empty());
         let mut pass = 0;
-        let before = std::iter::once(None).chain(left.iter().map(Some));
-        for (before, one) in before.zip(&left) {
-            match before.filter(|before| before.source == one.source) {
+        let previous = std::iter::once(None).chain(headers.iter().map(Some));
+        for (previous, entry) in previous.zip(&headers) {
+            match previous.filter(|previous| previous.source == entry.source) {
                 None => pass = 0,
-                Some(before) => pass += u32::from(before.record > one.record),
+                Some(previous) => pass += u32::from(previous.record > entry.record),
             }
             if pass > 0 {
-                later.insert(one.record, pass);
+                later.insert(entry.record, pass);
                 count = count.max(pass + 1);
             }
         }
@@ -42,7 +42,7 @@ impl Passes {
     }
 
     /// Returns whether a record belongs to this pass.
-    pub fn has(&self, pass: u32, record: u64) -> bool {
+    pub fn contains(&self, pass: u32, record: u64) -> bool {
         record < self.end && self.later.get(&record).copied().unwrap_or(0) == pass
     }
 }
@@ -55,12 +55,14 @@ mod tests {
 
     /// Returns the sources and times in shipping order.
     fn sent(log: &[(u64, i64)]) -> Vec<(u64, i64)> {
-        let left = |(record, (source, timestamp))| Head { source, time: timestamp, record, rows: 1 };
-        let passes = Passes::of((0..).zip(log.iter().copied()).map(left).collect());
+        let headers =
+            |(record, (source, timestamp))| RecordHeader { source, time: timestamp, record, rows: 1 };
+        let passes = Passes::plan((0..).zip(log.iter().copied()).map(headers).collect());
         let passes = &passes;
-        let of_pass =
-            |pass| (0..).zip(log).filter(move |(record, _)| passes.has(pass, *record)).map(|(_, one)| *one);
-        (0..passes.count()).flat_map(of_pass).collect()
+        let in_pass = |pass| {
+            (0..).zip(log).filter(move |(record, _)| passes.contains(pass, *record)).map(|(_, entry)| *entry)
+        };
+        (0..passes.count()).flat_map(in_pass).collect()
     }
 
     #[test]
@@ -69,7 +71,7 @@ mod tests {
         // An old batch, a held batch, adopted batches and a new batch.
         let log = [(1, 1), (1, 10), (2, 5), (1, 4), (1, 5), (1, 11)];
         assert_eq!(sent(&log), [(1, 1), (2, 5), (1, 4), (1, 5), (1, 10), (1, 11)]);
-        assert_eq!(Passes::of(Vec::new()).count(), 0);
+        assert_eq!(Passes::plan(Vec::new()).count(), 0);
     }
 
     proptest! {
@@ -77,12 +79,12 @@ mod tests {
         fn every_batch_is_shipped_once_in_time_order(log in prop::collection::vec((0_u64..3, 0_i64..12), 0..30)) {
             let sent = sent(&log);
             let mut expected = log.clone();
-            let mut got = sent.clone();
+            let mut actual = sent.clone();
             expected.sort_unstable();
-            got.sort_unstable();
-            prop_assert_eq!(expected, got);
+            actual.sort_unstable();
+            prop_assert_eq!(expected, actual);
             for source in 0..3 {
-                prop_assert!(sent.iter().filter(|one| one.0 == source).map(|one| one.1).is_sorted());
+                prop_assert!(sent.iter().filter(|entry| entry.0 == source).map(|entry| entry.1).is_sorted());
             }
         }
     }

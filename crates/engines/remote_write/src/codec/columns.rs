@@ -6,13 +6,13 @@
 
 use std::sync::{Arc, Weak};
 
-use delivery::{Codec, Head, Malformed, Records};
+use delivery::{Codec, MalformedRecord, RecordHeader, Records};
 use hashbrown::HashMap;
 use model::Chunk;
 use parking_lot::Mutex;
 
-use super::{Budget, Content, chunk_number, put_batch, put_chunk, read};
-use crate::batch::Queued;
+use super::{DecompressionBudget, RecordContent, chunk_number, put_batch, put_chunk, read};
+use crate::batch::QueuedBatch;
 
 /// After its second copy, a chunk is repeated once in this many uses. That bounds the loss when corruption
 /// spans both copies, and adds a few percent to the size of the samples.
@@ -20,7 +20,7 @@ const REPEAT_INTERVAL: u32 = 128;
 
 /// The codec state of one file.
 #[derive(Default)]
-pub struct Columns {
+pub struct ColumnCodec {
     /// The number of each chunk that was written and how often it was used, by [`Chunk::id`].
     numbers: HashMap<u64, (u32, u32)>,
     /// The same chunks by number, so that readers can reuse those that are still in memory.
@@ -29,62 +29,66 @@ pub struct Columns {
     chunks: HashMap<u32, Arc<Chunk>>,
 }
 
-impl Columns {
-    fn number(&mut self, chunk: &Arc<Chunk>, out: &mut Records) -> u32 {
+impl ColumnCodec {
+    fn write_chunk_ref(&mut self, chunk: &Arc<Chunk>, out: &mut Records) -> u32 {
         let next = self.numbers.len() as u32; // a file has fewer than 2³² chunks
-        let (number, uses) = self.numbers.entry(chunk.id()).or_insert_with(|| {
+        let (write_chunk_ref, uses) = self.numbers.entry(chunk.id()).or_insert_with(|| {
             self.live.lock().push(Arc::downgrade(chunk));
             (next, 0)
         });
         if *uses == 1 || uses.is_multiple_of(REPEAT_INTERVAL) {
-            out.put(|out| put_chunk(out, *number, chunk));
+            out.put(|out| put_chunk(out, *write_chunk_ref, chunk));
         }
         *uses += 1;
-        *number
+        *write_chunk_ref
     }
 }
 
-impl Codec for Columns {
-    type Payload = Queued;
+impl Codec for ColumnCodec {
+    type Payload = QueuedBatch;
 
     fn reader(&self) -> Self {
         Self { live: self.live.clone(), ..Self::default() }
     }
 
-    fn write(&mut self, record: u64, Queued(batch): &Queued, out: &mut Records) {
-        let numbers: Vec<u32> = batch.layout.chunks().iter().map(|chunk| self.number(chunk, out)).collect();
+    fn write(&mut self, record: u64, QueuedBatch(batch): &QueuedBatch, out: &mut Records) {
+        let numbers: Vec<u32> =
+            batch.layout.chunks().iter().map(|chunk| self.write_chunk_ref(chunk, out)).collect();
         out.put(|out| put_batch(out, record, batch, &numbers));
     }
 
-    fn read(&mut self, content: &[u8]) -> Result<Option<Head>, Malformed> {
-        if chunk_number(content).is_some_and(|number| self.chunks.contains_key(&number)) {
+    fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord> {
+        if chunk_number(content).is_some_and(|write_chunk_ref| self.chunks.contains_key(&write_chunk_ref)) {
             return Ok(None); // a repeated copy
         }
-        let of_live = |number: u32| self.live.lock().get(number as usize).and_then(Weak::upgrade);
-        if let Some((number, chunk)) =
-            chunk_number(content).and_then(|number| Some((number, of_live(number)?)))
+        let live_chunk =
+            |write_chunk_ref: u32| self.live.lock().get(write_chunk_ref as usize).and_then(Weak::upgrade);
+        if let Some((write_chunk_ref, chunk)) = chunk_number(content)
+            .and_then(|write_chunk_ref| Some((write_chunk_ref, live_chunk(write_chunk_ref)?)))
         {
-            self.chunks.insert(number, chunk);
+            self.chunks.insert(write_chunk_ref, chunk);
             return Ok(None);
         }
-        match read(content, &mut Budget::of_disk())? {
-            Content::Chunk(number, chunk) => {
-                self.chunks.insert(number, Arc::new(chunk));
+        match read(content, &mut DecompressionBudget::for_disk())? {
+            RecordContent::Chunk(write_chunk_ref, chunk) => {
+                self.chunks.insert(write_chunk_ref, Arc::new(chunk));
                 Ok(None)
             }
-            Content::Batch(packed) => Ok(Some(Head {
-                record: packed.record,
-                source: packed.source,
-                time: packed.timestamp,
-                rows: packed.samples,
+            RecordContent::Batch(encoded) => Ok(Some(RecordHeader {
+                record: encoded.record,
+                source: encoded.source,
+                time: encoded.timestamp,
+                rows: encoded.samples,
             })),
         }
     }
 
-    fn unpack(&self, content: &[u8]) -> Result<Queued, Malformed> {
-        let mut budget = Budget::of_disk();
-        let Content::Batch(packed) = read(content, &mut budget)? else { return Err(Malformed) };
-        let chunks = packed.chunks().iter().map(|number| self.chunks.get(number).cloned());
-        packed.unpack(chunks.collect::<Option<_>>().ok_or(Malformed)?, &mut budget).map(Queued)
+    fn decode(&self, content: &[u8]) -> Result<QueuedBatch, MalformedRecord> {
+        let mut budget = DecompressionBudget::for_disk();
+        let RecordContent::Batch(encoded) = read(content, &mut budget)? else { return Err(MalformedRecord) };
+        let chunks = encoded.chunks().iter().map(|write_chunk_ref| self.chunks.get(write_chunk_ref).cloned());
+        encoded
+            .decompress(chunks.collect::<Option<_>>().ok_or(MalformedRecord)?, &mut budget)
+            .map(QueuedBatch)
     }
 }

@@ -8,7 +8,7 @@
 
 use model::{Counts, Details, Exemplar, Histogram, ResetHint, Span};
 
-use super::Malformed;
+use super::MalformedRecord;
 use super::input::Input;
 use crate::encode::put_varint;
 
@@ -28,11 +28,11 @@ pub(super) fn put(out: &mut Vec<u8>, details: &Details) {
             put_text(out, value);
         });
     });
-    put_rows(out, &details.created, |out, at| put_signed(out, *at));
+    put_rows(out, &details.created, |out, timestamp| put_signed(out, *timestamp));
 }
 
 /// Reads all lists. Row numbers must be below `rows`.
-pub(super) fn read(input: &mut Input<'_>, rows: u32) -> Result<Details, Malformed> {
+pub(super) fn read(input: &mut Input<'_>, rows: u32) -> Result<Details, MalformedRecord> {
     Ok(Details {
         histograms: read_rows(input, rows, read_histogram)?,
         exemplars: read_rows(input, rows, |input| {
@@ -76,9 +76,9 @@ fn put_histogram(out: &mut Vec<u8>, histogram: &Histogram) {
     put_list(out, &histogram.custom_values, |out, bound| put_f64(out, *bound));
 }
 
-fn read_histogram(input: &mut Input<'_>) -> Result<Histogram, Malformed> {
+fn read_histogram(input: &mut Input<'_>) -> Result<Histogram, MalformedRecord> {
     let kind = input.u8()?;
-    let schema = i32::try_from(input.signed()?).map_err(|_| Malformed)?;
+    let schema = i32::try_from(input.signed()?).map_err(|_| MalformedRecord)?;
     let (zero_threshold, sum) = (input.f64()?, input.f64()?);
     let counts = if kind & FLOAT == 0 {
         let (count, zero_count) = (input.varint()?, input.varint()?);
@@ -98,8 +98,8 @@ fn read_histogram(input: &mut Input<'_>) -> Result<Histogram, Malformed> {
         }
     };
     let span = |input: &mut Input<'_>| {
-        let offset = i32::try_from(input.signed()?).map_err(|_| Malformed)?;
-        Ok(Span { offset, length: u32::try_from(input.varint()?).map_err(|_| Malformed)? })
+        let offset = i32::try_from(input.signed()?).map_err(|_| MalformedRecord)?;
+        Ok(Span { offset, length: u32::try_from(input.varint()?).map_err(|_| MalformedRecord)? })
     };
     let (positive_spans, negative_spans) = (input.list(span)?, input.list(span)?);
     let custom_values = input.list(Input::f64)?;
@@ -117,28 +117,28 @@ fn read_histogram(input: &mut Input<'_>) -> Result<Histogram, Malformed> {
 }
 
 fn put_rows<T>(out: &mut Vec<u8>, rows: &[(u32, T)], put: impl Fn(&mut Vec<u8>, &T)) {
-    let mut before = 0;
-    put_list(out, rows, |out, (row, what)| {
-        put_varint(out, u64::from(row.saturating_sub(std::mem::replace(&mut before, *row))));
-        put(out, what);
+    let mut previous_row = 0;
+    put_list(out, rows, |out, (row, item)| {
+        put_varint(out, u64::from(row.saturating_sub(std::mem::replace(&mut previous_row, *row))));
+        put(out, item);
     });
 }
 
 fn read_rows<'a, T>(
     input: &mut Input<'a>,
     rows: u32,
-    mut one: impl FnMut(&mut Input<'a>) -> Result<T, Malformed>,
-) -> Result<Box<[(u32, T)]>, Malformed> {
+    mut read_item: impl FnMut(&mut Input<'a>) -> Result<T, MalformedRecord>,
+) -> Result<Box<[(u32, T)]>, MalformedRecord> {
     let mut row = 0_u64;
     input.list(|input| {
-        row = row.checked_add(input.varint()?).filter(|row| *row < u64::from(rows)).ok_or(Malformed)?;
-        Ok((row as u32, one(input)?))
+        row = row.checked_add(input.varint()?).filter(|row| *row < u64::from(rows)).ok_or(MalformedRecord)?;
+        Ok((row as u32, read_item(input)?))
     })
 }
 
-fn put_list<T>(out: &mut Vec<u8>, all: &[T], mut put: impl FnMut(&mut Vec<u8>, &T)) {
-    put_varint(out, all.len() as u64);
-    all.iter().for_each(|one| put(out, one));
+fn put_list<T>(out: &mut Vec<u8>, items: &[T], mut put: impl FnMut(&mut Vec<u8>, &T)) {
+    put_varint(out, items.len() as u64);
+    items.iter().for_each(|item| put(out, item));
 }
 
 fn put_f64(out: &mut Vec<u8>, value: f64) {

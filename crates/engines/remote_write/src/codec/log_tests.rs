@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use delivery::{Log, Losses};
 
-use crate::batch::Queued;
+use crate::batch::QueuedBatch;
 
 const LARGE: u64 = 1 << 30;
 
@@ -25,25 +25,25 @@ fn layout(name: &str, series: usize) -> Arc<Layout> {
 }
 
 /// Returns a batch of incompressible values, so that its size is predictable.
-fn batch(layout: &Arc<Layout>, timestamp: i64) -> Queued {
+fn batch(layout: &Arc<Layout>, timestamp: i64) -> QueuedBatch {
     let noise = |i: usize| {
         f64::from_bits((i as u64 + 1).wrapping_mul(timestamp as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
     };
-    Queued(Batch::new(1, layout.clone(), timestamp, (0..layout.len()).map(noise).collect::<Vec<_>>()))
+    QueuedBatch(Batch::new(1, layout.clone(), timestamp, (0..layout.len()).map(noise).collect::<Vec<_>>()))
 }
 
-fn open(directory: &Path, max_bytes: u64) -> Log<Queued> {
-    let mut log = Log::<Queued>::open(directory, max_bytes, true).unwrap();
+fn open(directory: &Path, max_bytes: u64) -> Log<QueuedBatch> {
+    let mut log = Log::<QueuedBatch>::open(directory, max_bytes, true).unwrap();
     log.recover(&mut Losses::default()).unwrap();
     log
 }
 
-fn append(log: &mut Log<Queued>, batch: &Queued, in_memory: bool) -> u64 {
+fn append(log: &mut Log<QueuedBatch>, batch: &QueuedBatch, in_memory: bool) -> u64 {
     log.append(&[(batch, in_memory)], &mut Losses::default()).unwrap()
 }
 
 /// Reads all unread records and returns their numbers and timestamps.
-fn read(log: &mut Log<Queued>) -> Vec<(u64, i64)> {
+fn read(log: &mut Log<QueuedBatch>) -> Vec<(u64, i64)> {
     let mut losses = Losses::default();
     let all = log
         .read(usize::MAX, &mut losses)
@@ -63,7 +63,7 @@ fn segments(directory: &TempDir) -> Vec<PathBuf> {
 }
 
 /// Corrupts the byte of the newest segment at the position that `at` returns.
-fn damage(directory: &TempDir, at: impl Fn(&[u8]) -> usize) {
+fn corrupt_byte(directory: &TempDir, at: impl Fn(&[u8]) -> usize) {
     let path = segments(directory).pop().unwrap();
     let mut bytes = fs::read(&path).unwrap();
     let at = at(&bytes);
@@ -80,17 +80,18 @@ fn only_batches_not_in_memory_are_read_back() {
     assert!(!log.is_behind());
     assert_eq!(append(&mut log, &batch(&layout, 2), false), 1);
     assert_eq!((log.is_behind(), log.unread_samples()), (true, 700));
-    let back = log.read(usize::MAX, &mut Losses::default()).pop().unwrap();
-    assert_eq!(back.0, 1);
+    let replayed = log.read(usize::MAX, &mut Losses::default()).pop().unwrap();
+    assert_eq!(replayed.0, 1);
     assert!(
-        back.1
+        replayed
+            .1
             .0
             .iter()
             .zip(batch(&layout, 2).0.iter())
             .all(|(a, b)| a.0.iter().eq(b.0.iter()) && a.1 == b.1 && a.2.to_bits() == b.2.to_bits())
     );
     assert!(
-        Arc::ptr_eq(&back.1.0.layout.chunks()[1], &layout.chunks()[1]),
+        Arc::ptr_eq(&replayed.1.0.layout.chunks()[1], &layout.chunks()[1]),
         "a chunk that is still in memory is reused"
     );
     assert_eq!((log.is_behind(), log.unread_samples()), (false, 0));
@@ -123,8 +124,12 @@ fn unacknowledged_batches_are_read_in_order_after_restart() {
     let mut log = open(directory.path(), LARGE);
     assert!(log.is_behind());
     assert_eq!(read(&mut log), [(1, 1), (3, 3), (5, 5)]);
-    let again = self::layout("b", 10);
-    assert_eq!(append(&mut log, &batch(&again, 6), false), 6, "record numbers continue after a restart");
+    let second_layout = self::layout("b", 10);
+    assert_eq!(
+        append(&mut log, &batch(&second_layout, 6), false),
+        6,
+        "record numbers continue after a restart"
+    );
     assert_eq!(read(&mut log), [(6, 6)]);
     log.acknowledge(&[1, 3, 5, 6]);
     log.save().unwrap();
@@ -134,7 +139,7 @@ fn unacknowledged_batches_are_read_in_order_after_restart() {
     assert!(segments(&directory).is_empty(), "all segments are acknowledged and removed");
     drop(log);
     let mut log = open(directory.path(), LARGE);
-    append(&mut log, &batch(&again, 7), true);
+    append(&mut log, &batch(&second_layout, 7), true);
     drop(log);
     assert_eq!(
         read(&mut open(directory.path(), LARGE)),
@@ -177,13 +182,14 @@ fn corrupt_batch_is_skipped_and_counted() {
     (0..3).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), true), at as u64));
     drop(log);
     let third_from_end = |bytes: &[u8]| bytes.len() * 3 / 4;
-    damage(&directory, third_from_end);
+    corrupt_byte(&directory, third_from_end);
     let mut log = open(directory.path(), LARGE);
     let mut losses = Losses::default();
-    let left: Vec<u64> = log.read(usize::MAX, &mut losses).into_iter().map(|(record, _)| record).collect();
-    assert_eq!(left.len(), 2);
+    let remaining: Vec<u64> =
+        log.read(usize::MAX, &mut losses).into_iter().map(|(record, _)| record).collect();
+    assert_eq!(remaining.len(), 2);
     assert_eq!((losses.corrupt_records, losses.dropped), (1, 0));
-    log.acknowledge(&left);
+    log.acknowledge(&remaining);
     append(&mut log, &batch(&layout, 9), false);
     assert_eq!(segments(&directory).len(), 1, "the damaged segment is removed");
 }
@@ -216,19 +222,20 @@ fn corrupt_chunk_loses_only_the_next_batch() {
         append(&mut log, &batch(if at % 2 == 0 { &first } else { &second }, at), true);
     }
     drop((log, first));
-    damage(&directory, |bytes| bytes.windows(5).position(|text| text == b"first").unwrap());
+    corrupt_byte(&directory, |bytes| bytes.windows(5).position(|text| text == b"first").unwrap());
     let mut log = open(directory.path(), LARGE);
     let mut losses = Losses::default();
-    let left: Vec<u64> = log.read(usize::MAX, &mut losses).into_iter().map(|(record, _)| record).collect();
-    assert_eq!(left, [1, 2, 3]);
+    let remaining: Vec<u64> =
+        log.read(usize::MAX, &mut losses).into_iter().map(|(record, _)| record).collect();
+    assert_eq!(remaining, [1, 2, 3]);
     assert_eq!((losses.dropped, losses.corrupt_records, losses.corrupt_samples), (0, 2, 10));
 }
 
 /// Writes `count` batches of one target, changes the segment, and returns the batches and samples lost.
-fn lost_to(count: i64, change: impl FnOnce(&mut Vec<u8>)) -> (u64, u64) {
+fn count_losses(count: i64, change: impl FnOnce(&mut Vec<u8>)) -> (u64, u64) {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
-    let mut log = Log::<Queued>::open(directory.path(), LARGE, false).unwrap();
+    let mut log = Log::<QueuedBatch>::open(directory.path(), LARGE, false).unwrap();
     (0..count).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), true), at as u64));
     log.save().unwrap();
     drop(log);
@@ -244,7 +251,7 @@ fn lost_to(count: i64, change: impl FnOnce(&mut Vec<u8>)) -> (u64, u64) {
 #[test]
 fn flipped_bit_loses_at_most_one_batch() {
     for percent in 0..100 {
-        let lost = lost_to(6, |bytes| {
+        let lost = count_losses(6, |bytes| {
             let at = bytes.len() * percent / 100;
             bytes[at] ^= 1;
         });
@@ -254,7 +261,7 @@ fn flipped_bit_loses_at_most_one_batch() {
 
 #[test]
 fn labels_are_repeated_after_their_first_copies_are_corrupt() {
-    assert_eq!(lost_to(200, |bytes| bytes[..4096].fill(0)), (128, 1280));
+    assert_eq!(count_losses(200, |bytes| bytes[..4096].fill(0)), (128, 1280));
 }
 
 #[test]
@@ -267,7 +274,7 @@ fn segment_truncated_by_crash_yields_complete_records() {
     let path = segments(&directory).pop().unwrap();
     let bytes = fs::read(&path).unwrap();
     fs::write(&path, &bytes[..bytes.len() - 7]).unwrap();
-    let mut log = Log::<Queued>::open(directory.path(), LARGE, true).unwrap();
+    let mut log = Log::<QueuedBatch>::open(directory.path(), LARGE, true).unwrap();
     let mut losses = Losses::default();
     log.recover(&mut losses).unwrap();
     assert_eq!(losses.corrupt_records, 1);
@@ -300,10 +307,10 @@ fn size_limit_drops_and_counts_oldest_samples() {
         log.append(&[(&batch(&layout, at), false)], &mut losses).unwrap();
         assert!(log.bytes() <= 16 << 10);
     }
-    let left = read(&mut log);
-    assert_eq!(left.last(), Some(&(99, 99)));
-    assert!(left.len() >= 8 && left.windows(2).all(|pair| pair[0].0 + 1 == pair[1].0));
-    assert_eq!(losses.dropped, 100 * (100 - left.len() as u64));
+    let remaining = read(&mut log);
+    assert_eq!(remaining.last(), Some(&(99, 99)));
+    assert!(remaining.len() >= 8 && remaining.windows(2).all(|pair| pair[0].0 + 1 == pair[1].0));
+    assert_eq!(losses.dropped, 100 * (100 - remaining.len() as u64));
 }
 
 #[test]
@@ -355,10 +362,10 @@ fn later_writes_do_not_depend_on_failed_write() {
 fn directory_lock_is_exclusive() {
     let directory = tempfile::tempdir().unwrap();
     let log = open(directory.path(), LARGE);
-    let error = Log::<Queued>::open(directory.path(), LARGE, true).err().unwrap();
+    let error = Log::<QueuedBatch>::open(directory.path(), LARGE, true).err().unwrap();
     assert_eq!(error.kind(), io::ErrorKind::ResourceBusy);
     drop(log);
-    assert!(Log::<Queued>::open(directory.path(), LARGE, true).is_ok());
+    assert!(Log::<QueuedBatch>::open(directory.path(), LARGE, true).is_ok());
 }
 
 #[test]
@@ -399,46 +406,46 @@ proptest! {
         let layouts = [layout("a", 20), layout("b", 7)];
         let mut log = open(directory.path(), 64 << 10);
         let mut in_memory = Vec::<(u64, i64)>::new();
-        let (mut ever, mut done, mut saved) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let (mut ever_acknowledged, mut acknowledged, mut saved) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let mut written = 0;
         for step in steps {
             match step {
-                Step::Write { in_memory: stays } => {
-                    let stays = stays && !log.is_behind();
-                    let record = append(&mut log, &batch(&layouts[written as usize % 2], written), stays);
-                    in_memory.extend(stays.then_some((record, written)));
+                Step::Write { in_memory: stays_in_memory } => {
+                    let stays_in_memory = stays_in_memory && !log.is_behind();
+                    let record = append(&mut log, &batch(&layouts[written as usize % 2], written), stays_in_memory);
+                    in_memory.extend(stays_in_memory.then_some((record, written)));
                     written += 1;
                 }
                 Step::Read(bytes) => {
                     let read = log.read(bytes, &mut Losses::default());
                     in_memory.extend(read.iter().map(|(record, batch)| (*record, batch.0.timestamp)));
                 }
-                Step::Acknowledge(which) => {
+                Step::Acknowledge(index) => {
                     if !in_memory.is_empty() {
-                        let (record, batch) = in_memory.remove(which.index(in_memory.len()));
+                        let (record, batch) = in_memory.remove(index.index(in_memory.len()));
                         log.acknowledge(&[record]);
-                        done.insert(batch);
-                        ever.insert(batch);
+                        acknowledged.insert(batch);
+                        ever_acknowledged.insert(batch);
                     }
                 }
                 Step::Save => {
                     log.save().unwrap();
-                    saved = done.clone();
+                    saved = acknowledged.clone();
                 }
                 Step::Crash => {
                     drop(log);
                     log = open(directory.path(), 64 << 10);
                     in_memory.clear();
-                    done = saved.clone();
+                    acknowledged = saved.clone();
                 }
             }
             prop_assert!(in_memory.is_sorted_by_key(|(record, _)| *record) && in_memory.is_sorted_by_key(|(_, batch)| *batch));
         }
         in_memory.extend(log.read(usize::MAX, &mut Losses::default()).iter().map(|(record, batch)| (*record, batch.0.timestamp)));
         for batch in 0..written {
-            let there = in_memory.iter().filter(|(_, other)| *other == batch).count();
-            prop_assert!(there == 1 || there == 0 && ever.contains(&batch), "batch {} was returned {} times", batch, there);
-            prop_assert!(there == 0 || !saved.contains(&batch), "batch {} was replayed after its acknowledgment was saved", batch);
+            let occurrences = in_memory.iter().filter(|(_, other)| *other == batch).count();
+            prop_assert!(occurrences == 1 || occurrences == 0 && ever_acknowledged.contains(&batch), "batch {} was returned {} times", batch, occurrences);
+            prop_assert!(occurrences == 0 || !saved.contains(&batch), "batch {} was replayed after its acknowledgment was saved", batch);
         }
     }
 }

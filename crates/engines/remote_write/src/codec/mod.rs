@@ -15,7 +15,7 @@
 //! ```
 //!
 //! Numbers are little-endian. Data without families or details uses the original kinds 1 and 2, which remain
-//! readable. Columns are stored in byte planes (all first bytes, then all second bytes, and so on). Adjacent
+//! readable. ColumnCodec are stored in byte planes (all first bytes, then all second bytes, and so on). Adjacent
 //! values tend to share exponents and trailing zeros, and snappy finds those repetitions only in this layout.
 
 mod columns;
@@ -28,10 +28,10 @@ mod tests;
 
 use std::sync::Arc;
 
-use delivery::Malformed;
+use delivery::MalformedRecord;
 use model::{Batch, Chunk, ChunkBuilder, Layout, Metadata, MetricType};
 
-pub use columns::Columns;
+pub use columns::ColumnCodec;
 
 use crate::encode::put_varint;
 use details::put_text;
@@ -52,23 +52,23 @@ const TYPES: [MetricType; 8] = [
     MetricType::Info,
     MetricType::StateSet,
 ];
-/// The maximum decompressed size of a record on disk. Real chunks and batches are far smaller.
-const MAX_UNPACKED: usize = 1 << 30;
+/// The maximum decompressed size of a record on disk. LoopbackJob chunks and batches are far smaller.
+const MAX_DECOMPRESSED_BYTES: usize = 1 << 30;
 /// The maximum compression ratio of snappy, which encodes at most 64 bytes in 3.
 const MAX_RATIO: usize = 22;
 /// A chunk numbers its symbols with 16 bits.
 const MAX_SYMBOLS: usize = 1 << 16;
 
 /// A record's content.
-pub(crate) enum Content<'a> {
+pub(crate) enum RecordContent<'a> {
     /// A chunk and its number in the segment.
     Chunk(u32, Chunk),
     /// A batch.
-    Batch(PackedBatch<'a>),
+    Batch(CompressedBatch<'a>),
 }
 
 /// A batch whose columns are still compressed, so that skipping or counting it is cheap.
-pub(crate) struct PackedBatch<'a> {
+pub(crate) struct CompressedBatch<'a> {
     /// The record's number, unique in a queue.
     pub record: u64,
     /// The number of samples.
@@ -77,7 +77,7 @@ pub(crate) struct PackedBatch<'a> {
     pub source: u64,
     /// The batch time in milliseconds since the epoch.
     pub timestamp: i64,
-    own_timestamps: bool,
+    has_row_timestamps: bool,
     chunks: Vec<u32>,
     columns: &'a [u8],
     details: Option<&'a [u8]>,
@@ -85,12 +85,12 @@ pub(crate) struct PackedBatch<'a> {
 
 /// The remaining decompression budget in bytes. A record's declared size is checked against it before
 /// allocation.
-pub(crate) struct Budget(pub usize);
+pub(crate) struct DecompressionBudget(pub usize);
 
-impl Budget {
+impl DecompressionBudget {
     /// Returns the budget for a record from this process's own disk queue.
-    pub fn of_disk() -> Self {
-        Self(MAX_UNPACKED)
+    pub fn for_disk() -> Self {
+        Self(MAX_DECOMPRESSED_BYTES)
     }
 }
 
@@ -101,55 +101,60 @@ pub(crate) fn chunk_number(content: &[u8]) -> Option<u32> {
 }
 
 /// Reads a record's content. Chunks are decompressed immediately.
-pub(crate) fn read<'a>(content: &'a [u8], budget: &mut Budget) -> Result<Content<'a>, Malformed> {
+pub(crate) fn read<'a>(
+    content: &'a [u8],
+    budget: &mut DecompressionBudget,
+) -> Result<RecordContent<'a>, MalformedRecord> {
     let mut input = Input(content);
     match input.u8()? {
-        kind @ (CHUNK | CHUNK_WITH_FAMILIES) => Ok(Content::Chunk(
+        kind @ (CHUNK | CHUNK_WITH_FAMILIES) => Ok(RecordContent::Chunk(
             input.u32()?,
-            read_chunk(&unpack(input.0, budget)?, kind == CHUNK_WITH_FAMILIES)?,
+            read_chunk(&decompress(input.0, budget)?, kind == CHUNK_WITH_FAMILIES)?,
         )),
         kind @ (BATCH | BATCH_WITH_DETAILS) => {
-            read_batch(input, kind == BATCH_WITH_DETAILS).map(Content::Batch)
+            read_batch(input, kind == BATCH_WITH_DETAILS).map(RecordContent::Batch)
         }
-        _ => Err(Malformed),
+        _ => Err(MalformedRecord),
     }
 }
 
 /// Appends the content of a chunk's record.
 pub(crate) fn put_chunk(out: &mut Vec<u8>, number: u32, chunk: &Chunk) {
-    let mut plain = Vec::with_capacity(chunk.heap_bytes());
-    plain.extend_from_slice(&(chunk.symbol_count() as u32).to_le_bytes());
+    let mut uncompressed = Vec::with_capacity(chunk.heap_bytes());
+    uncompressed.extend_from_slice(&(chunk.symbol_count() as u32).to_le_bytes());
     for symbol in 0..chunk.symbol_count() {
-        put_text(&mut plain, chunk.symbol(symbol as u16)); // there are at most 65 535
+        put_text(&mut uncompressed, chunk.symbol(symbol as u16)); // there are at most 65 535
     }
-    plain.extend_from_slice(&(chunk.len() as u16).to_le_bytes());
+    uncompressed.extend_from_slice(&(chunk.len() as u16).to_le_bytes());
     for series in chunk.iter() {
-        plain.extend_from_slice(&(series.symbols().len() as u16).to_le_bytes());
+        uncompressed.extend_from_slice(&(series.symbols().len() as u16).to_le_bytes());
         for (name, value) in series.symbols() {
-            plain.extend_from_slice(&name.to_le_bytes());
-            plain.extend_from_slice(&value.to_le_bytes());
+            uncompressed.extend_from_slice(&name.to_le_bytes());
+            uncompressed.extend_from_slice(&value.to_le_bytes());
         }
     }
     if !chunk.families().is_empty() {
-        put_families(&mut plain, chunk);
+        put_families(&mut uncompressed, chunk);
     }
     out.push(if chunk.families().is_empty() { CHUNK } else { CHUNK_WITH_FAMILIES });
     out.extend_from_slice(&number.to_le_bytes());
-    pack(out, &plain);
+    compress(out, &uncompressed);
 }
 
-fn put_families(plain: &mut Vec<u8>, chunk: &Chunk) {
+fn put_families(uncompressed: &mut Vec<u8>, chunk: &Chunk) {
     let families = chunk.families();
-    put_varint(plain, families.len() as u64);
+    put_varint(uncompressed, families.len() as u64);
     for family in families {
-        plain.push(TYPES.iter().position(|kind| *kind == family.kind).unwrap_or_default() as u8);
-        [&family.family, &family.help, &family.unit].into_iter().for_each(|text| put_text(plain, text));
+        uncompressed.push(TYPES.iter().position(|kind| *kind == family.kind).unwrap_or_default() as u8);
+        [&family.family, &family.help, &family.unit]
+            .into_iter()
+            .for_each(|text| put_text(uncompressed, text));
     }
     for row in 0..chunk.len() {
         let index = chunk
             .metadata(row)
-            .and_then(|of_row| families.iter().position(|family| Arc::ptr_eq(family, of_row)));
-        plain.extend_from_slice(&index.map_or(0, |index| index as u16 + 1).to_le_bytes()); // a chunk has at most 512 families
+            .and_then(|row_family| families.iter().position(|family| Arc::ptr_eq(family, row_family)));
+        uncompressed.extend_from_slice(&index.map_or(0, |index| index as u16 + 1).to_le_bytes()); // a chunk has at most 512 families
     }
 }
 
@@ -168,100 +173,110 @@ pub(crate) fn put_batch(out: &mut Vec<u8>, record: u64, batch: &Batch, chunks: &
     if let Some(timestamps) = &batch.timestamps {
         put_planes(&mut planes, batch.len(), |row| timestamps[row] as u64);
     }
-    let Some(details) = &batch.details else { return pack(out, &planes) };
+    let Some(details) = &batch.details else { return compress(out, &planes) };
     let at = out.len();
     out.extend_from_slice(&[0; 4]);
-    pack(out, &planes);
+    compress(out, &planes);
     let len = (out.len() - at - 4) as u32; // records are smaller than 4 GiB
     out[at..at + 4].copy_from_slice(&len.to_le_bytes());
-    let mut plain = Vec::new();
-    details::put(&mut plain, details);
-    pack(out, &plain);
+    let mut uncompressed = Vec::new();
+    details::put(&mut uncompressed, details);
+    compress(out, &uncompressed);
 }
 
-impl PackedBatch<'_> {
+impl CompressedBatch<'_> {
     /// The numbers of the chunks that the batch uses.
     pub fn chunks(&self) -> &[u32] {
         &self.chunks
     }
 
     /// Decompresses the batch and attaches its chunks.
-    pub fn unpack(&self, chunks: Vec<Arc<Chunk>>, budget: &mut Budget) -> Result<Batch, Malformed> {
+    pub fn decompress(
+        &self,
+        chunks: Vec<Arc<Chunk>>,
+        budget: &mut DecompressionBudget,
+    ) -> Result<Batch, MalformedRecord> {
         let layout = Layout::new(chunks);
-        let planes = unpack(self.columns, budget)?;
+        let planes = decompress(self.columns, budget)?;
         let rows = self.samples as usize;
         let column = size_of::<f64>() * rows;
-        if layout.len() != rows || planes.len() != column * if self.own_timestamps { 2 } else { 1 } {
-            return Err(Malformed);
+        if layout.len() != rows || planes.len() != column * if self.has_row_timestamps { 2 } else { 1 } {
+            return Err(MalformedRecord);
         }
         let values: Vec<f64> = planes_to_words(&planes[..column], rows).map(f64::from_bits).collect();
         let mut batch = Batch::new(self.source, Arc::new(layout), self.timestamp, values);
         batch.timestamps = self
-            .own_timestamps
+            .has_row_timestamps
             .then(|| planes_to_words(&planes[column..], rows).map(|word| word as i64).collect());
         match &self.details {
-            Some(packed) => {
-                Ok(batch.with_details(details::read(&mut Input(&unpack(packed, budget)?), self.samples)?))
-            }
+            Some(compressed) => Ok(batch
+                .with_details(details::read(&mut Input(&decompress(compressed, budget)?), self.samples)?)),
             None => Ok(batch),
         }
     }
 }
 
-fn read_batch(mut input: Input<'_>, with_details: bool) -> Result<PackedBatch<'_>, Malformed> {
+fn read_batch(mut input: Input<'_>, with_details: bool) -> Result<CompressedBatch<'_>, MalformedRecord> {
     let (record, samples, source) = (input.u64()?, input.u32()?, input.u64()?);
-    let (timestamp, own_timestamps) = (input.u64()? as i64, input.u8()? != 0);
+    let (timestamp, has_row_timestamps) = (input.u64()? as i64, input.u8()? != 0);
     let count = input.u32()? as usize;
-    let numbers = input.take(count.checked_mul(4).ok_or(Malformed)?)?; // bounded by the input size
+    let numbers = input.take(count.checked_mul(4).ok_or(MalformedRecord)?)?; // bounded by the input size
     let chunks = numbers.as_chunks().0.iter().map(|bytes| u32::from_le_bytes(*bytes)).collect();
     let len = if with_details { input.u32()? as usize } else { input.0.len() };
     let columns = input.take(len)?;
     let details = with_details.then_some(input.0);
-    Ok(PackedBatch { record, samples, source, timestamp, own_timestamps, chunks, columns, details })
+    Ok(CompressedBatch { record, samples, source, timestamp, has_row_timestamps, chunks, columns, details })
 }
 
-fn read_chunk(plain: &[u8], with_families: bool) -> Result<Chunk, Malformed> {
-    let mut input = Input(plain);
+fn read_chunk(uncompressed: &[u8], with_families: bool) -> Result<Chunk, MalformedRecord> {
+    let mut input = Input(uncompressed);
     let count = input.u32()? as usize;
     if count > MAX_SYMBOLS {
-        return Err(Malformed);
+        return Err(MalformedRecord);
     }
-    let mut symbols = Vec::with_capacity(count.min(plain.len())); // each symbol takes at least a byte
+    let mut symbols = Vec::with_capacity(count.min(uncompressed.len())); // each symbol takes at least a byte
     for _ in 0..count {
         symbols.push(input.text()?);
     }
-    let mut all = Vec::new();
+    let mut series_symbols = Vec::new();
     for _ in 0..input.u16()? {
         let labels = usize::from(input.u16()?);
-        all.push(input.take(4 * labels)?.as_chunks::<4>().0);
+        series_symbols.push(input.take(4 * labels)?.as_chunks::<4>().0);
     }
-    let families = if with_families { read_families(&mut input, all.len())? } else { vec![None; all.len()] };
+    let families = if with_families {
+        read_families(&mut input, series_symbols.len())?
+    } else {
+        vec![None; series_symbols.len()]
+    };
     let mut builder = ChunkBuilder::default();
-    for (pairs, family) in all.into_iter().zip(families) {
+    for (pairs, family) in series_symbols.into_iter().zip(families) {
         let pairs = pairs
             .iter()
             .map(|[n0, n1, v0, v1]| (u16::from_le_bytes([*n0, *n1]), u16::from_le_bytes([*v0, *v1])));
         let symbol = |at: u16| symbols.get(usize::from(at)).copied();
         if !pairs.clone().all(|(name, value)| symbol(name).is_some() && symbol(value).is_some()) {
-            return Err(Malformed);
+            return Err(MalformedRecord);
         }
         let texts =
             pairs.map(|(name, value)| (symbol(name).unwrap_or_default(), symbol(value).unwrap_or_default()));
-        builder.push_with(texts, family.as_ref()).map_err(|_| Malformed)?;
+        builder.push_with_metadata(texts, family.as_ref()).map_err(|_| MalformedRecord)?;
     }
     Ok(builder.finish())
 }
 
 /// Reads the family metadata of `series` series.
-fn read_families(input: &mut Input<'_>, series: usize) -> Result<Vec<Option<Arc<Metadata>>>, Malformed> {
+fn read_families(
+    input: &mut Input<'_>,
+    series: usize,
+) -> Result<Vec<Option<Arc<Metadata>>>, MalformedRecord> {
     let families = input.list(|input| {
-        let kind = *TYPES.get(usize::from(input.u8()?)).ok_or(Malformed)?;
+        let kind = *TYPES.get(usize::from(input.u8()?)).ok_or(MalformedRecord)?;
         let [family, help, unit] = [input.text()?, input.text()?, input.text()?].map(Into::into);
         Ok(Metadata { family, kind, help, unit }.shared())
     })?;
     let family = |_| match usize::from(input.u16()?) {
         0 => Ok(None),
-        number => families.get(number - 1).cloned().map(Some).ok_or(Malformed),
+        number => families.get(number - 1).cloned().map(Some).ok_or(MalformedRecord),
     };
     (0..series).map(family).collect()
 }
@@ -281,20 +296,20 @@ fn planes_to_words(planes: &[u8], rows: usize) -> impl Iterator<Item = u64> {
     })
 }
 
-fn pack(out: &mut Vec<u8>, plain: &[u8]) {
+fn compress(out: &mut Vec<u8>, uncompressed: &[u8]) {
     let start = out.len();
-    out.resize(start + snap::raw::max_compress_len(plain.len()), 0);
+    out.resize(start + snap::raw::max_compress_len(uncompressed.len()), 0);
     // Compression fails only if the buffer is too small or the input exceeds 4 GiB. The resulting empty body
     // is malformed, so readers skip it.
-    let len = snap::raw::Encoder::new().compress(plain, &mut out[start..]).unwrap_or(0);
+    let len = snap::raw::Encoder::new().compress(uncompressed, &mut out[start..]).unwrap_or(0);
     out.truncate(start + len);
 }
 
-fn unpack(packed: &[u8], budget: &mut Budget) -> Result<Vec<u8>, Malformed> {
-    let len = snap::raw::decompress_len(packed).map_err(|_| Malformed)?;
-    if len > packed.len().saturating_mul(MAX_RATIO) {
-        return Err(Malformed);
+fn decompress(compressed: &[u8], budget: &mut DecompressionBudget) -> Result<Vec<u8>, MalformedRecord> {
+    let len = snap::raw::decompress_len(compressed).map_err(|_| MalformedRecord)?;
+    if len > compressed.len().saturating_mul(MAX_RATIO) {
+        return Err(MalformedRecord);
     }
-    budget.0 = budget.0.checked_sub(len).ok_or(Malformed)?;
-    snap::raw::Decoder::new().decompress_vec(packed).map_err(|_| Malformed)
+    budget.0 = budget.0.checked_sub(len).ok_or(MalformedRecord)?;
+    snap::raw::Decoder::new().decompress_vec(compressed).map_err(|_| MalformedRecord)
 }

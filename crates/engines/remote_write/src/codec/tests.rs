@@ -28,7 +28,10 @@ fn layout_with(series: &[Vec<(String, String)>], families: &[usize]) -> Arc<Layo
             .shared()
         });
         builder
-            .push_with(labels.iter().map(|(name, value)| (name.as_str(), value.as_str())), metadata.as_ref())
+            .push_with_metadata(
+                labels.iter().map(|(name, value)| (name.as_str(), value.as_str())),
+                metadata.as_ref(),
+            )
             .unwrap();
     }
     Arc::new(builder.finish())
@@ -122,7 +125,7 @@ fn round_trip(batch: &Batch) -> Batch {
         let mut out = Vec::new();
         put_chunk(&mut out, number as u32, chunk);
         assert_eq!(chunk_number(&out), Some(number as u32));
-        let Ok(Content::Chunk(_, chunk)) = read(&out, &mut Budget::of_disk()) else {
+        let Ok(RecordContent::Chunk(_, chunk)) = read(&out, &mut DecompressionBudget::for_disk()) else {
             panic!("expected a chunk")
         };
         chunks.push(Arc::new(chunk));
@@ -131,9 +134,14 @@ fn round_trip(batch: &Batch) -> Batch {
     let mut out = Vec::new();
     put_batch(&mut out, 7, batch, &numbers);
     assert_eq!(chunk_number(&out), None);
-    let Ok(Content::Batch(packed)) = read(&out, &mut Budget::of_disk()) else { panic!("expected a batch") };
-    assert_eq!((packed.record, packed.samples as usize, packed.chunks()), (7, batch.len(), &numbers[..]));
-    packed.unpack(chunks, &mut Budget::of_disk()).unwrap()
+    let Ok(RecordContent::Batch(compressed)) = read(&out, &mut DecompressionBudget::for_disk()) else {
+        panic!("expected a batch")
+    };
+    assert_eq!(
+        (compressed.record, compressed.samples as usize, compressed.chunks()),
+        (7, batch.len(), &numbers[..])
+    );
+    compressed.decompress(chunks, &mut DecompressionBudget::for_disk()).unwrap()
 }
 
 proptest! {
@@ -149,27 +157,27 @@ proptest! {
         let values: Vec<f64> = values.into_iter().map(f64::from_bits).take(labels.len()).collect();
         let mut batch = Batch::new(source, layout(&labels), timestamp, values);
         batch.timestamps = timestamps.map(|all| all[..batch.len()].into());
-        let back = round_trip(&batch);
-        prop_assert_eq!((back.source, back.timestamp), (source, timestamp));
-        prop_assert_eq!(series(&back), series(&batch));
+        let decoded = round_trip(&batch);
+        prop_assert_eq!((decoded.source, decoded.timestamp), (source, timestamp));
+        prop_assert_eq!(series(&decoded), series(&batch));
     }
 
     #[test]
     fn details_and_families_round_trip(details in any_details(), families in prop::collection::vec(0_usize..5, 1..6)) {
         let labels: Vec<Vec<(String, String)>> = (0..30).map(|i| vec![("__name__".to_owned(), format!("m{i}"))]).collect();
         let batch = Batch::new(1, layout_with(&labels, &families), 5, vec![1.0; 30]).with_details(details);
-        let back = round_trip(&batch);
-        prop_assert_eq!(&back.details, &batch.details);
-        let known = |batch: &Batch| batch.layout.iter().map(|series| series.metadata().cloned()).collect::<Vec<_>>();
-        prop_assert_eq!(known(&back), known(&batch));
-        prop_assert_eq!(series(&back), series(&batch));
+        let decoded = round_trip(&batch);
+        prop_assert_eq!(&decoded.details, &batch.details);
+        let metadata_of = |batch: &Batch| batch.layout.iter().map(|series| series.metadata().cloned()).collect::<Vec<_>>();
+        prop_assert_eq!(metadata_of(&decoded), metadata_of(&batch));
+        prop_assert_eq!(series(&decoded), series(&batch));
     }
 
     #[test]
     fn garbage_is_rejected_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), kind in 1_u8..5) {
         let content = [&[kind][..], &bytes].concat();
-        if let Ok(Content::Batch(packed)) = read(&content, &mut Budget::of_disk()) {
-            drop(packed.unpack(Vec::new(), &mut Budget::of_disk()));
+        if let Ok(RecordContent::Batch(compressed)) = read(&content, &mut DecompressionBudget::for_disk()) {
+            drop(compressed.decompress(Vec::new(), &mut DecompressionBudget::for_disk()));
         }
     }
 
@@ -190,7 +198,7 @@ fn records_without_details_or_families_use_original_format() {
     // As written by the first version: symbols "a" and "b", one series of one label.
     let plain = [2, 0, 0, 0, 1, b'a', 1, b'b', 1, 0, 1, 0, 0, 0, 1, 0];
     let mut expected = vec![1, 0, 0, 0, 0];
-    pack(&mut expected, &plain);
+    compress(&mut expected, &plain);
     assert_eq!(chunk, expected);
     let header = [
         vec![2, 7, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1],
@@ -201,7 +209,7 @@ fn records_without_details_or_families_use_original_format() {
     ]
     .concat();
     let mut expected = header;
-    pack(&mut expected, &1.0_f64.to_le_bytes());
+    compress(&mut expected, &1.0_f64.to_le_bytes());
     assert_eq!(record, expected);
 }
 
@@ -220,12 +228,12 @@ fn decompression_is_bounded_by_budget_and_ratio() {
     let mut out = Vec::new();
     put_chunk(&mut out, 0, &batch.layout.chunks()[0]);
     let plain = 16;
-    let mut budget = Budget(plain);
+    let mut budget = DecompressionBudget(plain);
     assert!(read(&out, &mut budget).is_ok() && budget.0 == 0);
-    assert!(read(&out, &mut Budget(plain - 1)).is_err());
+    assert!(read(&out, &mut DecompressionBudget(plain - 1)).is_err());
     // A few bytes that declare a length of one gigabyte.
-    let lie = [&[CHUNK, 0, 0, 0, 0][..], &[0x80, 0x80, 0x80, 0x80, 0x04], &[0; 20]].concat();
-    assert!(read(&lie, &mut Budget::of_disk()).is_err());
+    let inflated_length = [&[CHUNK, 0, 0, 0, 0][..], &[0x80, 0x80, 0x80, 0x80, 0x04], &[0; 20]].concat();
+    assert!(read(&inflated_length, &mut DecompressionBudget::for_disk()).is_err());
 }
 
 #[test]
@@ -243,6 +251,8 @@ fn batch_with_mismatched_chunks_is_rejected() {
     let batch = Batch::new(1, layout(&[vec![("a".into(), "b".into())]]), 0, vec![1.0]);
     let mut out = Vec::new();
     put_batch(&mut out, 1, &batch, &[0]);
-    let Ok(Content::Batch(packed)) = read(&out, &mut Budget::of_disk()) else { panic!("expected a batch") };
-    assert!(packed.unpack(Vec::new(), &mut Budget::of_disk()).is_err());
+    let Ok(RecordContent::Batch(compressed)) = read(&out, &mut DecompressionBudget::for_disk()) else {
+        panic!("expected a batch")
+    };
+    assert!(compressed.decompress(Vec::new(), &mut DecompressionBudget::for_disk()).is_err());
 }

@@ -14,7 +14,7 @@ use hashbrown::HashMap;
 use model::Chunk;
 use parking_lot::Mutex;
 
-use super::template::{Stamps, Template};
+use super::template::{Template, TimestampMode};
 
 /// The template memory limit per endpoint, enough for 16 million typical series. Further chunks are encoded
 /// without templates.
@@ -26,7 +26,7 @@ const MIN_SWEEP: usize = 1024;
 const FIRST_REVIEW: u32 = 32;
 /// The range of sends between later reviews. The interval grows if the template is widened often, and shrinks
 /// otherwise.
-const REVIEW_EVERY: RangeInclusive<u32> = 256..=8192;
+const REVIEW_INTERVAL: RangeInclusive<u32> = 256..=8192;
 /// A row counts as constant if it has the same value as this many sends earlier.
 const REVIEW_SPAN: u32 = 8;
 /// The review interval doubles if there are fewer sends than this per widening.
@@ -45,7 +45,7 @@ pub(super) enum Lookup {
     /// Like `Ready`, but replace the template if one built with these previous values would be better.
     Review(Arc<Template>, Box<[f64]>, u32),
     /// Encode without a template.
-    Ordinary,
+    NoTemplate,
 }
 
 /// Templates by chunk ID. The shards of an endpoint share the cache, at one lookup per chunk of up to 512
@@ -57,7 +57,7 @@ pub(super) struct TemplateCache {
 
 #[derive(Default)]
 struct Table {
-    entries: HashMap<(u64, Stamps), Entry>,
+    entries: HashMap<(u64, TimestampMode), Entry>,
     bytes: usize,
     built: u64,
     widened: u64,
@@ -74,7 +74,7 @@ enum State {
     Seen(Box<[f64]>),
     Ready(Ready),
     /// The chunk cannot have a template.
-    Unfit,
+    Unsuitable,
 }
 
 struct Ready {
@@ -85,9 +85,9 @@ struct Ready {
     interval: u32,
     reviewed_at: u32,
     /// The number of widenings since the last review.
-    widened: u32,
+    widenings: u32,
     /// A snapshot of the values, taken shortly before the next review.
-    before: Option<Box<[f64]>>,
+    previous: Option<Box<[f64]>>,
 }
 
 /// Template statistics of an endpoint.
@@ -103,12 +103,12 @@ pub struct TemplateUsage {
 
 impl TemplateCache {
     /// Returns how to encode `chunk`, and records that it was seen with these values.
-    pub fn look_up(&self, chunk: &Arc<Chunk>, stamps: Stamps, values: &[f64]) -> Lookup {
+    pub fn lookup(&self, chunk: &Arc<Chunk>, timestamp_mode: TimestampMode, values: &[f64]) -> Lookup {
         let mut table = self.table.lock();
         let full = table.bytes >= MAX_BYTES;
-        if let Some(entry) = table.entries.get_mut(&(chunk.id(), stamps)) {
+        if let Some(entry) = table.entries.get_mut(&(chunk.id(), timestamp_mode)) {
             let bytes = entry.bytes();
-            let lookup = entry.state.look_up(values, full);
+            let lookup = entry.state.lookup(values, full);
             let grown = entry.bytes();
             table.bytes = table.bytes + grown - bytes;
             return lookup;
@@ -117,57 +117,68 @@ impl TemplateCache {
             table.sweep();
             table.sweep_at = 2 * table.entries.len();
         }
-        table.put(chunk, stamps, State::Seen(values.into()));
-        Lookup::Ordinary
+        table.put(chunk, timestamp_mode, State::Seen(values.into()));
+        Lookup::NoTemplate
     }
 
     /// Stores a new template for `chunk`. `None` marks the chunk as unsuitable.
-    pub fn put(&self, chunk: &Arc<Chunk>, stamps: Stamps, template: Option<Arc<Template>>) {
+    pub fn put(&self, chunk: &Arc<Chunk>, timestamp_mode: TimestampMode, template: Option<Arc<Template>>) {
         let mut table = self.table.lock();
         table.built += u64::from(template.is_some());
         let interval = FIRST_REVIEW + chunk.id() as u32 % FIRST_REVIEW;
         table.put(
             chunk,
-            stamps,
-            template.map_or(State::Unfit, |template| State::Ready(Ready::new(template, interval))),
+            timestamp_mode,
+            template.map_or(State::Unsuitable, |template| State::Ready(Ready::new(template, interval))),
         );
     }
 
     /// Replaces a template with its widened version. `None` marks the chunk as unsuitable.
-    pub fn widened(&self, chunk: &Arc<Chunk>, stamps: Stamps, template: Option<Arc<Template>>) {
-        self.replace(chunk, stamps, template, |table, ready| {
+    pub fn store_widened(
+        &self,
+        chunk: &Arc<Chunk>,
+        timestamp_mode: TimestampMode,
+        template: Option<Arc<Template>>,
+    ) {
+        self.replace(chunk, timestamp_mode, template, |table, ready| {
             *table += 1;
-            ready.widened += 1;
+            ready.widenings += 1;
         });
     }
 
     /// Replaces a template after a review.
-    pub fn renewed(&self, chunk: &Arc<Chunk>, stamps: Stamps, template: Option<Arc<Template>>) {
+    pub fn store_reviewed(
+        &self,
+        chunk: &Arc<Chunk>,
+        timestamp_mode: TimestampMode,
+        template: Option<Arc<Template>>,
+    ) {
         let built = u64::from(template.is_some());
-        self.replace(chunk, stamps, template, |_, _| {});
+        self.replace(chunk, timestamp_mode, template, |_, _| {});
         self.table.lock().built += built;
     }
 
     fn replace(
         &self,
         chunk: &Arc<Chunk>,
-        stamps: Stamps,
+        timestamp_mode: TimestampMode,
         template: Option<Arc<Template>>,
-        note: impl FnOnce(&mut u64, &mut Ready),
+        update: impl FnOnce(&mut u64, &mut Ready),
     ) {
         let mut table = self.table.lock();
-        let Some(template) = template else { return table.put(chunk, stamps, State::Unfit) };
-        let Table { entries, bytes, widened, .. } = &mut *table;
-        if let Some(Entry { state: State::Ready(ready), .. }) = entries.get_mut(&(chunk.id(), stamps)) {
+        let Some(template) = template else { return table.put(chunk, timestamp_mode, State::Unsuitable) };
+        let Table { entries, bytes, widened: widenings, .. } = &mut *table;
+        if let Some(Entry { state: State::Ready(ready), .. }) = entries.get_mut(&(chunk.id(), timestamp_mode))
+        {
             *bytes = *bytes + template.heap_bytes() - ready.template.heap_bytes();
             ready.template = template;
-            note(widened, ready);
+            update(widenings, ready);
         }
     }
 
     /// Discards the template of `chunk`, and records that it was seen with these values.
-    pub fn forget(&self, chunk: &Arc<Chunk>, stamps: Stamps, values: &[f64]) {
-        self.table.lock().put(chunk, stamps, State::Seen(values.into()));
+    pub fn discard(&self, chunk: &Arc<Chunk>, timestamp_mode: TimestampMode, values: &[f64]) {
+        self.table.lock().put(chunk, timestamp_mode, State::Seen(values.into()));
     }
 
     /// Evicts the entries of dropped chunks.
@@ -189,54 +200,54 @@ impl TemplateCache {
 }
 
 impl State {
-    fn look_up(&mut self, values: &[f64], full: bool) -> Lookup {
+    fn lookup(&mut self, values: &[f64], full: bool) -> Lookup {
         match self {
-            Self::Seen(_) if full => Lookup::Ordinary,
-            Self::Seen(before) => Lookup::Build(std::mem::take(before)),
-            Self::Ready(ready) => ready.look_up(values),
-            Self::Unfit => Lookup::Ordinary,
+            Self::Seen(_) if full => Lookup::NoTemplate,
+            Self::Seen(previous) => Lookup::Build(std::mem::take(previous)),
+            Self::Ready(ready) => ready.lookup(values),
+            Self::Unsuitable => Lookup::NoTemplate,
         }
     }
 }
 
 impl Ready {
     fn new(template: Arc<Template>, interval: u32) -> Self {
-        Self { template, sends: 0, interval, reviewed_at: 0, widened: 0, before: None }
+        Self { template, sends: 0, interval, reviewed_at: 0, widenings: 0, previous: None }
     }
 
-    fn look_up(&mut self, values: &[f64]) -> Lookup {
+    fn lookup(&mut self, values: &[f64]) -> Lookup {
         self.sends = self.sends.wrapping_add(1);
         let since = self.sends.wrapping_sub(self.reviewed_at);
         if since == self.interval - REVIEW_SPAN {
-            self.before = Some(values.into());
+            self.previous = Some(values.into());
         }
         if since >= self.interval {
             self.reviewed_at = self.sends;
             self.interval = self.next_interval();
-            self.widened = 0;
-            if let Some(before) = self.before.take() {
-                return Lookup::Review(self.template.clone(), before, self.sends);
+            self.widenings = 0;
+            if let Some(previous) = self.previous.take() {
+                return Lookup::Review(self.template.clone(), previous, self.sends);
             }
         }
         Lookup::Ready(self.template.clone(), self.sends)
     }
 
     fn next_interval(&self) -> u32 {
-        let next = match self.interval / self.widened.max(1) {
+        let next = match self.interval / self.widenings.max(1) {
             ..WIDENED_OFTEN => 2 * self.interval,
             WIDENED_SELDOM.. => self.interval / 2,
             _ => self.interval,
         };
-        next.clamp(*REVIEW_EVERY.start(), *REVIEW_EVERY.end())
+        next.clamp(*REVIEW_INTERVAL.start(), *REVIEW_INTERVAL.end())
     }
 }
 
 impl Table {
-    fn put(&mut self, chunk: &Arc<Chunk>, stamps: Stamps, state: State) {
+    fn put(&mut self, chunk: &Arc<Chunk>, timestamp_mode: TimestampMode, state: State) {
         let entry = Entry { chunk: Arc::downgrade(chunk), state };
         self.bytes += entry.bytes();
-        let before = self.entries.insert((chunk.id(), stamps), entry);
-        self.bytes -= before.map_or(0, |entry| entry.bytes());
+        let previous = self.entries.insert((chunk.id(), timestamp_mode), entry);
+        self.bytes -= previous.map_or(0, |entry| entry.bytes());
     }
 
     fn sweep(&mut self) {
@@ -254,9 +265,10 @@ impl Entry {
         match &self.state {
             State::Seen(values) => size_of_val(&**values),
             State::Ready(ready) => {
-                ready.template.heap_bytes() + ready.before.as_ref().map_or(0, |values| size_of_val(&**values))
+                ready.template.heap_bytes()
+                    + ready.previous.as_ref().map_or(0, |values| size_of_val(&**values))
             }
-            State::Unfit => 0,
+            State::Unsuitable => 0,
         }
     }
 }
@@ -268,8 +280,8 @@ mod tests {
     use super::*;
     use crate::encode::Message;
     use crate::encode::extras::Extras;
-    use crate::encode::outgoing::Outgoing;
-    use crate::encode::template::{Known, Style};
+    use crate::encode::outgoing::OutgoingLabels;
+    use crate::encode::template::{TemplateOptions, ValueSnapshots};
 
     const VALUE: [f64; 1] = [1.0];
 
@@ -280,24 +292,24 @@ mod tests {
     }
 
     fn template(chunk: &Chunk) -> Arc<Template> {
-        let known = Known { before: &VALUE, now: &VALUE, extras: Extras::default() };
-        let outgoing = Outgoing::new(Labels::empty(), None);
-        let style = Style { outgoing: &outgoing, message: Message::V1, step: 512 };
-        Arc::new(Template::build(chunk, style, Stamps::Shared, known).unwrap())
+        let snapshots = ValueSnapshots { previous: &VALUE, current: &VALUE, extras: Extras::default() };
+        let outgoing = OutgoingLabels::new(Labels::empty(), None);
+        let style = TemplateOptions { outgoing: &outgoing, message: Message::V1, step: 512 };
+        Arc::new(Template::build(chunk, style, TimestampMode::Shared, snapshots).unwrap())
     }
 
     #[test]
     fn template_is_built_when_chunk_is_seen_again() {
         let cache = TemplateCache::default();
         let chunk = chunk();
-        assert!(matches!(cache.look_up(&chunk, Stamps::Shared, &VALUE), Lookup::Ordinary));
+        assert!(matches!(cache.lookup(&chunk, TimestampMode::Shared, &VALUE), Lookup::NoTemplate));
         assert!(
-            matches!(cache.look_up(&chunk, Stamps::Shared, &[2.0]), Lookup::Build(before) if *before == VALUE)
+            matches!(cache.lookup(&chunk, TimestampMode::Shared, &[2.0]), Lookup::Build(previous) if *previous == VALUE)
         );
-        cache.put(&chunk, Stamps::Shared, Some(template(&chunk)));
-        assert!(matches!(cache.look_up(&chunk, Stamps::Shared, &VALUE), Lookup::Ready(_, 1)));
+        cache.put(&chunk, TimestampMode::Shared, Some(template(&chunk)));
+        assert!(matches!(cache.lookup(&chunk, TimestampMode::Shared, &VALUE), Lookup::Ready(_, 1)));
         assert!(
-            matches!(cache.look_up(&chunk, Stamps::Own, &VALUE), Lookup::Ordinary),
+            matches!(cache.lookup(&chunk, TimestampMode::PerSample, &VALUE), Lookup::NoTemplate),
             "each timestamp mode has its own template"
         );
     }
@@ -308,13 +320,13 @@ mod tests {
         let first = chunk();
         let second = chunk();
         for chunk in [&first, &second, &second] {
-            cache.put(chunk, Stamps::Shared, Some(template(chunk)));
+            cache.put(chunk, TimestampMode::Shared, Some(template(chunk)));
         }
         let both = cache.usage().bytes;
         drop(first);
         cache.sweep();
         assert_eq!(cache.usage(), TemplateUsage { bytes: both / 2, built: 3, widened: 0 });
-        cache.look_up(&chunk(), Stamps::Shared, &VALUE);
+        cache.lookup(&chunk(), TimestampMode::Shared, &VALUE);
         assert_eq!(cache.usage().bytes, both / 2 + 8, "the stored values are counted");
         drop(second);
         cache.sweep();
@@ -325,7 +337,7 @@ mod tests {
     fn chunks_seen_once_do_not_accumulate() {
         let cache = TemplateCache::default();
         for _ in 0..3 * MIN_SWEEP {
-            cache.look_up(&chunk(), Stamps::Shared, &VALUE);
+            cache.lookup(&chunk(), TimestampMode::Shared, &VALUE);
         }
         assert!(cache.table.lock().entries.len() <= MIN_SWEEP);
     }
@@ -334,8 +346,8 @@ mod tests {
     fn unsuitable_chunk_is_not_retried() {
         let cache = TemplateCache::default();
         let chunk = chunk();
-        cache.put(&chunk, Stamps::Shared, None);
-        assert!(matches!(cache.look_up(&chunk, Stamps::Shared, &VALUE), Lookup::Ordinary));
+        cache.put(&chunk, TimestampMode::Shared, None);
+        assert!(matches!(cache.lookup(&chunk, TimestampMode::Shared, &VALUE), Lookup::NoTemplate));
     }
 
     /// Sends the send number as the value, and returns the sends at which the template was reviewed. `widen`
@@ -344,13 +356,15 @@ mod tests {
         let cache = TemplateCache::default();
         let chunk = chunk();
         let template = template(&chunk);
-        cache.put(&chunk, Stamps::Shared, Some(template.clone()));
+        cache.put(&chunk, TimestampMode::Shared, Some(template.clone()));
         let mut reviews = Vec::new();
         for send in 1..=sends {
-            if let Lookup::Review(_, before, _) = cache.look_up(&chunk, Stamps::Shared, &[f64::from(send)]) {
-                assert_eq!(*before, [f64::from(send - REVIEW_SPAN)]);
+            if let Lookup::Review(_, previous, _) =
+                cache.lookup(&chunk, TimestampMode::Shared, &[f64::from(send)])
+            {
+                assert_eq!(*previous, [f64::from(send - REVIEW_SPAN)]);
                 reviews.push(send);
-                cache.renewed(&chunk, Stamps::Shared, Some(template.clone()));
+                cache.store_reviewed(&chunk, TimestampMode::Shared, Some(template.clone()));
                 assert_eq!(
                     cache.usage().bytes,
                     template.heap_bytes(),
@@ -358,7 +372,7 @@ mod tests {
                 );
             }
             if widen(send) {
-                cache.widened(&chunk, Stamps::Shared, Some(template.clone()));
+                cache.store_widened(&chunk, TimestampMode::Shared, Some(template.clone()));
             }
         }
         assert_eq!(cache.usage().built as usize, reviews.len() + 1);
@@ -398,17 +412,17 @@ mod tests {
     fn widened_template_replaces_the_old_one() {
         let cache = TemplateCache::default();
         let chunk = chunk();
-        cache.put(&chunk, Stamps::Shared, Some(template(&chunk)));
-        cache.look_up(&chunk, Stamps::Shared, &VALUE);
+        cache.put(&chunk, TimestampMode::Shared, Some(template(&chunk)));
+        cache.lookup(&chunk, TimestampMode::Shared, &VALUE);
         let wider = Arc::new(
-            template(&chunk).with(0, template(&chunk).fragment(0).unwrap().widened(&[7.5]).unwrap()),
+            template(&chunk).with_fragment(0, template(&chunk).fragment(0).unwrap().widened(&[7.5]).unwrap()),
         );
-        cache.widened(&chunk, Stamps::Shared, Some(wider.clone()));
+        cache.store_widened(&chunk, TimestampMode::Shared, Some(wider.clone()));
         assert!(
-            matches!(cache.look_up(&chunk, Stamps::Shared, &VALUE), Lookup::Ready(found, 2) if Arc::ptr_eq(&found, &wider))
+            matches!(cache.lookup(&chunk, TimestampMode::Shared, &VALUE), Lookup::Ready(found, 2) if Arc::ptr_eq(&found, &wider))
         );
         assert_eq!(cache.usage(), TemplateUsage { bytes: wider.heap_bytes(), built: 1, widened: 1 });
-        cache.forget(&chunk, Stamps::Shared, &VALUE);
-        assert!(matches!(cache.look_up(&chunk, Stamps::Shared, &VALUE), Lookup::Build(_)));
+        cache.discard(&chunk, TimestampMode::Shared, &VALUE);
+        assert!(matches!(cache.lookup(&chunk, TimestampMode::Shared, &VALUE), Lookup::Build(_)));
     }
 }

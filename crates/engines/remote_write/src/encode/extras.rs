@@ -17,7 +17,7 @@ pub(super) struct Extras<'a> {
 
 impl<'a> Extras<'a> {
     /// The details of `rows` of a batch.
-    pub fn of(details: Option<&'a Details>, rows: &Range<usize>) -> Self {
+    pub fn for_rows(details: Option<&'a Details>, rows: &Range<usize>) -> Self {
         let Some(details) = details else { return Self::default() };
         Self {
             first: rows.start,
@@ -66,12 +66,12 @@ impl<'a> Extras<'a> {
     }
 
     /// Whether a row has a histogram or exemplars.
-    pub fn has(self, row: usize) -> bool {
+    pub fn has_details(self, row: usize) -> bool {
         self.histogram(row).is_some() || !self.exemplars_of(row).is_empty()
     }
 
     /// Whether a row without a histogram has exemplars.
-    pub fn has_exemplars_beside_histograms(self) -> bool {
+    pub fn has_sample_exemplars(self) -> bool {
         self.exemplars.iter().any(|(row, _)| self.histogram(*row as usize - self.first).is_none())
     }
 
@@ -110,12 +110,12 @@ mod tests {
             created: Box::new([(4, 40), (5, 50)]),
             ..Details::default()
         };
-        let extras = Extras::of(Some(&details), &(2..8)).within(&(2..6));
-        assert_eq!([0, 1, 2, 3].map(|row| extras.has(row)), [false, true, false, false]);
+        let extras = Extras::for_rows(Some(&details), &(2..8)).within(&(2..6));
+        assert_eq!([0, 1, 2, 3].map(|row| extras.has_details(row)), [false, true, false, false]);
         assert_eq!((extras.created(0), extras.created(1), extras.created(2)), (Some(40), Some(50), None));
         assert_eq!(extras.all_created().collect::<Vec<_>>(), [(0, 40), (1, 50)]);
         assert_eq!(extras.exemplars_of(1)[1].1.value, 5.5);
         assert!(extras.exemplars_of(0).is_empty() && extras.histogram(1).is_none());
-        assert!(Extras::of(None, &(0..8)).is_empty() && !extras.is_empty());
+        assert!(Extras::for_rows(None, &(0..8)).is_empty() && !extras.is_empty());
     }
 }

@@ -3,18 +3,18 @@
 //! write.
 
 use super::value::Hole;
-use super::wire::{self, STAMP};
+use super::wire::{self, TIMESTAMP_LEN};
 
 /// A hole in a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct HoleEntry {
     /// The offset in bytes from the start of the previous hole, or of the block for the first hole.
     gap: u16,
     /// The row that fills the hole, relative to the fragment.
     pub row: u16,
     /// The value's highest byte if that byte is fixed, otherwise zero.
     top: u8,
-    /// The [`Shape`], or [`STAMP_KIND`].
+    /// The [`Shape`], or [`TIMESTAMP_KIND`].
     kind: u8,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Constant {
 /// The size of the kind table: a power of two above the number of hole shapes.
 const KINDS: usize = 32;
 /// The kind of a hole for the row's timestamp.
-const STAMP_KIND: u8 = KINDS as u8 - 1;
+const TIMESTAMP_KIND: u8 = KINDS as u8 - 1;
 /// The kind of a filler entry that spans a distance too large for one gap.
 const BRIDGE_KIND: u8 = KINDS as u8 - 2;
 /// The size of each write, regardless of the hole's size. This many bytes must follow the last hole.
@@ -54,7 +54,7 @@ const SHAPES: [Shape; KINDS] = {
     let mut shapes = [Shape { shift: 0, open: 0, fixed: 0 }; KINDS];
     let mut kind = 0;
     while kind < Hole::NUMBERS {
-        let hole = Hole::numbered(kind);
+        let hole = Hole::from_number(kind);
         let open = !hole.fixed();
         let shift = if open == 0 { 0 } else { open.trailing_zeros() };
         shapes[kind] = Shape { shift, open: open >> shift, fixed: !open };
@@ -63,15 +63,15 @@ const SHAPES: [Shape; KINDS] = {
     shapes
 };
 
-impl Place {
+impl HoleEntry {
     /// Creates an entry for the open bytes of `hole`. `bits` supplies the fixed bytes.
-    pub fn of_value(gap: u16, row: u16, hole: Hole, bits: u64) -> Self {
+    pub fn for_value(gap: u16, row: u16, hole: Hole, bits: u64) -> Self {
         Self { gap, row, top: ((bits & hole.fixed()) >> TOP_SHIFT) as u8, kind: hole.number() }
     }
 
     /// Creates an entry for a timestamp.
-    pub fn of_stamp(gap: u16, row: u16) -> Self {
-        Self { gap, row, top: 0, kind: STAMP_KIND }
+    pub fn for_timestamp(gap: u16, row: u16) -> Self {
+        Self { gap, row, top: 0, kind: TIMESTAMP_KIND }
     }
 
     /// Creates an entry that advances by `gap` and writes nothing.
@@ -86,12 +86,12 @@ impl Place {
 
     /// Returns the size of the hole in bytes.
     pub fn len(self) -> usize {
-        if self.kind == STAMP_KIND { STAMP } else { self.hole().map_or(0, Hole::len) }
+        if self.kind == TIMESTAMP_KIND { TIMESTAMP_LEN } else { self.hole().map_or(0, Hole::len) }
     }
 
     /// Returns the open bytes of the value, or `None` if the entry is not for a value.
     pub fn hole(self) -> Option<Hole> {
-        (usize::from(self.kind) < Hole::NUMBERS).then(|| Hole::numbered(usize::from(self.kind)))
+        (usize::from(self.kind) < Hole::NUMBERS).then(|| Hole::from_number(usize::from(self.kind)))
     }
 
     /// Returns the fixed bits of the value.
@@ -100,7 +100,7 @@ impl Place {
     }
 
     /// Returns whether `value` differs from the block's fixed bytes.
-    pub fn contradicts(self, value: f64) -> bool {
+    pub fn conflicts_with(self, value: f64) -> bool {
         self.hole().is_some_and(|hole| value.to_bits() & hole.fixed() != self.fixed_bits())
     }
 }
@@ -138,21 +138,26 @@ pub(super) fn are_constant(constants: &[Constant], values: &[f64]) -> bool {
 /// Writes the open bytes of `values`, and any `timestamps`, into `block`. Both are indexed by row, and
 /// timestamps must be within the template range. Returns false if a value differs from the block's fixed
 /// bytes, in which case the block is invalid.
-pub(super) fn fill(block: &mut [u8], places: &[Place], values: &[f64], timestamps: Option<&[i64]>) -> bool {
+pub(super) fn fill(
+    block: &mut [u8],
+    entries: &[HoleEntry],
+    values: &[f64],
+    timestamps: Option<&[i64]>,
+) -> bool {
     let (mut at, mut differs) = (0, 0);
-    for place in places {
-        at += place.gap();
-        let row = usize::from(place.row);
+    for entry in entries {
+        at += entry.gap();
+        let row = usize::from(entry.row);
         let Some(word) = block.get_mut(at..).and_then(<[u8]>::first_chunk_mut) else { return false };
-        if let (STAMP_KIND, Some(timestamps)) = (place.kind, timestamps) {
-            word[..STAMP].copy_from_slice(&wire::stamp(timestamps[row]));
+        if let (TIMESTAMP_KIND, Some(timestamps)) = (entry.kind, timestamps) {
+            word[..TIMESTAMP_LEN].copy_from_slice(&wire::timestamp_varint(timestamps[row]));
             continue;
         }
-        let shape = &SHAPES[usize::from(place.kind) % KINDS];
+        let shape = &SHAPES[usize::from(entry.kind) % KINDS];
         let bits = values[row].to_bits();
-        differs |= (bits & shape.fixed) ^ place.fixed_bits();
-        let kept = u64::from_le_bytes(*word) & !shape.open;
-        *word = (kept | bits >> shape.shift & shape.open).to_le_bytes();
+        differs |= (bits & shape.fixed) ^ entry.fixed_bits();
+        let preserved = u64::from_le_bytes(*word) & !shape.open;
+        *word = (preserved | bits >> shape.shift & shape.open).to_le_bytes();
     }
     differs == 0
 }
@@ -173,50 +178,52 @@ mod tests {
     #[test]
     fn every_hole_kind_writes_only_its_own_bytes() {
         for (bits, hole) in holes() {
-            let places =
-                [Place::of_value(3, 0, hole, bits), Place::of_value(hole.len() as u16 + 1, 1, hole, bits)];
+            let entries = [
+                HoleEntry::for_value(3, 0, hole, bits),
+                HoleEntry::for_value(hole.len() as u16 + 1, 1, hole, bits),
+            ];
             let mut block = [0xee; 32];
             let value = |open: u64| f64::from_bits(bits & hole.fixed() | open & !hole.fixed());
             let (first, second) = (value(0x1122_3344_5566_7788), value(0x99aa_bbcc_ddee_ff10));
-            assert!(fill(&mut block, &places, &[first, second], None), "{hole:?}");
+            assert!(fill(&mut block, &entries, &[first, second], None), "{hole:?}");
             let bytes = |value: f64| value.to_le_bytes()[hole.first()..hole.first() + hole.len()].to_vec();
             let expected = [vec![0xee; 3], bytes(first), vec![0xee], bytes(second)].concat();
             assert_eq!(block[..expected.len()], expected, "{hole:?}");
             assert!(block[expected.len()..].iter().all(|&byte| byte == 0xee), "{hole:?}");
-            assert!(!places[0].contradicts(first));
+            assert!(!entries[0].conflicts_with(first));
         }
     }
 
     #[test]
     fn changed_fixed_byte_is_detected() {
         for (bits, hole) in holes() {
-            let place = Place::of_value(0, 0, hole, bits);
+            let entry = HoleEntry::for_value(0, 0, hole, bits);
             for byte in (0..8).filter(|&byte| !hole.is_open(byte)) {
                 let other = f64::from_bits(bits ^ 1 << (8 * byte));
-                assert!(!fill(&mut [0; 16], &[place], &[other], None), "{hole:?}, byte {byte}");
-                assert!(place.contradicts(other));
+                assert!(!fill(&mut [0; 16], &[entry], &[other], None), "{hole:?}, byte {byte}");
+                assert!(entry.conflicts_with(other));
             }
         }
     }
 
     #[test]
     fn bridge_entry_writes_nothing() {
-        let places = [Place::bridge(4), Place::of_value(2, 1, Hole::FULL, 0)];
+        let entries = [HoleEntry::bridge(4), HoleEntry::for_value(2, 1, Hole::FULL, 0)];
         let mut block = [9; 20];
-        assert!(fill(&mut block, &places, &[1.0, 2.0], None));
+        assert!(fill(&mut block, &entries, &[1.0, 2.0], None));
         assert_eq!(block[..6], [9; 6]);
         assert_eq!(block[6..14], 2.0_f64.to_le_bytes());
-        assert_eq!((places[0].len(), places[0].hole(), places[0].contradicts(1.0)), (0, None, false));
+        assert_eq!((entries[0].len(), entries[0].hole(), entries[0].conflicts_with(1.0)), (0, None, false));
     }
 
     #[test]
     fn timestamps_are_written_at_their_offsets() {
         let hole = Hole::covering(1, 1);
         let stamp = 1_763_637_480_123;
-        let places = [Place::of_value(0, 0, hole, 1), Place::of_stamp(9, 0)];
+        let entries = [HoleEntry::for_value(0, 0, hole, 1), HoleEntry::for_timestamp(9, 0)];
         let mut block = [0; 24];
-        assert!(fill(&mut block, &places, &[f64::from_bits(5)], Some(&[stamp])));
-        assert_eq!((block[0], &block[9..15]), (5, &wire::stamp(stamp)[..]));
+        assert!(fill(&mut block, &entries, &[f64::from_bits(5)], Some(&[stamp])));
+        assert_eq!((block[0], &block[9..15]), (5, &wire::timestamp_varint(stamp)[..]));
         assert!(block[15..].iter().all(|&byte| byte == 0));
     }
 

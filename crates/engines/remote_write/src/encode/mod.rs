@@ -29,21 +29,21 @@ use model::{Batch, Chunk, Labels, MAX_CHUNK_SERIES, stale};
 pub use cache::TemplateUsage;
 use cache::{Lookup, MIN_SENDS, TemplateCache};
 use extras::Extras;
-use outgoing::Outgoing;
+use outgoing::OutgoingLabels;
 pub use outgoing::Relabel;
 pub(crate) use request::metadata_request;
-pub use request::{Counted, Request, Scratch};
-use rows::Wanted;
-use symbols::MAX_TEMPLATE_PLACES;
+pub use request::{Request, RowCounts, Scratch};
+use rows::EncodeScope;
+use symbols::MAX_TEMPLATE_SYMBOLS;
 pub use tally::Tally;
-use template::{Filling, Known, Stamps, Style, Template};
+use template::{FillData, Template, TemplateOptions, TimestampMode, ValueSnapshots};
 pub(crate) use wire::put_varint;
 
 /// The maximum uncompressed request size, regardless of the sample count. Prometheus rejects more than 32
 /// MiB.
-const MAX_PLAIN: usize = 16 << 20;
+const MAX_UNCOMPRESSED_BYTES: usize = 16 << 20;
 /// A template is rebuilt if more than one in this many rows differ from its fixed bytes.
-const REBUILD_PART: usize = 8;
+const REBUILD_DIVISOR: usize = 8;
 /// A review replaces a template if the new one has at most this many eighths of its open bytes.
 const BETTER_EIGHTHS: usize = 7;
 
@@ -75,7 +75,7 @@ impl Default for Content {
 
 impl Content {
     /// Returns `tally` without the disabled kinds.
-    pub(crate) fn of(self, tally: Tally) -> Tally {
+    pub(crate) fn filter(self, tally: Tally) -> Tally {
         let if_sent = |sent: bool, count| if sent { count } else { 0 };
         Tally {
             histograms: if_sent(self.native_histograms, tally.histograms),
@@ -87,17 +87,17 @@ impl Content {
 
 /// Encodes the batches of one endpoint.
 pub struct Encoder {
-    outgoing: Outgoing,
+    outgoing: OutgoingLabels,
     content: Content,
     message: Message,
     templates: TemplateCache,
     max_samples: usize,
-    /// Equal to [`MAX_PLAIN`], except in tests.
-    max_plain: usize,
+    /// Equal to [`MAX_UNCOMPRESSED_BYTES`], except in tests.
+    max_uncompressed: usize,
 }
 
 /// A chunk within a batch, with its columns.
-struct Part<'a> {
+struct ChunkView<'a> {
     chunk: &'a Arc<Chunk>,
     values: &'a [f64],
     timestamp: i64,
@@ -109,9 +109,9 @@ struct Part<'a> {
 }
 
 /// The template selected for a part.
-struct Chosen {
+struct SelectedTemplate {
     template: Arc<Template>,
-    stamps: Stamps,
+    timestamp_mode: TimestampMode,
     sends: u32,
 }
 
@@ -126,23 +126,23 @@ impl Encoder {
         message: Message,
         max_samples: usize,
     ) -> Self {
-        let outgoing = Outgoing::new(external, relabel);
+        let outgoing = OutgoingLabels::new(external, relabel);
         Self {
             outgoing,
             content,
             message,
             templates: TemplateCache::default(),
             max_samples: max_samples.max(1),
-            max_plain: MAX_PLAIN,
+            max_uncompressed: MAX_UNCOMPRESSED_BYTES,
         }
     }
 
     /// Creates an empty request with `capacity` compressed bytes preallocated.
     #[must_use]
-    pub fn request(&self, capacity: usize, scratch: &mut Scratch) -> Request {
-        let mut request = Request::new(self.message, capacity, scratch);
-        request.limit(self.max_plain);
-        request
+    pub fn new_request(&self, capacity: usize, scratch: &mut Scratch) -> Request {
+        let mut new_request = Request::new(self.message, capacity, scratch);
+        new_request.limit(self.max_uncompressed);
+        new_request
     }
 
     /// Adds the rows of `batch` starting at `from` until the request is full, and skips samples before
@@ -150,7 +150,7 @@ impl Encoder {
     /// if all rows fit. `from` must be 0 or a previously returned row.
     pub fn add(
         &self,
-        request: &mut Request,
+        new_request: &mut Request,
         batch: &Batch,
         from: usize,
         oldest: i64,
@@ -163,8 +163,8 @@ impl Encoder {
             if rows.end > from {
                 let timestamps = batch.timestamps.as_ref().map(|timestamps| &timestamps[rows.clone()]);
                 let values = &batch.values[rows.clone()];
-                let extras = Extras::of(batch.details.as_deref(), &rows);
-                let part = Part {
+                let extras = Extras::for_rows(batch.details.as_deref(), &rows);
+                let part = ChunkView {
                     chunk,
                     values,
                     timestamp: batch.timestamp,
@@ -173,9 +173,9 @@ impl Encoder {
                     oldest,
                     exemplars_only,
                 };
-                let done = self.add_part(request, &part, from.saturating_sub(first), scratch);
-                if done < chunk.len() {
-                    return first + done;
+                let next_row = self.add_part(new_request, &part, from.saturating_sub(first), scratch);
+                if next_row < chunk.len() {
+                    return first + next_row;
                 }
             }
             first = rows.end;
@@ -200,20 +200,27 @@ impl Encoder {
     }
 
     /// Adds the rows of a part starting at `from`. Returns the first row that did not fit.
-    fn add_part(&self, request: &mut Request, part: &Part<'_>, from: usize, scratch: &mut Scratch) -> usize {
+    fn add_part(
+        &self,
+        new_request: &mut Request,
+        part: &ChunkView<'_>,
+        from: usize,
+        scratch: &mut Scratch,
+    ) -> usize {
         let step = self.step();
-        let mut chosen = self.choose(part);
+        let mut selected = self.select_template(part);
         let mut from = from;
         while from < part.chunk.len() {
             let piece = from..part.chunk.len().min((from / step + 1) * step);
-            let by_template = chosen.as_mut().filter(|_| from.is_multiple_of(step));
-            let done =
-                by_template.and_then(|chosen| self.add_by_template(request, part, &piece, chosen, scratch));
-            let done = done.unwrap_or_else(|| self.add_ordinary(request, part, &piece, scratch));
-            if done < piece.end {
-                return done;
+            let by_template = selected.as_mut().filter(|_| from.is_multiple_of(step));
+            let next_row = by_template
+                .and_then(|selected| self.add_by_template(new_request, part, &piece, selected, scratch));
+            let next_row =
+                next_row.unwrap_or_else(|| self.add_row_by_row(new_request, part, &piece, scratch));
+            if next_row < piece.end {
+                return next_row;
             }
-            from = done;
+            from = next_row;
         }
         from
     }
@@ -224,45 +231,46 @@ impl Encoder {
     }
 
     /// Selects a template for the part, if one is suitable.
-    fn choose(&self, part: &Part<'_>) -> Option<Chosen> {
-        let stamps = part.stamps().filter(|_| !part.exemplars_only)?;
-        let build = |before: &[f64]| {
-            let style = Style { outgoing: &self.outgoing, message: self.message, step: self.step() };
+    fn select_template(&self, part: &ChunkView<'_>) -> Option<SelectedTemplate> {
+        let timestamp_mode = part.timestamp_mode().filter(|_| !part.exemplars_only)?;
+        let build = |previous: &[f64]| {
+            let style =
+                TemplateOptions { outgoing: &self.outgoing, message: self.message, step: self.step() };
             Template::build(
                 part.chunk,
                 style,
-                stamps,
-                Known { before, now: part.values, extras: part.extras },
+                timestamp_mode,
+                ValueSnapshots { previous, current: part.values, extras: part.extras },
             )
             .map(Arc::new)
         };
-        match self.templates.look_up(part.chunk, stamps, part.values) {
+        match self.templates.lookup(part.chunk, timestamp_mode, part.values) {
             Lookup::Ready(template, sends) | Lookup::Review(template, _, sends)
-                if !template.is_for(part.extras, self.message) =>
+                if !template.matches(part.extras, self.message) =>
             {
                 if sends >= MIN_SENDS {
-                    self.templates.forget(part.chunk, stamps, part.values);
+                    self.templates.discard(part.chunk, timestamp_mode, part.values);
                 }
                 None
             }
-            Lookup::Ready(template, sends) => Some(Chosen { template, stamps, sends }),
-            Lookup::Ordinary => None,
-            Lookup::Build(before) => {
-                let template = build(&before);
-                self.templates.put(part.chunk, stamps, template.clone());
-                Some(Chosen { template: template?, stamps, sends: 0 })
+            Lookup::Ready(template, sends) => Some(SelectedTemplate { template, timestamp_mode, sends }),
+            Lookup::NoTemplate => None,
+            Lookup::Build(previous) => {
+                let template = build(&previous);
+                self.templates.put(part.chunk, timestamp_mode, template.clone());
+                Some(SelectedTemplate { template: template?, timestamp_mode, sends: 0 })
             }
-            Lookup::Review(old, before, sends) => {
+            Lookup::Review(old, previous, sends) => {
                 let open = old.open_bytes_with(
-                    Known { before: &before, now: part.values, extras: part.extras },
+                    ValueSnapshots { previous: &previous, current: part.values, extras: part.extras },
                     self.step(),
                 );
                 if open * 8 > old.open_bytes() * BETTER_EIGHTHS {
-                    return Some(Chosen { template: old, stamps, sends });
+                    return Some(SelectedTemplate { template: old, timestamp_mode, sends });
                 }
-                let template = build(&before);
-                self.templates.renewed(part.chunk, stamps, template.clone());
-                Some(Chosen { template: template?, stamps, sends })
+                let template = build(&previous);
+                self.templates.store_reviewed(part.chunk, timestamp_mode, template.clone());
+                Some(SelectedTemplate { template: template?, timestamp_mode, sends })
             }
         }
     }
@@ -271,136 +279,142 @@ impl Encoder {
     /// cannot be used for this send.
     fn add_by_template(
         &self,
-        request: &mut Request,
-        part: &Part<'_>,
+        new_request: &mut Request,
+        part: &ChunkView<'_>,
         piece: &Range<usize>,
-        chosen: &mut Chosen,
+        selected: &mut SelectedTemplate,
         scratch: &mut Scratch,
     ) -> Option<usize> {
         let nth = piece.start / self.step();
-        let mut fragment = chosen.template.fragment(nth)?.clone();
+        let mut fragment = selected.template.fragment(nth)?.clone();
         let extras = part.extras.within(piece);
-        if self.message == Message::V2 && self.content.exemplars && extras.has_exemplars_beside_histograms() {
+        if self.message == Message::V2 && self.content.exemplars && extras.has_sample_exemplars() {
             return None; // an exemplar must accompany its sample
         }
-        let (places, string_bytes) = fragment.strings();
-        let mark = request.symbols.as_ref().map(symbols::Symbols::mark);
-        let mut counted = Counted::default();
-        scratch.plain.clear();
+        let (symbol_count, string_bytes) = fragment.strings();
+        let mark = new_request.symbols.as_ref().map(symbols::SymbolTable::mark);
+        let mut counts = RowCounts::default();
+        scratch.uncompressed.clear();
         if !extras.is_empty() {
-            let done;
-            (done, counted) = self.encode_rows(
+            let next_row;
+            (next_row, counts) = self.encode_rows(
                 part,
                 piece.clone(),
-                Wanted::Details,
-                request.max_plain,
+                EncodeScope::Details,
+                new_request.max_uncompressed,
                 scratch,
-                request.symbols.as_mut(),
+                new_request.symbols.as_mut(),
             );
-            if done < piece.end {
-                request.rewind(mark);
+            if next_row < piece.end {
+                new_request.rewind(mark);
                 return None; // too large for one request
             }
         }
-        counted.sent.samples = fragment.samples();
-        counted.dropped.samples = piece.len() - extras.histograms().len() - fragment.samples();
-        let plain_len = fragment.plain_len() + string_bytes + scratch.plain.len();
-        let fits = plain_len <= request.max_plain
-            && request.symbols.as_ref().is_none_or(|symbols| symbols.len() + places <= MAX_TEMPLATE_PLACES);
-        if !self.has_room(request, counted.sent, plain_len) || !fits {
-            request.rewind(mark);
-            return if request.is_empty() { None } else { Some(piece.start) };
+        counts.sent.samples = fragment.samples();
+        counts.dropped.samples = piece.len() - extras.histograms().len() - fragment.samples();
+        let uncompressed_len = fragment.uncompressed_len() + string_bytes + scratch.uncompressed.len();
+        let fits = uncompressed_len <= new_request.max_uncompressed
+            && new_request
+                .symbols
+                .as_ref()
+                .is_none_or(|symbols| symbols.len() + symbol_count <= MAX_TEMPLATE_SYMBOLS);
+        if !self.has_capacity(new_request, counts.sent, uncompressed_len) || !fits {
+            new_request.rewind(mark);
+            return if new_request.is_empty() { None } else { Some(piece.start) };
         }
-        let filling = Filling {
+        let fill_data = FillData {
             values: &part.values[piece.clone()],
             timestamp: part.timestamp,
             timestamps: part.timestamps.map(|timestamps| &timestamps[piece.clone()]),
         };
         while !fragment.put(
-            &mut request.bytes,
-            &filling,
-            request.symbols.as_mut().map(|symbols| (&**part.chunk, symbols)),
+            &mut new_request.bytes,
+            &fill_data,
+            new_request.symbols.as_mut().map(|symbols| (&**part.chunk, symbols)),
         ) {
-            let Some(wider) = self.amend(part, nth, filling.values, chosen) else {
-                request.rewind(mark);
+            let Some(wider) = self.widen_or_discard(part, nth, fill_data.values, selected) else {
+                new_request.rewind(mark);
                 return None;
             };
             fragment = wider;
         }
-        request.appended(fragment.plain_len());
-        request.add_plain(scratch);
+        new_request.add_uncompressed_len(fragment.uncompressed_len());
+        new_request.compress_and_append(scratch);
         if fragment.samples() > 0 {
-            counted.latest = counted.latest.max(filling.latest());
+            counts.latest = counts.latest.max(fill_data.latest());
         }
-        request.counted += counted;
+        new_request.counts += counts;
         Some(piece.end)
     }
 
     /// Widens or discards the template after constant values changed. Returns `None` if the template cannot
     /// be used for this send.
-    fn amend(
+    fn widen_or_discard(
         &self,
-        part: &Part<'_>,
+        part: &ChunkView<'_>,
         nth: usize,
         values: &[f64],
-        chosen: &mut Chosen,
+        selected: &mut SelectedTemplate,
     ) -> Option<Arc<template::Fragment>> {
-        let fragment = chosen.template.fragment(nth)?;
-        let contradicting: Vec<usize> = fragment.contradicting(values).collect();
-        if contradicting.iter().any(|&row| stale::is_stale(values[row])) {
+        let fragment = selected.template.fragment(nth)?;
+        let conflicting: Vec<usize> = fragment.conflicting_rows(values).collect();
+        if conflicting.iter().any(|&row| stale::is_stale(values[row])) {
             return None; // staleness markers are transient, so keep the template
         }
-        if contradicting.len() * REBUILD_PART > fragment.samples() && chosen.sends >= MIN_SENDS {
-            self.templates.forget(part.chunk, chosen.stamps, part.values);
+        if conflicting.len() * REBUILD_DIVISOR > fragment.samples() && selected.sends >= MIN_SENDS {
+            self.templates.discard(part.chunk, selected.timestamp_mode, part.values);
             return None;
         }
-        let template = fragment.widened(values).map(|wider| Arc::new(chosen.template.with(nth, wider)));
-        self.templates.widened(part.chunk, chosen.stamps, template.clone());
-        chosen.template = template?;
-        chosen.template.fragment(nth).cloned()
+        let template =
+            fragment.widened(values).map(|wider| Arc::new(selected.template.with_fragment(nth, wider)));
+        self.templates.store_widened(part.chunk, selected.timestamp_mode, template.clone());
+        selected.template = template?;
+        selected.template.fragment(nth).cloned()
     }
 
     /// Adds a piece, encoded row by row. A piece that is too large for any request is added in part.
-    fn add_ordinary(
+    fn add_row_by_row(
         &self,
-        request: &mut Request,
-        part: &Part<'_>,
+        new_request: &mut Request,
+        part: &ChunkView<'_>,
         piece: &Range<usize>,
         scratch: &mut Scratch,
     ) -> usize {
-        let mark = request.symbols.as_ref().map(symbols::Symbols::mark);
-        let (done, counted) = self.encode_rows(
+        let mark = new_request.symbols.as_ref().map(symbols::SymbolTable::mark);
+        let (next_row, counts) = self.encode_rows(
             part,
             piece.clone(),
-            Wanted::All,
-            request.max_plain,
+            EncodeScope::All,
+            new_request.max_uncompressed,
             scratch,
-            request.symbols.as_mut(),
+            new_request.symbols.as_mut(),
         );
-        if !self.has_room(request, counted.sent, scratch.plain.len()) {
-            request.rewind(mark);
+        if !self.has_capacity(new_request, counts.sent, scratch.uncompressed.len()) {
+            new_request.rewind(mark);
             return piece.start;
         }
-        request.add_plain(scratch);
-        request.counted += counted;
+        new_request.compress_and_append(scratch);
+        new_request.counts += counts;
         scratch.shrink();
-        done
+        next_row
     }
 
     /// Returns whether the data fits into the request. An empty request accepts any amount.
-    fn has_room(&self, request: &Request, more: Tally, plain_len: usize) -> bool {
-        let sent = request.counted.sent.total() + more.total();
-        request.is_empty() || sent <= self.max_samples && request.plain_len() + plain_len <= request.max_plain
+    fn has_capacity(&self, new_request: &Request, additional: Tally, uncompressed_len: usize) -> bool {
+        let sent = new_request.counts.sent.total() + additional.total();
+        new_request.is_empty()
+            || sent <= self.max_samples
+                && new_request.uncompressed_len() + uncompressed_len <= new_request.max_uncompressed
     }
 }
 
-impl Part<'_> {
+impl ChunkView<'_> {
     /// Returns the kind of template that can represent the part's timestamps, if any.
-    fn stamps(&self) -> Option<Stamps> {
-        let fits = |timestamp: &i64| *timestamp >= self.oldest && wire::STAMP_RANGE.contains(timestamp);
+    fn timestamp_mode(&self) -> Option<TimestampMode> {
+        let fits = |timestamp: &i64| *timestamp >= self.oldest && wire::TIMESTAMP_RANGE.contains(timestamp);
         match self.timestamps {
-            None if fits(&self.timestamp) => Some(Stamps::Shared),
-            Some(timestamps) if timestamps.iter().all(fits) => Some(Stamps::Own),
+            None if fits(&self.timestamp) => Some(TimestampMode::Shared),
+            Some(timestamps) if timestamps.iter().all(fits) => Some(TimestampMode::PerSample),
             _ => None,
         }
     }

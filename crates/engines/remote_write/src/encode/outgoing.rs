@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::labels::Merged;
+use model::labels::MergedLabels;
 use model::{Labels, LabelsBuilder, SeriesRef};
 
 /// The write relabelling of an endpoint. It edits the labels of a series, including external labels, and
@@ -11,27 +11,28 @@ use model::{Labels, LabelsBuilder, SeriesRef};
 pub type Relabel = Arc<dyn Fn(&mut LabelsBuilder) -> bool + Send + Sync>;
 
 /// Labels of outgoing series.
-pub(crate) struct Outgoing {
+pub(crate) struct OutgoingLabels {
     external: Labels,
     relabel: Option<Relabel>,
 }
 
-impl Outgoing {
+impl OutgoingLabels {
     pub fn new(external: Labels, relabel: Option<Relabel>) -> Self {
         Self { external, relabel }
     }
 
-    /// Calls `take` for each outgoing label of a series, in name order. Returns false without calling it if
+    /// Calls `visit` for each outgoing label of a series, in name order. Returns false without calling it if
     /// the series is dropped.
-    pub fn labels(&self, series: SeriesRef<'_>, mut take: impl FnMut(&str, &str)) -> bool {
+    pub fn labels(&self, series: SeriesRef<'_>, mut visit: impl FnMut(&str, &str)) -> bool {
         match &self.relabel {
-            None if self.external.is_empty() => all(series.iter(), take),
-            None => all(Merged::new(series.iter(), self.external.iter()), take),
+            None if self.external.is_empty() => visit_all(series.iter(), visit),
+            None => visit_all(MergedLabels::new(series.iter(), self.external.iter()), visit),
             Some(relabel) => {
-                let mut labels: LabelsBuilder = Merged::new(series.iter(), self.external.iter()).collect();
+                let mut labels: LabelsBuilder =
+                    MergedLabels::new(series.iter(), self.external.iter()).collect();
                 let sent = relabel(&mut labels) && !labels.is_empty();
                 if sent {
-                    labels.iter().for_each(|(name, value)| take(name, value));
+                    labels.iter().for_each(|(name, value)| visit(name, value));
                 }
                 sent
             }
@@ -39,10 +40,13 @@ impl Outgoing {
     }
 }
 
-fn all<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>, mut take: impl FnMut(&str, &str)) -> bool {
+fn visit_all<'a>(
+    labels: impl Iterator<Item = (&'a str, &'a str)>,
+    mut visit: impl FnMut(&str, &str),
+) -> bool {
     let mut any = false;
     for (name, value) in labels {
-        take(name, value);
+        visit(name, value);
         any = true;
     }
     any
@@ -55,15 +59,15 @@ mod tests {
     use super::*;
 
     /// The labels that are sent for a series of `labels`, as text.
-    fn sent(outgoing: &Outgoing, labels: &[(&str, &str)]) -> Vec<String> {
+    fn sent(outgoing: &OutgoingLabels, labels: &[(&str, &str)]) -> Vec<String> {
         let mut builder = LayoutBuilder::default();
         builder.push(labels.iter().copied()).unwrap();
         let layout = builder.finish();
-        let mut all = Vec::new();
-        let sent =
-            outgoing.labels(layout.chunks()[0].series(0), |name, value| all.push(format!("{name}={value}")));
-        assert_eq!(sent, !all.is_empty());
-        all
+        let mut pairs = Vec::new();
+        let sent = outgoing
+            .labels(layout.chunks()[0].series(0), |name, value| pairs.push(format!("{name}={value}")));
+        assert_eq!(sent, !pairs.is_empty());
+        pairs
     }
 
     fn labels(pairs: &[(&str, &str)]) -> Labels {
@@ -72,13 +76,13 @@ mod tests {
 
     #[test]
     fn labels_are_unchanged_without_rules() {
-        let outgoing = Outgoing::new(Labels::empty(), None);
+        let outgoing = OutgoingLabels::new(Labels::empty(), None);
         assert_eq!(sent(&outgoing, &[("__name__", "up"), ("job", "a")]), ["__name__=up", "job=a"]);
     }
 
     #[test]
     fn external_labels_are_merged_without_overriding() {
-        let outgoing = Outgoing::new(labels(&[("a", "1"), ("job", "external"), ("z", "26")]), None);
+        let outgoing = OutgoingLabels::new(labels(&[("a", "1"), ("job", "external"), ("z", "26")]), None);
         assert_eq!(
             sent(&outgoing, &[("__name__", "up"), ("job", "own"), ("k", "v")]),
             ["__name__=up", "a=1", "job=own", "k=v", "z=26"]
@@ -92,7 +96,7 @@ mod tests {
             labels.set("a", "first").remove("job");
             true
         });
-        let outgoing = Outgoing::new(labels(&[("dc", "x")]), Some(relabel));
+        let outgoing = OutgoingLabels::new(labels(&[("dc", "x")]), Some(relabel));
         assert_eq!(
             sent(&outgoing, &[("__name__", "up"), ("job", "own")]),
             ["__name__=up", "a=first", "dc=x"]
@@ -101,10 +105,11 @@ mod tests {
 
     #[test]
     fn dropped_or_empty_series_is_not_sent() {
-        let dropping = Outgoing::new(Labels::empty(), Some(Arc::new(|labels| labels.get("keep").is_some())));
+        let dropping =
+            OutgoingLabels::new(Labels::empty(), Some(Arc::new(|labels| labels.get("keep").is_some())));
         assert!(sent(&dropping, &[("__name__", "up")]).is_empty());
         assert_eq!(sent(&dropping, &[("keep", "1")]), ["keep=1"]);
-        let emptying = Outgoing::new(
+        let emptying = OutgoingLabels::new(
             Labels::empty(),
             Some(Arc::new(|labels| {
                 labels.clear();

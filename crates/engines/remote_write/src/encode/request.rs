@@ -6,10 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::Metadata;
 
-use super::symbols::{Mark, Symbols};
+use super::symbols::{Mark, SymbolTable};
 use super::tally::Tally;
 use super::wire::{self, put_varint};
-use super::{MAX_PLAIN, Message};
+use super::{MAX_UNCOMPRESSED_BYTES, Message};
 
 /// The bytes reserved at the start of a request for the uncompressed length, which is far below 2³².
 const PREFIX: usize = 5;
@@ -21,16 +21,16 @@ pub struct Request {
     /// The uncompressed size of the series.
     series_len: usize,
     /// The symbol table, or `None` in version 1.
-    pub(super) symbols: Option<Symbols>,
+    pub(super) symbols: Option<SymbolTable>,
     /// The uncompressed size at which the request is full. A single row may exceed it.
-    pub(super) max_plain: usize,
+    pub(super) max_uncompressed: usize,
     /// The counts of included and omitted data.
-    pub counted: Counted,
+    pub counts: RowCounts,
 }
 
 /// The counts of rows by outcome.
 #[derive(Clone, Copy, Debug)]
-pub struct Counted {
+pub struct RowCounts {
     /// Included in the request.
     pub sent: Tally,
     /// Left out because write relabelling dropped the series.
@@ -43,7 +43,7 @@ pub struct Counted {
     pub latest: i64,
 }
 
-impl Default for Counted {
+impl Default for RowCounts {
     fn default() -> Self {
         Self {
             sent: Tally::default(),
@@ -55,7 +55,7 @@ impl Default for Counted {
     }
 }
 
-impl AddAssign for Counted {
+impl AddAssign for RowCounts {
     fn add_assign(&mut self, other: Self) {
         self.sent += other.sent;
         self.dropped += other.dropped;
@@ -71,10 +71,10 @@ pub struct Scratch {
     pub(super) labels: Vec<u8>,
     /// Labels of an exemplar, encoded.
     pub(super) exemplar: Vec<u8>,
-    pub(super) plain: Vec<u8>,
-    packed: Vec<u8>,
+    pub(super) uncompressed: Vec<u8>,
+    compressed: Vec<u8>,
     /// The symbol table of the last version 2 request, kept for reuse.
-    symbols: Option<Symbols>,
+    symbols: Option<SymbolTable>,
     snappy: snap::raw::Encoder,
     /// Created on first use, because it allocates a megabyte.
     zstd: Option<zstd::bulk::Compressor<'static>>,
@@ -90,22 +90,28 @@ impl Request {
         let mut bytes = Vec::with_capacity(PREFIX + capacity);
         bytes.resize(PREFIX, 0);
         let symbols = (message == Message::V2).then(|| scratch.symbols.take().unwrap_or_default());
-        Self { bytes, series_len: 0, symbols, max_plain: MAX_PLAIN, counted: Counted::default() }
+        Self {
+            bytes,
+            series_len: 0,
+            symbols,
+            max_uncompressed: MAX_UNCOMPRESSED_BYTES,
+            counts: RowCounts::default(),
+        }
     }
 
-    /// Lowers the uncompressed size limit to `max_plain`. A higher value has no effect.
-    pub(crate) fn limit(&mut self, max_plain: usize) {
-        self.max_plain = self.max_plain.min(max_plain);
+    /// Lowers the uncompressed size limit to `max_uncompressed`. A higher value has no effect.
+    pub(crate) fn limit(&mut self, max_uncompressed: usize) {
+        self.max_uncompressed = self.max_uncompressed.min(max_uncompressed);
     }
 
     /// Returns the current uncompressed size.
-    pub(crate) fn plain_len(&self) -> usize {
+    pub(crate) fn uncompressed_len(&self) -> usize {
         self.series_len + self.symbols.as_ref().map_or(0, |symbols| symbols.fields().len())
     }
 
     /// Returns whether the request contains no data yet.
     pub(super) fn is_empty(&self) -> bool {
-        self.counted.sent.total() == 0
+        self.counts.sent.total() == 0
     }
 
     /// Removes the symbols added since `mark`, for rows that were not included.
@@ -116,22 +122,22 @@ impl Request {
     }
 
     /// Records that elements with this uncompressed size were appended.
-    pub(super) fn appended(&mut self, plain_len: usize) {
-        self.series_len += plain_len;
+    pub(super) fn add_uncompressed_len(&mut self, uncompressed_len: usize) {
+        self.series_len += uncompressed_len;
     }
 
     /// Returns the request body. Symbols precede the series that reference them, for single-pass receivers.
     #[must_use]
     pub fn finish(mut self, scratch: &mut Scratch) -> Bytes {
         let mut prefix = Vec::with_capacity(PREFIX);
-        put_varint(&mut prefix, self.plain_len() as u64);
+        put_varint(&mut prefix, self.uncompressed_len() as u64);
         if let Some(symbols) = self.symbols.take() {
-            let packed = scratch.pack(symbols.fields());
-            let mut body = Vec::with_capacity(prefix.len() + packed.len() + self.bytes.len());
-            [&prefix, packed, &self.bytes[PREFIX..]]
+            let compressed = scratch.compress(symbols.fields());
+            let mut body = Vec::with_capacity(prefix.len() + compressed.len() + self.bytes.len());
+            [&prefix, compressed, &self.bytes[PREFIX..]]
                 .into_iter()
                 .for_each(|part| body.extend_from_slice(part));
-            scratch.symbols = Some(symbols.emptied());
+            scratch.symbols = Some(symbols.cleared());
             return Bytes::from(body);
         }
         let start = PREFIX - prefix.len();
@@ -140,44 +146,52 @@ impl Request {
     }
 
     /// Compresses and appends `scratch.plain`.
-    pub(super) fn add_plain(&mut self, scratch: &mut Scratch) {
-        let plain = std::mem::take(&mut scratch.plain);
-        self.bytes.extend_from_slice(scratch.pack(&plain));
-        self.series_len += plain.len();
-        scratch.plain = plain;
+    pub(super) fn compress_and_append(&mut self, scratch: &mut Scratch) {
+        let uncompressed = std::mem::take(&mut scratch.uncompressed);
+        self.bytes.extend_from_slice(scratch.compress(&uncompressed));
+        self.series_len += uncompressed.len();
+        scratch.uncompressed = uncompressed;
     }
 }
 
 /// Encodes a 1.0 request with the metadata of `families`.
 pub(crate) fn metadata_request(families: &[Arc<Metadata>], scratch: &mut Scratch) -> Bytes {
-    scratch.plain.clear();
-    families.iter().for_each(|family| wire::put_metadata(&mut scratch.plain, family));
+    scratch.uncompressed.clear();
+    families.iter().for_each(|family| wire::put_metadata(&mut scratch.uncompressed, family));
     let mut request = Request::new(Message::V1, 0, scratch);
-    request.add_plain(scratch);
+    request.compress_and_append(scratch);
     request.finish(scratch)
 }
 
 impl Default for Scratch {
     fn default() -> Self {
-        let [labels, exemplar, plain, packed] = [(); 4].map(|()| Vec::new());
-        Self { labels, exemplar, plain, packed, symbols: None, snappy: snap::raw::Encoder::new(), zstd: None }
+        let [labels, exemplar, uncompressed, compressed] = [(); 4].map(|()| Vec::new());
+        Self {
+            labels,
+            exemplar,
+            uncompressed,
+            compressed,
+            symbols: None,
+            snappy: snap::raw::Encoder::new(),
+            zstd: None,
+        }
     }
 }
 
 impl Scratch {
-    /// Compresses `plain` and omits snappy's length prefix.
-    fn pack(&mut self, plain: &[u8]) -> &[u8] {
-        if plain.is_empty() {
+    /// Compresses `uncompressed` and omits snappy's length prefix.
+    fn compress(&mut self, uncompressed: &[u8]) -> &[u8] {
+        if uncompressed.is_empty() {
             return &[];
         }
-        self.packed.resize(self.packed.len().max(snap::raw::max_compress_len(plain.len())), 0);
+        self.compressed.resize(self.compressed.len().max(snap::raw::max_compress_len(uncompressed.len())), 0);
         // Compression fails only if the buffer is too small or the input exceeds 4 GiB. Neither is possible
         // here.
-        let Ok(len) = self.snappy.compress(plain, &mut self.packed) else {
+        let Ok(len) = self.snappy.compress(uncompressed, &mut self.compressed) else {
             debug_assert!(false, "the buffer is sized with `max_compress_len`");
             return &[];
         };
-        &self.packed[wire::varint_len(plain.len() as u64)..len]
+        &self.compressed[wire::varint_len(uncompressed.len() as u64)..len]
     }
 
     /// Recompresses a snappy body with zstd. Decompressing it first costs a third as much as the compression.
@@ -186,22 +200,22 @@ impl Scratch {
     /// Fails if zstd cannot allocate memory.
     pub fn to_zstd(&mut self, body: &[u8]) -> std::io::Result<Bytes> {
         let len = snap::raw::decompress_len(body).map_err(std::io::Error::other)?;
-        self.plain.resize(len, 0);
-        snap::raw::Decoder::new().decompress(body, &mut self.plain).map_err(std::io::Error::other)?;
+        self.uncompressed.resize(len, 0);
+        snap::raw::Decoder::new().decompress(body, &mut self.uncompressed).map_err(std::io::Error::other)?;
         let zstd = match &mut self.zstd {
             Some(zstd) => zstd,
             none => none.insert(zstd::bulk::Compressor::new(ZSTD_LEVEL)?),
         };
-        let packed = zstd.compress(&self.plain)?;
+        let compressed = zstd.compress(&self.uncompressed)?;
         self.shrink();
-        Ok(Bytes::from(packed))
+        Ok(Bytes::from(compressed))
     }
 
     /// Frees buffers that grew for an unusually large piece.
     pub(super) fn shrink(&mut self) {
-        const KEEP: usize = 1 << 20;
-        for buffer in [&mut self.plain, &mut self.packed] {
-            if buffer.capacity() > KEEP {
+        const MAX_RETAINED_BYTES: usize = 1 << 20;
+        for buffer in [&mut self.uncompressed, &mut self.compressed] {
+            if buffer.capacity() > MAX_RETAINED_BYTES {
                 *buffer = Vec::new();
             }
         }

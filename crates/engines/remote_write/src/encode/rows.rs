@@ -4,14 +4,14 @@ use std::ops::Range;
 
 use model::{CUSTOM_BUCKETS_SCHEMA, Exemplar, Histogram, SeriesRef};
 
-use super::request::{Counted, Scratch};
-use super::symbols::Symbols;
+use super::request::{RowCounts, Scratch};
+use super::symbols::SymbolTable;
 use super::wire::{self, v2};
-use super::{Encoder, Message, Part};
+use super::{ChunkView, Encoder, Message};
 
 /// The parts of the rows to encode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum EncodeScope {
     /// Everything.
     All,
     /// Only histograms and exemplars, because a template encodes the samples.
@@ -41,43 +41,43 @@ impl Encoder {
     /// first row that was not encoded, and the counts.
     pub(super) fn encode_rows(
         &self,
-        part: &Part<'_>,
+        part: &ChunkView<'_>,
         rows: Range<usize>,
-        wanted: Wanted,
+        scope: EncodeScope,
         max_bytes: usize,
         scratch: &mut Scratch,
-        mut symbols: Option<&mut Symbols>,
-    ) -> (usize, Counted) {
-        scratch.plain.clear();
-        let mut counted = Counted::default();
-        let mut done = rows.start;
+        mut symbols: Option<&mut SymbolTable>,
+    ) -> (usize, RowCounts) {
+        scratch.uncompressed.clear();
+        let mut counts = RowCounts::default();
+        let mut next_row = rows.start;
         let before = symbols.as_ref().map_or(0, |symbols| symbols.fields().len());
         for row in rows {
             let strings = symbols.as_ref().map_or(0, |symbols| symbols.fields().len() - before);
-            if scratch.plain.len() + strings >= max_bytes {
+            if scratch.uncompressed.len() + strings >= max_bytes {
                 break;
             }
-            done = row + 1;
-            if wanted == Wanted::All || part.extras.has(row) {
+            next_row = row + 1;
+            if scope == EncodeScope::All || part.extras.has_details(row) {
                 self.encode_row(
                     &part.row(row, self.content.exemplars),
-                    wanted,
+                    scope,
                     scratch,
                     symbols.as_deref_mut(),
-                    &mut counted,
+                    &mut counts,
                 );
             }
         }
-        (done, counted)
+        (next_row, counts)
     }
 
     fn encode_row(
         &self,
         row: &Row<'_>,
-        wanted: Wanted,
+        scope: EncodeScope,
         scratch: &mut Scratch,
-        symbols: Option<&mut Symbols>,
-        counted: &mut Counted,
+        symbols: Option<&mut SymbolTable>,
+        counts: &mut RowCounts,
     ) {
         scratch.labels.clear();
         match symbols {
@@ -86,26 +86,26 @@ impl Encoder {
                     .outgoing
                     .labels(row.series, |name, value| wire::put_label(&mut scratch.labels, name, value))
                 {
-                    return self.count_dropped(row, wanted, counted);
+                    return self.count_dropped(row, scope, counts);
                 }
-                let point = self.point(row, wanted, counted);
+                let point = self.point(row, scope, counts);
                 if point.is_none() && row.histogram.is_some() && row.timestamp >= row.oldest {
                     // Receivers reject exemplars of a series that they have not received.
-                    counted.dropped.exemplars += row.exemplars.len();
+                    counts.dropped.exemplars += row.exemplars.len();
                     return;
                 }
-                row.put_v1(point, scratch, counted);
+                row.put_v1(point, scratch, counts);
             }
             Some(symbols) => {
                 let mark = symbols.mark();
                 let put = |name: &str, value: &str| put_refs(&mut scratch.labels, symbols, [name, value]);
                 if !self.outgoing.labels(row.series, put) {
-                    return self.count_dropped(row, wanted, counted);
+                    return self.count_dropped(row, scope, counts);
                 }
-                match self.point(row, wanted, counted) {
-                    point @ Some(_) => row.put_v2(point, scratch, symbols, counted),
-                    None if row.exemplars_only && row.young().next().is_some() => {
-                        row.put_v2(None, scratch, symbols, counted);
+                match self.point(row, scope, counts) {
+                    point @ Some(_) => row.put_v2(point, scratch, symbols, counts),
+                    None if row.exemplars_only && row.recent_exemplars().next().is_some() => {
+                        row.put_v2(None, scratch, symbols, counts);
                     }
                     None => symbols.rewind(mark),
                 }
@@ -113,52 +113,53 @@ impl Encoder {
         }
     }
 
-    fn count_dropped(&self, row: &Row<'_>, wanted: Wanted, counted: &mut Counted) {
+    fn count_dropped(&self, row: &Row<'_>, scope: EncodeScope, counts: &mut RowCounts) {
         let is_histogram = row.histogram.is_some();
-        counted.dropped.samples += usize::from(!is_histogram && !row.exemplars_only && wanted == Wanted::All);
-        counted.dropped.histograms += usize::from(is_histogram && self.content.native_histograms);
-        counted.dropped.exemplars += row.exemplars.len();
+        counts.dropped.samples +=
+            usize::from(!is_histogram && !row.exemplars_only && scope == EncodeScope::All);
+        counts.dropped.histograms += usize::from(is_histogram && self.content.native_histograms);
+        counts.dropped.exemplars += row.exemplars.len();
     }
 
     /// Returns the row's point if it is to be sent, and updates the counts.
-    fn point<'a>(&self, row: &Row<'a>, wanted: Wanted, counted: &mut Counted) -> Option<Point<'a>> {
+    fn point<'a>(&self, row: &Row<'a>, scope: EncodeScope, counts: &mut RowCounts) -> Option<Point<'a>> {
         let is_old = row.timestamp < row.oldest;
         let point = match row.histogram {
-            None if wanted == Wanted::Details => return None,
+            None if scope == EncodeScope::Details => return None,
             None if row.exemplars_only => {
-                counted.latest = counted.latest.max(row.timestamp);
+                counts.latest = counts.latest.max(row.timestamp);
                 return None;
             }
             Some(_) if !self.content.native_histograms => return None,
             // Receivers of 1.0 reject whole requests that contain custom buckets, so these histograms are
             // omitted, as in Prometheus.
             Some(histogram) if histogram.schema == CUSTOM_BUCKETS_SCHEMA && self.message == Message::V1 => {
-                counted.unsupported += 1;
+                counts.unsupported += 1;
                 return None;
             }
             None if is_old => {
-                counted.too_old.samples += 1;
+                counts.too_old.samples += 1;
                 return None;
             }
             Some(_) if is_old => {
-                counted.too_old.histograms += 1;
+                counts.too_old.histograms += 1;
                 return None;
             }
             None => {
-                counted.sent.samples += 1;
+                counts.sent.samples += 1;
                 Point::Sample
             }
             Some(histogram) => {
-                counted.sent.histograms += 1;
+                counts.sent.histograms += 1;
                 Point::Histogram(histogram)
             }
         };
-        counted.latest = counted.latest.max(row.timestamp);
+        counts.latest = counts.latest.max(row.timestamp);
         Some(point)
     }
 }
 
-impl<'a> Part<'a> {
+impl<'a> ChunkView<'a> {
     fn row(&self, row: usize, exemplars: bool) -> Row<'a> {
         Row {
             series: self.chunk.series(row),
@@ -176,8 +177,8 @@ impl<'a> Part<'a> {
 impl Row<'_> {
     /// Appends the series in `scratch.labels` with `point`. As in Prometheus, exemplars go into a separate
     /// series entry, which allows the sample to come from a template.
-    fn put_v1(&self, point: Option<Point<'_>>, scratch: &mut Scratch, counted: &mut Counted) {
-        let Scratch { plain, labels, .. } = scratch;
+    fn put_v1(&self, point: Option<Point<'_>>, scratch: &mut Scratch, counts: &mut RowCounts) {
+        let Scratch { uncompressed: plain, labels, .. } = scratch;
         match point {
             None => {}
             Some(Point::Sample) => wire::put_series(plain, labels, self.value, self.timestamp),
@@ -187,9 +188,10 @@ impl Row<'_> {
                 });
             }
         }
-        if self.count_exemplars(counted) > 0 {
+        if self.count_exemplars(counts) > 0 {
             wire::put_series_with(plain, labels, |out| {
-                self.young().for_each(|exemplar| wire::put_exemplar_field(out, exemplar, self.timestamp));
+                self.recent_exemplars()
+                    .for_each(|exemplar| wire::put_exemplar_field(out, exemplar, self.timestamp));
             });
         }
     }
@@ -201,16 +203,16 @@ impl Row<'_> {
         &self,
         point: Option<Point<'_>>,
         scratch: &mut Scratch,
-        symbols: &mut Symbols,
-        counted: &mut Counted,
+        symbols: &mut SymbolTable,
+        counts: &mut RowCounts,
     ) {
-        let Scratch { plain, labels, exemplar: refs, .. } = scratch;
+        let Scratch { uncompressed: plain, labels, exemplar: refs, .. } = scratch;
         let metadata = self.series.metadata().map(|metadata| v2::MetadataRefs {
             kind: metadata.kind,
-            help: symbols.place(&metadata.help),
-            unit: symbols.place(&metadata.unit),
+            help: symbols.intern(&metadata.help),
+            unit: symbols.intern(&metadata.unit),
         });
-        self.count_exemplars(counted);
+        self.count_exemplars(counts);
         v2::put_series(plain, labels, metadata, |out| {
             match point {
                 None => {}
@@ -219,7 +221,7 @@ impl Row<'_> {
                     v2::put_histogram_field(out, histogram, self.timestamp, self.created)
                 }
             }
-            for exemplar in self.young() {
+            for exemplar in self.recent_exemplars() {
                 refs.clear();
                 exemplar.labels.iter().for_each(|(name, value)| put_refs(refs, symbols, [name, value]));
                 v2::put_exemplar_field(out, refs, exemplar, self.timestamp);
@@ -228,21 +230,21 @@ impl Row<'_> {
     }
 
     /// Returns the exemplars within the age limit.
-    fn young(&self) -> impl Iterator<Item = &Exemplar> {
-        let is_young = |exemplar: &&Exemplar| exemplar.timestamp.unwrap_or(self.timestamp) >= self.oldest;
-        self.exemplars.iter().map(|(_, exemplar)| exemplar).filter(is_young)
+    fn recent_exemplars(&self) -> impl Iterator<Item = &Exemplar> {
+        let is_recent = |exemplar: &&Exemplar| exemplar.timestamp.unwrap_or(self.timestamp) >= self.oldest;
+        self.exemplars.iter().map(|(_, exemplar)| exemplar).filter(is_recent)
     }
 
     /// Updates the exemplar counts and returns the number that is sent.
-    fn count_exemplars(&self, counted: &mut Counted) -> usize {
-        let young = self.young().count();
-        counted.sent.exemplars += young;
-        counted.too_old.exemplars += self.exemplars.len() - young;
-        young
+    fn count_exemplars(&self, counts: &mut RowCounts) -> usize {
+        let recent_exemplars = self.recent_exemplars().count();
+        counts.sent.exemplars += recent_exemplars;
+        counts.too_old.exemplars += self.exemplars.len() - recent_exemplars;
+        recent_exemplars
     }
 }
 
 /// Appends the symbol indices of `texts`.
-fn put_refs(out: &mut Vec<u8>, symbols: &mut Symbols, texts: [&str; 2]) {
-    texts.into_iter().for_each(|text| wire::put_varint(out, u64::from(symbols.place(text))));
+fn put_refs(out: &mut Vec<u8>, symbols: &mut SymbolTable, texts: [&str; 2]) {
+    texts.into_iter().for_each(|text| wire::put_varint(out, u64::from(symbols.intern(text))));
 }

@@ -8,13 +8,13 @@ use hashbrown::{DefaultHashBuilder, HashTable};
 use super::wire;
 
 /// Indices below this limit fit into the two bytes that templates reserve for them.
-pub(super) const MAX_TEMPLATE_PLACES: usize = 1 << 14;
+pub(super) const MAX_TEMPLATE_SYMBOLS: usize = 1 << 14;
 
 /// The maximum buffer capacity that a cleared table retains.
-const KEEP: usize = 1 << 18;
+const MAX_RETAINED_BYTES: usize = 1 << 18;
 
 /// A table of interned strings.
-pub(super) struct Symbols {
+pub(super) struct SymbolTable {
     /// `Request.symbols` fields.
     fields: Vec<u8>,
     table: HashTable<Entry>,
@@ -26,51 +26,52 @@ struct Entry {
     /// The offset of the string in `fields`.
     start: u32,
     len: u32,
-    place: u32,
+    index: u32,
 }
 
 /// A checkpoint to rewind to.
 #[derive(Clone, Copy)]
 pub(super) struct Mark {
     fields: usize,
-    places: usize,
+    count: usize,
 }
 
-impl Default for Symbols {
+impl Default for SymbolTable {
     /// Creates a table with the empty string at index 0, as the protocol requires.
     fn default() -> Self {
         let mut symbols =
             Self { fields: Vec::new(), table: HashTable::new(), hasher: DefaultHashBuilder::default() };
-        symbols.place("");
+        symbols.intern("");
         symbols
     }
 }
 
-impl Symbols {
+impl SymbolTable {
     /// Interns `text` and returns its index. The total size of the strings must stay below 4 GiB.
-    pub fn place(&mut self, text: &str) -> u32 {
+    pub fn intern(&mut self, text: &str) -> u32 {
         let Self { fields, table, hasher } = self;
         let hash = hasher.hash_one(text.as_bytes());
         if let Some(entry) =
             table.find(hash, |entry| entry.hash == hash && entry.text(fields) == text.as_bytes())
         {
-            return entry.place;
+            return entry.index;
         }
-        let place = table.len() as u32;
+        let intern = table.len() as u32;
         wire::put_symbol(fields, text);
-        let entry = Entry { hash, start: (fields.len() - text.len()) as u32, len: text.len() as u32, place };
+        let entry =
+            Entry { hash, start: (fields.len() - text.len()) as u32, len: text.len() as u32, index: intern };
         table.insert_unique(hash, entry, |entry| entry.hash);
-        place
+        intern
     }
 
     /// Clears the table and keeps its allocation, unless that is unusually large.
-    pub fn emptied(mut self) -> Self {
-        if self.fields.capacity() > KEEP {
+    pub fn cleared(mut self) -> Self {
+        if self.fields.capacity() > MAX_RETAINED_BYTES {
             return Self::default();
         }
         self.table.clear();
         self.fields.clear();
-        self.place("");
+        self.intern("");
         self
     }
 
@@ -86,13 +87,13 @@ impl Symbols {
 
     /// Returns a checkpoint of the current state.
     pub fn mark(&self) -> Mark {
-        Mark { fields: self.fields.len(), places: self.table.len() }
+        Mark { fields: self.fields.len(), count: self.table.len() }
     }
 
     /// Removes the strings added since `mark`.
     pub fn rewind(&mut self, mark: Mark) {
-        if self.table.len() > mark.places {
-            self.table.retain(|entry| (entry.place as usize) < mark.places);
+        if self.table.len() > mark.count {
+            self.table.retain(|entry| (entry.index as usize) < mark.count);
             self.fields.truncate(mark.fields);
         }
     }
@@ -111,41 +112,41 @@ mod tests {
 
     use super::*;
 
-    fn texts(symbols: &Symbols) -> Vec<String> {
+    fn texts(symbols: &SymbolTable) -> Vec<String> {
         Request::decode(symbols.fields()).unwrap().symbols
     }
 
     #[test]
     fn first_symbol_is_empty_and_symbols_are_unique() {
-        let mut symbols = Symbols::default();
+        let mut symbols = SymbolTable::default();
         let long = "x".repeat(300);
-        assert_eq!(["a", "", &long, "a", "b", &long].map(|text| symbols.place(text)), [1, 0, 2, 1, 3, 2]);
+        assert_eq!(["a", "", &long, "a", "b", &long].map(|text| symbols.intern(text)), [1, 0, 2, 1, 3, 2]);
         assert_eq!(texts(&symbols), ["", "a", &long, "b"]);
         assert_eq!(symbols.len(), 4);
     }
 
     #[test]
     fn cleared_table_restarts_indices() {
-        let mut symbols = Symbols::default();
-        symbols.place("a");
-        symbols.place(&"x".repeat(KEEP));
+        let mut symbols = SymbolTable::default();
+        symbols.intern("a");
+        symbols.intern(&"x".repeat(MAX_RETAINED_BYTES));
         for _ in 0..2 {
-            symbols = symbols.emptied();
-            assert_eq!((symbols.place("b"), texts(&symbols)), (1, vec![String::new(), "b".to_owned()]));
+            symbols = symbols.cleared();
+            assert_eq!((symbols.intern("b"), texts(&symbols)), (1, vec![String::new(), "b".to_owned()]));
         }
     }
 
     #[test]
     fn rewind_removes_symbols_added_since_mark() {
-        let mut symbols = Symbols::default();
-        symbols.place("a");
+        let mut symbols = SymbolTable::default();
+        symbols.intern("a");
         let mark = symbols.mark();
         for i in 0..1000 {
-            symbols.place(&format!("s{i}"));
+            symbols.intern(&format!("s{i}"));
         }
         symbols.rewind(mark);
         assert_eq!(texts(&symbols), ["", "a"]);
-        assert_eq!(["b", "a", "s5"].map(|text| symbols.place(text)), [2, 1, 3]);
+        assert_eq!(["b", "a", "s5"].map(|text| symbols.intern(text)), [2, 1, 3]);
         assert_eq!(texts(&symbols), ["", "a", "b", "s5"]);
     }
 }

@@ -19,7 +19,7 @@ pub struct Tally {
 impl Tally {
     /// Counts the contents of a batch.
     #[must_use]
-    pub fn of(batch: &Batch) -> Self {
+    pub fn from_batch(batch: &Batch) -> Self {
         let (histograms, exemplars) = batch
             .details
             .as_ref()
@@ -36,7 +36,7 @@ impl Tally {
 
     /// Subtracts `other`, saturating at zero.
     #[must_use]
-    pub fn without(self, other: Self) -> Self {
+    pub fn saturating_sub(self, other: Self) -> Self {
         Self {
             samples: self.samples.saturating_sub(other.samples),
             histograms: self.histograms.saturating_sub(other.histograms),
@@ -62,6 +62,6 @@ impl AddAssign for Tally {
 
 impl SubAssign for Tally {
     fn sub_assign(&mut self, other: Self) {
-        *self = self.without(other);
+        *self = self.saturating_sub(other);
     }
 }

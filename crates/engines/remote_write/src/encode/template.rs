@@ -18,45 +18,45 @@ use model::Chunk;
 
 use super::Message;
 use super::extras::Extras;
-use super::fill::{self, Constant, Place, SLACK};
-use super::outgoing::Outgoing;
-use super::snappy::{self, Block, NUMBER_BYTES, Opened};
-use super::symbols::Symbols;
-use super::text::{RowValue, Strings, Text, Unfit};
+use super::fill::{self, Constant, HoleEntry, SLACK};
+use super::outgoing::OutgoingLabels;
+use super::snappy::{self, Block, NUMBER_BYTES, OpenedRange};
+use super::symbols::SymbolTable;
+use super::text::{RowValue, Strings, TemplateText, TemplateTooLarge};
 use super::value::Hole;
 use super::wire;
 
 /// Where the timestamps of a template come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Stamps {
+pub(super) enum TimestampMode {
     /// All samples share one timestamp.
     Shared,
     /// Each sample has its own timestamp.
-    Own,
+    PerSample,
 }
 
 /// The values of a chunk's rows at two sends. A template treats the unchanged bytes as constant. A row
 /// without a previous value counts as changed.
 #[derive(Clone, Copy)]
-pub(super) struct Known<'a> {
-    pub before: &'a [f64],
-    pub now: &'a [f64],
+pub(super) struct ValueSnapshots<'a> {
+    pub previous: &'a [f64],
+    pub current: &'a [f64],
     /// Rows with histograms are left out; start times are part of the text.
     pub extras: Extras<'a>,
 }
 
-impl Known<'_> {
-    fn of(&self, row: usize) -> RowValue {
-        let bits = self.now[row].to_bits();
-        let before = self.before.get(row).map_or(!bits, |value| value.to_bits());
-        RowValue { hole: Hole::covering(bits, bits ^ before), bits, created: self.extras.created(row) }
+impl ValueSnapshots<'_> {
+    fn row_value(&self, row: usize) -> RowValue {
+        let bits = self.current[row].to_bits();
+        let previous = self.previous.get(row).map_or(!bits, |value| value.to_bits());
+        RowValue { hole: Hole::covering(bits, bits ^ previous), bits, created: self.extras.created(row) }
     }
 }
 
 /// The settings that all templates of an endpoint share.
 #[derive(Clone, Copy)]
-pub(super) struct Style<'a> {
-    pub outgoing: &'a Outgoing,
+pub(super) struct TemplateOptions<'a> {
+    pub outgoing: &'a OutgoingLabels,
     pub message: Message,
     /// The maximum number of rows per fragment.
     pub step: usize,
@@ -76,14 +76,14 @@ pub(super) struct Fragment {
     /// Snappy elements of the `timeseries` fields.
     block: Box<[u8]>,
     /// The uncompressed size.
-    plain_len: usize,
+    uncompressed_len: usize,
     /// For each sent row, the offset in the text from the previous value, or from the start for the first
     /// row.
     strides: Box<[u16]>,
     /// The sent rows, relative to the fragment. `None` if all rows are sent.
     rows: Option<Box<[u16]>>,
     /// The holes, ordered by position and row.
-    places: Box<[Place]>,
+    entries: Box<[HoleEntry]>,
     /// Rows whose values are in the text.
     constants: Box<[Constant]>,
     /// Where bytes of a shared timestamp are: (position, index).
@@ -96,16 +96,16 @@ pub(super) struct Fragment {
 
 /// The data to fill into a fragment.
 #[derive(Clone, Copy)]
-pub(super) struct Filling<'a> {
+pub(super) struct FillData<'a> {
     /// One per row, sent or not.
     pub values: &'a [f64],
-    /// Within [`wire::STAMP_RANGE`].
+    /// Within [`wire::TIMESTAMP_RANGE`].
     pub timestamp: i64,
-    /// One per row, all within [`wire::STAMP_RANGE`], if rows have their own.
+    /// One per row, all within [`wire::TIMESTAMP_RANGE`], if rows have their own.
     pub timestamps: Option<&'a [i64]>,
 }
 
-impl Filling<'_> {
+impl FillData<'_> {
     /// The latest timestamp.
     pub fn latest(&self) -> i64 {
         self.timestamps
@@ -127,16 +127,16 @@ struct Row {
 
 impl Row {
     /// Enlarges the row's hole, and appends the newly opened ranges to `opened`.
-    fn open(&mut self, hole: Hole, opened: &mut Vec<Opened>) {
+    fn open(&mut self, hole: Hole, opened: &mut Vec<OpenedRange>) {
         let before = std::mem::replace(&mut self.hole, hole);
-        let newly = |index: &usize| hole.is_open(*index) && !before.is_open(*index);
+        let is_newly_open = |index: &usize| hole.is_open(*index) && !before.is_open(*index);
         let bytes = self.bits.to_le_bytes();
         let mut index = 0;
-        while let Some(start) = (index..bytes.len()).find(newly) {
-            index = (start..bytes.len()).find(|index| !newly(index)).unwrap_or(bytes.len());
-            let mut was = [0; 8];
-            was[..index - start].copy_from_slice(&bytes[start..index]);
-            opened.push(Opened { range: self.at + start..self.at + index, bytes: was });
+        while let Some(start) = (index..bytes.len()).find(is_newly_open) {
+            index = (start..bytes.len()).find(|index| !is_newly_open(index)).unwrap_or(bytes.len());
+            let mut previous_bytes = [0; 8];
+            previous_bytes[..index - start].copy_from_slice(&bytes[start..index]);
+            opened.push(OpenedRange { range: self.at + start..self.at + index, bytes: previous_bytes });
         }
     }
 }
@@ -144,27 +144,32 @@ impl Row {
 impl Template {
     /// Builds the template of `chunk`. Returns `None` if the series are too long (64 KiB of labels each, or 1
     /// MiB in total) or have too many strings.
-    pub fn build(chunk: &Chunk, style: Style<'_>, stamps: Stamps, known: Known<'_>) -> Option<Self> {
-        let starts = (0..chunk.len()).step_by(style.step);
+    pub fn build(
+        chunk: &Chunk,
+        options: TemplateOptions<'_>,
+        timestamp_mode: TimestampMode,
+        snapshots: ValueSnapshots<'_>,
+    ) -> Option<Self> {
+        let starts = (0..chunk.len()).step_by(options.step);
         let fragments = starts.map(|start| {
-            let rows = start..chunk.len().min(start + style.step);
-            Fragment::build(chunk, rows, style, stamps, known).map(Arc::new)
+            let rows = start..chunk.len().min(start + options.step);
+            Fragment::build(chunk, rows, options, timestamp_mode, snapshots).map(Arc::new)
         });
         // Rows are below MAX_CHUNK_SERIES.
-        let histograms = known.extras.histograms().map(|(row, _)| row as u16).collect();
-        let created = known.extras.all_created().filter(|_| style.message == Message::V2);
+        let histograms = snapshots.extras.histograms().map(|(row, _)| row as u16).collect();
+        let created = snapshots.extras.all_created().filter(|_| options.message == Message::V2);
         let created = created.map(|(row, at)| (row as u16, at)).collect();
         Some(Self { fragments: fragments.collect::<Option<_>>()?, histograms, created })
     }
 
     /// Returns whether the template omits exactly the histogram rows of `extras` and has the same start
     /// times.
-    pub fn is_for(&self, extras: Extras<'_>, message: Message) -> bool {
+    pub fn matches(&self, extras: Extras<'_>, message: Message) -> bool {
         let (rows, created) = (extras.histograms(), extras.all_created());
         let histograms = rows.len() == self.histograms.len()
-            && rows.zip(&self.histograms).all(|((row, _), left_out)| row == usize::from(*left_out));
+            && rows.zip(&self.histograms).all(|((row, _), omitted)| row == usize::from(*omitted));
         let same =
-            |((row, at), mine): ((usize, i64), &(u16, i64))| (row, at) == (usize::from(mine.0), mine.1);
+            |((row, at), stored): ((usize, i64), &(u16, i64))| (row, at) == (usize::from(stored.0), stored.1);
         histograms
             && (message == Message::V1
                 || created.len() == self.created.len() && created.zip(&self.created).all(same))
@@ -176,28 +181,28 @@ impl Template {
     }
 
     /// Returns a copy of the template with the fragment at `index` replaced.
-    pub fn with(&self, index: usize, fragment: Fragment) -> Self {
+    pub fn with_fragment(&self, index: usize, fragment: Fragment) -> Self {
         let mut fragments = self.fragments.clone();
         fragments[index] = Arc::new(fragment);
         Self { fragments, histograms: self.histograms.clone(), created: self.created.clone() }
     }
 
     /// Returns the number of open bytes in a template that is rebuilt from these values.
-    pub fn open_bytes_with(&self, known: Known<'_>, step: usize) -> usize {
+    pub fn open_bytes_with(&self, snapshots: ValueSnapshots<'_>, step: usize) -> usize {
         let rows = self
             .fragments
             .iter()
             .enumerate()
             .flat_map(|(nth, fragment)| fragment.row_numbers().map(move |row| nth * step + row));
-        rows.map(|row| known.of(row).hole.len()).sum()
+        rows.map(|row| snapshots.row_value(row).hole.len()).sum()
     }
 
     /// Returns the number of value bytes that each send fills in.
     pub fn open_bytes(&self) -> usize {
         self.fragments
             .iter()
-            .flat_map(|fragment| &fragment.places)
-            .filter_map(|place| place.hole())
+            .flat_map(|fragment| &fragment.entries)
+            .filter_map(|entry| entry.hole())
             .map(Hole::len)
             .sum()
     }
@@ -220,78 +225,87 @@ impl Fragment {
     fn build(
         chunk: &Chunk,
         rows: Range<usize>,
-        style: Style<'_>,
-        stamps: Stamps,
-        known: Known<'_>,
+        options: TemplateOptions<'_>,
+        stamps: TimestampMode,
+        snapshots: ValueSnapshots<'_>,
     ) -> Option<Self> {
-        let mut text = Text::new(chunk, style.outgoing, style.message, stamps);
-        let mut sent = Vec::new();
-        let (all, start) = (rows.len(), rows.start);
-        for row in rows.filter(|row| known.extras.histogram(*row).is_none()) {
-            let value = known.of(row);
+        let mut text = TemplateText::new(chunk, options.outgoing, options.message, stamps);
+        let mut sent_rows = Vec::new();
+        let (row_count, start) = (rows.len(), rows.start);
+        for row in rows.filter(|row| snapshots.extras.histogram(*row).is_none()) {
+            let value = snapshots.row_value(row);
             match text.push(chunk.series(row), value) {
-                Ok(Some(at)) => {
-                    sent.push(Row { number: (row - start) as u16, at, hole: value.hole, bits: value.bits })
-                } // below MAX_CHUNK_SERIES
+                Ok(Some(at)) => sent_rows.push(Row {
+                    number: (row - start) as u16,
+                    at,
+                    hole: value.hole,
+                    bits: value.bits,
+                }), // below MAX_CHUNK_SERIES
                 Ok(None) => {}
-                Err(Unfit) => return None,
+                Err(TemplateTooLarge) => return None,
             }
         }
         let (text, strings) = text.finish();
-        Self::assemble(&snappy::compress(&text), text.len(), &sent, all, Arc::new(strings.shrink()))
+        Self::assemble(
+            &snappy::compress(&text),
+            text.len(),
+            &sent_rows,
+            row_count,
+            Arc::new(strings.shrink()),
+        )
     }
 
-    /// Builds a fragment from a compressed text that contains the `sent` rows, out of `all` rows.
+    /// Builds a fragment from a compressed text that contains the `sent_rows` rows, out of `row_count` rows.
     fn assemble(
         block: &Block,
-        plain_len: usize,
-        sent: &[Row],
-        all: usize,
+        uncompressed_len: usize,
+        sent_rows: &[Row],
+        row_count: usize,
         strings: Arc<Strings>,
     ) -> Option<Self> {
         let mut before = 0;
         let strides =
-            sent.iter().map(|row| u16::try_from(row.at - std::mem::replace(&mut before, row.at)).ok());
-        let mut places = Vec::new();
+            sent_rows.iter().map(|row| u16::try_from(row.at - std::mem::replace(&mut before, row.at)).ok());
+        let mut entries = Vec::new();
         let mut constants = Vec::<Constant>::new();
         let mut end = 0;
         let mut holes = block.holes.iter();
-        let mut gap = |places: &mut Vec<Place>| {
+        let mut gap = |entries: &mut Vec<HoleEntry>| {
             let mut gap = holes.next()?.0 - end;
             end += gap;
             while gap > usize::from(u16::MAX) {
-                places.push(Place::bridge(u16::MAX));
+                entries.push(HoleEntry::bridge(u16::MAX));
                 gap -= usize::from(u16::MAX);
             }
             Some(gap as u16)
         };
         let own_stamps = block.stamps.is_empty();
-        for row in sent {
+        for row in sent_rows {
             if !row.hole.is_none() {
-                let gap = gap(&mut places)?;
-                places.push(Place::of_value(gap, row.number, row.hole, row.bits));
+                let gap = gap(&mut entries)?;
+                entries.push(HoleEntry::for_value(gap, row.number, row.hole, row.bits));
             } else if !constants.last_mut().is_some_and(|constant| constant.extend(row.number, row.bits)) {
                 constants.push(Constant::new(row.number, row.bits));
             }
             if own_stamps {
-                let gap = gap(&mut places)?;
-                places.push(Place::of_stamp(gap, row.number));
+                let gap = gap(&mut entries)?;
+                entries.push(HoleEntry::for_timestamp(gap, row.number));
             }
         }
         let mut last = 0;
         let numbers = block
             .numbers
             .iter()
-            .map(|&(at, of)| Some((u16::try_from(at - std::mem::replace(&mut last, at)).ok()?, of)));
+            .map(|&(at, id)| Some((u16::try_from(at - std::mem::replace(&mut last, at)).ok()?, id)));
         Some(Self {
             numbers: boxed(&numbers.collect::<Option<Vec<_>>>()?),
             strings,
             strides: boxed(&strides.collect::<Option<Vec<_>>>()?),
-            rows: (sent.len() < all).then(|| sent.iter().map(|row| row.number).collect()),
-            places: boxed(&places),
+            rows: (sent_rows.len() < row_count).then(|| sent_rows.iter().map(|row| row.number).collect()),
+            entries: boxed(&entries),
             constants: boxed(&constants),
             stamps: block.stamps.iter().map(|&(at, index)| (at as u32, index)).collect(),
-            plain_len,
+            uncompressed_len,
             block: boxed(&block.elements),
         })
     }
@@ -302,8 +316,8 @@ impl Fragment {
     }
 
     /// Returns the uncompressed size.
-    pub fn plain_len(&self) -> usize {
-        self.plain_len
+    pub fn uncompressed_len(&self) -> usize {
+        self.uncompressed_len
     }
 
     /// Returns upper bounds for the number and size of the strings that the fragment adds to a symbol table.
@@ -311,26 +325,26 @@ impl Fragment {
         (self.strings.len(), self.strings.bytes)
     }
 
-    /// Appends the elements, filled in from `filling`. Returns false and appends nothing if a value differs
+    /// Appends the elements, filled in from `fill_data`. Returns false and appends nothing if a value differs
     /// from the template's fixed bytes.
     pub fn put(
         &self,
         out: &mut Vec<u8>,
-        filling: &Filling<'_>,
-        strings: Option<(&Chunk, &mut Symbols)>,
+        fill_data: &FillData<'_>,
+        strings: Option<(&Chunk, &mut SymbolTable)>,
     ) -> bool {
-        if !fill::are_constant(&self.constants, filling.values) {
+        if !fill::are_constant(&self.constants, fill_data.values) {
             return false;
         }
         let start = out.len();
         out.extend_from_slice(&self.block);
         out.extend_from_slice(&[0; SLACK]);
         let block = &mut out[start..];
-        let stamp = wire::stamp(filling.timestamp);
+        let stamp = wire::timestamp_varint(fill_data.timestamp);
         for &(at, index) in &self.stamps {
             block[at as usize] = stamp[usize::from(index)];
         }
-        let fits = fill::fill(block, &self.places, filling.values, filling.timestamps);
+        let fits = fill::fill(block, &self.entries, fill_data.values, fill_data.timestamps);
         if let (true, Some((chunk, symbols))) = (fits, strings) {
             self.fill_numbers(block, chunk, symbols);
         }
@@ -339,49 +353,49 @@ impl Fragment {
     }
 
     /// Writes each symbol index as a two-byte varint. Protobuf allows overlong varints.
-    fn fill_numbers(&self, block: &mut [u8], chunk: &Chunk, symbols: &mut Symbols) {
-        let places: Vec<[u8; NUMBER_BYTES]> = self
+    fn fill_numbers(&self, block: &mut [u8], chunk: &Chunk, symbols: &mut SymbolTable) {
+        let indices: Vec<[u8; NUMBER_BYTES]> = self
             .strings
             .texts(chunk)
             .map(|text| {
-                let place = symbols.place(text);
-                [place as u8 | 0x80, (place >> 7) as u8]
+                let index = symbols.intern(text);
+                [index as u8 | 0x80, (index >> 7) as u8]
             })
             .collect();
         let mut at = 0;
-        for &(gap, of) in &self.numbers {
+        for &(gap, id) in &self.numbers {
             at += usize::from(gap);
-            block[at..at + NUMBER_BYTES].copy_from_slice(&places[usize::from(of)]);
+            block[at..at + NUMBER_BYTES].copy_from_slice(&indices[usize::from(id)]);
         }
     }
 
     /// Returns the rows, relative to the fragment, whose values differ from the template's fixed bytes.
-    pub fn contradicting<'a>(&'a self, values: &'a [f64]) -> impl Iterator<Item = usize> + 'a {
+    pub fn conflicting_rows<'a>(&'a self, values: &'a [f64]) -> impl Iterator<Item = usize> + 'a {
         let constants = self.constants.iter().flat_map(move |constant| {
             let bits = constant.bits();
             constant.rows().filter(move |&row| values[row].to_bits() != bits)
         });
-        let places = self.places.iter().map(|place| (usize::from(place.row), place));
-        constants.chain(places.filter(|(row, place)| place.contradicts(values[*row])).map(|(row, _)| row))
+        let entries = self.entries.iter().map(|entry| (usize::from(entry.row), entry));
+        constants.chain(entries.filter(|(row, entry)| entry.conflicts_with(values[*row])).map(|(row, _)| row))
     }
 
     /// Returns the fragment with holes for the bytes in which `values` differ. `values` covers all rows, sent
     /// or not.
     pub fn widened(&self, values: &[f64]) -> Option<Self> {
-        let mut rows = self.sent();
+        let mut rows = self.sent_rows();
         let mut opened = Vec::new();
         for row in &mut rows {
             let bits = values[usize::from(row.number)].to_bits();
             let difference = (bits ^ row.bits) & row.hole.fixed();
             if difference != 0 {
-                let hole = Hole::covering(bits, difference).with(row.hole);
+                let hole = Hole::covering(bits, difference).union(row.hole);
                 row.open(hole, &mut opened);
                 row.bits = bits;
             }
         }
         Self::assemble(
             &snappy::open(&self.to_block(), &opened),
-            self.plain_len,
+            self.uncompressed_len,
             &rows,
             values.len(),
             self.strings.clone(),
@@ -394,16 +408,16 @@ impl Fragment {
     }
 
     /// Reconstructs the sent rows with the fixed bytes of their values.
-    fn sent(&self) -> Vec<Row> {
+    fn sent_rows(&self) -> Vec<Row> {
         let mut constants =
             self.constants.iter().flat_map(|constant| constant.rows().map(|_| constant.bits()));
-        let mut places = self.places.iter().filter_map(|place| Some((place, place.hole()?))).peekable();
+        let mut entries = self.entries.iter().filter_map(|entry| Some((entry, entry.hole()?))).peekable();
         let mut at = 0;
         let rows = self.strides.iter().zip(self.row_numbers()).map(|(&stride, number)| {
             at += usize::from(stride);
             let number = number as u16;
-            let (hole, bits) = match places.next_if(|(place, _)| place.row == number) {
-                Some((place, hole)) => (hole, place.fixed_bits()),
+            let (hole, bits) = match entries.next_if(|(entry, _)| entry.row == number) {
+                Some((entry, hole)) => (hole, entry.fixed_bits()),
                 None => (Hole::NONE, constants.next().unwrap_or_default()),
             };
             Row { number, at, hole, bits }
@@ -413,9 +427,9 @@ impl Fragment {
 
     fn to_block(&self) -> Block {
         let mut at = 0;
-        let holes = self.places.iter().map(|place| {
-            at += place.gap();
-            (at, place.len())
+        let holes = self.entries.iter().map(|entry| {
+            at += entry.gap();
+            (at, entry.len())
         });
         Block {
             elements: self.block.to_vec(),
@@ -424,9 +438,9 @@ impl Fragment {
             numbers: self
                 .numbers
                 .iter()
-                .scan(0, |at, &(gap, of)| {
+                .scan(0, |at, &(gap, id)| {
                     *at += usize::from(gap);
-                    Some((*at, of))
+                    Some((*at, id))
                 })
                 .collect(),
         }
@@ -434,7 +448,8 @@ impl Fragment {
 
     fn heap_bytes(&self) -> usize {
         let rows = self.rows.as_ref().map_or(0, |rows| size_of_val(&**rows));
-        let values = size_of_val(&*self.places) + size_of_val(&*self.constants) + size_of_val(&*self.strides);
+        let values =
+            size_of_val(&*self.entries) + size_of_val(&*self.constants) + size_of_val(&*self.strides);
         let strings = size_of_val(&*self.numbers) + self.strings.heap_bytes();
         self.block.len() + values + size_of_val(&*self.stamps) + rows + strings
     }

@@ -5,12 +5,12 @@ use hashbrown::HashMap;
 use model::{Chunk, SeriesRef};
 
 use super::Message;
-use super::outgoing::Outgoing;
+use super::outgoing::OutgoingLabels;
 use super::snappy::{NUMBER_BYTES, Symbol};
-use super::symbols::MAX_TEMPLATE_PLACES;
-use super::template::Stamps;
+use super::symbols::MAX_TEMPLATE_SYMBOLS;
+use super::template::TimestampMode;
 use super::value::Hole;
-use super::wire::{self, STAMP, v2};
+use super::wire::{self, TIMESTAMP_LEN, v2};
 
 /// The maximum text size for a template, which allows 2 KiB for each of 512 series. Compression needs sixteen
 /// times the text's size. Longer labels are rare, and a template would barely shrink them.
@@ -27,24 +27,24 @@ pub(super) struct RowValue {
 
 /// A text that can have no template: it is too long, or has too many strings.
 #[derive(Debug)]
-pub(super) struct Unfit;
+pub(super) struct TemplateTooLarge;
 
 /// The text of a template under construction.
-pub(super) struct Text<'a> {
-    outgoing: &'a Outgoing,
-    stamps: Stamps,
+pub(super) struct TemplateText<'a> {
+    outgoing: &'a OutgoingLabels,
+    timestamp_mode: TimestampMode,
     symbols: Vec<Symbol>,
-    names: Names<'a>,
+    label_encoding: LabelEncoding<'a>,
 }
 
-enum Names<'a> {
+enum LabelEncoding<'a> {
     /// Labels in full; the buffer is for one series.
     Labels(Vec<u8>),
-    Places(Places<'a>),
+    StringRefs(StringRefs<'a>),
 }
 
 /// The strings of a version 2 text, numbered in order of first use.
-struct Places<'a> {
+struct StringRefs<'a> {
     chunk: &'a Chunk,
     in_chunk: HashMap<&'a str, u16>,
     numbers: HashMap<Box<str>, u16>,
@@ -56,71 +56,82 @@ struct Places<'a> {
 /// The strings of a template. They reference the chunk where possible, and are owned otherwise.
 #[derive(Clone, Default)]
 pub(super) struct Strings {
-    sources: Vec<Source>,
-    own: Vec<Box<str>>,
+    sources: Vec<StringSource>,
+    owned: Vec<Box<str>>,
     /// An upper bound of their size in a request's symbol table.
     pub bytes: usize,
 }
 
 #[derive(Clone, Copy)]
-enum Source {
+enum StringSource {
     Symbol(u16),
     Help(u16),
     Unit(u16),
-    Own(u16),
+    Owned(u16),
 }
 
-impl<'a> Text<'a> {
-    pub fn new(chunk: &'a Chunk, outgoing: &'a Outgoing, message: Message, stamps: Stamps) -> Self {
-        let names = match message {
-            Message::V1 => Names::Labels(Vec::new()),
-            Message::V2 => Names::Places(Places::new(chunk)),
+impl<'a> TemplateText<'a> {
+    pub fn new(
+        chunk: &'a Chunk,
+        outgoing: &'a OutgoingLabels,
+        message: Message,
+        timestamp_mode: TimestampMode,
+    ) -> Self {
+        let label_encoding = match message {
+            Message::V1 => LabelEncoding::Labels(Vec::new()),
+            Message::V2 => LabelEncoding::StringRefs(StringRefs::new(chunk)),
         };
-        Self { outgoing, stamps, symbols: Vec::new(), names }
+        Self { outgoing, timestamp_mode, symbols: Vec::new(), label_encoding }
     }
 
     /// Appends a series. Returns the offset of its value, or `None` if the series is dropped.
-    pub fn push(&mut self, series: SeriesRef<'a>, value: RowValue) -> Result<Option<usize>, Unfit> {
-        let start = v2::start(value.created.filter(|_| matches!(self.names, Names::Places(_))));
-        let sample = wire::SAMPLE_FIXED + STAMP + start.map_or(0, |start| 1 + wire::varint_len(start as u64));
-        let at = match &mut self.names {
-            Names::Labels(labels) => {
+    pub fn push(
+        &mut self,
+        series: SeriesRef<'a>,
+        value: RowValue,
+    ) -> Result<Option<usize>, TemplateTooLarge> {
+        let start =
+            v2::start(value.created.filter(|_| matches!(self.label_encoding, LabelEncoding::StringRefs(_))));
+        let sample =
+            wire::SAMPLE_FIXED + TIMESTAMP_LEN + start.map_or(0, |start| 1 + wire::varint_len(start as u64));
+        let at = match &mut self.label_encoding {
+            LabelEncoding::Labels(labels) => {
                 labels.clear();
                 if !self.outgoing.labels(series, |name, value| wire::put_label(labels, name, value)) {
                     return Ok(None);
                 }
                 put_head(&mut self.symbols, wire::SERIES, labels.len() + 2 + sample);
                 put_bytes(&mut self.symbols, labels);
-                put_sample(&mut self.symbols, sample, self.stamps, value, start)
+                put_sample(&mut self.symbols, sample, self.timestamp_mode, value, start)
             }
-            Names::Places(places) => {
-                if !places.read(self.outgoing, series)? {
+            LabelEncoding::StringRefs(string_refs) => {
+                if !string_refs.read(self.outgoing, series)? {
                     return Ok(None);
                 }
-                let metadata = places.metadata(series)?;
-                let refs = NUMBER_BYTES * places.refs.len();
+                let metadata = string_refs.metadata(series)?;
+                let refs = NUMBER_BYTES * string_refs.refs.len();
                 let head = 1 + wire::varint_len(refs as u64);
                 put_head(&mut self.symbols, v2::SERIES, head + refs + 2 + sample + metadata.len());
                 put_head(&mut self.symbols, v2::REFS, refs);
-                places.refs.iter().for_each(|&number| self.symbols.extend(Symbol::number(number)));
-                let at = put_sample(&mut self.symbols, sample, self.stamps, value, start);
+                string_refs.refs.iter().for_each(|&number| self.symbols.extend(Symbol::number(number)));
+                let at = put_sample(&mut self.symbols, sample, self.timestamp_mode, value, start);
                 self.symbols.extend(metadata);
                 at
             }
         };
-        if self.symbols.len() > MAX_TEXT { Err(Unfit) } else { Ok(Some(at)) }
+        if self.symbols.len() > MAX_TEXT { Err(TemplateTooLarge) } else { Ok(Some(at)) }
     }
 
     /// The text, and the strings that its numbers stand for.
     pub fn finish(self) -> (Vec<Symbol>, Strings) {
-        match self.names {
-            Names::Labels(_) => (self.symbols, Strings::default()),
-            Names::Places(places) => (self.symbols, places.strings),
+        match self.label_encoding {
+            LabelEncoding::Labels(_) => (self.symbols, Strings::default()),
+            LabelEncoding::StringRefs(string_refs) => (self.symbols, string_refs.strings),
         }
     }
 }
 
-impl<'a> Places<'a> {
+impl<'a> StringRefs<'a> {
     fn new(chunk: &'a Chunk) -> Self {
         let symbols = 0..chunk.symbol_count() as u16; // a chunk has at most 65 535
         let in_chunk = symbols.map(|symbol| (chunk.symbol(symbol), symbol)).collect();
@@ -128,33 +139,33 @@ impl<'a> Places<'a> {
     }
 
     /// Reads the labels of a series into `refs`; false if it is not sent.
-    fn read(&mut self, outgoing: &Outgoing, series: SeriesRef<'_>) -> Result<bool, Unfit> {
+    fn read(&mut self, outgoing: &OutgoingLabels, series: SeriesRef<'_>) -> Result<bool, TemplateTooLarge> {
         let mut refs = std::mem::take(&mut self.refs);
         refs.clear();
         let sent = outgoing.labels(series, |name, value| {
             for text in [name, value] {
-                let source = self.in_chunk.get(text).map(|&symbol| Source::Symbol(symbol));
+                let source = self.in_chunk.get(text).map(|&symbol| StringSource::Symbol(symbol));
                 refs.push(self.number(text, source));
             }
         });
         self.refs = refs;
-        if self.numbers.len() < MAX_TEMPLATE_PLACES { Ok(sent) } else { Err(Unfit) }
+        if self.numbers.len() < MAX_TEMPLATE_SYMBOLS { Ok(sent) } else { Err(TemplateTooLarge) }
     }
 
     /// Encodes the metadata of the series' family.
-    fn metadata(&mut self, series: SeriesRef<'_>) -> Result<Vec<Symbol>, Unfit> {
+    fn metadata(&mut self, series: SeriesRef<'_>) -> Result<Vec<Symbol>, TemplateTooLarge> {
         let Some(metadata) = series.metadata() else { return Ok(Vec::new()) };
         let family = self
             .chunk
             .families()
             .iter()
             .position(|family| std::sync::Arc::ptr_eq(family, metadata))
-            .ok_or(Unfit)? as u16;
+            .ok_or(TemplateTooLarge)? as u16;
         let mut content = Vec::new();
         put_bytes(&mut content, &[v2::TYPE, v2::type_number(metadata.kind)]);
         for (key, text, source) in [
-            (v2::HELP, &metadata.help, Source::Help(family)),
-            (v2::UNIT, &metadata.unit, Source::Unit(family)),
+            (v2::HELP, &metadata.help, StringSource::Help(family)),
+            (v2::UNIT, &metadata.unit, StringSource::Unit(family)),
         ] {
             if !text.is_empty() {
                 content.push(Symbol::byte(key));
@@ -168,7 +179,7 @@ impl<'a> Places<'a> {
     }
 
     /// Returns the number of a string. A new string references `source`, or is copied if there is none.
-    fn number(&mut self, text: &str, source: Option<Source>) -> u16 {
+    fn number(&mut self, text: &str, source: Option<StringSource>) -> u16 {
         if let Some(&number) = self.numbers.get(text) {
             return number;
         }
@@ -181,10 +192,10 @@ impl<'a> Places<'a> {
 }
 
 impl Strings {
-    fn push(&mut self, text: &str, source: Option<Source>) {
+    fn push(&mut self, text: &str, source: Option<StringSource>) {
         let source = source.unwrap_or_else(|| {
-            self.own.push(text.into());
-            Source::Own((self.own.len() - 1) as u16)
+            self.owned.push(text.into());
+            StringSource::Owned((self.owned.len() - 1) as u16)
         });
         self.sources.push(source);
         self.bytes += 1 + wire::varint_len(text.len() as u64) + text.len();
@@ -193,10 +204,10 @@ impl Strings {
     /// Returns the strings in number order. `chunk` must be the chunk that they came from.
     pub fn texts<'a>(&'a self, chunk: &'a Chunk) -> impl ExactSizeIterator<Item = &'a str> {
         self.sources.iter().map(|source| match *source {
-            Source::Symbol(symbol) => chunk.symbol(symbol),
-            Source::Help(family) => &chunk.families()[usize::from(family)].help,
-            Source::Unit(family) => &chunk.families()[usize::from(family)].unit,
-            Source::Own(at) => &self.own[usize::from(at)],
+            StringSource::Symbol(symbol) => chunk.symbol(symbol),
+            StringSource::Help(family) => &chunk.families()[usize::from(family)].help,
+            StringSource::Unit(family) => &chunk.families()[usize::from(family)].unit,
+            StringSource::Owned(at) => &self.owned[usize::from(at)],
         })
     }
 
@@ -208,14 +219,14 @@ impl Strings {
     /// Releases spare capacity.
     pub fn shrink(mut self) -> Self {
         self.sources.shrink_to_fit();
-        self.own.shrink_to_fit();
+        self.owned.shrink_to_fit();
         self
     }
 
     /// Returns the heap size in bytes.
     pub fn heap_bytes(&self) -> usize {
-        let own: usize = self.own.iter().map(|text| size_of::<Box<str>>() + text.len()).sum();
-        size_of_val(&*self.sources) + own
+        let owned: usize = self.owned.iter().map(|text| size_of::<Box<str>>() + text.len()).sum();
+        size_of_val(&*self.sources) + owned
     }
 }
 
@@ -223,7 +234,7 @@ impl Strings {
 fn put_sample(
     text: &mut Vec<Symbol>,
     len: usize,
-    stamps: Stamps,
+    timestamp_mode: TimestampMode,
     value: RowValue,
     start: Option<i64>,
 ) -> usize {
@@ -235,9 +246,9 @@ fn put_sample(
         bytes.map(|(index, byte)| if value.hole.is_open(index) { Symbol::HOLE } else { Symbol::byte(byte) }),
     );
     text.push(Symbol::byte(wire::TIMESTAMP));
-    text.extend(
-        (0..STAMP as u8).map(|index| if stamps == Stamps::Own { Symbol::HOLE } else { Symbol::stamp(index) }),
-    );
+    text.extend((0..TIMESTAMP_LEN as u8).map(|index| {
+        if timestamp_mode == TimestampMode::PerSample { Symbol::HOLE } else { Symbol::stamp(index) }
+    }));
     if let Some(start) = start {
         put_head(text, v2::START, start as usize);
     }

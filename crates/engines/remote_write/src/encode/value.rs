@@ -39,7 +39,7 @@ impl Hole {
     }
 
     /// Returns the smallest hole that covers both.
-    pub fn with(self, other: Self) -> Self {
+    pub fn union(self, other: Self) -> Self {
         match (self.is_none(), other.is_none()) {
             (true, _) => other,
             (_, true) => self,
@@ -56,7 +56,7 @@ impl Hole {
     }
 
     /// The hole with this number.
-    pub const fn numbered(number: usize) -> Self {
+    pub const fn from_number(number: usize) -> Self {
         let first = number as u8 / (TOP + 1);
         let end = BYTES - TOP + number as u8 % (TOP + 1);
         if first < end { Self { first, end } } else { Self::NONE }
@@ -96,8 +96,8 @@ impl Hole {
 mod tests {
     use super::*;
 
-    fn covering(before: f64, now: f64) -> (usize, usize) {
-        let hole = Hole::covering(now.to_bits(), before.to_bits() ^ now.to_bits());
+    fn covering(previous: f64, current: f64) -> (usize, usize) {
+        let hole = Hole::covering(current.to_bits(), previous.to_bits() ^ current.to_bits());
         (hole.first(), hole.len())
     }
 
@@ -137,16 +137,16 @@ mod tests {
     fn hole_number_round_trips() {
         for bits in [0_u64, 1 << 8, 1 << 33, 1 << 63] {
             let hole = Hole::covering(bits, bits | 1 << 40);
-            assert_eq!(Hole::numbered(usize::from(hole.number())), hole);
+            assert_eq!(Hole::from_number(usize::from(hole.number())), hole);
         }
     }
 
     #[test]
     fn union_covers_both_holes() {
         let (low, high) = (Hole::covering(1, 1), Hole::covering(0x80 << 56, 0x80 << 56));
-        assert_eq!(low.with(high), Hole::FULL);
-        assert_eq!(high.with(Hole::NONE), high);
-        assert_eq!(Hole::NONE.with(high), high);
+        assert_eq!(low.union(high), Hole::FULL);
+        assert_eq!(high.union(Hole::NONE), high);
+        assert_eq!(Hole::NONE.union(high), high);
         assert_eq!(low.fixed() & 0xffff_ffff_ffff, 0);
     }
 }

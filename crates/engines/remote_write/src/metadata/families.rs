@@ -17,7 +17,7 @@ const MIN_SWEEP: usize = 1024;
 
 /// The known families of an endpoint.
 #[derive(Default)]
-pub(crate) struct Families {
+pub(crate) struct FamilyTracker {
     table: Mutex<Table>,
 }
 
@@ -26,23 +26,23 @@ struct Table {
     chunks: HashMap<u64, Weak<Chunk>>,
     sweep_at: usize,
     /// The families seen since the last collection, even if their chunks were dropped.
-    recent: Collected,
+    recent: FamilySet,
 }
 
 /// A set of distinct families, bounded by the limits.
 #[derive(Default)]
-struct Collected {
+struct FamilySet {
     families: HashSet<Arc<Metadata>>,
     bytes: usize,
     dropped: usize,
 }
 
-impl Families {
+impl FamilyTracker {
     /// Records the families of a layout. A known chunk costs one lookup.
-    pub fn note(&self, layout: &Layout) {
+    pub fn record(&self, layout: &Layout) {
         let mut table = self.table.lock();
         for chunk in layout.chunks().iter().filter(|chunk| !chunk.families().is_empty()) {
-            table.note(chunk);
+            table.record(chunk);
         }
     }
 
@@ -61,7 +61,7 @@ impl Families {
 }
 
 impl Table {
-    fn note(&mut self, chunk: &Arc<Chunk>) {
+    fn record(&mut self, chunk: &Arc<Chunk>) {
         if self.chunks.contains_key(&chunk.id()) {
             return;
         }
@@ -78,7 +78,7 @@ impl Table {
     }
 }
 
-impl Collected {
+impl FamilySet {
     fn extend(&mut self, chunk: &Chunk) {
         for family in chunk.families() {
             if self.families.contains(family) {
@@ -110,23 +110,25 @@ mod tests {
                 help: (*help).into(),
                 unit: "".into(),
             };
-            builder.push_with([("__name__", *family)].into_iter(), Some(&metadata.shared())).unwrap();
+            builder
+                .push_with_metadata([("__name__", *family)].into_iter(), Some(&metadata.shared()))
+                .unwrap();
         }
         builder.finish()
     }
 
-    fn names(families: &Families) -> Vec<String> {
+    fn names(families: &FamilyTracker) -> Vec<String> {
         families.collect().0.iter().map(|family| format!("{}: {}", family.family, family.help)).collect()
     }
 
     #[test]
     fn scraped_families_are_kept_while_their_series_exist() {
-        let families = Families::default();
+        let families = FamilyTracker::default();
         let first = layout(&[("up", "Whether."), ("cpu", "Seconds.")]);
         let second = layout(&[("up", "Whether."), ("cpu", "Seconds of another version.")]);
         for _ in 0..3 {
-            families.note(&first);
-            families.note(&second);
+            families.record(&first);
+            families.record(&second);
         }
         for _ in 0..2 {
             assert_eq!(
@@ -140,8 +142,8 @@ mod tests {
 
     #[test]
     fn pushed_families_are_collected_once() {
-        let families = Families::default();
-        families.note(&layout(&[("pushed", "Once.")]));
+        let families = FamilyTracker::default();
+        families.record(&layout(&[("pushed", "Once.")]));
         assert_eq!(names(&families), ["pushed: Once."]);
         assert!(names(&families).is_empty());
     }
@@ -149,20 +151,20 @@ mod tests {
     #[test]
     fn families_beyond_limit_are_counted_as_dropped() {
         let help = "x".repeat(MAX_BYTES / 3);
-        let families = Families::default();
+        let families = FamilyTracker::default();
         let layout = layout(&[("a", &help), ("b", &help), ("c", &help), ("d", "short")]);
-        families.note(&layout);
-        let (known, dropped) = families.collect();
+        families.record(&layout);
+        let (collected, dropped) = families.collect();
         assert_eq!(
-            (known.iter().map(|family| &*family.family).collect::<Vec<_>>(), dropped),
+            (collected.iter().map(|family| &*family.family).collect::<Vec<_>>(), dropped),
             (vec!["a", "b", "d"], 2)
         );
     }
 
     #[test]
     fn dropped_chunks_do_not_accumulate() {
-        let families = Families::default();
-        (0..5 * MIN_SWEEP).for_each(|_| families.note(&layout(&[("pushed", "Once.")])));
+        let families = FamilyTracker::default();
+        (0..5 * MIN_SWEEP).for_each(|_| families.record(&layout(&[("pushed", "Once.")])));
         assert!(families.table.lock().chunks.len() <= MIN_SWEEP + 1);
     }
 }

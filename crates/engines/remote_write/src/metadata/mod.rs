@@ -14,7 +14,7 @@ use http::HeaderMap;
 use model::Metadata;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
-pub(crate) use families::Families;
+pub(crate) use families::FamilyTracker;
 
 use crate::config::MetadataConfig;
 use crate::encode::{Message, Scratch, Tally, metadata_request};
@@ -48,17 +48,17 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>]) -> bool {
     let mut backoff = Backoff::new(config.queue.min_backoff, config.queue.max_backoff);
     let mut attempts = 0_u32;
     loop {
-        let (dialect, _) = negotiation.current(Instant::now());
-        if dialect.message != Message::V1 {
+        let (encoding, _) = negotiation.current(Instant::now());
+        if encoding.message != Message::V1 {
             return true; // the series carry the metadata now
         }
-        let body = body(families, dialect.compression);
-        let mut headers = send::headers(&config.user_agent, dialect);
+        let body = body(families, encoding.compression);
+        let mut headers = send::headers(&config.user_agent, encoding);
         if attempts > 0 {
             headers.insert(send::RETRY_ATTEMPT, attempts.into());
         }
-        let answer = attempt(sender, headers, &body).await;
-        let response = sender.classify(&answer, Tally::default(), dialect);
+        let result = attempt(sender, headers, &body).await;
+        let response = sender.classify(&result, Tally::default(), encoding);
         match response.outcome {
             Outcome::Accepted => {
                 metrics.metadata.inc_by(families.len() as u64);
@@ -68,20 +68,20 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>]) -> bool {
             Outcome::Failed if response.status != 429 || config.queue.retry_on_http_429 => {
                 attempts = attempts.saturating_add(1);
                 metrics.metadata_retried.inc_by(families.len() as u64);
-                reporter.metadata_failed(&response.message, true);
-                sleep(backoff.pause(response.retry_after, rand::random())).await;
+                reporter.report_metadata_failure(&response.message, true);
+                sleep(backoff.next_delay(response.retry_after, rand::random())).await;
             }
             Outcome::Renegotiated => {}
             Outcome::TooLarge if families.len() > 1 => return false,
-            _ => return failed(sender, families, &response.message),
+            _ => return record_failure(sender, families, &response.message),
         }
     }
 }
 
 /// Counts and logs a dropped request.
-fn failed(sender: &Sender, families: &[Arc<Metadata>], message: &str) -> bool {
+fn record_failure(sender: &Sender, families: &[Arc<Metadata>], message: &str) -> bool {
     sender.reporter.metrics.metadata_failed.inc_by(families.len() as u64);
-    sender.reporter.metadata_failed(message, false);
+    sender.reporter.report_metadata_failure(message, false);
     true
 }
 
@@ -90,8 +90,8 @@ async fn attempt(
     headers: HeaderMap,
     body: &Bytes,
 ) -> Result<send::Response, send::PostError> {
-    let answer = timeout(sender.config.remote_timeout, (sender.post)(headers, body.clone())).await;
-    answer.unwrap_or_else(|_| Err(send::PostError("metadata request timed out".into())))
+    let result = timeout(sender.config.remote_timeout, (sender.post)(headers, body.clone())).await;
+    result.unwrap_or_else(|_| Err(send::PostError("metadata request timed out".into())))
 }
 
 fn body(families: &[Arc<Metadata>], compression: Compression) -> Bytes {

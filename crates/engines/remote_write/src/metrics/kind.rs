@@ -17,7 +17,7 @@ pub(super) const CORRUPT: &str = "corrupt";
 /// The families of one kind.
 #[derive(Clone)]
 pub(super) struct KindFamilies {
-    came: IntCounter,
+    received: IntCounter,
     total: IntCounterVec,
     failed: IntCounterVec,
     retried: IntCounterVec,
@@ -29,7 +29,7 @@ pub(super) struct KindFamilies {
 #[derive(Clone)]
 pub(crate) struct KindMetrics {
     /// The received items, summed over all endpoints.
-    pub came: IntCounter,
+    pub received: IntCounter,
     /// The sent items, counted for each attempt.
     pub total: IntCounter,
     /// The permanently failed items.
@@ -44,12 +44,15 @@ pub(crate) struct KindMetrics {
 impl KindFamilies {
     /// Creates the families for `kind`, the plural noun in the metric names.
     pub fn new(kind: &str) -> prometheus::Result<Self> {
-        let opts = |what: &str, help: &str| {
-            Opts::new(format!("prometheus_remote_storage_{kind}_{what}"), help.replace("{}", kind))
+        let opts = |suffix: &str, help: &str| {
+            Opts::new(format!("prometheus_remote_storage_{kind}_{suffix}"), help.replace("{}", kind))
         };
-        let counter = |what, help| IntCounterVec::new(opts(what, help), &LABELS);
+        let counter = |suffix, help| IntCounterVec::new(opts(suffix, help), &LABELS);
         Ok(Self {
-            came: IntCounter::with_opts(opts("in_total", "Total {} received, counted once per endpoint."))?,
+            received: IntCounter::with_opts(opts(
+                "in_total",
+                "Total {} received, counted once per endpoint.",
+            ))?,
             total: counter("total", "Total {} sent, counted for each attempt.")?,
             failed: counter("failed_total", "Total {} that failed with a non-recoverable error.")?,
             retried: counter("retried_total", "Total {} that were retried after a recoverable error.")?,
@@ -69,20 +72,20 @@ impl KindFamilies {
             .map(|family| Box::new(family.clone()) as Box<dyn Collector>);
         counters
             .into_iter()
-            .chain([Box::new(self.came.clone()) as Box<dyn Collector>, Box::new(self.pending.clone())])
+            .chain([Box::new(self.received.clone()) as Box<dyn Collector>, Box::new(self.pending.clone())])
             .collect()
     }
 
     /// The values of an endpoint.
-    pub fn endpoint(&self, with: [&str; 2]) -> KindMetrics {
+    pub fn endpoint(&self, label_values: [&str; 2]) -> KindMetrics {
         KindMetrics {
-            came: self.came.clone(),
-            total: self.total.with_label_values(&with),
-            failed: self.failed.with_label_values(&with),
-            retried: self.retried.with_label_values(&with),
-            dropped_series: self.dropped(with, REASONS[0]),
-            too_old: self.dropped(with, REASONS[1]),
-            pending: self.pending.with_label_values(&with),
+            received: self.received.clone(),
+            total: self.total.with_label_values(&label_values),
+            failed: self.failed.with_label_values(&label_values),
+            retried: self.retried.with_label_values(&label_values),
+            dropped_series: self.dropped(label_values, REASONS[0]),
+            too_old: self.dropped(label_values, REASONS[1]),
+            pending: self.pending.with_label_values(&label_values),
         }
     }
 

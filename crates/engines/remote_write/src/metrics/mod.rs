@@ -18,7 +18,7 @@ use prometheus::{
 };
 use tokio::time::Instant;
 
-use crate::encode::{Content, Counted, Tally};
+use crate::encode::{Content, RowCounts, Tally};
 use kind::{KindFamilies, KindMetrics};
 
 const LABELS: [&str; 2] = ["remote_name", "url"];
@@ -29,7 +29,7 @@ const BUCKETS: [f64; 15] =
 
 /// How long the values of a stopped endpoint are kept. A replacement starts within seconds, and restoring
 /// values later would look like an increase.
-const KEPT_FOR: Duration = Duration::from_secs(10);
+const STOPPED_RETENTION: Duration = Duration::from_secs(10);
 
 /// The metric families, registered.
 #[derive(Clone)]
@@ -43,12 +43,12 @@ pub struct Metrics {
     gauges: [IntGaugeVec; GAUGES.len()],
     counters: [IntCounterVec; COUNTERS.len()],
     /// The values of stopped endpoints, with the time at which each stopped.
-    ended: Arc<Mutex<Vec<(Instant, Lasting)>>>,
+    stopped: Arc<Mutex<Vec<(Instant, CarriedValues)>>>,
 }
 
 /// The values that an endpoint passes to its replacement. A changed secret restarts the endpoint, but the
 /// counters must continue, as in Prometheus.
-struct Lasting {
+struct CarriedValues {
     labels: [Box<str>; 2],
     counters: Vec<IntCounter>,
     times: [Gauge; TIMES.len()],
@@ -194,7 +194,7 @@ pub(crate) struct EndpointMetrics {
     pub metadata_retried: IntCounter,
     pub metadata_bytes: IntCounter,
     pub metadata_dropped: IntCounter,
-    pub refused: IntCounter,
+    pub rejected: IntCounter,
     pub fallbacks: IntCounter,
     pub templates_built: IntCounter,
     pub templates_widened: IntCounter,
@@ -204,7 +204,7 @@ pub(crate) struct EndpointMetrics {
     pub disk_errors: IntCounter,
     pub holds_expired: IntCounter,
     pub backlog_shipped: IntCounter,
-    pub backlog_taken: IntCounter,
+    pub backlog_received: IntCounter,
     pub backlog_malformed: IntCounter,
     pub unconfirmed: IntCounter,
     pub isolated: IntCounter,
@@ -233,7 +233,7 @@ impl Metrics {
             )?,
             gauges: families(GAUGES, |name, help| IntGaugeVec::new(Opts::new(name, help), &LABELS))?,
             counters: families(COUNTERS, |name, help| IntCounterVec::new(Opts::new(name, help), &LABELS))?,
-            ended: Arc::default(),
+            stopped: Arc::default(),
         };
         metrics.collectors().into_iter().try_for_each(|collector| registry.register(collector))?;
         Ok(metrics)
@@ -255,7 +255,7 @@ impl Metrics {
 
     /// Creates the series of an endpoint, so that they are exposed as zero from the start.
     pub(crate) fn endpoint(&self, name: &str, url: &str) -> EndpointMetrics {
-        let with = [name, url];
+        let label_values = [name, url];
         let [
             shard_capacity,
             shards,
@@ -264,7 +264,7 @@ impl Metrics {
             shards_desired,
             max_samples_per_send,
             gauges @ ..,
-        ] = self.gauges.each_ref().map(|family| family.with_label_values(&with));
+        ] = self.gauges.each_ref().map(|family| family.with_label_values(&label_values));
         let [queue_bytes, disk_bytes, disk_max_bytes, disk_samples, template_bytes, gauges @ ..] = gauges;
         let [message_version, paused, partitions] = gauges;
         let [
@@ -276,21 +276,23 @@ impl Metrics {
             metadata_bytes,
             metadata_dropped,
             counters @ ..,
-        ] = self.counters.each_ref().map(|family| family.with_label_values(&with));
-        let [refused, fallbacks, templates_built, templates_widened, counters @ ..] = counters;
+        ] = self.counters.each_ref().map(|family| family.with_label_values(&label_values));
+        let [rejected, fallbacks, templates_built, templates_widened, counters @ ..] = counters;
         let [spilled, replayed, corrupt_records, disk_errors, holds_expired, counters @ ..] = counters;
-        let [backlog_shipped, backlog_taken, backlog_malformed, unconfirmed, isolated, disabled] = counters;
-        let [highest_sent, highest_in] = self.times.each_ref().map(|family| family.with_label_values(&with));
+        let [backlog_shipped, backlog_received, backlog_malformed, unconfirmed, isolated, disabled] =
+            counters;
+        let [highest_sent, highest_in] =
+            self.times.each_ref().map(|family| family.with_label_values(&label_values));
         EndpointMetrics {
             families: self.clone(),
-            labels: with.map(Into::into),
-            samples: self.samples.endpoint(with),
-            histograms: self.histograms.endpoint(with),
-            exemplars: self.exemplars.endpoint(with),
-            unsupported: self.histograms.dropped(with, kind::UNSUPPORTED),
-            disk_full: self.samples.dropped(with, kind::DISK_FULL),
-            corrupt: self.samples.dropped(with, kind::CORRUPT),
-            duration: self.duration.with_label_values(&with),
+            labels: label_values.map(Into::into),
+            samples: self.samples.endpoint(label_values),
+            histograms: self.histograms.endpoint(label_values),
+            exemplars: self.exemplars.endpoint(label_values),
+            unsupported: self.histograms.dropped(label_values, kind::UNSUPPORTED),
+            disk_full: self.samples.dropped(label_values, kind::DISK_FULL),
+            corrupt: self.samples.dropped(label_values, kind::CORRUPT),
+            duration: self.duration.with_label_values(&label_values),
             highest_sent,
             highest_in,
             highest: self.highest.clone(),
@@ -315,7 +317,7 @@ impl Metrics {
             metadata_retried,
             metadata_bytes,
             metadata_dropped,
-            refused,
+            rejected,
             fallbacks,
             templates_built,
             templates_widened,
@@ -325,7 +327,7 @@ impl Metrics {
             disk_errors,
             holds_expired,
             backlog_shipped,
-            backlog_taken,
+            backlog_received,
             backlog_malformed,
             unconfirmed,
             isolated,
@@ -339,9 +341,9 @@ impl EndpointMetrics {
     pub fn counters(&self, content: Content) -> Counters<Tally> {
         let all = self.clone();
         Counters {
-            pending: Pending::new(move |tally| all.pending(content.of(tally))),
-            refused_payloads: self.enqueue_retries.clone(),
-            refused: self.refused.clone(),
+            pending: Pending::new(move |tally| all.set_pending(content.filter(tally))),
+            rejected_payloads: self.enqueue_retries.clone(),
+            rejected: self.rejected.clone(),
             spilled: self.spilled.clone(),
             replayed: self.replayed.clone(),
             disk_full: self.disk_full.clone(),
@@ -349,7 +351,7 @@ impl EndpointMetrics {
             corrupt_records: self.corrupt_records.clone(),
             disk_errors: self.disk_errors.clone(),
             pauses_expired: self.holds_expired.clone(),
-            adopted: self.backlog_taken.clone(),
+            adopted: self.backlog_received.clone(),
             unconfirmed: self.unconfirmed.clone(),
             isolated: self.isolated.clone(),
             partitions: self.partitions.clone().into(),
@@ -363,46 +365,52 @@ impl EndpointMetrics {
         }
     }
 
-    fn lasting(&self) -> Lasting {
-        let with = [&*self.labels[0], &*self.labels[1]];
+    fn carried_values(&self) -> CarriedValues {
+        let label_values = [&*self.labels[0], &*self.labels[1]];
         let mut counters: Vec<IntCounter> =
-            self.families.counters.iter().map(|family| family.with_label_values(&with)).collect();
+            self.families.counters.iter().map(|family| family.with_label_values(&label_values)).collect();
         for kind in [&self.samples, &self.histograms, &self.exemplars] {
-            let own = [&kind.total, &kind.failed, &kind.retried, &kind.dropped_series, &kind.too_old];
-            counters.extend(own.into_iter().cloned());
+            let current = [&kind.total, &kind.failed, &kind.retried, &kind.dropped_series, &kind.too_old];
+            counters.extend(current.into_iter().cloned());
         }
         counters.extend([self.unsupported.clone(), self.disk_full.clone(), self.corrupt.clone()]);
         let times = [self.highest_sent.clone(), self.highest_in.clone()];
-        Lasting { labels: self.labels.clone(), counters, times }
+        CarriedValues { labels: self.labels.clone(), counters, times }
     }
 
     /// Continues from the values of a recently stopped endpoint with the same name and URL, if any.
     pub fn resume(&self) {
-        let mut ended = self.families.ended.lock();
-        ended.retain(|(when, _)| when.elapsed() < KEPT_FOR);
-        let Some(at) = ended.iter().position(|(_, before)| before.labels == self.labels) else { return };
-        let (_, before) = ended.remove(at);
-        let own = self.lasting();
-        own.counters.iter().zip(&before.counters).for_each(|(own, before)| own.inc_by(before.get()));
-        own.times.iter().zip(&before.times).for_each(|(own, before)| own.set(before.get()));
+        let mut stopped = self.families.stopped.lock();
+        stopped.retain(|(stopped_at, _)| stopped_at.elapsed() < STOPPED_RETENTION);
+        let Some(at) = stopped.iter().position(|(_, previous)| previous.labels == self.labels) else {
+            return;
+        };
+        let (_, previous) = stopped.remove(at);
+        let current = self.carried_values();
+        current
+            .counters
+            .iter()
+            .zip(&previous.counters)
+            .for_each(|(current, previous)| current.inc_by(previous.get()));
+        current.times.iter().zip(&previous.times).for_each(|(current, previous)| current.set(previous.get()));
     }
 
     /// Removes the endpoint's series, so that a stopped endpoint is no longer exposed.
     pub fn remove(&self) {
-        let with = [&*self.labels[0], &*self.labels[1]];
+        let label_values = [&*self.labels[0], &*self.labels[1]];
         let families = &self.families;
-        let lasting = self.lasting();
-        families.ended.lock().push((Instant::now(), lasting));
+        let carried_values = self.carried_values();
+        families.stopped.lock().push((Instant::now(), carried_values));
         // An error means that the series does not exist, which is the goal.
-        families.counters.iter().for_each(|family| drop(family.remove_label_values(&with)));
-        families.gauges.iter().for_each(|family| drop(family.remove_label_values(&with)));
-        families.times.iter().for_each(|family| drop(family.remove_label_values(&with)));
-        families.kinds().into_iter().for_each(|kind| kind.remove(with));
-        drop(families.duration.remove_label_values(&with));
+        families.counters.iter().for_each(|family| drop(family.remove_label_values(&label_values)));
+        families.gauges.iter().for_each(|family| drop(family.remove_label_values(&label_values)));
+        families.times.iter().for_each(|family| drop(family.remove_label_values(&label_values)));
+        families.kinds().into_iter().for_each(|kind| kind.remove(label_values));
+        drop(families.duration.remove_label_values(&label_values));
     }
 
     /// Raises `gauge` to a time in milliseconds.
-    pub fn raise(gauge: &Gauge, milliseconds: i64) {
+    pub fn set_max_timestamp(gauge: &Gauge, milliseconds: i64) {
         let seconds = (milliseconds / 1000) as f64;
         if milliseconds > 0 && seconds > gauge.get() {
             gauge.set(seconds); // writers may race; the next sample corrects it
@@ -417,14 +425,14 @@ impl EndpointMetrics {
     }
 
     /// Sets the pending gauges.
-    pub fn pending(&self, tally: Tally) {
+    pub fn set_pending(&self, tally: Tally) {
         self.samples.pending.set(tally.samples as i64);
         self.histograms.pending.set(tally.histograms as i64);
         self.exemplars.pending.set(tally.exemplars as i64);
     }
 
     /// Counts the data that was omitted from a completed request.
-    pub fn left_out(&self, counted: &Counted) {
+    pub fn count_omitted(&self, counted: &RowCounts) {
         self.count(counted.dropped, |kind| &kind.dropped_series);
         self.count(counted.too_old, |kind| &kind.too_old);
         self.unsupported.inc_by(counted.unsupported as u64);
@@ -435,8 +443,8 @@ fn families<F, const N: usize>(
     all: [(&'static str, &'static str); N],
     make: impl Fn(&'static str, &'static str) -> prometheus::Result<F>,
 ) -> prometheus::Result<[F; N]> {
-    let made: Vec<F> = all.into_iter().map(|(name, help)| make(name, help)).collect::<Result<_, _>>()?;
-    made.try_into().map_err(|_| {
+    let created: Vec<F> = all.into_iter().map(|(name, help)| make(name, help)).collect::<Result<_, _>>()?;
+    created.try_into().map_err(|_| {
         prometheus::Error::Msg("the number of metric families does not match the number of names".to_owned())
     })
 }

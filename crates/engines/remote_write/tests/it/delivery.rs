@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::receiver::{Answer, Receiver, Target, config, decode, metric, start};
-use model::flow::{Downstream as _, Room};
+use crate::receiver::{MockResponse, Receiver, Target, config, decode, metric, start};
+use model::flow::{Capacity, Downstream as _};
 use remote_write::Delivery;
 use tokio::time::Instant;
 
@@ -23,10 +23,10 @@ async fn enqueued_samples_arrive_with_protocol_headers() {
         delivery.consumer().consume(target.batch(scrape));
     }
     assert_eq!(
-        receiver.taken(4000).await,
+        receiver.wait_for_samples(4000).await,
         (0..4).flat_map(|scrape| target.samples(scrape)).collect::<Vec<_>>()
     );
-    let headers = &receiver.got()[0].headers;
+    let headers = &receiver.received()[0].headers;
     for (name, value) in [
         ("content-type", "application/x-protobuf"),
         ("content-encoding", "snappy"),
@@ -49,25 +49,25 @@ async fn enqueued_samples_arrive_with_protocol_headers() {
 async fn request_is_sent_at_deadline_or_when_full() {
     let receiver = Receiver::default();
     let target = Target::new(1, 1000);
-    let began = Instant::now();
+    let started = Instant::now();
     let (delivery, _) = start(config(|_| {}), &receiver);
     delivery.consumer().consume(target.batch(0));
-    assert_eq!(receiver.requests(1).await[0].at - began, 5 * SECOND);
-    let again = Instant::now();
+    assert_eq!(receiver.wait_for_requests(1).await[0].at - started, 5 * SECOND);
+    let second_start = Instant::now();
     delivery.consumer().consume(target.batch(1));
     delivery.consumer().consume(target.batch(2));
-    assert_eq!(receiver.requests(2).await[1].at, again, "2,000 samples fill a request");
+    assert_eq!(receiver.wait_for_requests(2).await[1].at, second_start, "2,000 samples fill a request");
 }
 
 #[tokio::test(start_paused = true)]
 async fn flush_sends_queued_data_immediately() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
-    let began = Instant::now();
+    let started = Instant::now();
     let (delivery, _) = start(config(|_| {}), &receiver);
     delivery.consumer().consume(target.batch(0));
-    delivery.consumer().each((), |queue| queue.flush());
-    assert_eq!(receiver.requests(1).await[0].at, began);
+    delivery.consumer().for_each_queue((), |queue| queue.flush());
+    assert_eq!(receiver.wait_for_requests(1).await[0].at, started);
     assert!(delivery.shutdown(SECOND).await.lost == 0);
 }
 
@@ -80,29 +80,36 @@ async fn large_batch_is_split_across_requests() {
         delivery.consumer().consume(target.batch(scrape));
     }
     assert_eq!(
-        receiver.taken(15_000).await,
+        receiver.wait_for_samples(15_000).await,
         (0..3).flat_map(|scrape| target.samples(scrape)).collect::<Vec<_>>()
     );
-    assert!(receiver.got().iter().all(|got| decode(&got.body).len() <= 2000));
-    assert_eq!(receiver.most_under_way(), 1);
+    assert!(receiver.received().iter().all(|requests| decode(&requests.body).len() <= 2000));
+    assert_eq!(receiver.max_in_flight(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn failed_request_is_retried_unchanged_with_backoff() {
-    let trouble = [Answer::Status(503), Answer::Broken, Answer::Status(500), Answer::Status(429)];
-    let receiver = Receiver::answering(trouble);
+    let failures = [
+        MockResponse::Status(503),
+        MockResponse::ConnectionReset,
+        MockResponse::Status(500),
+        MockResponse::Status(429),
+    ];
+    let receiver = Receiver::with_script(failures);
     let target = Target::new(1, 2000);
     let (delivery, registry) = start(config(|_| {}), &receiver);
     delivery.consumer().consume(target.batch(0));
-    assert_eq!(receiver.taken(1999).await.len(), 2000);
-    let got = receiver.got();
-    assert!(got.iter().all(|one| one.body == got[0].body));
-    let attempts: Vec<Option<&str>> =
-        got.iter().map(|one| one.headers.get("retry-attempt").map(|value| value.to_str().unwrap())).collect();
+    assert_eq!(receiver.wait_for_samples(1999).await.len(), 2000);
+    let requests = receiver.received();
+    assert!(requests.iter().all(|request| request.body == requests[0].body));
+    let attempts: Vec<Option<&str>> = requests
+        .iter()
+        .map(|request| request.headers.get("retry-attempt").map(|value| value.to_str().unwrap()))
+        .collect();
     assert_eq!(attempts, [None, Some("1"), Some("2"), Some("3"), Some("4")]);
-    for (pair, step) in got.windows(2).zip([30, 60, 120, 240]) {
-        let pause = (pair[1].at - pair[0].at).as_millis();
-        assert!((step / 2..=step + 1).contains(&pause), "backoff was {pause} ms, expected at most {step} ms");
+    for (pair, step) in requests.windows(2).zip([30, 60, 120, 240]) {
+        let delay = (pair[1].at - pair[0].at).as_millis();
+        assert!((step / 2..=step + 1).contains(&delay), "backoff was {delay} ms, expected at most {step} ms");
     }
     assert_eq!(metric(&registry, RETRIED, ""), 8000.0);
     assert_eq!(metric(&registry, SAMPLES, ""), 10_000.0);
@@ -113,58 +120,62 @@ async fn failed_request_is_retried_unchanged_with_backoff() {
 #[tokio::test(start_paused = true)]
 async fn backoff_is_capped_at_max_backoff() {
     let receiver = Receiver::default();
-    receiver.otherwise(Answer::Status(503));
+    receiver.set_default_response(MockResponse::Status(503));
     let (delivery, _) = start(config(|_| {}), &receiver);
     delivery.consumer().consume(Target::new(1, 2000).batch(0));
-    let mut got = receiver.requests(25).await;
-    got.retain(|got| decode(&got.body).len() > 1); // without the probes
-    assert!(got.windows(2).all(|pair| pair[1].at - pair[0].at <= Duration::from_millis(5001)));
-    assert!(got[19].at - got[18].at >= Duration::from_millis(2500));
+    let mut requests = receiver.wait_for_requests(25).await;
+    requests.retain(|requests| decode(&requests.body).len() > 1); // without the probes
+    assert!(requests.windows(2).all(|pair| pair[1].at - pair[0].at <= Duration::from_millis(5001)));
+    assert!(requests[19].at - requests[18].at >= Duration::from_millis(2500));
     assert!(delivery.status().retrying.is_some_and(|failure| failure.message.starts_with("status 503")));
 }
 
 #[tokio::test(start_paused = true)]
 async fn retry_after_is_honored() {
     for status in [429, 503] {
-        let receiver = Receiver::answering([Answer::RetryAfter(status, "7")]);
+        let receiver = Receiver::with_script([MockResponse::RetryAfter(status, "7")]);
         let (delivery, _) = start(config(|_| {}), &receiver);
         delivery.consumer().consume(Target::new(1, 2000).batch(0));
-        let got = receiver.requests(2).await;
-        let pause = got[1].at - got[0].at;
-        assert!((7 * SECOND..8 * SECOND).contains(&pause), "{pause:?}");
+        let requests = receiver.wait_for_requests(2).await;
+        let delay = requests[1].at - requests[0].at;
+        assert!((7 * SECOND..8 * SECOND).contains(&delay), "{delay:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn timed_out_request_is_retried() {
-    let receiver = Receiver::answering([Answer::Silence]);
+    let receiver = Receiver::with_script([MockResponse::NoResponse]);
     let (delivery, _) = start(config(|config| config.remote_timeout = 3 * SECOND), &receiver);
     delivery.consumer().consume(Target::new(1, 2000).batch(0));
-    let got = receiver.requests(2).await;
-    assert!((3 * SECOND..4 * SECOND).contains(&(got[1].at - got[0].at)));
+    let requests = receiver.wait_for_requests(2).await;
+    assert!((3 * SECOND..4 * SECOND).contains(&(requests[1].at - requests[0].at)));
     drop(delivery);
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_the_rejected_request_is_dropped() {
-    let script = [Answer::Status(200), Answer::Text(400, "user=1: out of order sample"), Answer::Status(200)];
-    let receiver = Receiver::answering(script);
+    let script = [
+        MockResponse::Status(200),
+        MockResponse::Text(400, "user=1: out of order sample"),
+        MockResponse::Status(200),
+    ];
+    let receiver = Receiver::with_script(script);
     let target = Target::new(1, 2000);
     let (delivery, registry) = start(config(|_| {}), &receiver);
     for scrape in 0..3 {
         delivery.consumer().consume(target.batch(scrape));
     }
     let expected: Vec<_> = [0, 2].into_iter().flat_map(|scrape| target.samples(scrape)).collect();
-    assert_eq!(receiver.requests(3).await.len(), 3);
+    assert_eq!(receiver.wait_for_requests(3).await.len(), 3);
     // The first request has 1,536 samples, because it consists of whole chunks of 512. Compare with the
     // rejected request instead.
-    let rejected = decode(&receiver.got()[1].body);
-    let mut taken = receiver.taken(6000 - rejected.len()).await;
-    taken.extend(rejected.iter().cloned());
-    taken.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
+    let rejected = decode(&receiver.received()[1].body);
+    let mut accepted = receiver.wait_for_samples(6000 - rejected.len()).await;
+    accepted.extend(rejected.iter().cloned());
+    accepted.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
     let mut all: Vec<_> = expected.into_iter().chain(target.samples(1)).collect();
     all.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
-    assert_eq!(taken, all, "all samples except the rejected ones were accepted exactly once");
+    assert_eq!(accepted, all, "all samples except the rejected ones were accepted exactly once");
     // The response names one sample, and this receiver stores the valid ones.
     let unconfirmed = metric(&registry, "collector_remote_write_unconfirmed_samples_total", "");
     assert_eq!((metric(&registry, FAILED, ""), unconfirmed), (1.0, rejected.len() as f64 - 1.0));
@@ -174,38 +185,38 @@ async fn only_the_rejected_request_is_dropped() {
 #[tokio::test(start_paused = true)]
 async fn rejected_sample_does_not_drop_other_samples() {
     let receiver = Receiver::default();
-    receiver.otherwise(Answer::AllBut("metric_1234_total"));
+    receiver.set_default_response(MockResponse::RejectSeries("metric_1234_total"));
     let target = Target::new(1, 2000);
     let (delivery, registry) = start(config(|_| {}), &receiver);
     delivery.consumer().consume(target.batch(0));
     delivery.flush();
-    assert_eq!(receiver.taken(1999).await.len(), 1999);
+    assert_eq!(receiver.wait_for_samples(1999).await.len(), 1999);
     delivery.flush();
     tokio::time::sleep(SECOND).await;
     assert_eq!(metric(&registry, FAILED, ""), 1.0);
-    assert!(receiver.got().len() < 50, "{}", receiver.got().len());
+    assert!(receiver.received().len() < 50, "{}", receiver.received().len());
 }
 
 #[tokio::test(start_paused = true)]
 async fn status_429_drops_request_when_retry_is_disabled() {
-    let receiver = Receiver::answering([Answer::Status(429)]);
+    let receiver = Receiver::with_script([MockResponse::Status(429)]);
     let (delivery, registry) = start(config(|config| config.queue.retry_on_http_429 = false), &receiver);
     delivery.consumer().consume(Target::new(1, 100).batch(0));
     delivery.flush();
     tokio::time::sleep(SECOND).await;
-    assert_eq!(receiver.got().len(), 1);
+    assert_eq!(receiver.received().len(), 1);
     assert_eq!(metric(&registry, FAILED, ""), 100.0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn series_order_is_kept_across_shards_and_failures() {
-    let trouble = (0..200).map(|i| match i % 7 {
-        0 => Answer::Status(503),
-        1 => Answer::Slow(Duration::from_millis(i * 3 % 400)),
-        2 => Answer::Broken,
-        _ => Answer::Status(200),
+    let failures = (0..200).map(|i| match i % 7 {
+        0 => MockResponse::Status(503),
+        1 => MockResponse::Slow(Duration::from_millis(i * 3 % 400)),
+        2 => MockResponse::ConnectionReset,
+        _ => MockResponse::Status(200),
     });
-    let receiver = Receiver::answering(trouble);
+    let receiver = Receiver::with_script(failures);
     let (delivery, _) = start(
         config(|config| (config.queue.min_shards, config.queue.max_samples_per_send) = (4, 50)),
         &receiver,
@@ -218,18 +229,18 @@ async fn series_order_is_kept_across_shards_and_failures() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     delivery.flush();
-    receiver.taken(10 * 20 * 30).await;
+    receiver.wait_for_samples(10 * 20 * 30).await;
     let by_series = receiver.by_series();
     assert_eq!(by_series.len(), 300);
     let expected: Vec<i64> = (0..20).map(|scrape| crate::receiver::NOW + scrape).collect();
     by_series.iter().for_each(|(series, timestamps)| assert_eq!(timestamps, &expected, "{series}"));
-    assert!(receiver.most_under_way() > 1);
+    assert!(receiver.max_in_flight() > 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn slow_receiver_increases_shards_and_keeps_order() {
     let receiver = Receiver::default();
-    receiver.otherwise(Answer::Slow(Duration::from_millis(500)));
+    receiver.set_default_response(MockResponse::Slow(Duration::from_millis(500)));
     let (delivery, registry) = start(config(|config| config.queue.max_samples_per_send = 100), &receiver);
     let targets: Vec<Target> = (0..30).map(|source| Target::new(source * 7919, 50)).collect();
     // The input is 1,500 samples per second, and a shard sends 200 per second.
@@ -252,7 +263,7 @@ async fn slow_receiver_increases_shards_and_keeps_order() {
 #[tokio::test(start_paused = true)]
 async fn full_queue_drops_counts_and_recovers() {
     let receiver = Receiver::default();
-    receiver.otherwise(Answer::Status(503));
+    receiver.set_default_response(MockResponse::Status(503));
     let small = config(|config| {
         (config.queue.capacity, config.queue.max_shards) = (100, 1);
         config.buffer.memory_bytes = 100_000;
@@ -262,27 +273,27 @@ async fn full_queue_drops_counts_and_recovers() {
     let consumer = delivery.consumer();
     // Each batch has 8 KB. Backpressure starts at 80% of the limit, and batches are dropped at the limit.
     (0..10).for_each(|scrape| consumer.consume(target.batch(scrape)));
-    assert_eq!(consumer.room(()), Room::Full);
+    assert_eq!(consumer.capacity(()), Capacity::Full);
     (10..14).for_each(|scrape| consumer.consume(target.batch(scrape)));
     assert_eq!(metric(&registry, "collector_remote_write_refused_samples_total", ""), 2000.0);
     assert_eq!(metric(&registry, "prometheus_remote_storage_samples_pending", ""), 12_000.0);
-    receiver.otherwise(Answer::Status(200));
-    assert_eq!(receiver.taken(12_000).await.len(), 12_000);
-    assert_eq!(consumer.room(()), Room::Free);
+    receiver.set_default_response(MockResponse::Status(200));
+    assert_eq!(receiver.wait_for_samples(12_000).await.len(), 12_000);
+    assert_eq!(consumer.capacity(()), Capacity::Available);
 }
 
 #[tokio::test(start_paused = true)]
 async fn shutdown_flushes_queue_and_rejects_new_data() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
-    let began = Instant::now();
+    let started = Instant::now();
     let (delivery, registry) = start(config(|_| {}), &receiver);
     let consumer = delivery.consumer();
     consumer.consume(target.batch(0));
     assert_eq!(delivery.shutdown(60 * SECOND).await.lost, 0);
     assert_eq!(receiver.samples(), target.samples(0));
-    assert_eq!(Instant::now(), began);
-    assert_eq!(consumer.room(()), Room::Full);
+    assert_eq!(Instant::now(), started);
+    assert_eq!(consumer.capacity(()), Capacity::Full);
     consumer.consume(target.batch(1));
     assert_eq!(receiver.samples(), target.samples(0), "no data is accepted after shutdown");
     assert!(
@@ -298,8 +309,8 @@ async fn counters_continue_after_endpoint_restart() {
     let (receiver, registry) = (Receiver::default(), prometheus::Registry::new());
     let metrics = remote_write::Metrics::register(&registry).unwrap();
     let target = Target::new(1, 10);
-    for (scrape, pause, before) in [(0, 0, 0.0), (1, 0, 10.0), (2, 1, 20.0), (3, 60, 0.0)] {
-        tokio::time::sleep(SECOND * pause).await;
+    for (scrape, delay, before) in [(0, 0, 0.0), (1, 0, 10.0), (2, 1, 20.0), (3, 60, 0.0)] {
+        tokio::time::sleep(SECOND * delay).await;
         let handle = tokio::runtime::Handle::current();
         let delivery = Delivery::start(config(|_| {}), receiver.clone(), &metrics, &handle).unwrap();
         assert_eq!(metric(&registry, SAMPLES, ""), before);
@@ -312,14 +323,14 @@ async fn counters_continue_after_endpoint_restart() {
 async fn shutdown_stops_at_deadline_and_reports_lost_samples() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
-    let began = Instant::now();
-    receiver.otherwise(Answer::Status(503));
+    let started = Instant::now();
+    receiver.set_default_response(MockResponse::Status(503));
     let (delivery, _) = start(config(|_| {}), &receiver);
     for scrape in 0..3 {
         delivery.consumer().consume(target.batch(scrape));
     }
     assert_eq!(delivery.shutdown(7 * SECOND).await.lost, 30);
-    assert_eq!(Instant::now() - began, 7 * SECOND);
+    assert_eq!(Instant::now() - started, 7 * SECOND);
 }
 
 fn wall_clock() -> i64 {
@@ -339,15 +350,15 @@ async fn samples_over_age_limit_are_dropped() {
         delivery.consumer().consume(batch);
     }
     delivery.flush();
-    let taken = receiver.taken(20).await;
-    assert!(taken.iter().all(|(_, timestamp, _)| *timestamp >= now - 1_800_000));
+    let accepted = receiver.wait_for_samples(20).await;
+    assert!(accepted.iter().all(|(_, timestamp, _)| *timestamp >= now - 1_800_000));
     tokio::time::sleep(SECOND).await;
     assert_eq!(metric(&registry, DROPPED, "reason=too_old"), 10.0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn samples_that_expire_between_attempts_are_omitted() {
-    let receiver = Receiver::answering([Answer::Later(Duration::from_millis(60))]);
+    let receiver = Receiver::with_script([MockResponse::UnavailableAfter(Duration::from_millis(60))]);
     let (delivery, registry) =
         start(config(|config| config.queue.sample_age_limit = Duration::from_millis(50)), &receiver);
     let target = Target::new(1, 10);
@@ -358,8 +369,8 @@ async fn samples_that_expire_between_attempts_are_omitted() {
         delivery.consumer().consume(batch);
     }
     delivery.flush();
-    let taken = receiver.taken(10).await;
-    assert!(taken.iter().all(|(_, timestamp, _)| *timestamp > now));
+    let accepted = receiver.wait_for_samples(10).await;
+    assert!(accepted.iter().all(|(_, timestamp, _)| *timestamp > now));
     tokio::time::sleep(SECOND).await;
     assert_eq!(metric(&registry, DROPPED, "reason=too_old"), 10.0);
 }
@@ -378,7 +389,7 @@ async fn write_relabeling_and_external_labels_are_applied() {
     for scrape in 0..3 {
         delivery.consumer().consume(target.batch(scrape));
         delivery.flush();
-        receiver.taken(scrape as usize + 1).await;
+        receiver.wait_for_samples(scrape as usize + 1).await;
     }
     let series = "__name__=metric_3_total,cluster=eu,instance=t1,job=test".to_owned();
     assert_eq!(
@@ -395,7 +406,7 @@ async fn fully_dropped_batch_completes_without_request() {
     let (delivery, _) = start(config(|config| config.relabel = Some(Arc::new(|_| false))), &receiver);
     delivery.consumer().consume(Target::new(1, 10).batch(0));
     assert_eq!(delivery.shutdown(SECOND).await.lost, 0);
-    assert!(receiver.got().is_empty());
+    assert!(receiver.received().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -404,21 +415,21 @@ async fn held_source_is_sent_and_acknowledged_after_release() {
     let held = Target::new(1, 5);
     let free = Target::new(2, 5);
     let (delivery, registry) = start(config(|_| {}), &receiver);
-    delivery.consumer().each((), |queue| queue.pause(1));
+    delivery.consumer().for_each_queue((), |queue| queue.pause(1));
     delivery.consumer().consume(held.batch(0));
     delivery.consumer().consume(free.batch(0));
-    assert_eq!(receiver.taken(5).await, free.samples(0));
+    assert_eq!(receiver.wait_for_samples(5).await, free.samples(0));
     assert_eq!(metric(&registry, "collector_remote_write_held_samples", ""), 5.0);
     tokio::time::sleep(SECOND).await;
     assert!(
         delivery.consumer().is_acknowledged((), 2) && delivery.consumer().is_acknowledged((), 1),
         "no data predates the pause"
     );
-    delivery.consumer().each((), |queue| queue.pause(1));
+    delivery.consumer().for_each_queue((), |queue| queue.pause(1));
     assert!(!delivery.consumer().is_acknowledged((), 1), "a repeated pause covers the held data");
-    delivery.consumer().each((), |queue| queue.resume(1));
+    delivery.consumer().for_each_queue((), |queue| queue.resume(1));
     delivery.flush();
-    receiver.taken(10).await;
+    receiver.wait_for_samples(10).await;
     tokio::time::sleep(SECOND).await;
     assert!(delivery.consumer().is_acknowledged((), 1));
 }
@@ -452,8 +463,8 @@ async fn batch_with_mismatched_columns_is_dropped() {
 #[tokio::test]
 async fn invalid_configuration_is_rejected_at_start() {
     let metrics = remote_write::Metrics::register(&prometheus::Registry::new()).unwrap();
-    let wrong = config(|config| config.queue.min_shards = 100);
-    let error = Delivery::start(wrong, Receiver::default(), &metrics, &tokio::runtime::Handle::current())
+    let invalid = config(|config| config.queue.min_shards = 100);
+    let error = Delivery::start(invalid, Receiver::default(), &metrics, &tokio::runtime::Handle::current())
         .err()
         .unwrap();
     assert_eq!(error.to_string(), "min_shards (100) must not be greater than max_shards (50)");

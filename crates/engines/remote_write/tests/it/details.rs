@@ -3,23 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::receiver::{Answer, NOW, Receiver, Target, config, message, metric, start};
+use crate::receiver::{MockResponse, NOW, Receiver, Target, config, message, metric, start};
 use model::{Batch, Counts, Details, Exemplar, Histogram};
 use prometheus::Registry;
-use remote_write::{Config, Content, DiskConfig, Drained};
+use remote_write::{Config, Content, DiskConfig, DrainResult};
 use testkit::histogram;
 use tokio::time::sleep;
 
 const SECOND: Duration = Duration::from_secs(1);
 const KINDS: [&str; 3] = ["samples", "histograms", "exemplars"];
 
-fn everything(config: &mut Config) {
+fn enable_all_content(config: &mut Config) {
     config.content = Content { exemplars: true, native_histograms: true };
 }
 
 /// One metric of each kind.
-fn by_kind(registry: &Registry, what: &str) -> [f64; 3] {
-    KINDS.map(|kind| metric(registry, &format!("prometheus_remote_storage_{kind}_{what}"), ""))
+fn by_kind(registry: &Registry, suffix: &str) -> [f64; 3] {
+    KINDS.map(|kind| metric(registry, &format!("prometheus_remote_storage_{kind}_{suffix}"), ""))
 }
 
 /// A scrape of ten series, two of them histograms, with three exemplars.
@@ -34,9 +34,12 @@ fn batch(target: &Target, scrape: i64) -> Batch {
 }
 
 /// Returns the numbers of samples, histograms and exemplars that a receiver accepted.
-fn taken(receiver: &Receiver) -> [usize; 3] {
-    let got = receiver.got();
-    let series = got.iter().filter(|got| got.status == 200).flat_map(|got| message(&got.body).timeseries);
+fn accepted_counts(receiver: &Receiver) -> [usize; 3] {
+    let request = receiver.received();
+    let series = request
+        .iter()
+        .filter(|request| request.status == 200)
+        .flat_map(|request| message(&request.body).timeseries);
     series.fold([0; 3], |[samples, histograms, exemplars], series| {
         [
             samples + series.samples.len(),
@@ -48,23 +51,23 @@ fn taken(receiver: &Receiver) -> [usize; 3] {
 
 #[tokio::test(start_paused = true)]
 async fn samples_histograms_and_exemplars_are_counted_separately() {
-    let receiver = Receiver::answering([Answer::Status(503), Answer::Status(429)]);
+    let receiver = Receiver::with_script([MockResponse::Status(503), MockResponse::Status(429)]);
     let target = Target::new(1, 10);
-    let mut config = config(everything);
+    let mut config = config(enable_all_content);
     config.queue.retry_on_http_429 = false;
     let (delivery, registry) = start(config, &receiver);
     delivery.consumer().consume(batch(&target, 0));
     assert_eq!(by_kind(&registry, "in_total"), [8.0, 2.0, 3.0]);
     assert_eq!(by_kind(&registry, "pending"), [8.0, 2.0, 3.0]);
     delivery.flush();
-    receiver.requests(2).await;
+    receiver.wait_for_requests(2).await;
     sleep(SECOND).await;
     assert_eq!(by_kind(&registry, "total"), [16.0, 4.0, 6.0]);
     assert_eq!(by_kind(&registry, "retried_total"), [8.0, 2.0, 3.0]);
     assert_eq!(by_kind(&registry, "failed_total"), [8.0, 2.0, 3.0]);
     assert_eq!(by_kind(&registry, "pending"), [0.0; 3]);
-    let got = receiver.got();
-    assert_eq!(got[0].body, got[1].body, "the retry has the same body");
+    let request = receiver.received();
+    assert_eq!(request[0].body, request[1].body, "the retry has the same body");
 }
 
 #[tokio::test(start_paused = true)]
@@ -75,9 +78,9 @@ async fn disabled_content_is_neither_sent_nor_counted() {
     delivery.consumer().consume(batch(&target, 0));
     assert_eq!(by_kind(&registry, "in_total"), [8.0, 0.0, 3.0]);
     assert_eq!(by_kind(&registry, "pending"), [8.0, 0.0, 3.0]);
-    assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
+    assert_eq!(delivery.shutdown(SECOND).await, DrainResult::default());
     // A histogram's exemplar is dropped with it, because receivers reject exemplars of unknown series.
-    assert_eq!(taken(&receiver), [8, 0, 2]);
+    assert_eq!(accepted_counts(&receiver), [8, 0, 2]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -86,7 +89,7 @@ async fn details_on_disk_survive_restart() {
     let target = Target::new(1, 10);
     let with_disk = || {
         config(|config| {
-            everything(config);
+            enable_all_content(config);
             config.buffer.disk = Some(DiskConfig {
                 directory: directory.path().join("endpoint"),
                 max_bytes: Some(1 << 30),
@@ -95,32 +98,32 @@ async fn details_on_disk_survive_restart() {
         })
     };
     let down = Receiver::default();
-    down.otherwise(Answer::Status(503));
+    down.set_default_response(MockResponse::Status(503));
     let (delivery, _) = start(with_disk(), &down);
     for scrape in 0..3 {
         delivery.consumer().consume(batch(&target, scrape));
     }
-    assert_eq!(delivery.shutdown(SECOND).await, Drained { lost: 0, on_disk: 30 });
+    assert_eq!(delivery.shutdown(SECOND).await, DrainResult { lost: 0, on_disk: 30 });
     let up = Receiver::default();
     let (delivery, _) = start(with_disk(), &up);
-    up.taken(24).await;
-    assert_eq!(taken(&up), [24, 6, 9]);
+    up.wait_for_samples(24).await;
+    assert_eq!(accepted_counts(&up), [24, 6, 9]);
     let sums = up
-        .got()
+        .received()
         .iter()
-        .flat_map(|got| message(&got.body).timeseries)
+        .flat_map(|request| message(&request.body).timeseries)
         .flat_map(|series| series.histograms)
         .map(|h| h.sum)
         .sum::<f64>();
     assert_eq!(sums, 3.0 * 2.5 + 1.0 + 2.0);
-    assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
+    assert_eq!(delivery.shutdown(SECOND).await, DrainResult::default());
 }
 
 #[tokio::test(start_paused = true)]
 async fn details_count_against_memory_limit() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
-    receiver.otherwise(Answer::Status(503));
+    receiver.set_default_response(MockResponse::Status(503));
     let small = config(|config| {
         (config.queue.capacity, config.queue.max_shards) = (100, 1);
         config.buffer.memory_bytes = 100_000;
@@ -145,7 +148,7 @@ async fn details_count_against_memory_limit() {
 async fn batch_with_mismatched_details_is_dropped() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
-    let (delivery, _) = start(config(everything), &receiver);
+    let (delivery, _) = start(config(enable_all_content), &receiver);
     let created: [Box<[(u32, i64)]>; 3] =
         [Box::new([(10, 1)]), Box::new([(3, 1), (2, 1)]), Box::new([(3, 1), (3, 2)])];
     for created in created {
@@ -154,6 +157,6 @@ async fn batch_with_mismatched_details_is_dropped() {
     }
     delivery.consumer().consume(batch(&target, 1));
     delivery.flush();
-    receiver.taken(8).await;
-    assert_eq!(taken(&receiver), [8, 2, 3]);
+    receiver.wait_for_samples(8).await;
+    assert_eq!(accepted_counts(&receiver), [8, 2, 3]);
 }

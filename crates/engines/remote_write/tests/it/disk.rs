@@ -5,11 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::receiver::{Answer, NOW, Receiver, Target, metric, start, with_disk};
+use crate::receiver::{MockResponse, NOW, Receiver, Target, metric, start, with_disk};
 use model::Batch;
-use model::flow::{Downstream as _, Room};
+use model::flow::{Capacity, Downstream as _};
 use prometheus::Registry;
-use remote_write::{Config, Delivery, Drained, Metrics, StartError};
+use remote_write::{Config, Delivery, DrainResult, Metrics, StartError};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
@@ -34,7 +34,7 @@ fn segments(directory: &Path) -> Vec<PathBuf> {
 
 fn down() -> Receiver {
     let receiver = Receiver::default();
-    receiver.otherwise(Answer::Status(503));
+    receiver.set_default_response(MockResponse::Status(503));
     receiver
 }
 
@@ -63,7 +63,7 @@ async fn nothing_is_written_while_receiver_keeps_up() {
     }
     assert_scrapes(&receiver, 2000, 0..20);
     assert_eq!(metric(&registry, SPILLED, ""), 0.0);
-    assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
+    assert_eq!(delivery.shutdown(SECOND).await, DrainResult::default());
     assert!(segments(directory.path()).is_empty());
 }
 
@@ -79,12 +79,12 @@ async fn unacknowledged_data_is_written_after_half_a_second() {
     sleep(Duration::from_millis(150)).await;
     assert_eq!(metric(&registry, SPILLED, ""), 2000.0);
     assert!(metric(&registry, "collector_remote_write_disk_bytes", "") > 0.0);
-    receiver.otherwise(Answer::Status(200));
-    receiver.taken(2000).await;
+    receiver.set_default_response(MockResponse::Status(200));
+    receiver.wait_for_samples(2000).await;
     assert_eq!(metric(&registry, REPLAYED, ""), 0.0, "the batch was still in memory");
-    assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
-    let (again, _) = start(with_disk(directory.path(), |_| {}), &receiver);
-    assert_eq!(again.shutdown(SECOND).await, Drained::default());
+    assert_eq!(delivery.shutdown(SECOND).await, DrainResult::default());
+    let (restarted, _) = start(with_disk(directory.path(), |_| {}), &receiver);
+    assert_eq!(restarted.shutdown(SECOND).await, DrainResult::default());
     assert_scrapes(&receiver, 2000, [0]);
 }
 
@@ -99,7 +99,7 @@ async fn backlog_survives_restart_and_precedes_new_data() {
         consume(&delivery, other.batch(scrape)).await;
         sleep(SECOND / 10).await;
     }
-    assert_eq!(delivery.shutdown(2 * SECOND).await, Drained { lost: 0, on_disk: 10_000 });
+    assert_eq!(delivery.shutdown(2 * SECOND).await, DrainResult { lost: 0, on_disk: 10_000 });
 
     let receiver = Receiver::default();
     let (delivery, registry) =
@@ -108,10 +108,10 @@ async fn backlog_survives_restart_and_precedes_new_data() {
         consume(&delivery, target.batch(scrape)).await;
         consume(&delivery, other.batch(scrape)).await;
     }
-    receiver.taken(13_000).await;
+    receiver.wait_for_samples(13_000).await;
     assert_scrapes(&receiver, 1000, 0..13);
     assert!(metric(&registry, REPLAYED, "") >= 10_000.0);
-    assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
+    assert_eq!(delivery.shutdown(SECOND).await, DrainResult::default());
     assert!(segments(directory.path()).len() <= 1);
 }
 
@@ -142,13 +142,13 @@ async fn acknowledged_data_is_not_resent_after_restart() {
         consume(&delivery, target.batch(scrape)).await;
     }
     sleep(SECOND).await;
-    receiver.next([Answer::Status(200), Answer::Status(200)]);
-    receiver.taken(3000).await;
+    receiver.extend_script([MockResponse::Status(200), MockResponse::Status(200)]);
+    receiver.wait_for_samples(3000).await;
     let drained = delivery.shutdown(SECOND).await;
     assert!((1000..6000).contains(&drained.on_disk), "{drained:?}");
-    receiver.otherwise(Answer::Status(200));
+    receiver.set_default_response(MockResponse::Status(200));
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &receiver);
-    assert_eq!(delivery.shutdown(10 * SECOND).await, Drained::default());
+    assert_eq!(delivery.shutdown(10 * SECOND).await, DrainResult::default());
     let mut timestamps: Vec<Vec<i64>> = receiver.by_series().into_values().collect();
     timestamps.iter_mut().for_each(Vec::dedup); // partly sent batches repeat in full
     assert!(timestamps.iter().all(|all| all == &(0..6).map(|scrape| NOW + scrape).collect::<Vec<_>>()));
@@ -161,7 +161,7 @@ async fn successor_does_not_resend_request_in_flight_at_shutdown() {
     let directory = tempfile::tempdir().unwrap();
     let receiver = Receiver::default();
     let target = Target::new(1, 1000);
-    receiver.otherwise(Answer::Slow(SECOND));
+    receiver.set_default_response(MockResponse::Slow(SECOND));
     let endpoint = || {
         with_disk(directory.path(), |config| {
             (config.queue.max_samples_per_send, config.queue.max_shards) = (1000, 1)
@@ -172,9 +172,9 @@ async fn successor_does_not_resend_request_in_flight_at_shutdown() {
         consume(&delivery, target.batch(scrape)).await;
     }
     sleep(SECOND / 2).await;
-    assert_eq!(delivery.shutdown(Duration::ZERO).await, Drained { lost: 0, on_disk: 2000 });
+    assert_eq!(delivery.shutdown(Duration::ZERO).await, DrainResult { lost: 0, on_disk: 2000 });
     let (successor, _) = start(endpoint(), &receiver);
-    assert_eq!(successor.shutdown(60 * SECOND).await, Drained::default());
+    assert_eq!(successor.shutdown(60 * SECOND).await, DrainResult::default());
     assert_scrapes(&receiver, 1000, 0..3);
 }
 
@@ -190,13 +190,13 @@ async fn long_outage_spills_to_disk_and_loses_nothing() {
         assert!(metric(&registry, PENDING, "") <= 9000.0);
     }
     assert!(metric(&registry, "collector_remote_write_disk_samples", "") >= 30_000.0);
-    receiver.otherwise(Answer::Status(200));
+    receiver.set_default_response(MockResponse::Status(200));
     for scrape in 40..45 {
         consume(&delivery, target.batch(scrape)).await;
         sleep(SECOND).await;
     }
     delivery.flush();
-    receiver.taken(45_000).await;
+    receiver.wait_for_samples(45_000).await;
     assert_scrapes(&receiver, 1000, 0..45);
     sleep(2 * SECOND).await;
     assert_eq!(metric(&registry, "collector_remote_write_disk_samples", ""), 0.0);
@@ -204,9 +204,9 @@ async fn long_outage_spills_to_disk_and_loses_nothing() {
     let spilled = metric(&registry, SPILLED, "");
     consume(&delivery, target.batch(45)).await;
     delivery.flush();
-    receiver.taken(46_000).await;
+    receiver.wait_for_samples(46_000).await;
     assert_eq!(metric(&registry, SPILLED, ""), spilled, "nothing is written after the backlog has drained");
-    assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
+    assert_eq!(delivery.shutdown(SECOND).await, DrainResult::default());
 }
 
 fn small_disk(directory: &Path) -> Config {
@@ -219,7 +219,7 @@ fn small_disk(directory: &Path) -> Config {
 }
 
 /// Returns an incompressible scrape, at eight bytes per sample.
-fn hard_to_pack(target: &Target, scrape: i64) -> Batch {
+fn incompressible_batch(target: &Target, scrape: i64) -> Batch {
     let mut batch = target.batch(scrape);
     let bits = |i: u64| (i + 1).wrapping_mul(scrape as u64 + 7).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 2;
     batch.values = (0..1000).map(|i| f64::from_bits(bits(i))).collect();
@@ -232,15 +232,15 @@ async fn samples_that_do_not_fit_on_disk_at_shutdown_are_counted() {
     let target = Target::new(1, 1000);
     let (delivery, _) = start(small_disk(directory.path()), &down());
     for scrape in 0..300 {
-        consume(&delivery, hard_to_pack(&target, scrape)).await;
+        consume(&delivery, incompressible_batch(&target, scrape)).await;
         sleep(SECOND / 20).await;
     }
     let drained = delivery.shutdown(SECOND).await;
     assert!(drained.lost > 0, "the oldest samples were in memory and evicted from disk");
     let receiver = Receiver::default();
-    let (again, _) = start(small_disk(directory.path()), &receiver);
-    assert_eq!(receiver.taken(drained.on_disk as usize).await.len() as u64, drained.on_disk);
-    assert_eq!(again.shutdown(SECOND).await, Drained::default());
+    let (restarted, _) = start(small_disk(directory.path()), &receiver);
+    assert_eq!(receiver.wait_for_samples(drained.on_disk as usize).await.len() as u64, drained.on_disk);
+    assert_eq!(restarted.shutdown(SECOND).await, DrainResult::default());
 }
 
 #[tokio::test(start_paused = true)]
@@ -250,31 +250,35 @@ async fn size_limit_drops_and_counts_oldest_samples() {
     let target = Target::new(1, 1000);
     let (delivery, registry) = start(small_disk(directory.path()), &receiver);
     for scrape in 0..300 {
-        let batch = hard_to_pack(&target, scrape);
+        let batch = incompressible_batch(&target, scrape);
         consume(&delivery, batch).await;
         sleep(SECOND / 20).await;
         assert!(metric(&registry, "collector_remote_write_disk_bytes", "") <= f64::from(1 << 20));
     }
     let dropped = metric(&registry, "prometheus_remote_storage_samples_dropped_total", "reason=disk_full");
     assert!(dropped >= 100_000.0, "{dropped}");
-    assert_eq!(delivery.consumer().room(()), Room::Free, "the size limit causes no backpressure");
-    let told = delivery.status().dropping.unwrap().message;
     assert_eq!(
-        *told,
+        delivery.consumer().capacity(()),
+        Capacity::Available,
+        "the size limit causes no backpressure"
+    );
+    let message = delivery.status().dropping.unwrap().message;
+    assert_eq!(
+        *message,
         format!(
             "samples are being dropped, the disk queue is full (max_bytes is {}): {dropped} so far",
             1 << 20
         )
     );
-    receiver.otherwise(Answer::Status(200));
-    receiver.taken(300_000 - dropped as usize).await;
+    receiver.set_default_response(MockResponse::Status(200));
+    receiver.wait_for_samples(300_000 - dropped as usize).await;
     sleep(10 * SECOND).await;
     assert!(delivery.status().dropping.is_none());
     let timestamps = receiver.by_series().into_values().next().unwrap();
     assert_eq!(timestamps.len() * 1000 + dropped as usize, 300_000, "every sample arrived or was counted");
     assert!(timestamps.is_sorted());
     assert_eq!(timestamps.last(), Some(&(NOW + 299)));
-    assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
+    assert_eq!(delivery.shutdown(SECOND).await, DrainResult::default());
 }
 
 #[tokio::test(start_paused = true)]
@@ -297,8 +301,8 @@ async fn disk_failure_is_reported_and_buffered_in_memory() {
     sleep(3 * SECOND).await;
     assert!(delivery.status().disk.is_none());
     assert!(metric(&registry, PENDING, "") <= 9000.0);
-    receiver.otherwise(Answer::Status(200));
-    receiver.taken(20_000).await;
+    receiver.set_default_response(MockResponse::Status(200));
+    receiver.wait_for_samples(20_000).await;
     assert_scrapes(&receiver, 1000, 0..20);
 }
 
@@ -314,14 +318,14 @@ async fn drops_are_reported_until_capacity_is_available() {
         delivery.consumer().consume(target.batch(scrape));
         sleep(SECOND).await;
     }
-    assert_eq!(delivery.consumer().room(()), Room::Full, "sources that can wait get backpressure");
-    let refused = metric(&registry, "collector_remote_write_refused_samples_total", "");
-    let told = delivery.status().dropping.unwrap().message;
+    assert_eq!(delivery.consumer().capacity(()), Capacity::Full, "sources that can wait get backpressure");
+    let rejected = metric(&registry, "collector_remote_write_refused_samples_total", "");
+    let message = delivery.status().dropping.unwrap().message;
     assert!(
-        refused > 0.0 && told.starts_with("samples are being dropped, the disk queue is unusable"),
-        "{told}"
+        rejected > 0.0 && message.starts_with("samples are being dropped, the disk queue is unusable"),
+        "{message}"
     );
-    assert!(told.ends_with(&format!(": {refused} so far")), "{told}, not {refused}");
+    assert!(message.ends_with(&format!(": {rejected} so far")), "{message}, not {rejected}");
     fs::remove_dir(&obstacle).unwrap();
     sleep(3 * SECOND).await;
     assert!(delivery.status().dropping.is_none() && delivery.status().disk.is_none());
@@ -337,8 +341,8 @@ async fn disk_error_clears_when_no_writes_are_pending() {
     consume(&delivery, target.batch(0)).await;
     sleep(3 * SECOND).await;
     assert!(delivery.status().disk.is_some());
-    receiver.otherwise(Answer::Status(200));
-    receiver.taken(1000).await;
+    receiver.set_default_response(MockResponse::Status(200));
+    receiver.wait_for_samples(1000).await;
     sleep(3 * SECOND).await;
     assert!(delivery.status().disk.is_none());
 }
@@ -347,18 +351,18 @@ async fn disk_error_clears_when_no_writes_are_pending() {
 async fn queue_directory_can_be_inspected_without_endpoint() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 100);
-    let folder = directory.path().join("endpoint");
+    let dir = directory.path().join("endpoint");
     assert_eq!(
-        (delivery::rows_on_disk::<remote_write::Queued>(&folder).unwrap(), delivery::is_in_use(&folder)),
+        (delivery::rows_on_disk::<remote_write::QueuedBatch>(&dir).unwrap(), delivery::is_in_use(&dir)),
         (0, false)
     );
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &down());
     (0..7).for_each(|scrape| delivery.consumer().consume(target.batch(scrape)));
     sleep(SECOND).await;
-    assert!(delivery::is_in_use(&folder));
+    assert!(delivery::is_in_use(&dir));
     assert_eq!(delivery.shutdown(SECOND).await.on_disk, 700);
     assert_eq!(
-        (delivery::rows_on_disk::<remote_write::Queued>(&folder).unwrap(), delivery::is_in_use(&folder)),
+        (delivery::rows_on_disk::<remote_write::QueuedBatch>(&dir).unwrap(), delivery::is_in_use(&dir)),
         (700, false)
     );
 }
@@ -374,8 +378,8 @@ async fn data_is_delivered_from_memory_while_disk_fails() {
         consume(&delivery, target.batch(scrape)).await;
         sleep(SECOND / 10).await;
     }
-    receiver.otherwise(Answer::Status(200));
-    assert_eq!(delivery.shutdown(60 * SECOND).await, Drained::default());
+    receiver.set_default_response(MockResponse::Status(200));
+    assert_eq!(delivery.shutdown(60 * SECOND).await, DrainResult::default());
     assert_scrapes(&receiver, 1000, 0..20);
 }
 
@@ -396,11 +400,11 @@ async fn corruption_loses_and_counts_only_the_damaged_record() {
 
     let receiver = Receiver::default();
     let (delivery, registry) = start(with_disk(directory.path(), |_| {}), &receiver);
-    receiver.taken(900).await;
+    receiver.wait_for_samples(900).await;
     sleep(5 * SECOND).await;
     assert_eq!(metric(&registry, "collector_remote_write_corrupt_records_total", ""), 1.0);
     assert_eq!(receiver.samples().len(), 900);
-    assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
+    assert_eq!(delivery.shutdown(SECOND).await, DrainResult::default());
     assert!(
         segments(directory.path()).is_empty()
             || fs::metadata(&segments(directory.path())[0]).unwrap().len() < 10_000
@@ -419,7 +423,7 @@ async fn row_timestamps_and_staleness_markers_survive_disk() {
     assert_eq!(delivery.shutdown(SECOND).await.on_disk, 3);
     let receiver = Receiver::default();
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &receiver);
-    assert_eq!(delivery.shutdown(10 * SECOND).await, Drained::default());
+    assert_eq!(delivery.shutdown(10 * SECOND).await, DrainResult::default());
     let samples: Vec<(i64, u64)> =
         receiver.samples().iter().map(|(_, timestamp, value)| (*timestamp, value.to_bits())).collect();
     assert_eq!(
@@ -437,9 +441,9 @@ async fn unusable_directory_error_includes_remedy() {
     let directory = tempfile::tempdir().unwrap();
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &Receiver::default());
     let metrics = Metrics::register(&Registry::new()).unwrap();
-    let again =
+    let restarted =
         |config| Delivery::start(config, Receiver::default(), &metrics, &Handle::current()).err().unwrap();
-    let error = again(with_disk(directory.path(), |_| {}));
+    let error = restarted(with_disk(directory.path(), |_| {}));
     assert!(matches!(error, StartError::Disk { .. }));
     assert!(
         error.to_string().contains(
@@ -449,7 +453,7 @@ async fn unusable_directory_error_includes_remedy() {
     );
 
     fs::write(directory.path().join("file"), b"").unwrap();
-    let error = again(with_disk(&directory.path().join("file"), |_| {}));
+    let error = restarted(with_disk(&directory.path().join("file"), |_| {}));
     assert!(error.to_string().contains("file/endpoint for the disk queue"), "{error}");
     drop(delivery);
 }

@@ -16,7 +16,7 @@ use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
 use prometheus::Registry;
-use remote_write::{Delivery, EXCERPT, Metrics, Post, PostError, Response};
+use remote_write::{Delivery, EXCERPT_BYTES, Metrics, Post, PostError, Response};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 
@@ -38,7 +38,7 @@ impl Post for Http {
             response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()).map(Into::into);
         let status = response.status().as_u16();
         let written = remote_write::written(response.headers());
-        let body = Limited::new(response.into_body(), 64 * EXCERPT)
+        let body = Limited::new(response.into_body(), 64 * EXCERPT_BYTES)
             .collect()
             .await
             .map(|body| body.to_bytes())
@@ -47,40 +47,40 @@ impl Post for Http {
             status,
             retry_after,
             written,
-            body_excerpt: String::from_utf8_lossy(&body[..body.len().min(EXCERPT)]).into(),
+            body_excerpt: String::from_utf8_lossy(&body[..body.len().min(EXCERPT_BYTES)]).into(),
         })
     }
 }
 
-type Arrived = Arc<Mutex<Vec<(StatusCode, HeaderMap, Bytes)>>>;
+type ReceivedRequests = Arc<Mutex<Vec<(StatusCode, HeaderMap, Bytes)>>>;
 
 /// Responds to every third request with 503, and to every fifth with 400.
-async fn answer(
+async fn respond(
     request: Request<Incoming>,
-    arrived: Arrived,
+    received: ReceivedRequests,
 ) -> Result<http::Response<Full<Bytes>>, Infallible> {
     let (head, body) = request.into_parts();
     let body = body.collect().await.map(|body| body.to_bytes()).unwrap_or_default();
-    let mut arrived = arrived.lock();
-    let (status, text) = match arrived.len() + 1 {
+    let mut received = received.lock();
+    let (status, text) = match received.len() + 1 {
         n if n % 3 == 0 => (StatusCode::SERVICE_UNAVAILABLE, "later"),
         n if n % 5 == 0 => (StatusCode::BAD_REQUEST, "err-mimir-sample-out-of-order"),
         _ => (StatusCode::NO_CONTENT, ""),
     };
-    arrived.push((status, head.headers, body));
+    received.push((status, head.headers, body));
     let mut response = http::Response::new(Full::from(text));
     *response.status_mut() = status;
     Ok(response)
 }
 
 /// Starts a receiver on an ephemeral port.
-async fn serve(arrived: Arrived) -> SocketAddr {
+async fn serve(received: ReceivedRequests) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let arrived = arrived.clone();
-            let service = service_fn(move |request| answer(request, arrived.clone()));
+            let received = received.clone();
+            let service = service_fn(move |request| respond(request, received.clone()));
             tokio::spawn(
                 hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service),
             );
@@ -91,8 +91,8 @@ async fn serve(arrived: Arrived) -> SocketAddr {
 
 #[tokio::test]
 async fn only_rejected_requests_are_lost_over_real_connection() {
-    let arrived = Arrived::default();
-    let address = serve(arrived.clone()).await;
+    let received = ReceivedRequests::default();
+    let address = serve(received.clone()).await;
     let post = Http {
         client: Client::builder(TokioExecutor::new()).build_http(),
         url: format!("http://{address}/api/v1/push"),
@@ -111,21 +111,21 @@ async fn only_rejected_requests_are_lost_over_real_connection() {
     }
     assert_eq!(delivery.shutdown(Duration::from_secs(20)).await.lost, 0);
 
-    let arrived = arrived.lock();
-    let with = |status: StatusCode| arrived.iter().filter(move |one| one.0 == status);
-    assert!(with(StatusCode::SERVICE_UNAVAILABLE).count() >= 3);
-    let of_scrape = |body: &Bytes| decode(body)[0].1 - crate::receiver::NOW;
-    let judged: Vec<i64> = arrived
+    let received = received.lock();
+    let with_status = |status: StatusCode| received.iter().filter(move |entry| entry.0 == status);
+    assert!(with_status(StatusCode::SERVICE_UNAVAILABLE).count() >= 3);
+    let scrape_of = |body: &Bytes| decode(body)[0].1 - crate::receiver::NOW;
+    let resolved: Vec<i64> = received
         .iter()
-        .filter(|one| one.0 != StatusCode::SERVICE_UNAVAILABLE)
-        .map(|one| of_scrape(&one.2))
+        .filter(|entry| entry.0 != StatusCode::SERVICE_UNAVAILABLE)
+        .map(|entry| scrape_of(&entry.2))
         .collect();
-    assert_eq!(judged, (0..10).collect::<Vec<i64>>(), "each scrape got one final response, in order");
-    assert!(with(StatusCode::BAD_REQUEST).count() >= 1);
-    for (_, headers, body) in with(StatusCode::NO_CONTENT) {
+    assert_eq!(resolved, (0..10).collect::<Vec<i64>>(), "each scrape got one final response, in order");
+    assert!(with_status(StatusCode::BAD_REQUEST).count() >= 1);
+    for (_, headers, body) in with_status(StatusCode::NO_CONTENT) {
         assert_eq!(headers.get("x-prometheus-remote-write-version").unwrap(), "0.1.0");
         assert_eq!(headers.get("content-length").unwrap().to_str().unwrap(), body.len().to_string());
-        assert_eq!(decode(body), target.samples(of_scrape(body)));
+        assert_eq!(decode(body), target.samples(scrape_of(body)));
     }
 }
 

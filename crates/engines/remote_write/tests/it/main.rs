@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // tests fail by panicking
 
-mod answers;
 mod backlog;
 mod delivery;
 mod details;
@@ -13,3 +12,4 @@ mod negotiation;
 mod protocol;
 mod receiver;
 mod replicas;
+mod responses;

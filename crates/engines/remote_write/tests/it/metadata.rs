@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::receiver::{Answer, NOW, Receiver, config, metric, start};
+use crate::receiver::{MockResponse, NOW, Receiver, config, metric, start};
 use model::{Batch, Layout, LayoutBuilder, Metadata, MetricType};
 use prometheus::Registry;
 use remote_write::{Compression, Config, Message, MetadataConfig};
@@ -29,7 +29,9 @@ fn layout(count: usize) -> Arc<Layout> {
             help: help.into(),
             unit: "seconds".into(),
         };
-        builder.push_with([("__name__", name.as_str())].into_iter(), Some(&metadata.shared())).unwrap();
+        builder
+            .push_with_metadata([("__name__", name.as_str())].into_iter(), Some(&metadata.shared()))
+            .unwrap();
     }
     Arc::new(builder.finish())
 }
@@ -40,8 +42,11 @@ fn batch(layout: &Arc<Layout>, scrape: i64) -> Batch {
 
 /// Returns the arrival time and the families of each metadata request.
 fn metadata(receiver: &Receiver) -> Vec<(Instant, Vec<String>)> {
-    let got = receiver.got();
-    let all = got.iter().filter(|got| !got.is_v2()).map(|got| (got.at, got.message().metadata));
+    let request = receiver.received();
+    let all = request
+        .iter()
+        .filter(|request| !request.is_v2())
+        .map(|request| (request.at, request.message().metadata));
     all.filter(|(_, metadata)| !metadata.is_empty())
         .map(|(at, metadata)| {
             (at, metadata.into_iter().map(|metadata| metadata.metric_family_name).collect())
@@ -49,15 +54,15 @@ fn metadata(receiver: &Receiver) -> Vec<(Instant, Vec<String>)> {
         .collect()
 }
 
-fn counted(registry: &Registry) -> [f64; 3] {
+fn metadata_counters(registry: &Registry) -> [f64; 3] {
     ["total", "retried_total", "failed_total"]
-        .map(|what| metric(registry, &format!("prometheus_remote_storage_metadata_{what}"), ""))
+        .map(|suffix| metric(registry, &format!("prometheus_remote_storage_metadata_{suffix}"), ""))
 }
 
 #[tokio::test(start_paused = true)]
 async fn metadata_is_sent_every_minute_while_series_exist() {
     let receiver = Receiver::default();
-    let began = Instant::now();
+    let started = Instant::now();
     let (delivery, registry) = start(with_metadata(|_| {}), &receiver);
     let layout = layout(3);
     for scrape in 0..16 {
@@ -66,11 +71,15 @@ async fn metadata_is_sent_every_minute_while_series_exist() {
     }
     sleep(Duration::from_secs(1)).await;
     let sent = metadata(&receiver);
-    assert_eq!(sent.iter().map(|(at, _)| (*at - began).as_secs()).collect::<Vec<_>>(), [60, 120, 180, 240]);
+    assert_eq!(sent.iter().map(|(at, _)| (*at - started).as_secs()).collect::<Vec<_>>(), [60, 120, 180, 240]);
     assert!(sent.iter().all(|(_, families)| families == &["family_0000", "family_0001", "family_0002"]));
-    let told = receiver.got().into_iter().flat_map(|got| got.message().metadata).next().unwrap();
-    assert_eq!((told.r#type, told.help.as_str(), told.unit.as_str()), (3, "What 0 is.", "seconds"));
-    assert_eq!(counted(&registry), [12.0, 0.0, 0.0]);
+    let first_metadata =
+        receiver.received().into_iter().flat_map(|request| request.message().metadata).next().unwrap();
+    assert_eq!(
+        (first_metadata.r#type, first_metadata.help.as_str(), first_metadata.unit.as_str()),
+        (3, "What 0 is.", "seconds")
+    );
+    assert_eq!(metadata_counters(&registry), [12.0, 0.0, 0.0]);
     assert!(metric(&registry, "prometheus_remote_storage_metadata_bytes_total", "") > 100.0);
     drop(layout);
     sleep(2 * MINUTE).await;
@@ -98,34 +107,41 @@ async fn metadata_is_retried_until_accepted_or_rejected() {
     let layout = layout(2);
     delivery.consumer().consume(batch(&layout, 0));
     delivery.flush();
-    receiver.requests(1).await;
-    receiver.next([
-        Answer::Status(503),
-        Answer::RetryAfter(429, "7"),
-        Answer::Text(400, "no"),
-        Answer::Status(200),
+    receiver.wait_for_requests(1).await;
+    receiver.extend_script([
+        MockResponse::Status(503),
+        MockResponse::RetryAfter(429, "7"),
+        MockResponse::Text(400, "no"),
+        MockResponse::Status(200),
     ]);
     sleep(3 * MINUTE).await;
-    let got = &receiver.got()[1..];
-    assert!(got[..3].iter().all(|one| one.body == got[0].body));
-    assert_eq!(got[..3].iter().map(|one| one.header("retry-attempt")).collect::<Vec<_>>(), ["", "1", "2"]);
-    assert!(got[2].at - got[1].at >= Duration::from_secs(7));
-    assert_eq!(counted(&registry), [2.0, 4.0, 2.0], "rejected at first, then accepted a minute later");
+    let request = &receiver.received()[1..];
+    assert!(request[..3].iter().all(|query| query.body == request[0].body));
+    assert_eq!(
+        request[..3].iter().map(|query| query.header("retry-attempt")).collect::<Vec<_>>(),
+        ["", "1", "2"]
+    );
+    assert!(request[2].at - request[1].at >= Duration::from_secs(7));
+    assert_eq!(
+        metadata_counters(&registry),
+        [2.0, 4.0, 2.0],
+        "rejected at first, then accepted a minute later"
+    );
     assert_eq!(metric(&registry, "prometheus_remote_storage_samples_retried_total", ""), 0.0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn v2_sends_no_metadata_requests_until_fallback_to_v1() {
     let receiver = Receiver::default();
-    receiver.otherwise(Answer::Taken);
-    let v2 = || with_metadata(|config| config.dialect.message = Message::V2);
+    receiver.set_default_response(MockResponse::AllWritten);
+    let v2 = || with_metadata(|config| config.encoding.message = Message::V2);
     let (delivery, _) = start(v2(), &receiver);
     let layout = layout(2);
     delivery.consumer().consume(batch(&layout, 0));
     sleep(2 * MINUTE).await;
-    assert!(metadata(&receiver).is_empty() && receiver.got().len() == 1);
+    assert!(metadata(&receiver).is_empty() && receiver.received().len() == 1);
     let old = Receiver::default();
-    old.otherwise(Answer::OnlyV1);
+    old.set_default_response(MockResponse::OnlyV1);
     let (delivery, _) = start(v2(), &old);
     delivery.consumer().consume(batch(&layout, 0));
     sleep(MINUTE + MINUTE / 2).await;
@@ -136,10 +152,10 @@ async fn v2_sends_no_metadata_requests_until_fallback_to_v1() {
 async fn metadata_uses_the_same_compression_as_samples() {
     let receiver = Receiver::default();
     let (delivery, _) =
-        start(with_metadata(|config| config.dialect.compression = Compression::Zstd), &receiver);
+        start(with_metadata(|config| config.encoding.compression = Compression::Zstd), &receiver);
     let layout = layout(2);
     delivery.consumer().consume(batch(&layout, 0));
     sleep(MINUTE + MINUTE / 2).await;
-    assert_eq!(receiver.got().last().unwrap().header("content-encoding"), "zstd");
+    assert_eq!(receiver.received().last().unwrap().header("content-encoding"), "zstd");
     assert_eq!(metadata(&receiver).len(), 1);
 }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::receiver::{Answer, NOW, Receiver, config, metric, start};
+use crate::receiver::{MockResponse, NOW, Receiver, config, metric, start};
 use model::{Batch, LayoutBuilder, stale};
 use remote_write::{Config, Message, Relabel};
 
 const BOTH: [Message; 2] = [Message::V1, Message::V2];
 
-fn speaking(message: Message, change: impl FnOnce(&mut Config)) -> Config {
+fn config_for(message: Message, change: impl FnOnce(&mut Config)) -> Config {
     config(|config| {
-        config.dialect.message = message;
+        config.encoding.message = message;
         change(config);
     })
 }
@@ -23,7 +23,7 @@ type Samples = Vec<(i64, u64)>;
 
 /// Every series that a receiver got, with its samples.
 fn series(receiver: &Receiver) -> Vec<(Labels, Samples)> {
-    let messages = receiver.got().into_iter().flat_map(|got| got.message().timeseries);
+    let messages = receiver.received().into_iter().flat_map(|request| request.message().timeseries);
     messages
         .map(|series| {
             let labels = series.labels.into_iter().map(|label| (label.name, label.value)).collect();
@@ -36,17 +36,17 @@ fn series(receiver: &Receiver) -> Vec<(Labels, Samples)> {
 async fn labels_are_sorted_unique_and_non_empty() {
     for message in BOTH {
         let receiver = Receiver::default();
-        receiver.otherwise(Answer::Taken);
+        receiver.set_default_response(MockResponse::AllWritten);
         let relabel: Relabel = Arc::new(|labels| {
             labels.set("aaa", "first").set("zzz", "last").set("job", "").set("region", "renamed");
             true
         });
-        let odd = |config: &mut Config| {
+        let add_labels = |config: &mut Config| {
             config.external_labels =
                 [("region", "eu"), ("cluster", "a"), ("instance", "external")].into_iter().collect();
             config.relabel = Some(relabel);
         };
-        let (delivery, _) = start(speaking(message, odd), &receiver);
+        let (delivery, _) = start(config_for(message, add_labels), &receiver);
         let mut builder = LayoutBuilder::default();
         builder.push([("__name__", "m"), ("instance", "own"), ("job", "j")].into_iter()).unwrap();
         builder
@@ -56,7 +56,7 @@ async fn labels_are_sorted_unique_and_non_empty() {
         for scrape in 0..3 {
             delivery.consumer().consume(Batch::new(1, layout.clone(), NOW + scrape, vec![1.0, 2.0]));
             delivery.flush();
-            receiver.taken(2 * (scrape as usize + 1)).await;
+            receiver.wait_for_samples(2 * (scrape as usize + 1)).await;
         }
         for (labels, _) in series(&receiver) {
             assert!(labels.is_sorted_by(|a, b| a.0.as_bytes() < b.0.as_bytes()), "{labels:?}");
@@ -84,8 +84,8 @@ async fn labels_are_sorted_unique_and_non_empty() {
 async fn staleness_markers_keep_their_bits() {
     for message in BOTH {
         let receiver = Receiver::default();
-        receiver.otherwise(Answer::Taken);
-        let (delivery, _) = start(speaking(message, |_| {}), &receiver);
+        receiver.set_default_response(MockResponse::AllWritten);
+        let (delivery, _) = start(config_for(message, |_| {}), &receiver);
         let mut builder = LayoutBuilder::default();
         (0..3).for_each(|i| builder.push([("__name__", format!("m{i}").as_str())].into_iter()).unwrap());
         let layout = Arc::new(builder.finish());
@@ -99,7 +99,7 @@ async fn staleness_markers_keep_their_bits() {
         for (scrape, values) in (0..).zip(scrapes) {
             delivery.consumer().consume(Batch::new(1, layout.clone(), NOW + scrape, values.to_vec()));
             delivery.flush();
-            receiver.taken(3 * (scrape as usize + 1)).await;
+            receiver.wait_for_samples(3 * (scrape as usize + 1)).await;
         }
         let bits: Vec<u64> =
             series(&receiver).into_iter().flat_map(|(_, samples)| samples).map(|(_, bits)| bits).collect();
@@ -112,32 +112,32 @@ async fn staleness_markers_keep_their_bits() {
 async fn requests_respect_max_samples_per_send() {
     for message in BOTH {
         let receiver = Receiver::default();
-        receiver.otherwise(Answer::Taken);
+        receiver.set_default_response(MockResponse::AllWritten);
         let (delivery, _) =
-            start(speaking(message, |config| config.queue.max_samples_per_send = 300), &receiver);
+            start(config_for(message, |config| config.queue.max_samples_per_send = 300), &receiver);
         let target = crate::receiver::Target::new(1, 1000);
         for scrape in 0..3 {
             delivery.consumer().consume(target.batch(scrape));
         }
         delivery.flush();
-        receiver.taken(3000).await;
-        let sizes: Vec<usize> = receiver.got().iter().map(|got| got.tally().samples).collect();
+        receiver.wait_for_samples(3000).await;
+        let sizes: Vec<usize> = receiver.received().iter().map(|request| request.tally().samples).collect();
         assert!(sizes.iter().all(|size| *size <= 300) && sizes.iter().sum::<usize>() == 3000, "{sizes:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn flaky_receiver_gets_every_sample_once() {
-    let answers = [
-        Answer::Status(500),
-        Answer::RetryAfter(429, "1"),
-        Answer::Broken,
-        Answer::RetryAfter(503, "Fri, 31 Dec 1999 23:59:59 GMT"),
-        Answer::Slow(Duration::from_millis(700)),
-        Answer::Status(502),
-        Answer::RetryAfter(504, "soon"),
+    let responses = [
+        MockResponse::Status(500),
+        MockResponse::RetryAfter(429, "1"),
+        MockResponse::ConnectionReset,
+        MockResponse::RetryAfter(503, "Fri, 31 Dec 1999 23:59:59 GMT"),
+        MockResponse::Slow(Duration::from_millis(700)),
+        MockResponse::Status(502),
+        MockResponse::RetryAfter(504, "soon"),
     ];
-    let receiver = Receiver::answering(answers.iter().cycle().take(70).cloned());
+    let receiver = Receiver::with_script(responses.iter().cycle().take(70).cloned());
     let (delivery, registry) = start(config(|config| config.queue.min_shards = 3), &receiver);
     let targets: Vec<crate::receiver::Target> =
         (0..7).map(|source| crate::receiver::Target::new(source * 31, 40)).collect();
@@ -146,7 +146,7 @@ async fn flaky_receiver_gets_every_sample_once() {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     delivery.flush();
-    receiver.taken(7 * 40 * 10).await;
+    receiver.wait_for_samples(7 * 40 * 10).await;
     let expected: Vec<i64> = (0..10).map(|scrape| NOW + scrape).collect();
     let by_series = receiver.by_series();
     assert_eq!(by_series.len(), 7 * 40);
@@ -197,7 +197,7 @@ const PROMETHEUS: [&str; 35] = [
 async fn metrics_use_prometheus_names_and_endpoint_labels() {
     let receiver = Receiver::default();
     let (delivery, registry) = start(config(|_| {}), &receiver);
-    let whole =
+    let global =
         ["samples_in_total", "exemplars_in_total", "histograms_in_total", "highest_timestamp_in_seconds"];
     let families = registry.gather();
     for name in PROMETHEUS {
@@ -207,7 +207,11 @@ async fn metrics_use_prometheus_names_and_endpoint_labels() {
         let mut labels: Vec<&str> =
             family.get_metric()[0].get_label().iter().map(|pair| pair.name()).collect();
         labels.retain(|label| *label != "reason");
-        assert_eq!(labels, if whole.contains(&name) { vec![] } else { vec!["remote_name", "url"] }, "{name}");
+        assert_eq!(
+            labels,
+            if global.contains(&name) { vec![] } else { vec!["remote_name", "url"] },
+            "{name}"
+        );
     }
     let others = families.iter().filter(|family| !family.name().starts_with("prometheus_remote_storage_"));
     assert!(
@@ -215,11 +219,11 @@ async fn metrics_use_prometheus_names_and_endpoint_labels() {
         "other metrics must use the collector_remote_write_ prefix"
     );
     drop(delivery);
-    let left: Vec<String> = registry
+    let remaining: Vec<String> = registry
         .gather()
         .iter()
         .filter(|family| !family.get_metric().is_empty())
         .map(|f| f.name().to_owned())
         .collect();
-    assert_eq!(left.len(), whole.len(), "{left:?}");
+    assert_eq!(remaining.len(), global.len(), "{remaining:?}");
 }

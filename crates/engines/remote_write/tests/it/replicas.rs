@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::LayoutBuilder;
-use remote_write::{BacklogReceiver, Delivery, NotTaken, Successors};
+use remote_write::{BacklogReceiver, Delivery, ShipError, Successors};
 use tokio::time::Instant;
 
-use crate::receiver::{Answer, NOW, Receiver, Target, config, decode, start, with_disk};
+use crate::receiver::{MockResponse, NOW, Receiver, Target, config, decode, start, with_disk};
 
 const SECOND: Duration = Duration::from_secs(1);
 const SOURCES: u64 = 30;
@@ -36,8 +36,8 @@ fn enqueue(delivery: &Delivery, label: &str) {
 }
 
 async fn assert_separated(receiver: &Receiver) {
-    receiver.taken(SOURCES as usize * SCRAPES as usize).await;
-    for request in receiver.got() {
+    receiver.wait_for_samples(SOURCES as usize * SCRAPES as usize).await;
+    for request in receiver.received() {
         let samples = decode(&request.body);
         let replicas = samples.iter().map(|(series, ..)| (series.contains("r0"), series.contains("r1")));
         assert_eq!(replicas.collect::<BTreeSet<_>>().len(), 1, "{samples:?}");
@@ -48,7 +48,7 @@ async fn assert_separated(receiver: &Receiver) {
 
 fn unavailable() -> Receiver {
     let receiver = Receiver::default();
-    receiver.otherwise(Answer::Status(503));
+    receiver.set_default_response(MockResponse::Status(503));
     receiver
 }
 
@@ -59,7 +59,7 @@ async fn interleaved_replicas_get_one_request_each() {
         let (delivery, _) = start(config(|_| {}), &receiver);
         enqueue(&delivery, label);
         assert_separated(&receiver).await;
-        assert_eq!(receiver.got().len(), REPLICAS.len());
+        assert_eq!(receiver.received().len(), REPLICAS.len());
     }
 }
 
@@ -77,12 +77,12 @@ async fn replicas_stay_separate_after_a_restart() {
 struct Successor(BacklogReceiver);
 
 impl Successors for Successor {
-    fn of(&self, _: u64, _: &BTreeSet<Arc<str>>) -> Option<Arc<str>> {
+    fn node_for(&self, _: u64, _: &BTreeSet<Arc<str>>) -> Option<Arc<str>> {
         Some("successor".into())
     }
 
-    async fn ship(&self, _: &str, frame: Bytes) -> Result<(), NotTaken> {
-        self.0.take(frame).await.unwrap();
+    async fn ship(&self, _: &str, frame: Bytes) -> Result<(), ShipError> {
+        self.0.receive(frame).await.unwrap();
         Ok(())
     }
 }
@@ -92,7 +92,7 @@ async fn replicas_stay_separate_in_adopted_backlog() {
     let directory = tempfile::tempdir().unwrap();
     let (leaving, _) = start(with_disk(directory.path(), |_| {}), &unavailable());
     enqueue(&leaving, "copy");
-    let backlog = leaving.shutdown_for_others(SECOND).await;
+    let backlog = leaving.shutdown_for_handover(SECOND).await;
     let receiver = Receiver::default();
     let (staying, _) = start(config(|_| {}), &receiver);
     backlog.ship(&Successor(staying.backlog_receiver()), Instant::now() + 10 * SECOND).await;
@@ -106,6 +106,6 @@ async fn batch_does_not_overtake_skipped_batch_of_its_source() {
     for (scrape, replica) in (0..).zip(["r0", "r1", "r0"]) {
         delivery.consumer().consume(target(1, "copy", Some(replica)).batch(scrape));
     }
-    let timestamps: Vec<i64> = receiver.taken(3).await.into_iter().map(|(_, at, _)| at).collect();
+    let timestamps: Vec<i64> = receiver.wait_for_samples(3).await.into_iter().map(|(_, at, _)| at).collect();
     assert_eq!(timestamps, [NOW, NOW + 1, NOW + 2]);
 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::engine::Shared;
 use crate::engine::work::consume;
-use crate::slots::Network;
+use crate::slots::NetworkState;
 
 /// The maximum number of failures held per key. Beyond that, the oldest one is forwarded.
 const MAX_FAILURES: usize = 256;
@@ -28,9 +28,9 @@ pub(super) struct Failure {
 /// The held failures by key, oldest first. They are forwarded under the lock, so that a later scrape cannot
 /// overtake them.
 #[derive(Default)]
-pub(super) struct Deferred(Mutex<HashMap<u64, VecDeque<Failure>>>);
+pub(super) struct DeferredFailures(Mutex<HashMap<u64, VecDeque<Failure>>>);
 
-impl Deferred {
+impl DeferredFailures {
     pub(super) fn is_empty(&self) -> bool {
         self.0.lock().is_empty()
     }
@@ -47,7 +47,7 @@ impl Deferred {
     }
 
     /// Forwards or drops every failure whose cause is known by now.
-    pub(super) fn review(&self, shared: &Shared) {
+    pub(super) fn resolve_pending(&self, shared: &Shared) {
         self.0.lock().retain(|_, failures| {
             resolve(shared, failures, false);
             !failures.is_empty()
@@ -55,7 +55,7 @@ impl Deferred {
     }
 
     /// Forwards or drops all failures of a key, because newer samples are about to follow.
-    pub(super) fn settle(&self, shared: &Shared, key: u64) {
+    pub(super) fn flush(&self, shared: &Shared, key: u64) {
         let mut keys = self.0.lock();
         if let Some(mut failures) = keys.remove(&key) {
             resolve(shared, &mut failures, true);
@@ -63,14 +63,14 @@ impl Deferred {
     }
 
     /// Forwards or drops the failures of all keys.
-    pub(super) fn settle_all(&self, shared: &Shared) {
+    pub(super) fn flush_all(&self, shared: &Shared) {
         self.0.lock().drain().for_each(|(_, mut failures)| resolve(shared, &mut failures, true));
     }
 
     /// Drops the failures of a key that another node may already have written newer samples for.
     pub(super) fn discard(&self, shared: &Shared, key: u64) {
         let count = self.0.lock().remove(&key).map_or(0, |failures| failures.len());
-        shared.parts.metrics.failures_discarded.inc_by(count as u64);
+        shared.deps.metrics.failures_discarded.inc_by(count as u64);
     }
 }
 
@@ -78,11 +78,13 @@ impl Deferred {
 fn resolve(shared: &Shared, failures: &mut VecDeque<Failure>, is_final: bool) {
     while let Some(failure) = failures.pop_front() {
         let may_wait = !is_final && failures.len() < MAX_FAILURES;
-        match shared.parts.slots.network(failure.start, failure.end) {
-            Network::Unconfirmed | Network::Isolated if may_wait => return failures.push_front(failure),
-            Network::Isolated if is_final => shared.parts.metrics.failures_discarded.inc(),
-            Network::Restored => shared.parts.metrics.failures_discarded.inc(),
-            Network::Working | Network::Unconfirmed | Network::Isolated => {
+        match shared.deps.slots.network(failure.start, failure.end) {
+            NetworkState::Unconfirmed | NetworkState::Isolated if may_wait => {
+                return failures.push_front(failure);
+            }
+            NetworkState::Isolated if is_final => shared.deps.metrics.failures_discarded.inc(),
+            NetworkState::Restored => shared.deps.metrics.failures_discarded.inc(),
+            NetworkState::Working | NetworkState::Unconfirmed | NetworkState::Isolated => {
                 consume(shared, failure.batches);
             }
         }

@@ -10,16 +10,16 @@ use model::flow::Downstream as _;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
-use crate::engine::entry::{Active, Entry, Leave, adopt};
-use crate::engine::inbox::{Command, PendingCommands, Released};
+use crate::engine::entry::{Entry, PendingStale, ScrapeState, apply_handovers};
+use crate::engine::inbox::{Command, PendingCommands, ReleaseRequest};
 use crate::engine::job::Job;
-use crate::engine::leaving::Leaving;
+use crate::engine::leaving::LeavingTargets;
 use crate::engine::owned::OwnedTargets;
 use crate::engine::release::{Release, Releases};
 use crate::engine::schedule::Schedule;
-use crate::engine::set::of_key;
-use crate::engine::work::{Work, consume};
-use crate::engine::{Ending, Ownership, Shared};
+use crate::engine::set::targets_of_key;
+use crate::engine::work::{ScrapeTask, consume};
+use crate::engine::{Ownership, Shared, StopReason};
 use crate::handover::Handover;
 use crate::target::Target;
 
@@ -52,18 +52,18 @@ pub(super) struct Driver {
     entries: HashMap<u64, Entry>,
     /// The keys that this node owns, even those without targets in the set, each with its first unscraped
     /// slot.
-    held: HashMap<u64, u64>,
+    held_keys: HashMap<u64, u64>,
     owned: OwnedTargets,
-    leaving: Leaving,
+    leaving: LeavingTargets,
     releases: Releases,
     schedule: Schedule,
-    running: JoinSet<Box<Active>>,
+    running: JoinSet<Box<ScrapeState>>,
     /// The IDs and keys of the targets that are being scraped.
     tasks: HashMap<Id, (u64, u64)>,
     syncs: u64,
     /// The last generation assigned. Generations are unique, although a target ID can recur.
     generations: u64,
-    stopping: Option<Ending>,
+    stopping: Option<StopReason>,
     /// The latest reading of the clock.
     latest_ms: Cell<i64>,
     /// Whether the clock has gone back since the targets were last rescheduled.
@@ -78,9 +78,9 @@ impl Driver {
             job,
             targets: Arc::default(),
             entries: HashMap::new(),
-            held: HashMap::new(),
+            held_keys: HashMap::new(),
             owned: OwnedTargets::default(),
-            leaving: Leaving::default(),
+            leaving: LeavingTargets::default(),
             releases: Releases::default(),
             schedule: Schedule::default(),
             running: JoinSet::new(),
@@ -98,11 +98,11 @@ impl Driver {
     pub(super) async fn run(mut self) {
         let shared = self.shared.clone();
         while self.stopping.is_none() || !self.running.is_empty() {
-            let wake = self.wake();
+            let wakeup = self.next_wakeup();
             tokio::select! {
-                () = shared.inbox.news() => self.take_commands(),
-                Some(finished) = self.running.join_next_with_id(), if !self.running.is_empty() => self.finished(finished),
-                () = tokio::time::sleep_until(wake) => {}
+                () = shared.inbox.notified() => self.take_commands(),
+                Some(on_scrape_finished) = self.running.join_next_with_id(), if !self.running.is_empty() => self.on_scrape_finished(on_scrape_finished),
+                () = tokio::time::sleep_until(wakeup) => {}
             }
             self.review_deferred();
             self.start_due();
@@ -111,7 +111,7 @@ impl Driver {
     }
 
     fn now(&self) -> i64 {
-        let now = self.shared.parts.clock.now_ms();
+        let now = self.shared.deps.clock.now_ms();
         if now < self.latest_ms.replace(now) {
             self.has_jumped_back.set(true);
         }
@@ -120,16 +120,16 @@ impl Driver {
 
     /// Reschedules everything after the clock has jumped back.
     fn rewind(&mut self, now: i64) {
-        self.held.values_mut().for_each(|first_slot| *first_slot = 0);
+        self.held_keys.values_mut().for_each(|first_slot| *first_slot = 0);
         self.schedule.clear();
         for id in self.entries.keys().copied().collect::<Vec<_>>() {
             let Some(entry) = self.entries.get_mut(&id) else { continue };
-            (entry.begun, entry.waiting) = (None, None);
+            (entry.last_started_slot, entry.delayed_slot) = (None, None);
             if let Some(leave) = entry.leaving {
                 let due = leave.due.min(now + MAX_LEAVING_MS);
-                self.end_at(id, Leave { timestamp: leave.timestamp.min(now), due });
+                self.schedule_end(id, PendingStale { timestamp: leave.timestamp.min(now), due });
             } else if entry.owned {
-                self.begin(id, None);
+                self.start_scraping(id, None);
             }
         }
     }
@@ -138,25 +138,27 @@ impl Driver {
         let now = Instant::now();
         if now >= self.next_review {
             self.next_review = now + REVIEW_INTERVAL;
-            self.shared.deferred.review(&self.shared);
+            self.shared.deferred.resolve_pending(&self.shared);
         }
     }
 
-    fn wake(&self) -> Instant {
+    fn next_wakeup(&self) -> Instant {
         let wait = self.schedule.next().map_or(MAX_SLEEP_MS, |due| (due - self.now()).clamp(0, MAX_SLEEP_MS));
-        let wake = Instant::now() + Duration::from_millis(wait.unsigned_abs());
-        if self.shared.deferred.is_empty() { wake } else { wake.min(self.next_review) }
+        let next_wakeup = Instant::now() + Duration::from_millis(wait.unsigned_abs());
+        if self.shared.deferred.is_empty() { next_wakeup } else { next_wakeup.min(self.next_review) }
     }
 
     fn take_commands(&mut self) {
-        let told = self.shared.inbox.take();
-        let PendingCommands { set, disown_all, commands, releases_before, releases, stop, .. } = told;
-        let is_new_set = set.is_some();
-        if let Some(set) = set {
-            self.set(set.job, set.targets);
+        let pending = self.shared.inbox.take();
+        let PendingCommands {
+            set: apply_targets, disown_all, commands, releases_before, releases, stop, ..
+        } = pending;
+        let is_new_set = apply_targets.is_some();
+        if let Some(apply_targets) = apply_targets {
+            self.apply_targets(apply_targets.job, apply_targets.targets);
         }
         if disown_all {
-            let keys: Vec<u64> = self.held.keys().copied().collect();
+            let keys: Vec<u64> = self.held_keys.keys().copied().collect();
             keys.into_iter().for_each(|key| self.disown(key));
         }
         for (key, release) in releases_before {
@@ -172,15 +174,15 @@ impl Driver {
         for (key, release) in releases {
             self.release(key, release);
         }
-        self.owned.report(&self.job, &self.shared.parts.metrics, is_new_set);
-        if let Some(ending) = stop.filter(|_| self.stopping.is_none()) {
-            self.stopping = Some(ending);
+        self.owned.report(&self.job, &self.shared.deps.metrics, is_new_set);
+        if let Some(reason) = stop.filter(|_| self.stopping.is_none()) {
+            self.stopping = Some(reason);
             self.schedule.clear();
             self.shared.cancel.cancel();
         }
     }
 
-    fn set(&mut self, job: Arc<Job>, targets: Arc<[Arc<Target>]>) {
+    fn apply_targets(&mut self, job: Arc<Job>, targets: Arc<[Arc<Target>]>) {
         self.syncs += 1;
         self.job = job;
         self.targets = targets.clone();
@@ -188,20 +190,20 @@ impl Driver {
         self.flush_after(lost);
         for key in self.leaving.orphaned_keys() {
             // A target that has returned continues with its previous state.
-            if let known @ [_, ..] = of_key(&targets, key) {
-                adopt(
+            if let returned @ [_, ..] = targets_of_key(&targets, key) {
+                apply_handovers(
                     self.leaving.take_orphans(key),
-                    known,
+                    returned,
                     &mut self.entries,
                     self.job.config.extra_metrics,
                 );
             }
         }
-        let gone: Vec<u64> =
+        let removed: Vec<u64> =
             self.entries.iter().filter(|(_, entry)| entry.sync != self.syncs).map(|(id, _)| *id).collect();
-        gone.into_iter().for_each(|id| self.remove(id));
+        removed.into_iter().for_each(|id| self.remove(id));
         let entries = &self.entries;
-        self.schedule.tidy(entries.len(), |id, generation| {
+        self.schedule.compact(entries.len(), |id, generation| {
             entries.get(&id).is_some_and(|entry| entry.generation == generation)
         });
     }
@@ -209,7 +211,7 @@ impl Driver {
     /// Adds or updates a target. Returns whether this node stopped scraping it as a result.
     fn add(&mut self, target: &Arc<Target>) -> bool {
         let id = target.id;
-        let slots = &*self.shared.parts.slots;
+        let slots = &*self.shared.deps.slots;
         let entry = self.entries.entry(id).or_insert_with(|| Entry::new(target.clone(), slots));
         entry.sync = self.syncs;
         let key = entry.target.key;
@@ -218,15 +220,15 @@ impl Driver {
         if returned {
             self.leaving.remove(key, id);
         }
-        let held = self.held.get(&target.key).copied();
-        let is_ours = self.job.config.ownership == Ownership::All || held.is_some();
-        match (entry.owned, is_ours) {
-            (true, true) if moved || returned => self.begin(id, None),
+        let first_slot = self.held_keys.get(&target.key).copied();
+        let should_own = self.job.config.ownership == Ownership::All || first_slot.is_some();
+        match (entry.owned, should_own) {
+            (true, true) if moved || returned => self.start_scraping(id, None),
             (true, true) => target.status.lock().owned = true,
-            (false, true) => self.begin(id, held),
-            (true, false) => return self.give_up(id),
+            (false, true) => self.start_scraping(id, first_slot),
+            (true, false) => return self.stop_scraping(id),
             // The new owner continues its series.
-            (false, false) if returned => entry.forget(),
+            (false, false) if returned => entry.reset(),
             (false, false) => {}
         }
         false
@@ -244,26 +246,30 @@ impl Driver {
             self.entries.remove(&id);
             return;
         }
-        self.shared.parts.metrics.owned.dec();
+        self.shared.deps.metrics.owned.dec();
         self.owned.count -= 1;
         entry.target.status.lock().owned = false;
-        if entry.has_nothing_to_end() {
+        if entry.has_no_series() {
             self.entries.remove(&id);
             return;
         }
-        (entry.owned, entry.waiting) = (false, None);
+        (entry.owned, entry.delayed_slot) = (false, None);
         let key = entry.target.key;
         let latest = now + MAX_LEAVING_MS;
-        let timestamp = entry.table.instant(entry.table.next_after(now)).min(latest);
+        let timestamp = entry.timetable.instant(entry.timetable.next_after(now)).min(latest);
         // If the key remains, no other node will take over the removed target.
-        let waits = self.job.config.ownership == Ownership::Assigned && of_key(&self.targets, key).is_empty();
-        if waits {
+        let awaits_takeover =
+            self.job.config.ownership == Ownership::Assigned && targets_of_key(&self.targets, key).is_empty();
+        if awaits_takeover {
             self.leaving.add(key, id);
         }
-        self.end_at(id, Leave { timestamp, due: if waits { latest } else { timestamp } });
+        self.schedule_end(
+            id,
+            PendingStale { timestamp, due: if awaits_takeover { latest } else { timestamp } },
+        );
     }
 
-    fn end_at(&mut self, id: u64, leave: Leave) {
+    fn schedule_end(&mut self, id: u64, leave: PendingStale) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         entry.leaving = Some(leave);
         self.generations += 1;
@@ -272,61 +278,63 @@ impl Driver {
     }
 
     /// Starts scraping a target at the slot `first`, or at the next slot.
-    fn begin(&mut self, id: u64, first: Option<u64>) {
+    fn start_scraping(&mut self, id: u64, first: Option<u64>) {
         let now = self.now();
         let Some(entry) = self.entries.get_mut(&id) else { return };
         if !std::mem::replace(&mut entry.owned, true) {
-            self.shared.parts.metrics.owned.inc();
+            self.shared.deps.metrics.owned.inc();
             self.owned.count += 1;
         }
         entry.target.status.lock().owned = true;
         let next = match first {
             // If the first slot has already begun, scrape the current slot immediately.
-            Some(first) if entry.table.instant(first) <= now => entry.table.slot_at(now),
+            Some(first) if entry.timetable.instant(first) <= now => entry.timetable.slot_at(now),
             Some(first) => first,
-            None => entry.table.next_after(now),
+            None => entry.timetable.next_after(now),
         };
         // Never scrape a slot twice, even if the target is removed and added again.
-        entry.next = entry.begun.map_or(next, |begun| next.max(begun + 1));
+        entry.next = entry.last_started_slot.map_or(next, |begun| next.max(begun + 1));
         self.generations += 1;
         entry.generation = self.generations;
-        self.schedule.add(entry.table.instant(entry.next), id, entry.generation);
+        self.schedule.add(entry.timetable.instant(entry.next), id, entry.generation);
     }
 
     fn own(&mut self, key: u64, first_slot: u64, state: Option<&[u8]>) {
-        self.held.insert(key, first_slot);
-        let left = state.map_or(Ok(Vec::new()), Handover::decode).unwrap_or_else(|error| {
+        self.held_keys.insert(key, first_slot);
+        let handovers = state.map_or(Ok(Vec::new()), Handover::decode).unwrap_or_else(|error| {
             tracing::warn!(%error, key, "failed to decode the handover state; starting the target without it");
             Vec::new()
         });
         let targets = self.targets.clone();
-        let targets = of_key(&targets, key);
+        let targets = targets_of_key(&targets, key);
         if targets.is_empty() {
-            return self.leaving.add_orphans(key, left);
+            return self.leaving.add_orphans(key, handovers);
         }
-        adopt(left, targets, &mut self.entries, self.job.config.extra_metrics);
-        targets.iter().for_each(|target| self.begin(target.id, Some(first_slot)));
+        apply_handovers(handovers, targets, &mut self.entries, self.job.config.extra_metrics);
+        targets.iter().for_each(|target| self.start_scraping(target.id, Some(first_slot)));
     }
 
     fn disown(&mut self, key: u64) {
         self.shared.deferred.discard(&self.shared, key);
-        self.held.remove(&key);
+        self.held_keys.remove(&key);
         self.leaving.take_entries(key, &mut self.entries);
         self.leaving.take_orphans(key);
         if self.job.config.ownership == Ownership::Assigned {
-            self.give_up_key(key);
+            self.stop_scraping_key(key);
         }
     }
 
     /// Ends a key that has left the set and that no other node has taken over.
     fn retire(&mut self, key: u64) {
-        self.shared.deferred.settle(&self.shared, key);
+        self.shared.deferred.flush(&self.shared, key);
         let leaving = self.leaving.take(key);
         self.end_orphans(key);
         self.disown(key);
         for id in leaving {
-            if let Some(Leave { timestamp, .. }) = self.entries.get(&id).and_then(|entry| entry.leaving) {
-                self.end_at(id, Leave { timestamp, due: timestamp });
+            if let Some(PendingStale { timestamp, .. }) =
+                self.entries.get(&id).and_then(|entry| entry.leaving)
+            {
+                self.schedule_end(id, PendingStale { timestamp, due: timestamp });
             }
         }
     }
@@ -337,51 +345,52 @@ impl Driver {
         }
     }
 
-    fn give_up_key(&mut self, key: u64) {
+    fn stop_scraping_key(&mut self, key: u64) {
         let targets = self.targets.clone();
-        let lost = of_key(&targets, key).iter().filter(|target| self.give_up(target.id)).count();
+        let lost =
+            targets_of_key(&targets, key).iter().filter(|target| self.stop_scraping(target.id)).count();
         self.flush_after(lost);
     }
 
     /// Stops scraping an owned target without staleness markers. The caller must then call
     /// [`Self::flush_after`].
-    fn give_up(&mut self, id: u64) -> bool {
+    fn stop_scraping(&mut self, id: u64) -> bool {
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.owned) else { return false };
-        entry.forget();
+        entry.reset();
         entry.target.status.lock().owned = false;
-        self.shared.parts.metrics.owned.dec();
+        self.shared.deps.metrics.owned.dec();
         self.owned.count -= 1;
-        self.shared.parts.metrics.moved.inc();
+        self.shared.deps.metrics.moved.inc();
         true
     }
 
     /// Flushes the downstream queues if any targets were given up.
     fn flush_after(&self, lost: usize) {
         if lost > 0 {
-            self.shared.parts.sink.each((), |queue| queue.flush());
+            self.shared.deps.sink.for_each_queue((), |queue| queue.flush());
         }
     }
 
-    fn release(&mut self, key: u64, asked: Released) {
-        self.held.remove(&key);
-        self.shared.deferred.settle(&self.shared, key);
-        let mut release = Release::new(asked);
+    fn release(&mut self, key: u64, request: ReleaseRequest) {
+        self.held_keys.remove(&key);
+        self.shared.deferred.flush(&self.shared, key);
+        let mut release = Release::new(request);
         // A node that owns all targets releases none.
         let assigned = self.job.config.ownership == Ownership::Assigned;
         if assigned {
             for mut entry in self.leaving.take_entries(key, &mut self.entries) {
                 release.add(&mut entry);
             }
-            release.left.extend(self.leaving.take_orphans(key));
-            for target in of_key(&self.targets, key) {
+            release.handovers.extend(self.leaving.take_orphans(key));
+            for target in targets_of_key(&self.targets, key) {
                 if let Some(entry) = self.entries.get_mut(&target.id).filter(|entry| entry.owned) {
                     release.add(entry);
                 }
             }
         }
-        self.releases.take(key, release);
+        self.releases.submit(key, release);
         if assigned {
-            self.give_up_key(key);
+            self.stop_scraping_key(key);
         }
     }
 
@@ -391,14 +400,14 @@ impl Driver {
             if self.has_jumped_back.take() && self.stopping.is_none() {
                 self.rewind(now);
             }
-            let Some((id, generation)) = self.schedule.take(now) else { return };
+            let Some((id, generation)) = self.schedule.pop_due(now) else { return };
             let Some(entry) = self.entries.get(&id).filter(|entry| entry.generation == generation) else {
                 continue;
             };
             if entry.leaving.is_some() {
                 self.end(id);
             } else {
-                self.slot(id, now);
+                self.on_slot(id, now);
             }
         }
     }
@@ -407,40 +416,40 @@ impl Driver {
     fn end(&mut self, id: u64) {
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.running.is_none()) else { return };
         let Some(leave) = entry.leaving else { return };
-        self.shared.deferred.settle(&self.shared, entry.target.key);
+        self.shared.deferred.flush(&self.shared, entry.target.key);
         consume(&self.shared, entry.end(leave.timestamp, &self.job));
         self.leaving.remove(entry.target.key, id);
         self.entries.remove(&id);
     }
 
     /// Handles the start of a slot.
-    fn slot(&mut self, id: u64, now: i64) {
+    fn on_slot(&mut self, id: u64, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        let slot = entry.table.slot_at(now).max(entry.next);
+        let slot = entry.timetable.slot_at(now).max(entry.next);
         let mut skipped = slot - entry.next;
         entry.next = slot + 1;
-        self.schedule.add(entry.table.instant(entry.next), id, entry.generation);
+        self.schedule.add(entry.timetable.instant(entry.next), id, entry.generation);
         if entry.running.is_some() {
-            skipped += u64::from(entry.waiting.replace(slot).is_some());
-            self.shared.parts.metrics.skipped.inc_by(skipped);
+            skipped += u64::from(entry.delayed_slot.replace(slot).is_some());
+            self.shared.deps.metrics.skipped.inc_by(skipped);
         } else {
-            self.shared.parts.metrics.skipped.inc_by(skipped);
+            self.shared.deps.metrics.skipped.inc_by(skipped);
             self.scrape(id, slot, now);
         }
     }
 
-    fn scrape(&mut self, id: u64, slot: u64, now: i64) {
+    fn scrape(&mut self, id: u64, on_slot: u64, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let key = entry.target.key;
-        if !self.shared.parts.slots.begin(key, slot) {
-            self.shared.parts.metrics.held_back.inc();
+        if !self.shared.deps.slots.begin(key, on_slot) {
+            self.shared.deps.metrics.slots_denied.inc();
             return;
         }
         let mut active = entry.active.take().unwrap_or_else(|| {
-            Box::new(Active::new(entry.target.clone(), self.job.clone(), entry.handover.take()))
+            Box::new(ScrapeState::new(entry.target.clone(), self.job.clone(), entry.handover.take()))
         });
-        let nominal = entry.table.instant(slot);
-        let tolerance = TOLERANCE_MS.min(entry.table.interval_ms() / TOLERANCE_DIVISOR);
+        let nominal = entry.timetable.instant(on_slot);
+        let tolerance = TOLERANCE_MS.min(entry.timetable.interval_ms() / TOLERANCE_DIVISOR);
         let timestamp = if now - nominal <= tolerance { nominal } else { now };
         if active.last_timestamp > timestamp.saturating_add(MAX_AHEAD_MS) {
             active.rewind(nominal);
@@ -448,22 +457,22 @@ impl Driver {
         if nominal <= active.last_timestamp {
             // The previous owner has scraped this slot, or its clock was ahead.
             entry.active = Some(active);
-            self.shared.parts.metrics.skipped.inc();
+            self.shared.deps.metrics.skipped.inc();
             return;
         }
-        active.refit(&entry.target, &self.job);
-        let forced = self.job.target_limit(self.owned.count);
-        let work = Work { shared: self.shared.clone(), active, timestamp, forced };
+        active.apply_changes(&entry.target, &self.job);
+        let forced_error = self.job.target_limit(self.owned.count);
+        let work = ScrapeTask { shared: self.shared.clone(), active, timestamp, forced_error };
         let task = self.running.spawn(work.run()).id();
-        (entry.begun, entry.running) = (Some(slot), Some(task));
+        (entry.last_started_slot, entry.running) = (Some(on_slot), Some(task));
         self.tasks.insert(task, (id, key));
-        if let Some(first) = self.held.get_mut(&key) {
-            *first = slot.saturating_add(1).max(*first);
+        if let Some(first) = self.held_keys.get_mut(&key) {
+            *first = on_slot.saturating_add(1).max(*first);
         }
     }
 
-    fn finished(&mut self, finished: Result<(Id, Box<Active>), JoinError>) {
-        let (task, active) = match finished {
+    fn on_scrape_finished(&mut self, on_scrape_finished: Result<(Id, Box<ScrapeState>), JoinError>) {
+        let (task, active) = match on_scrape_finished {
             Ok((task, active)) => (task, Some(active)),
             Err(error) => {
                 tracing::error!(%error, "scrape task failed; resetting the target's state");
@@ -473,7 +482,7 @@ impl Driver {
         let Some((id, key)) = self.tasks.remove(&task) else { return };
         let now = self.now();
         if self.releases.contains(key) {
-            self.shared.deferred.settle(&self.shared, key);
+            self.shared.deferred.flush(&self.shared, key);
         } else if self.entries.get(&id).is_none_or(|entry| !entry.owned && entry.leaving.is_none()) {
             self.shared.deferred.discard(&self.shared, key);
         }
@@ -490,41 +499,42 @@ impl Driver {
             return self.flush_after(1);
         }
         entry.active = active;
-        let waiting = entry.waiting.take();
+        let waiting = entry.delayed_slot.take();
         if entry.leaving.is_some_and(|leave| leave.due <= now) {
             // Its staleness markers became due during the scrape.
             self.end(id);
-        } else if let Some(slot) = waiting {
-            self.late(id, slot, now);
+        } else if let Some(on_slot) = waiting {
+            self.scrape_delayed(id, on_slot, now);
         }
     }
 
     /// Scrapes a slot that was delayed by the previous scrape, unless the slot has ended.
-    fn late(&mut self, id: u64, slot: u64, now: i64) {
-        let lasts = self.entries.get(&id).is_some_and(|entry| now < entry.table.instant(slot + 1));
-        if lasts && self.stopping.is_none() {
-            self.scrape(id, slot, now);
+    fn scrape_delayed(&mut self, id: u64, on_slot: u64, now: i64) {
+        let is_current =
+            self.entries.get(&id).is_some_and(|entry| now < entry.timetable.instant(on_slot + 1));
+        if is_current && self.stopping.is_none() {
+            self.scrape(id, on_slot, now);
         } else {
-            self.shared.parts.metrics.skipped.inc();
+            self.shared.deps.metrics.skipped.inc();
         }
     }
 
     /// Finishes the shutdown of the engine.
     fn finish(mut self) {
         self.shared.inbox.close();
-        self.shared.deferred.settle_all(&self.shared);
-        if self.stopping == Some(Ending::Removed) {
+        self.shared.deferred.flush_all(&self.shared);
+        if self.stopping == Some(StopReason::Removed) {
             let now = self.now();
             for entry in self.entries.values_mut() {
                 // A target that left earlier is marked stale at its missed slot.
-                let at = entry.leaving.map_or(now, |leave| leave.timestamp.min(now));
-                consume(&self.shared, entry.end(at, &self.job));
+                let timestamp = entry.leaving.map_or(now, |leave| leave.timestamp.min(now));
+                consume(&self.shared, entry.end(timestamp, &self.job));
             }
             for key in self.leaving.orphaned_keys() {
                 self.end_orphans(key);
             }
         }
-        self.shared.parts.metrics.owned.sub(self.entries.values().filter(|entry| entry.owned).count() as i64);
-        self.shared.parts.sink.each((), |queue| queue.flush());
+        self.shared.deps.metrics.owned.sub(self.entries.values().filter(|entry| entry.owned).count() as i64);
+        self.shared.deps.sink.for_each_queue((), |queue| queue.flush());
     }
 }

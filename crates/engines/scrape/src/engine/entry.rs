@@ -19,23 +19,23 @@ use crate::target::Target;
 /// A target of the set, or one that has left it and still has to end its series.
 pub(super) struct Entry {
     pub(super) target: Arc<Target>,
-    pub(super) table: Timetable,
+    pub(super) timetable: Timetable,
     /// Whether this node scrapes the target.
     pub(super) owned: bool,
     /// Set if the target has left the set.
-    pub(super) leaving: Option<Leave>,
+    pub(super) leaving: Option<PendingStale>,
     /// Schedule items of other generations are ignored. Generation 0 has no items.
     pub(super) generation: u64,
     /// The next slot.
     pub(super) next: u64,
     /// The last slot of this timetable in which a scrape started.
-    pub(super) begun: Option<u64>,
+    pub(super) last_started_slot: Option<u64>,
     /// Present if this node has scraped the target and no scrape is running.
-    pub(super) active: Option<Box<Active>>,
+    pub(super) active: Option<Box<ScrapeState>>,
     /// The running scrape.
     pub(super) running: Option<Id>,
     /// A slot that began during a running scrape.
-    pub(super) waiting: Option<u64>,
+    pub(super) delayed_slot: Option<u64>,
     /// The state from the previous owner, kept until the first scrape.
     pub(super) handover: Option<Handover>,
     /// The last sync that included the target.
@@ -44,7 +44,7 @@ pub(super) struct Entry {
 
 /// The timing of a removed target's staleness markers, in milliseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Leave {
+pub(super) struct PendingStale {
     /// The timestamp of the markers, which is when the target would have been scraped next.
     pub(super) timestamp: i64,
     /// When the markers are sent, unless another node has taken the target over.
@@ -54,16 +54,16 @@ pub(super) struct Leave {
 impl Entry {
     pub(super) fn new(target: Arc<Target>, slots: &dyn Slots) -> Self {
         Self {
-            table: table(&target, slots),
+            timetable: timetable(&target, slots),
             target,
             owned: false,
             leaving: None,
             generation: 0,
             next: 0,
-            begun: None,
+            last_started_slot: None,
             active: None,
             running: None,
-            waiting: None,
+            delayed_slot: None,
             handover: None,
             sync: 0,
         }
@@ -71,11 +71,11 @@ impl Entry {
 
     /// Updates the target. Returns whether its slots changed.
     pub(super) fn update(&mut self, target: Arc<Target>, slots: &dyn Slots) -> bool {
-        let table = table(&target, slots);
+        let timetable = timetable(&target, slots);
         self.target = target;
-        let moved = std::mem::replace(&mut self.table, table) != table;
+        let moved = std::mem::replace(&mut self.timetable, timetable) != timetable;
         if moved {
-            self.begun = None;
+            self.last_started_slot = None;
         }
         moved
     }
@@ -86,7 +86,7 @@ impl Entry {
     }
 
     /// Returns whether the target has no series that need staleness markers.
-    pub(super) fn has_nothing_to_end(&self) -> bool {
+    pub(super) fn has_no_series(&self) -> bool {
         self.is_fresh() && self.handover.is_none()
     }
 
@@ -101,19 +101,19 @@ impl Entry {
     }
 
     /// Clears all state except the target.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.generation = 0;
-        (self.owned, self.waiting, self.active, self.handover) = (false, None, None, None);
+        (self.owned, self.delayed_slot, self.active, self.handover) = (false, None, None, None);
     }
 }
 
-fn table(target: &Target, slots: &dyn Slots) -> Timetable {
+fn timetable(target: &Target, slots: &dyn Slots) -> Timetable {
     let interval = target.interval_ms();
     Timetable::new(slots.phase_ms(target.key, interval), interval)
 }
 
 /// The state that the scrapes of a target share.
-pub(super) struct Active {
+pub(super) struct ScrapeState {
     pub(super) target: Arc<Target>,
     pub(super) job: Arc<Job>,
     pub(super) series: TargetSeries,
@@ -130,7 +130,7 @@ pub(super) struct Active {
     pub(super) interval_length: Option<(Box<str>, Histogram)>,
 }
 
-impl Active {
+impl ScrapeState {
     pub(super) fn new(target: Arc<Target>, job: Arc<Job>, handover: Option<Handover>) -> Self {
         let mut series = target_series(&target, &job);
         let last_timestamp = handover.as_ref().map_or(i64::MIN, |handover| handover.last_timestamp);
@@ -156,7 +156,7 @@ impl Active {
 
     /// Applies changes to the target or job since the last scrape. The next scrape marks the replaced series
     /// as stale.
-    pub(super) fn refit(&mut self, target: &Arc<Target>, job: &Arc<Job>) {
+    pub(super) fn apply_changes(&mut self, target: &Arc<Target>, job: &Arc<Job>) {
         if Arc::ptr_eq(&self.target, target) && Arc::ptr_eq(&self.job, job) {
             return;
         }
@@ -168,7 +168,7 @@ impl Active {
             let mut chunks = self.series.live().chunks().to_vec();
             let mut series = target_series(target, job);
             let report = report(target, job);
-            chunks.extend(self.report.vanishing(&report));
+            chunks.extend(self.report.removed_in(&report));
             series.inherit(Arc::new(Layout::new(chunks)), self.last_timestamp);
             series.inherit_exemplars(self.series.sent_exemplars(), None);
             (self.series, self.report) = (series, report);
@@ -208,16 +208,16 @@ impl Active {
 /// Passes the state from the previous owner to the targets of a key, unless they were already scraped here. A
 /// known target also inherits the series of targets whose labels are unknown here, because nothing else would
 /// mark them as stale.
-pub(super) fn adopt(
-    left: Vec<Handover>,
+pub(super) fn apply_handovers(
+    handovers: Vec<Handover>,
     targets: &[Arc<Target>],
     entries: &mut HashMap<u64, Entry>,
     extra_metrics: bool,
 ) {
     let mut orphans: Vec<Handover> = Vec::new();
-    for handover in left {
-        let known = targets.iter().any(|target| target.id == handover.id);
-        match entries.get_mut(&handover.id).filter(|_| known) {
+    for handover in handovers {
+        let is_known = targets.iter().any(|target| target.id == handover.id);
+        match entries.get_mut(&handover.id).filter(|_| is_known) {
             Some(entry) if entry.is_fresh() => {
                 // The target counts towards this node's load before its first scrape here.
                 entry.target.status.lock().samples = handover.samples.unwrap_or(handover.live.len());
@@ -234,7 +234,7 @@ pub(super) fn adopt(
         return;
     };
     let Target { id, labels, .. } = &*successor.target;
-    let none = || Handover {
+    let empty = || Handover {
         id: *id,
         labels: labels.clone(),
         live: Arc::default(),
@@ -242,7 +242,7 @@ pub(super) fn adopt(
         exemplars: Vec::new(),
         samples: None,
     };
-    let own = successor.handover.take().unwrap_or_else(none);
+    let own = successor.handover.take().unwrap_or_else(empty);
     successor.handover = Some(orphans.iter().fold(own, |own, orphan| own.with_orphan(orphan, extra_metrics)));
 }
 
@@ -287,6 +287,6 @@ fn report(target: &Target, job: &Job) -> ReportSeries {
 
 fn request(target: &Target, job: &Job) -> RequestParts {
     // The URL was parsed when the target was built.
-    let uri = Uri::try_from(target.asked_url()).unwrap_or_default();
+    let uri = Uri::try_from(target.request_url()).unwrap_or_default();
     RequestParts::new(uri, job.headers.clone(), target.timeout)
 }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::engine::job::Job;
-use crate::engine::{Ending, Released as State};
+use crate::engine::{ReleasedState as State, StopReason};
 use crate::target::Target;
 
 /// An ownership change for a key.
@@ -22,94 +22,94 @@ pub(super) enum Command {
 
 /// A pending request to release a key.
 #[derive(Debug)]
-pub(super) struct Released {
+pub(super) struct ReleaseRequest {
     pub(super) max_state: usize,
     pub(super) reply: oneshot::Sender<State>,
 }
 
 /// A job's arguments and targets.
-pub(super) struct Set {
+pub(super) struct TargetUpdate {
     pub(super) job: Arc<Job>,
     pub(super) targets: Arc<[Arc<Target>]>,
 }
 
 #[derive(Default)]
 pub(super) struct PendingCommands {
-    pub(super) set: Option<Set>,
+    pub(super) set: Option<TargetUpdate>,
     /// Applied before [`PendingCommands::commands`].
     pub(super) disown_all: bool,
     pub(super) commands: HashMap<u64, Command>,
     /// Releases that preceded a command for the same key. They are applied before
     /// [`PendingCommands::commands`].
-    pub(super) releases_before: Vec<(u64, Released)>,
+    pub(super) releases_before: Vec<(u64, ReleaseRequest)>,
     /// Applied after [`PendingCommands::commands`].
-    pub(super) releases: Vec<(u64, Released)>,
-    pub(super) stop: Option<Ending>,
+    pub(super) releases: Vec<(u64, ReleaseRequest)>,
+    pub(super) stop: Option<StopReason>,
     /// Whether the driver has stopped.
     closed: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Inbox {
-    told: Mutex<PendingCommands>,
-    news: Notify,
+    pending: Mutex<PendingCommands>,
+    notified: Notify,
 }
 
 impl Inbox {
     pub(super) fn set(&self, job: Arc<Job>, targets: Arc<[Arc<Target>]>) {
-        self.tell(|told| told.set = Some(Set { job, targets }));
+        self.update(|pending| pending.set = Some(TargetUpdate { job, targets }));
     }
 
     pub(super) fn command(&self, key: u64, command: Command) {
-        self.tell(|told| {
+        self.update(|pending| {
             let (before, after) =
-                std::mem::take(&mut told.releases).into_iter().partition(|(released, _)| *released == key);
-            told.releases = after;
-            told.releases_before.extend::<Vec<_>>(before);
-            told.commands.insert(key, command);
+                std::mem::take(&mut pending.releases).into_iter().partition(|(released, _)| *released == key);
+            pending.releases = after;
+            pending.releases_before.extend::<Vec<_>>(before);
+            pending.commands.insert(key, command);
         });
     }
 
     pub(super) fn disown_all(&self) {
-        self.tell(|told| {
-            told.commands.clear();
-            told.disown_all = true;
+        self.update(|pending| {
+            pending.commands.clear();
+            pending.disown_all = true;
         });
     }
 
-    pub(super) fn release(&self, key: u64, released: Released) {
-        self.tell(|told| {
+    pub(super) fn release(&self, key: u64, request: ReleaseRequest) {
+        self.update(|pending| {
             // Dropping the request resolves it with an empty result.
-            if !told.closed {
-                told.releases.push((key, released));
+            if !pending.closed {
+                pending.releases.push((key, request));
             }
         });
     }
 
     /// Resolves all pending and future releases with an empty result.
     pub(super) fn close(&self) {
-        let mut told = self.told.lock();
-        *told = PendingCommands { closed: true, ..PendingCommands::default() };
+        let mut pending = self.pending.lock();
+        *pending = PendingCommands { closed: true, ..PendingCommands::default() };
     }
 
     /// Requests a stop. The first reason takes precedence.
-    pub(super) fn stop(&self, ending: Ending) {
-        self.tell(|told| told.stop = told.stop.or(Some(ending)));
+    pub(super) fn stop(&self, reason: StopReason) {
+        self.update(|pending| pending.stop = pending.stop.or(Some(reason)));
     }
 
-    fn tell(&self, change: impl FnOnce(&mut PendingCommands)) {
-        change(&mut self.told.lock());
-        self.news.notify_one();
+    fn update(&self, change: impl FnOnce(&mut PendingCommands)) {
+        change(&mut self.pending.lock());
+        self.notified.notify_one();
     }
 
     /// Waits for new commands.
-    pub(super) async fn news(&self) {
-        self.news.notified().await;
+    pub(super) async fn notified(&self) {
+        self.notified.notified().await;
     }
 
     pub(super) fn take(&self) -> PendingCommands {
-        let mut told = self.told.lock();
-        let closed = told.closed;
-        std::mem::replace(&mut *told, PendingCommands { closed, ..PendingCommands::default() })
+        let mut pending = self.pending.lock();
+        let closed = pending.closed;
+        std::mem::replace(&mut *pending, PendingCommands { closed, ..PendingCommands::default() })
     }
 }

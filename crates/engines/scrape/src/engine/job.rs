@@ -6,9 +6,9 @@ use std::time::Duration;
 use http::HeaderMap;
 
 use crate::config::{Config, ConfigError};
-use crate::engine::Synced;
+use crate::engine::SyncResult;
 use crate::failures::FailureLog;
-use crate::fetch::{BodyLimit, ScrapeError, Terms, Transport, shared_headers};
+use crate::fetch::{BodyLimit, FetchOptions, ScrapeError, Transport, shared_headers};
 use crate::metrics::Metrics;
 use crate::series::Rules;
 use crate::target::Target;
@@ -29,13 +29,14 @@ impl Job {
     pub(super) fn new(
         config: Config,
         transport: Arc<dyn Transport>,
-        before: Option<&Self>,
+        previous: Option<&Self>,
         metrics: &Metrics,
     ) -> Result<Self, ConfigError> {
         config.check()?;
         let (headers, rules) = (Arc::new(shared_headers(&config)), Arc::new(config.rules.clone()));
-        let present = before.and_then(|before| before.failures.as_ref());
-        let failures = FailureLog::configured(config.failure_log.as_deref(), present, &metrics.failures_lost);
+        let current_log = previous.and_then(|previous| previous.failures.as_ref());
+        let failures =
+            FailureLog::configured(config.failure_log.as_deref(), current_log, &metrics.failures_lost);
         let failures = failures.map_err(|error| ConfigError::FailureLog {
             path: config.failure_log.clone().unwrap_or_default(),
             error: error.to_string().into(),
@@ -44,8 +45,8 @@ impl Job {
     }
 
     /// Returns the limits for the scrapes of a target.
-    pub(super) fn terms(&self, target: &Target) -> Terms {
-        Terms {
+    pub(super) fn fetch_options(&self, target: &Target) -> FetchOptions {
+        FetchOptions {
             timeout: target.timeout,
             limit: BodyLimit::new(self.config.body_size_limit, self.config.max_body_size),
             fallback: self.config.fallback_protocol,
@@ -59,18 +60,18 @@ impl Job {
         (limit > 0 && targets > limit).then_some(ScrapeError::TargetLimit { targets, limit })
     }
 
-    pub(super) fn show_limit(&self, metrics: &Metrics) {
+    pub(super) fn report_target_limit(&self, metrics: &Metrics) {
         metrics.target_limit.with_label_values(&[&self.config.job_name]).set(self.config.target_limit as f64);
     }
 
-    pub(super) fn count_sync(&self, metrics: &Metrics, synced: &Synced, took: Duration) {
+    pub(super) fn record_sync(&self, metrics: &Metrics, synced: &SyncResult, elapsed: Duration) {
         let job: &[&str] = &[&self.config.job_name];
         metrics.syncs.with_label_values(job).inc();
         metrics.sync_failed.with_label_values(job).inc_by(synced.failures.len() as f64);
         metrics.discovered.with_label_values(job).set(synced.targets as f64);
         // The scheduler sets this gauge later. The series must exist as soon as the job does.
         metrics.targets.with_label_values(job);
-        metrics.sync_length.observe(&self.config.job_name, took.as_secs_f64());
-        metrics.sync_length_histogram.with_label_values(job).observe(took.as_secs_f64());
+        metrics.sync_length.observe(&self.config.job_name, elapsed.as_secs_f64());
+        metrics.sync_length_histogram.with_label_values(job).observe(elapsed.as_secs_f64());
     }
 }

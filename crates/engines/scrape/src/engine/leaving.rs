@@ -7,21 +7,21 @@ use crate::engine::entry::Entry;
 use crate::handover::Handover;
 
 #[derive(Default)]
-pub(super) struct Leaving {
+pub(super) struct LeavingTargets {
     /// The target IDs by key.
     targets: HashMap<u64, Vec<u64>>,
     /// The inherited state of targets that are not in the set, by key.
     orphans: HashMap<u64, Vec<Handover>>,
 }
 
-impl Leaving {
+impl LeavingTargets {
     pub(super) fn add(&mut self, key: u64, id: u64) {
         self.targets.entry(key).or_default().push(id);
     }
 
-    pub(super) fn add_orphans(&mut self, key: u64, left: Vec<Handover>) {
-        if !left.is_empty() {
-            self.orphans.insert(key, left);
+    pub(super) fn add_orphans(&mut self, key: u64, handovers: Vec<Handover>) {
+        if !handovers.is_empty() {
+            self.orphans.insert(key, handovers);
         }
     }
 

@@ -3,55 +3,58 @@
 use hashbrown::HashMap;
 use tokio::task::Id;
 
-use crate::engine::Released as State;
-use crate::engine::entry::{Active, Entry};
-use crate::engine::inbox::Released;
+use crate::engine::ReleasedState as State;
+use crate::engine::entry::{Entry, ScrapeState};
+use crate::engine::inbox::ReleaseRequest;
 use crate::handover::Handover;
 
 /// The state collected from the targets of a key.
 pub(super) struct Release {
-    asked: Released,
+    request: ReleaseRequest,
     last_slot: Option<u64>,
-    pub(super) left: Vec<Handover>,
+    pub(super) handovers: Vec<Handover>,
     /// The running scrapes.
     running: Vec<Id>,
     is_interrupted: bool,
 }
 
 impl Release {
-    pub(super) fn new(asked: Released) -> Self {
-        Self { asked, last_slot: None, left: Vec::new(), running: Vec::new(), is_interrupted: false }
+    pub(super) fn new(request: ReleaseRequest) -> Self {
+        Self { request, last_slot: None, handovers: Vec::new(), running: Vec::new(), is_interrupted: false }
     }
 
     /// Collects the state of a target, immediately or after its running scrape.
     pub(super) fn add(&mut self, entry: &mut Entry) {
-        self.last_slot = self.last_slot.max(entry.begun);
+        self.last_slot = self.last_slot.max(entry.last_started_slot);
         match entry.running {
             Some(task) => {
                 entry.target.status.lock().is_releasing = true;
                 self.running.push(task);
             }
-            None => self.left.extend(
+            None => self.handovers.extend(
                 entry.active.as_ref().map(|active| active.handover()).or_else(|| entry.handover.take()),
             ),
         }
     }
 
     /// Collects the state from a finished scrape. Returns whether all scrapes have finished.
-    fn finished(&mut self, task: Id, active: Option<&Active>) -> bool {
-        if let Some(at) = self.running.iter().position(|running| *running == task) {
-            self.running.swap_remove(at);
-            self.left.extend(active.map(Active::handover));
+    fn finished(&mut self, task: Id, active: Option<&ScrapeState>) -> bool {
+        if let Some(index) = self.running.iter().position(|running| *running == task) {
+            self.running.swap_remove(index);
+            self.handovers.extend(active.map(ScrapeState::handover));
             self.is_interrupted |= active.is_some_and(|active| active.is_interrupted);
         }
         self.running.is_empty()
     }
 
-    fn answer(self) {
-        let state =
-            if self.left.is_empty() { None } else { Handover::encode(&self.left, self.asked.max_state) };
+    fn respond(self) {
+        let state = if self.handovers.is_empty() {
+            None
+        } else {
+            Handover::encode(&self.handovers, self.request.max_state)
+        };
         // The caller may have stopped waiting.
-        let _ = self.asked.reply.send(State {
+        let _ = self.request.reply.send(State {
             last_slot: self.last_slot,
             state,
             is_interrupted: self.is_interrupted,
@@ -65,9 +68,9 @@ pub(super) struct Releases(HashMap<u64, Vec<Release>>);
 
 impl Releases {
     /// Completes a release, or keeps it until its last scrape has finished.
-    pub(super) fn take(&mut self, key: u64, release: Release) {
+    pub(super) fn submit(&mut self, key: u64, release: Release) {
         if release.running.is_empty() {
-            release.answer();
+            release.respond();
         } else {
             self.0.entry(key).or_default().push(release);
         }
@@ -79,9 +82,9 @@ impl Releases {
     }
 
     /// Handles a finished scrape of the key. `active` is `None` if the scrape ended abnormally.
-    pub(super) fn finished(&mut self, key: u64, task: Id, active: Option<&Active>) {
+    pub(super) fn finished(&mut self, key: u64, task: Id, active: Option<&ScrapeState>) {
         let Some(waiting) = self.0.get_mut(&key) else { return };
-        waiting.extract_if(.., |release| release.finished(task, active)).for_each(Release::answer);
+        waiting.extract_if(.., |release| release.finished(task, active)).for_each(Release::respond);
         if waiting.is_empty() {
             self.0.remove(&key);
         }

@@ -21,13 +21,13 @@ impl Schedule {
     }
 
     /// Removes and returns the earliest key and generation that is due.
-    pub(super) fn take(&mut self, now: i64) -> Option<(u64, u64)> {
+    pub(super) fn pop_due(&mut self, now: i64) -> Option<(u64, u64)> {
         self.next().filter(|due| *due <= now)?;
         self.heap.pop().map(|Reverse((_, key, generation))| (key, generation))
     }
 
     /// Removes obsolete items once they are numerous.
-    pub(super) fn tidy(&mut self, entries: usize, is_valid: impl Fn(u64, u64) -> bool) {
+    pub(super) fn compact(&mut self, entries: usize, is_valid: impl Fn(u64, u64) -> bool) {
         if self.heap.len() > 2 * entries + 1024 {
             self.heap.retain(|Reverse((_, key, generation))| is_valid(*key, *generation));
         }
@@ -49,9 +49,9 @@ mod tests {
         schedule.add(10, 1, 0);
         schedule.add(20, 2, 7);
         assert_eq!(schedule.next(), Some(10));
-        assert_eq!(schedule.take(9), None);
+        assert_eq!(schedule.pop_due(9), None);
         assert_eq!(
-            [schedule.take(20), schedule.take(20), schedule.take(20)],
+            [schedule.pop_due(20), schedule.pop_due(20), schedule.pop_due(20)],
             [Some((1, 0)), Some((2, 7)), None]
         );
     }
@@ -61,7 +61,7 @@ mod tests {
         let mut schedule = Schedule::default();
         for generation in 0..10_000 {
             schedule.add(5, 1, generation);
-            schedule.tidy(1, |_, valid| valid == generation);
+            schedule.compact(1, |_, valid| valid == generation);
         }
         assert!(schedule.heap.len() < 1100);
     }

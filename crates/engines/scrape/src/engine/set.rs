@@ -7,8 +7,8 @@ use model::Labels;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::config::Config;
-use crate::engine::{DropReason, Dropped, Synced};
-use crate::journal::Clash;
+use crate::engine::{DropReason, DroppedTarget, SyncResult};
+use crate::journal::LabelCollision;
 use crate::key::apply_aliases;
 use crate::slots::Slots;
 use crate::target::Target;
@@ -19,44 +19,42 @@ const MAX_DROPPED: usize = 1000;
 pub(super) struct TargetSet {
     /// Sorted by key, then by ID.
     pub(super) targets: Arc<[Arc<Target>]>,
-    pub(super) dropped: Vec<Dropped>,
+    pub(super) dropped: Vec<DroppedTarget>,
     /// Targets with the same labels.
-    pub(super) clash: Option<Clash>,
-    pub(super) synced: Synced,
+    pub(super) collision: Option<LabelCollision>,
+    pub(super) synced: SyncResult,
 }
 
 /// Builds the targets. Existing targets keep their scrape status.
 pub(super) fn build(
     discovered: &[Labels],
     config: &Config,
-    before: &[Arc<Target>],
+    previous: &[Arc<Target>],
     slots: &dyn Slots,
 ) -> TargetSet {
     let mut built = Vec::with_capacity(discovered.len());
-    let mut synced = Synced::default();
+    let mut synced = SyncResult::default();
     let mut dropped = Vec::new();
     let mut drop = |labels: &Labels, reason| {
         if dropped.len() < MAX_DROPPED {
-            dropped.push(Dropped { discovered: labels.clone(), reason });
+            dropped.push(DroppedTarget { discovered: labels.clone(), reason });
         }
     };
-    for (place, labels) in discovered.iter().enumerate() {
+    for (index, labels) in discovered.iter().enumerate() {
         match Target::new(labels, config) {
             Ok(target) => built.push(target),
             Err(error) => {
                 drop(labels, DropReason::Invalid(error.clone()));
-                synced.failures.push((place, error));
+                synced.failures.push((index, error));
             }
         }
     }
     apply_aliases(&mut built, config, slots);
     // Among duplicates, keep the target with the smallest key, so that all nodes choose the same one
     // regardless of discovery order.
-    built.sort_by(|one, other| {
-        (one.key, one.id, one.asked_url()).cmp(&(other.key, other.id, other.asked_url()))
-    });
-    let mut names = Names::with_capacity(built.len());
-    built.retain_mut(|target| match names.name(target.id, target.asked_url()) {
+    built.sort_by(|a, b| (a.key, a.id, a.request_url()).cmp(&(b.key, b.id, b.request_url())));
+    let mut id_allocator = IdAllocator::with_capacity(built.len());
+    built.retain_mut(|target| match id_allocator.allocate(target.id, target.request_url()) {
         Some(id) => {
             target.id = id;
             true
@@ -67,82 +65,82 @@ pub(super) fn build(
             false
         }
     });
-    let clash = names.clash(&built);
+    let collision = id_allocator.collision(&built);
     built.sort_by_key(|target| (target.key, target.id));
     synced.targets = built.len();
     synced.keys = built.iter().map(|target| (target.key, target.interval_ms())).collect();
     synced.keys.dedup_by_key(|(key, _)| *key);
     TargetSet {
-        targets: built.into_iter().map(|target| known(target, before)).collect(),
+        targets: built.into_iter().map(|target| reuse_existing(target, previous)).collect(),
         dropped,
-        clash,
+        collision,
         synced,
     }
 }
 
 /// Returns the existing target if it is unchanged. A changed target inherits the scrape status.
-fn known(mut target: Target, before: &[Arc<Target>]) -> Arc<Target> {
-    let place = (target.key, target.id);
-    if let Ok(at) = before.binary_search_by_key(&place, |known| (known.key, known.id)) {
-        if before[at].is_same(&target) {
-            return before[at].clone();
+fn reuse_existing(mut target: Target, previous: &[Arc<Target>]) -> Arc<Target> {
+    let sort_key = (target.key, target.id);
+    if let Ok(index) = previous.binary_search_by_key(&sort_key, |existing| (existing.key, existing.id)) {
+        if previous[index].is_same(&target) {
+            return previous[index].clone();
         }
-        target.status = before[at].status.clone();
+        target.status = previous[index].status.clone();
     }
     Arc::new(target)
 }
 
 /// The targets of one key.
-pub(super) fn of_key(targets: &[Arc<Target>], key: u64) -> &[Arc<Target>] {
+pub(super) fn targets_of_key(targets: &[Arc<Target>], key: u64) -> &[Arc<Target>] {
     let from = targets.partition_point(|target| target.key < key);
     let count = targets[from..].iter().take_while(|target| target.key == key).count();
     &targets[from..from + count]
 }
 
 /// Assigns distinct IDs to targets whose series have the same labels.
-struct Names {
+struct IdAllocator {
     /// The hashes of labels and URL.
     seen: HashSet<u64>,
     /// The number of targets per label hash.
-    namesakes: HashMap<u64, u64>,
+    label_counts: HashMap<u64, u64>,
     /// The number of targets that repeat the labels of an earlier target.
     repeated: usize,
 }
 
-impl Names {
+impl IdAllocator {
     fn with_capacity(targets: usize) -> Self {
         Self {
             seen: HashSet::with_capacity(targets),
-            namesakes: HashMap::with_capacity(targets),
+            label_counts: HashMap::with_capacity(targets),
             repeated: 0,
         }
     }
 
     /// Returns the ID for a target with this label hash, or `None` if its labels and URL are a duplicate.
-    fn name(&mut self, labels: u64, url: &str) -> Option<u64> {
+    fn allocate(&mut self, labels: u64, url: &str) -> Option<u64> {
         if !self.seen.insert(xxh3_64_with_seed(url.as_bytes(), labels)) {
             return None;
         }
-        let number = self.namesakes.entry(labels).or_default();
+        let number = self.label_counts.entry(labels).or_default();
         *number += 1;
         self.repeated += usize::from(*number > 1);
         Some(if *number == 1 { labels } else { xxh3_64_with_seed(&number.to_le_bytes(), labels) })
     }
 
     /// Describes the targets with identical labels, using the first two in label order as examples.
-    fn clash(&self, targets: &[Target]) -> Option<Clash> {
+    fn collision(&self, targets: &[Target]) -> Option<LabelCollision> {
         if self.repeated == 0 {
             return None;
         }
         // The first target of each group has the label hash as its ID.
-        let shares = |target: &&Target| self.namesakes.get(&target.id).is_some_and(|count| *count > 1);
-        let labels =
-            &targets.iter().filter(shares).min_by(|one, other| one.labels.cmp(&other.labels))?.labels;
+        let has_collision =
+            |target: &&Target| self.label_counts.get(&target.id).is_some_and(|count| *count > 1);
+        let labels = &targets.iter().filter(has_collision).min_by(|a, b| a.labels.cmp(&b.labels))?.labels;
         let mut urls =
             targets.iter().filter(|target| target.labels == *labels).map(|target| target.url.clone());
-        Some(Clash {
+        Some(LabelCollision {
             targets: self.repeated,
-            labels: crate::shown_labels(labels),
+            labels: crate::redact_labels(labels),
             urls: [urls.next()?, urls.next()?],
         })
     }
@@ -151,10 +149,10 @@ impl Names {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{KeyLabels, Solo};
+    use crate::{KeyLabels, StandaloneSlots};
 
-    fn build(discovered: &[Labels], config: &Config, before: &[Arc<Target>]) -> TargetSet {
-        super::build(discovered, config, before, &Solo)
+    fn build(discovered: &[Labels], config: &Config, previous: &[Arc<Target>]) -> TargetSet {
+        super::build(discovered, config, previous, &StandaloneSlots)
     }
 
     fn config() -> Config {
@@ -200,9 +198,9 @@ mod tests {
         let discovered = ["1", "2", "3"].map(|shard| labels(&[("__address__", "a"), ("shard", shard)]));
         let set = build(&discovered, &config(), &[]);
         assert_eq!((set.targets.len(), set.synced.targets, set.synced.duplicates), (3, 3, 0));
-        assert!(set.clash.is_none());
+        assert!(set.collision.is_none());
         let [(key, interval)] = set.synced.keys[..] else { panic!("{:?}", set.synced.keys) };
-        assert_eq!((of_key(&set.targets, key).len(), interval), (3, 60_000));
+        assert_eq!((targets_of_key(&set.targets, key).len(), interval), (3, 60_000));
         let spread = Config {
             key_labels: KeyLabels { included: vec!["shard".to_owned()], ..KeyLabels::default() },
             ..config()
@@ -218,11 +216,11 @@ mod tests {
         let ids: HashSet<u64> = set.targets.iter().map(|target| target.id).collect();
         assert_eq!((ids.len(), set.synced.keys.len()), (3, 3));
         assert!(ids.contains(&set.targets[0].labels.stable_hash()), "the first ID is the label hash");
-        let clash = set.clash.unwrap().to_string();
+        let collision = set.collision.unwrap().to_string();
         assert!(
-            clash.contains("have the same labels {instance=\"a\", job=\"j\"}")
-                && clash.contains("as do 1 more targets"),
-            "{clash}"
+            collision.contains("have the same labels {instance=\"a\", job=\"j\"}")
+                && collision.contains("as do 1 more targets"),
+            "{collision}"
         );
         let one_key = Config {
             key_labels: KeyLabels { excluded: vec!["__metrics_path__".to_owned()], ..KeyLabels::default() },
@@ -237,20 +235,24 @@ mod tests {
         let set = build(&["a", "b", "c"].map(|address| labels(&[("__address__", address)])), &config(), &[])
             .targets;
         for target in set.iter() {
-            assert!(matches!(of_key(&set, target.key), [found] if Arc::ptr_eq(found, target)));
+            assert!(matches!(targets_of_key(&set, target.key), [found] if Arc::ptr_eq(found, target)));
         }
-        assert!(of_key(&set, set[1].key + 1).is_empty());
-        assert!(of_key(&set, 0).is_empty() && of_key(&set, u64::MAX).is_empty() && of_key(&[], 1).is_empty());
+        assert!(targets_of_key(&set, set[1].key + 1).is_empty());
+        assert!(
+            targets_of_key(&set, 0).is_empty()
+                && targets_of_key(&set, u64::MAX).is_empty()
+                && targets_of_key(&[], 1).is_empty()
+        );
     }
 
     #[test]
     fn status_survives_rebuild() {
-        let before = build(&[labels(&[("__address__", "a")])], &config(), &[]).targets;
-        before[0].status.lock().samples = 7;
+        let previous = build(&[labels(&[("__address__", "a")])], &config(), &[]).targets;
+        previous[0].status.lock().samples = 7;
         let after = build(
             &[labels(&[("__address__", "a"), ("__meta_new", "x")]), labels(&[("__address__", "b")])],
             &config(),
-            &before,
+            &previous,
         )
         .targets;
         let samples: usize = after.iter().map(|target| target.status().samples).sum();

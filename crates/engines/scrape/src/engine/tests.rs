@@ -26,13 +26,13 @@ use hyper_util::rt::TokioIo;
 use model::{Batch, Labels, stale::is_stale};
 use parking_lot::Mutex;
 use prometheus::Registry;
-use testkit::Collected;
+use testkit::MockQueue;
 use tokio::time::Instant;
 
 use super::*;
-use crate::fetch::{Send, TransportError};
-use crate::slots::Network;
-use crate::testing::{Pieces, Then, text};
+use crate::fetch::{ResponseFuture, TransportError};
+use crate::slots::NetworkState;
+use crate::testing::{BodyEnd, ChunkedBody, text};
 
 /// The virtual epoch: a round number of seconds.
 const EPOCH: i64 = 1_700_000_000_000;
@@ -42,66 +42,69 @@ const PANIC: u16 = 599;
 
 /// How a target responds to a request.
 #[derive(Clone)]
-enum Act {
-    Answer(String),
+enum MockResponse {
+    Text(String),
     /// With a content type.
     Typed(&'static str, Vec<u8>),
     Status(u16),
-    After(Duration, String),
+    Delayed(Duration, String),
     Hang,
     Panic,
 }
 
-fn answer(body: &str) -> Act {
-    Act::Answer(body.to_owned())
+fn respond(body: &str) -> MockResponse {
+    MockResponse::Text(body.to_owned())
 }
 
 /// In-memory targets. Each request gets its own connection, without a socket.
-struct Memory(Mutex<Answers>);
+struct MockTargets(Mutex<Handler>);
 
-type Answers = Box<dyn FnMut(&Request<Incoming>) -> Act + std::marker::Send>;
+type Handler = Box<dyn FnMut(&Request<Incoming>) -> MockResponse + std::marker::Send>;
 
-impl Memory {
-    async fn serve(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Pieces>, Infallible> {
-        let act = self.0.lock()(&request);
-        let (wait, body) = match act {
-            Act::Answer(body) => (Duration::ZERO, body),
-            Act::Typed(content_type, body) => {
+impl MockTargets {
+    async fn serve(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<ChunkedBody>, Infallible> {
+        let mock_response = self.0.lock()(&request);
+        let (delay, body) = match mock_response {
+            MockResponse::Text(body) => (Duration::ZERO, body),
+            MockResponse::Typed(content_type, body) => {
                 let mut response = text(body);
                 response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
                 return Ok(response);
             }
-            Act::After(wait, body) => (wait, body),
-            Act::Panic => {
-                return Ok(Response::builder().status(PANIC).body(Pieces::new([], Then::End)).unwrap());
+            MockResponse::Delayed(delay, body) => (delay, body),
+            MockResponse::Panic => {
+                return Ok(Response::builder()
+                    .status(PANIC)
+                    .body(ChunkedBody::new([], BodyEnd::End))
+                    .unwrap());
             }
-            Act::Status(status) => {
+            MockResponse::Status(status) => {
                 let mut response = text("");
                 *response.status_mut() = StatusCode::from_u16(status).unwrap();
                 return Ok(response);
             }
-            Act::Hang => (Duration::from_secs(1_000_000), String::new()),
+            MockResponse::Hang => (Duration::from_secs(1_000_000), String::new()),
         };
-        if !wait.is_zero() {
-            tokio::time::sleep(wait).await;
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
         Ok(text(body))
     }
 }
 
-struct InMemory(Arc<Memory>);
+struct MockTransport(Arc<MockTargets>);
 
-impl Transport for InMemory {
-    fn send(&self, request: Request<Full<Bytes>>) -> Send<'_> {
+impl Transport for MockTransport {
+    fn send(&self, request: Request<Full<Bytes>>) -> ResponseFuture<'_> {
         Box::pin(async move {
-            let (ours, theirs) = tokio::io::duplex(64 * 1024);
-            let memory = self.0.clone();
-            let service = service_fn(move |request| memory.clone().serve(request));
+            let (client_io, server_io) = tokio::io::duplex(64 * 1024);
+            let targets = self.0.clone();
+            let service = service_fn(move |request| targets.clone().serve(request));
             tokio::spawn(
-                hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(theirs), service),
+                hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(server_io), service),
             );
             let (mut sender, connection) =
-                hyper::client::conn::http1::handshake(TokioIo::new(ours)).await.unwrap();
+                hyper::client::conn::http1::handshake(TokioIo::new(client_io)).await.unwrap();
             tokio::spawn(connection);
             let response = sender
                 .send_request(request)
@@ -115,46 +118,46 @@ impl Transport for InMemory {
 
 /// Virtual time, with an offset that tests may change.
 struct TestClock {
-    began: Instant,
+    start: Instant,
     offset: AtomicI64,
 }
 
 impl Clock for TestClock {
     fn now_ms(&self) -> i64 {
-        EPOCH + self.began.elapsed().as_millis() as i64 + self.offset.load(Ordering::Relaxed)
+        EPOCH + self.start.elapsed().as_millis() as i64 + self.offset.load(Ordering::Relaxed)
     }
 }
 
 /// Slots at a quarter of the interval, which may be denied.
 #[derive(Default)]
-struct Quarter {
+struct QuarterSlots {
     denied: AtomicBool,
-    asked: Mutex<Vec<(u64, u64)>>,
-    network: Mutex<Network>,
+    requested: Mutex<Vec<(u64, u64)>>,
+    network: Mutex<NetworkState>,
 }
 
-impl Slots for Quarter {
+impl Slots for QuarterSlots {
     fn phase_ms(&self, _key: u64, interval_ms: u64) -> u64 {
         interval_ms / 4
     }
 
     fn begin(&self, key: u64, slot: u64) -> bool {
-        self.asked.lock().push((key, slot));
+        self.requested.lock().push((key, slot));
         !self.denied.load(Ordering::Relaxed)
     }
 
-    fn network(&self, _start: Instant, _end: Instant) -> Network {
+    fn network(&self, _start: Instant, _end: Instant) -> NetworkState {
         *self.network.lock()
     }
 }
 
 /// A job with its test dependencies.
-struct Bench {
+struct Harness {
     engine: Engine,
-    sink: Arc<Collected>,
+    sink: Arc<MockQueue>,
     clock: Arc<TestClock>,
-    slots: Arc<Quarter>,
-    parts: Parts,
+    slots: Arc<QuarterSlots>,
+    deps: Dependencies,
 }
 
 fn config() -> Config {
@@ -166,31 +169,34 @@ fn config() -> Config {
     }
 }
 
-impl Bench {
-    fn new(config: Config, act: impl FnMut(&Request<Incoming>) -> Act + std::marker::Send + 'static) -> Self {
-        let sink = Arc::new(Collected::default());
-        let clock = Arc::new(TestClock { began: Instant::now(), offset: AtomicI64::new(0) });
-        let slots = Arc::new(Quarter::default());
-        let parts = Parts {
+impl Harness {
+    fn new(
+        config: Config,
+        handler: impl FnMut(&Request<Incoming>) -> MockResponse + std::marker::Send + 'static,
+    ) -> Self {
+        let sink = Arc::new(MockQueue::default());
+        let clock = Arc::new(TestClock { start: Instant::now(), offset: AtomicI64::new(0) });
+        let slots = Arc::new(QuarterSlots::default());
+        let deps = Dependencies {
             sink: sink.clone(),
-            transport: Arc::new(InMemory(Arc::new(Memory(Mutex::new(Box::new(act)))))),
+            transport: Arc::new(MockTransport(Arc::new(MockTargets(Mutex::new(Box::new(handler)))))),
             slots: slots.clone(),
             clock: clock.clone(),
             metrics: Metrics::register(&Registry::new()).unwrap(),
         };
-        Self { engine: Engine::start(config, parts.clone()).unwrap(), sink, clock, slots, parts }
+        Self { engine: Engine::start(config, deps.clone()).unwrap(), sink, clock, slots, deps }
     }
 
     /// Creates a job with one target that always returns the same body.
     fn with_target(body: &'static str) -> Self {
-        let bench = Self::new(config(), move |_| answer(body));
-        bench.engine.set_targets(vec![target("t")]);
-        bench
+        let harness = Self::new(config(), move |_| respond(body));
+        harness.engine.set_targets(vec![target("t")]);
+        harness
     }
 
     /// Advances the time to this many seconds after the start.
-    async fn until(&self, seconds: f64) {
-        tokio::time::sleep_until(self.clock.began + Duration::from_secs_f64(seconds)).await;
+    async fn advance_to(&self, seconds: f64) {
+        tokio::time::sleep_until(self.clock.start + Duration::from_secs_f64(seconds)).await;
     }
 
     /// Returns the samples since the last call, one per line: name, labels except `instance` and `job`,
@@ -198,7 +204,7 @@ impl Bench {
     fn take(&self) -> Vec<String> {
         let batches = self.sink.take();
         let mut lines = Vec::new();
-        for (series, at, value) in batches.iter().flat_map(Batch::iter) {
+        for (series, timestamp, value) in batches.iter().flat_map(Batch::iter) {
             if series.metric_name().starts_with("scrape_") {
                 continue;
             }
@@ -209,7 +215,11 @@ impl Bench {
                 .map(|(n, v)| format!(" {n}={v}"))
                 .collect();
             let value = if is_stale(value) { "stale".to_owned() } else { value.to_string() };
-            lines.push(format!("{}{labels} @{} {value}", series.metric_name(), (at - EPOCH) as f64 / 1000.0));
+            lines.push(format!(
+                "{}{labels} @{} {value}",
+                series.metric_name(),
+                (timestamp - EPOCH) as f64 / 1000.0
+            ));
         }
         lines
     }

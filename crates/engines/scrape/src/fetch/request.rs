@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn request_has_accept_encoding_and_timeout_headers() {
-        let of = |config: &Config| {
+        let headers_for = |config: &Config| {
             let parts = RequestParts::new(
                 Uri::from_static("http://h:1/m?a=b"),
                 Arc::new(shared_headers(config)),
@@ -76,9 +76,9 @@ mod tests {
         let accept =
             format!("accept: {}", accept(&crate::ScrapeProtocol::DEFAULT, crate::Escaping::Underscores));
         let timeout = "x-prometheus-scrape-timeout-seconds: 1.5";
-        assert_eq!(of(&Config::default()), ["accept-encoding: gzip", &accept, timeout]);
+        assert_eq!(headers_for(&Config::default()), ["accept-encoding: gzip", &accept, timeout]);
         assert_eq!(
-            of(&Config { enable_compression: false, ..Config::default() })[0],
+            headers_for(&Config { enable_compression: false, ..Config::default() })[0],
             "accept-encoding: identity"
         );
     }

@@ -10,40 +10,40 @@ use model::Labels;
 use super::*;
 use crate::config::Config;
 use crate::series::Rules;
-use crate::testing::{Pieces, Plain, Server, Then, text};
+use crate::testing::{BodyEnd, ChunkedBody, Server, SimpleTransport, text};
 
 const LIMIT: u64 = 128 << 10;
 
 /// A target's state and scrape settings.
 struct Scraper {
     series: TargetSeries,
-    pool: Pool,
-    terms: Terms,
+    pool: BufferPool,
+    options: FetchOptions,
     now: i64,
 }
 
 impl Scraper {
     fn new() -> Self {
-        let terms = Terms {
+        let options = FetchOptions {
             timeout: Duration::from_secs(20),
             limit: BodyLimit::new(0, LIMIT),
             fallback: Some(ScrapeProtocol::PrometheusText0_0_4),
             max_memory: usize::MAX,
         };
         let series = TargetSeries::new(1, Labels::empty(), Arc::new(Rules::default()));
-        Self { series, pool: Pool::new(1), terms, now: 0 }
+        Self { series, pool: BufferPool::new(1), options, now: 0 }
     }
 
     async fn scrape_with(&mut self, transport: &dyn Transport, server: &Server) -> Outcome {
         self.now += 1000;
         let uri: Uri = format!("http://{}/metrics?a=b", server.address).parse().unwrap();
         let request =
-            RequestParts::new(uri, Arc::new(shared_headers(&Config::default())), self.terms.timeout);
-        scrape(transport, &request, self.terms, (&mut self.series, self.now), &self.pool).await
+            RequestParts::new(uri, Arc::new(shared_headers(&Config::default())), self.options.timeout);
+        scrape(transport, &request, self.options, (&mut self.series, self.now), &self.pool).await
     }
 
     async fn scrape(&mut self, server: &Server) -> Outcome {
-        self.scrape_with(&Plain, server).await
+        self.scrape_with(&SimpleTransport, server).await
     }
 
     async fn error(&mut self, server: &Server) -> String {
@@ -62,7 +62,7 @@ fn gzip(text: &[u8]) -> Bytes {
     encoder.finish().unwrap().into()
 }
 
-fn gzipped(body: Pieces) -> Response<Pieces> {
+fn gzipped(body: ChunkedBody) -> Response<ChunkedBody> {
     let mut response = text("").map(|_| body);
     response.headers_mut().insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     response
@@ -70,16 +70,16 @@ fn gzipped(body: Pieces) -> Response<Pieces> {
 
 #[tokio::test]
 async fn scrape_sends_prometheus_headers_and_parses_response() {
-    let (seen, mut asked) = tokio::sync::mpsc::unbounded_channel();
+    let (sender, mut requests) = tokio::sync::mpsc::unbounded_channel();
     let server = Server::start(move |request| {
-        seen.send(request).unwrap();
+        sender.send(request).unwrap();
         text("a 1\nb 2")
     })
     .await;
     let outcome = Scraper::new().scrape(&server).await;
     assert_eq!(values(&outcome), [1.0, 2.0]);
     assert_eq!((outcome.body_size, outcome.counts.scraped), (7, 2));
-    let request = asked.recv().await.unwrap();
+    let request = requests.recv().await.unwrap();
     assert_eq!(request.uri(), "/metrics?a=b");
     assert_eq!(request.headers()["accept-encoding"], "gzip");
     assert_eq!(request.headers()["x-prometheus-scrape-timeout-seconds"], "20");
@@ -105,9 +105,9 @@ async fn net_client_works_as_transport() {
 async fn compressed_bodies_are_streamed() {
     let body: String = (0..6_000).map(|n| format!("metric_{n} {n}\n")).collect();
     let len = body.len();
-    let packed = gzip(body.as_bytes());
+    let compressed = gzip(body.as_bytes());
     let server = Server::start(move |_| {
-        gzipped(Pieces::new(packed.chunks(1000).map(Bytes::copy_from_slice), Then::End))
+        gzipped(ChunkedBody::new(compressed.chunks(1000).map(Bytes::copy_from_slice), BodyEnd::End))
     })
     .await;
     let mut scraper = Scraper::new();
@@ -119,20 +119,21 @@ async fn compressed_bodies_are_streamed() {
 
 #[tokio::test]
 async fn corrupt_gzip_fails_only_that_scrape() {
-    let packed = gzip(&b"a 1\n".repeat(1000));
-    let cut = packed.slice(..packed.len() - 3);
-    let server = Server::start(move |_| gzipped(Pieces::new([cut.clone()], Then::End))).await;
+    let compressed = gzip(&b"a 1\n".repeat(1000));
+    let truncated = compressed.slice(..compressed.len() - 3);
+    let server = Server::start(move |_| gzipped(ChunkedBody::new([truncated.clone()], BodyEnd::End))).await;
     let mut scraper = Scraper::new();
     assert_eq!(scraper.error(&server).await, "gzip: unexpected end of the body");
-    let plain = Server::start(|_| gzipped(Pieces::new([Bytes::from_static(b"a 1\n")], Then::End))).await;
+    let plain =
+        Server::start(|_| gzipped(ChunkedBody::new([Bytes::from_static(b"a 1\n")], BodyEnd::End))).await;
     assert_eq!(scraper.error(&plain).await, "gzip: invalid header");
-    let good = Server::start(|_| gzipped(Pieces::new([gzip(b"a 1\n")], Then::End))).await;
+    let good = Server::start(|_| gzipped(ChunkedBody::new([gzip(b"a 1\n")], BodyEnd::End))).await;
     assert_eq!(values(&scraper.scrape(&good).await), [1.0]);
 }
 
 #[tokio::test]
 async fn non_200_status_fails_scrape() {
-    for (status, shown) in [
+    for (status, status_text) in [
         (500, "500 Internal Server Error"),
         (404, "404 Not Found"),
         (204, "204 No Content"),
@@ -145,7 +146,10 @@ async fn non_200_status_fails_scrape() {
         })
         .await;
         let outcome = Scraper::new().scrape(&server).await;
-        assert_eq!(outcome.result.unwrap_err().to_string(), format!("server returned HTTP status {shown}"));
+        assert_eq!(
+            outcome.result.unwrap_err().to_string(),
+            format!("server returned HTTP status {status_text}")
+        );
         assert_eq!((outcome.body_size, outcome.counts), (0, Counts::default()));
     }
 }
@@ -183,7 +187,7 @@ async fn content_type_is_ignored_for_empty_body() {
     };
     let mut scraper = Scraper::new();
     assert_eq!(values(&scraper.scrape(&html("a 1\n").await).await), [1.0], "the fallback format applies");
-    scraper.terms.fallback = None;
+    scraper.options.fallback = None;
     let error = scraper.error(&html("a 1\n").await).await;
     assert_eq!(
         error,
@@ -231,18 +235,18 @@ async fn unsupported_encoding_is_reported_on_parse_error() {
 #[tokio::test]
 async fn body_limit_applies_after_decoding() {
     let plain = Server::start(|_| text("metric_a 1\nmetric_b 2\n")).await;
-    let packed =
-        Server::start(|_| gzipped(Pieces::new([gzip(b"metric_a 1\nmetric_b 2\n")], Then::End))).await;
+    let compressed =
+        Server::start(|_| gzipped(ChunkedBody::new([gzip(b"metric_a 1\nmetric_b 2\n")], BodyEnd::End))).await;
     let mut scraper = Scraper::new();
-    for server in [&plain, &packed] {
-        scraper.terms.limit = BodyLimit::new(22, LIMIT);
+    for server in [&plain, &compressed] {
+        scraper.options.limit = BodyLimit::new(22, LIMIT);
         let outcome = scraper.scrape(server).await;
         assert_eq!(outcome.body_size, -1);
         assert_eq!(
             outcome.result.unwrap_err().to_string(),
             "body size limit exceeded: 22 bytes or more (body_size_limit)"
         );
-        scraper.terms.limit = BodyLimit::new(23, LIMIT);
+        scraper.options.limit = BodyLimit::new(23, LIMIT);
         assert_eq!(values(&scraper.scrape(server).await), [1.0, 2.0]);
     }
     assert_eq!(BodyLimit::new(LIMIT + 1, LIMIT).option, "--scrape.max-body-size");
@@ -251,19 +255,23 @@ async fn body_limit_applies_after_decoding() {
 #[tokio::test]
 async fn endless_bodies_and_gzip_bombs_stop_at_limit() {
     let line = Bytes::from("a_rather_long_metric_name_that_comes_again_and_again 1\n".repeat(100));
-    let endless = Server::start(move |_| text("").map(|_| Pieces::new([], Then::Repeat(line.clone())))).await;
+    let endless =
+        Server::start(move |_| text("").map(|_| ChunkedBody::new([], BodyEnd::Repeat(line.clone())))).await;
     let bomb = gzip(&b"# comment\n".repeat(300_000));
     assert!(bomb.len() < 60_000, "the compressed body must be small");
-    let bomb = Server::start(move |_| gzipped(Pieces::new([bomb.clone()], Then::End))).await;
-    let one_line =
-        Server::start(|_| text("").map(|_| Pieces::new([], Then::Repeat(Bytes::from(vec![b'x'; 10_000])))))
-            .await;
+    let bomb = Server::start(move |_| gzipped(ChunkedBody::new([bomb.clone()], BodyEnd::End))).await;
+    let one_line = Server::start(|_| {
+        text("").map(|_| ChunkedBody::new([], BodyEnd::Repeat(Bytes::from(vec![b'x'; 10_000]))))
+    })
+    .await;
     // Endless empty deflate blocks are input that produces no output.
     let start = Bytes::from_static(&[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0]);
-    let nothing = Bytes::from([0, 0, 0, 0xff, 0xff].repeat(1000));
-    let hollow =
-        Server::start(move |_| gzipped(Pieces::new([start.clone()], Then::Repeat(nothing.clone())))).await;
-    for server in [&endless, &bomb, &hollow] {
+    let empty_blocks = Bytes::from([0, 0, 0, 0xff, 0xff].repeat(1000));
+    let no_output = Server::start(move |_| {
+        gzipped(ChunkedBody::new([start.clone()], BodyEnd::Repeat(empty_blocks.clone())))
+    })
+    .await;
+    for server in [&endless, &bomb, &no_output] {
         let error = Scraper::new().error(server).await;
         assert_eq!(error, "body size limit exceeded: 131072 bytes or more (--scrape.max-body-size)");
     }
@@ -272,21 +280,23 @@ async fn endless_bodies_and_gzip_bombs_stop_at_limit() {
 
 #[tokio::test]
 async fn timeout_covers_whole_scrape() {
-    let begins = |pieces: Vec<Bytes>| {
-        Server::start(move |_| text("").map(|_| Pieces::new(pieces.clone(), Then::Hang)))
+    let hanging_server = |chunks: Vec<Bytes>| {
+        Server::start(move |_| text("").map(|_| ChunkedBody::new(chunks.clone(), BodyEnd::Hang)))
     };
     let mut scraper = Scraper::new();
-    scraper.terms.timeout = Duration::from_millis(40);
-    for server in [begins(vec![]).await, begins(vec![Bytes::from_static(b"a 1\n")]).await] {
-        let began = Instant::now();
+    scraper.options.timeout = Duration::from_millis(40);
+    for server in [hanging_server(vec![]).await, hanging_server(vec![Bytes::from_static(b"a 1\n")]).await] {
+        let start = Instant::now();
         assert_eq!(scraper.error(&server).await, "scrape timed out after 40ms (scrape_timeout)");
-        assert!(began.elapsed() >= Duration::from_millis(40));
+        assert!(start.elapsed() >= Duration::from_millis(40));
     }
     // The timeout also applies to a response that never ends.
-    let drip =
-        Server::start(|_| text("").map(|_| Pieces::new([], Then::Repeat(Bytes::from_static(b"#\n"))))).await;
-    scraper.terms.limit = BodyLimit::new(0, u64::MAX);
-    assert_eq!(scraper.error(&drip).await, "scrape timed out after 40ms (scrape_timeout)");
+    let slow_endless = Server::start(|_| {
+        text("").map(|_| ChunkedBody::new([], BodyEnd::Repeat(Bytes::from_static(b"#\n"))))
+    })
+    .await;
+    scraper.options.limit = BodyLimit::new(0, u64::MAX);
+    assert_eq!(scraper.error(&slow_endless).await, "scrape timed out after 40ms (scrape_timeout)");
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::Full;
-use net::AnswerBody;
+use net::ResponseBody;
 
 /// The request got no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -22,18 +22,18 @@ impl TransportError {
 }
 
 /// A future that resolves to the response head, with the body still unread.
-pub type Send<'a> =
-    Pin<Box<dyn Future<Output = Result<Response<AnswerBody>, TransportError>> + std::marker::Send + 'a>>;
+pub type ResponseFuture<'a> =
+    Pin<Box<dyn Future<Output = Result<Response<ResponseBody>, TransportError>> + std::marker::Send + 'a>>;
 
 /// Sends requests with absolute URLs, and adds `Host`, credentials and `User-Agent`. Dropping the future
 /// cancels the request.
 pub trait Transport: std::marker::Send + Sync {
     /// Sends a request.
-    fn send(&self, request: Request<Full<Bytes>>) -> Send<'_>;
+    fn send(&self, request: Request<Full<Bytes>>) -> ResponseFuture<'_>;
 }
 
 impl Transport for net::Client {
-    fn send(&self, request: Request<Full<Bytes>>) -> Send<'_> {
+    fn send(&self, request: Request<Full<Bytes>>) -> ResponseFuture<'_> {
         Box::pin(
             async move { self.send(request).await.map_err(|error| TransportError::new(&error.to_string())) },
         )

@@ -19,7 +19,7 @@ const MAX_VALUES: usize = 64;
 const OTHERS: &str = "other";
 
 #[derive(Default)]
-struct Observed {
+struct Observations {
     count: u64,
     sum: f64,
     latest: VecDeque<f64>,
@@ -32,7 +32,7 @@ pub struct Summaries {
     help: String,
     label: String,
     desc: Desc,
-    observed: Arc<Mutex<BTreeMap<String, Observed>>>,
+    observed: Arc<Mutex<BTreeMap<String, Observations>>>,
 }
 
 impl Summaries {
@@ -69,7 +69,7 @@ impl Summaries {
     }
 }
 
-impl Observed {
+impl Observations {
     fn summary(&self) -> Summary {
         let mut sorted: Vec<f64> = self.latest.iter().copied().collect();
         sorted.sort_by(f64::total_cmp);
@@ -99,7 +99,7 @@ impl Collector for Summaries {
         if observed.is_empty() {
             return Vec::new();
         }
-        let metric = |(value, observed): (&String, &Observed)| {
+        let metric = |(value, observed): (&String, &Observations)| {
             let mut label = LabelPair::default();
             label.set_name(self.label.clone());
             label.set_value(value.clone());

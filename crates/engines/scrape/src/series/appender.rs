@@ -5,27 +5,27 @@ use std::borrow::Cow;
 use exposition::{Comments, Entry, Series, Visitor};
 use model::labels::METRIC_NAME;
 use model::stale::NORMAL_NAN_BITS;
-use model::{BucketLimit, Exemplar, Histogram, InvalidHistogram};
+use model::{BucketLimitError, Exemplar, Histogram, InvalidHistogram};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::columns::{Columns, UNSEEN, UNSEEN_BITS};
-use super::comments::Run;
-use super::error::{SeriesError, beginning};
+use super::comments::CommentRun;
+use super::error::{SeriesError, truncate};
 use super::exemplars;
 use super::format::Format;
 use super::labels::{self, Schema};
-use super::layouts::Finder;
+use super::layouts::RowFinder;
 use super::rules::Rules;
-use super::session::{Counts, Dropped};
-use super::stamps;
+use super::session::{Counts, DroppedCounts};
 use super::state::TargetSeries;
+use super::timestamps;
 
 /// The pseudo-row of series beyond the sample limit, which are only counted.
-const OVER: u32 = u32::MAX;
+const OVER_LIMIT: u32 = u32::MAX;
 /// The pseudo-row of rejected series.
-pub(super) const REFUSED: u32 = OVER - 1;
+pub(super) const REJECTED: u32 = OVER_LIMIT - 1;
 /// The pseudo-row of series that relabelling drops.
-pub(super) const LEFT_OUT: u32 = REFUSED - 1;
+pub(super) const RELABEL_DROPPED: u32 = REJECTED - 1;
 
 /// The number of rows after the expected one that are checked before a full search. It makes a few vanished
 /// series cheap.
@@ -42,24 +42,24 @@ pub(super) struct Appender<'a> {
     pub(super) next: usize,
     next_run: usize,
     /// Whether family metadata is needed.
-    families: bool,
+    wants_families: bool,
     /// The sample count at the last metadata line.
-    told_at: usize,
+    last_metadata_at: usize,
     /// Rows of the layout that have a value.
     pub(super) seen: usize,
     pub(super) counts: Counts,
-    pub(super) dropped: Dropped,
+    pub(super) dropped: DroppedCounts,
     /// The memory limit for new series, histograms and exemplars, in bytes.
     pub(super) max_memory: usize,
     /// The first breach of the bucket limit.
     pub(super) bucket_limit: Option<SeriesError>,
     /// The row of the first dropped sample, and the reason.
-    pub(super) first_bad: Option<(u32, Cow<'static, str>)>,
+    pub(super) first_dropped: Option<(u32, Cow<'static, str>)>,
 }
 
 impl<'a> Appender<'a> {
     pub(super) fn new(target: &'a mut TargetSeries, columns: &'a mut Columns, timestamp: i64) -> Self {
-        let (rows, families) = (target.rows.texts.len(), target.rules.wants_families());
+        let (rows, wants_families) = (target.rows.texts.len(), target.rules.wants_families());
         columns.reset(rows, target.rules.honor_metadata, target.format);
         Self {
             target,
@@ -68,14 +68,14 @@ impl<'a> Appender<'a> {
             rows,
             next: 0,
             next_run: 0,
-            families,
-            told_at: usize::MAX,
+            wants_families,
+            last_metadata_at: usize::MAX,
             seen: 0,
             counts: Counts::default(),
-            dropped: Dropped::default(),
+            dropped: DroppedCounts::default(),
             max_memory: usize::MAX,
             bucket_limit: None,
-            first_bad: None,
+            first_dropped: None,
         }
     }
 
@@ -90,7 +90,7 @@ impl Visitor for Appender<'_> {
 
     #[inline]
     fn wants_metadata(&self) -> bool {
-        self.families
+        self.wants_families
     }
 
     // With several parsers, the compiler would not inline these two functions, which costs 10% on an
@@ -109,14 +109,14 @@ impl Visitor for Appender<'_> {
         let hash = xxh3_64(text);
         let texts = &self.target.rows.texts;
         let ahead = &texts[self.next.min(self.rows)..self.rows.min(self.next + LOOK_AHEAD)];
-        if let Some(at) = ahead.iter().position(|text| *text == hash) {
-            return Some(self.jump((self.next + at) as u32));
+        if let Some(position) = ahead.iter().position(|text| *text == hash) {
+            return Some(self.jump((self.next + position) as u32));
         }
         if let Some(row) = self.target.aliases.as_ref().and_then(|aliases| aliases.get(&hash)).copied() {
-            return Some(if row >= LEFT_OUT { row } else { self.jump(row) });
+            return Some(if row >= RELABEL_DROPPED { row } else { self.jump(row) });
         }
         if self.rows > 0
-            && let Some(row) = self.target.elsewhere.find(hash, texts)
+            && let Some(row) = self.target.index.find(hash, texts)
         {
             return Some(self.jump(row));
         }
@@ -126,12 +126,12 @@ impl Visitor for Appender<'_> {
     fn learn(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {
         let Rules { sample_limit, relabelling, .. } = &*self.target.rules;
         // A series that relabelling drops does not count towards the limit.
-        if *sample_limit > 0 && self.counts.taken >= *sample_limit && relabelling.is_empty() {
-            return Ok(OVER);
+        if *sample_limit > 0 && self.counts.accepted >= *sample_limit && relabelling.is_empty() {
+            return Ok(OVER_LIMIT);
         }
-        match self.take_in(series) {
-            Err(error) if error.is_of_series() => Ok(self.refuse(series.text(), &error)),
-            taken => taken.inspect_err(|_| self.counts.scraped += 1),
+        match self.add_series(series) {
+            Err(error) if error.affects_one_series() => Ok(self.reject(series.text(), &error)),
+            result => result.inspect_err(|_| self.counts.scraped += 1),
         }
     }
 
@@ -151,17 +151,17 @@ impl Visitor for Appender<'_> {
             // Normalize the NaN, so that it is neither a staleness marker nor the unseen marker.
             histogram.sum = f64::from_bits(NORMAL_NAN_BITS);
         }
-        if row == REFUSED || row == LEFT_OUT {
+        if row == REJECTED || row == RELABEL_DROPPED {
             self.put(row, histogram.sum, 0, timestamp);
             return Ok(());
         }
-        if !self.judge(row, &mut histogram) {
+        if !self.validate_histogram(row, &mut histogram) {
             return Ok(());
         }
-        let place = self.columns.values.get(row as usize).map(|value| value.to_bits());
+        let previous_bits = self.columns.values.get(row as usize).map(|value| value.to_bits());
         let extras = self.columns.extras.len();
-        self.put(row, histogram.sum, stamps::bits_of(&histogram), timestamp);
-        if place == Some(UNSEEN_BITS) {
+        self.put(row, histogram.sum, timestamps::fingerprint(&histogram), timestamp);
+        if previous_bits == Some(UNSEEN_BITS) {
             self.columns.details.push_histogram(row, histogram);
         } else if let Some(extra) = self.columns.extras.get_mut(extras) {
             self.columns.details.bytes += size_of::<Histogram>() + histogram.heap_bytes();
@@ -171,11 +171,11 @@ impl Visitor for Appender<'_> {
     }
 
     fn exemplar(&mut self, row: u32, exemplar: Exemplar) {
-        if !self.has_place(row) {
+        if !self.accepts_details(row) {
             return;
         }
         if !exemplars::is_valid(&exemplar) {
-            self.dropped.exemplars_refused += 1;
+            self.dropped.exemplars_rejected += 1;
         } else if exemplar.timestamp.is_some() || !self.columns.is_histogram(row) {
             // As in Prometheus, exemplars of native histograms need a timestamp.
             self.columns.details.push_exemplar(row, exemplar);
@@ -183,43 +183,44 @@ impl Visitor for Appender<'_> {
     }
 
     fn created(&mut self, row: u32, created: i64) {
-        if self.has_place(row) {
+        if self.accepts_details(row) {
             self.columns.details.push_created(row, created);
         }
     }
 
     fn metadata(&mut self, entry: Entry<'_>) {
-        let told_at = std::mem::replace(&mut self.told_at, self.counts.scraped);
-        let is_first = told_at != self.counts.scraped;
-        self.columns.families.tell(entry, &self.target.layout, self.next, is_first);
+        let last_metadata_at = std::mem::replace(&mut self.last_metadata_at, self.counts.scraped);
+        let is_first = last_metadata_at != self.counts.scraped;
+        self.columns.families.record(entry, &self.target.layout, self.next, is_first);
     }
 
     #[inline]
     fn expected_comments(&mut self, rest: &[u8]) -> Option<Comments> {
-        if !self.families {
+        if !self.wants_families {
             return self.target.runs.expect(self.next as u32, rest, &mut self.next_run);
         }
         // The rest of a partly parsed run belongs to the same metadata, so it must be parsed too.
-        let whole = self.told_at != self.counts.scraped;
-        let known =
-            whole.then(|| self.target.runs.expect(self.next as u32, rest, &mut self.next_run)).flatten()?;
-        if self.columns.families.goes_on(&self.target.layout, self.next) {
+        let is_run_start = self.last_metadata_at != self.counts.scraped;
+        let cached = is_run_start
+            .then(|| self.target.runs.expect(self.next as u32, rest, &mut self.next_run))
+            .flatten()?;
+        if self.columns.families.continues_family(&self.target.layout, self.next) {
             return None;
         }
-        self.columns.families.recognised(&self.target.layout, self.next);
-        Some(known)
+        self.columns.families.record_cached_run(&self.target.layout, self.next);
+        Some(cached)
     }
 
     fn learn_comments(&mut self, text: &[u8], comments: Comments) {
         // If lines are being reordered, comments have no stable position either.
-        if self.rows == 0 || self.target.elsewhere.is_indexed() {
+        if self.rows == 0 || self.target.index.is_indexed() {
             return;
         }
-        let all_is_known = !self.families
+        let is_cacheable = !self.wants_families
             || (!self.target.rules.type_and_unit_labels
-                && self.columns.families.hold_of(&self.target.layout, self.next));
-        if all_is_known {
-            self.columns.runs.extend(Run::new(self.next as u32, text, comments));
+                && self.columns.families.matches_row(&self.target.layout, self.next));
+        if is_cacheable {
+            self.columns.runs.extend(CommentRun::new(self.next as u32, text, comments));
         }
     }
 }
@@ -230,32 +231,32 @@ impl Appender<'_> {
     fn put(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
         self.counts.scraped += 1;
         let timestamp = timestamp.filter(|_| self.target.rules.honor_timestamps);
-        let at = row as usize;
-        let Some(place) = self.columns.values.get_mut(at) else {
+        let position = row as usize;
+        let Some(slot) = self.columns.values.get_mut(position) else {
             *match row {
-                REFUSED => &mut self.counts.invalid,
-                LEFT_OUT => &mut self.counts.left_out,
-                _ => &mut self.counts.taken,
+                REJECTED => &mut self.counts.invalid,
+                RELABEL_DROPPED => &mut self.counts.relabel_dropped,
+                _ => &mut self.counts.accepted,
             } += 1;
             return;
         };
-        if place.to_bits() != UNSEEN_BITS {
-            return self.again(row, value, bits, timestamp);
+        if slot.to_bits() != UNSEEN_BITS {
+            return self.put_repeated(row, value, bits, timestamp);
         }
-        *place = value;
-        self.counts.taken += 1;
-        if at < self.rows {
+        *slot = value;
+        self.counts.accepted += 1;
+        if position < self.rows {
             self.seen += 1;
-            self.next = at + 1;
+            self.next = position + 1;
         }
         if let Some(timestamp) = timestamp {
-            self.stamp(row, bits, timestamp);
+            self.check_timestamp(row, bits, timestamp);
         }
     }
 
     /// Moves to a row of the layout that may differ from the expected one.
     fn jump(&mut self, row: u32) -> u32 {
-        if self.families && row as usize != self.next {
+        if self.wants_families && row as usize != self.next {
             self.columns.families.jump(&self.target.layout, self.next, row as usize);
         }
         row
@@ -263,23 +264,23 @@ impl Appender<'_> {
 
     /// Reduces a histogram's resolution as the rules require. Returns whether it is then valid and within the
     /// bucket limit. As in Prometheus, parsing continues after a breach, so that all samples are counted.
-    fn judge(&mut self, row: u32, histogram: &mut Histogram) -> bool {
+    fn validate_histogram(&mut self, row: u32, histogram: &mut Histogram) -> bool {
         let rules = &self.target.rules;
-        let mut judged = histogram.limit_schema(rules.max_schema).map_err(BucketLimit::Invalid);
+        let mut result = histogram.limit_schema(rules.max_schema).map_err(BucketLimitError::Invalid);
         if rules.bucket_limit > 0 {
-            judged = judged.and_then(|()| histogram.limit_buckets(rules.bucket_limit));
+            result = result.and_then(|()| histogram.limit_buckets(rules.bucket_limit));
         }
-        match judged.and_then(|()| Ok(histogram.validate()?)) {
+        match result.and_then(|()| Ok(histogram.validate()?)) {
             Ok(()) => true,
-            Err(BucketLimit::Invalid(reason)) => {
-                self.leave_out(row, histogram.sum, &reason);
+            Err(BucketLimitError::Invalid(reason)) => {
+                self.drop_histogram(row, histogram.sum, &reason);
                 false
             }
-            Err(BucketLimit::Exceeded { buckets, limit }) => {
+            Err(BucketLimitError::Exceeded { buckets, limit }) => {
                 self.counts.scraped += 1;
                 if self.bucket_limit.is_none() {
                     self.bucket_limit =
-                        Some(SeriesError::BucketLimit { series: self.shown(row), buckets, limit });
+                        Some(SeriesError::BucketLimit { series: self.describe_row(row), buckets, limit });
                 }
                 false
             }
@@ -288,7 +289,7 @@ impl Appender<'_> {
 
     /// Drops an invalid histogram sample, but keeps its series.
     #[cold]
-    fn leave_out(&mut self, row: u32, sum: f64, reason: &InvalidHistogram) {
+    fn drop_histogram(&mut self, row: u32, sum: f64, reason: &InvalidHistogram) {
         let is_first =
             self.columns.values.get(row as usize).is_some_and(|value| value.to_bits() == UNSEEN_BITS);
         if !is_first {
@@ -299,23 +300,23 @@ impl Appender<'_> {
         }
         if (row as usize) < self.columns.values.len() {
             self.counts.invalid += 1;
-            self.note_bad(row, reason.to_string());
+            self.record_dropped(row, reason.to_string());
         }
     }
 
     /// Returns the abbreviated series of a row, for errors. A new row is taken to be the most recently added
     /// series.
-    fn shown(&self, row: u32) -> Box<str> {
+    fn describe_row(&self, row: u32) -> Box<str> {
         if (row as usize) < self.rows {
-            let series = Finder::new(&self.target.layout).series(row as usize);
-            return labels::shown(series.iter());
+            let series = RowFinder::new(&self.target.layout).series(row as usize);
+            return labels::describe(series.iter());
         }
-        labels::shown(self.columns.merged.iter())
+        labels::describe(self.columns.merged.iter())
     }
 
     /// Returns whether details may be added to a row, which requires it to be within the sample and memory
     /// limits. A breach is reported at the end of the body at the latest.
-    fn has_place(&self, row: u32) -> bool {
+    fn accepts_details(&self, row: u32) -> bool {
         (row as usize) < self.columns.values.len() && self.check_memory().is_ok()
     }
 
@@ -325,37 +326,38 @@ impl Appender<'_> {
         if bytes > self.max_memory { Err(SeriesError::Memory { limit: self.max_memory }) } else { Ok(()) }
     }
 
-    fn take_in(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {
+    fn add_series(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {
         self.check_memory()?;
-        let Columns { exposed, merged, new_series, values, families, .. } = &mut *self.columns;
+        let Columns { exposed, merged, new_series, values, families: wants_families, .. } =
+            &mut *self.columns;
         let row = u32::try_from(values.len())
             .ok()
-            .filter(|row| *row < LEFT_OUT)
+            .filter(|row| *row < RELABEL_DROPPED)
             .ok_or(SeriesError::TooManySeries)?;
         let rules = &self.target.rules;
         let exposed_labels = series.labels(exposed);
         let schema = if rules.type_and_unit_labels {
-            Schema::new(series.kind(), families.unit())
+            Schema::new(series.kind(), wants_families.unit())
         } else {
             Schema::default()
         };
         labels::merge(exposed, schema, &self.target.labels, rules.honor_labels, merged);
         exposed_labels.map_err(|error| SeriesError::DuplicateLabel {
-            series: beginning(&String::from_utf8_lossy(series.shown())),
+            series: truncate(&String::from_utf8_lossy(series.display_text())),
             name: error.name,
         })?;
         if !rules.relabelling.is_empty() && !labels::relabel(merged, &rules.relabelling) {
-            let known = self.target.aliases.get_or_insert_default();
-            known.insert(xxh3_64(series.text()), LEFT_OUT);
-            return Ok(LEFT_OUT);
+            let aliases = self.target.aliases.get_or_insert_default();
+            aliases.insert(xxh3_64(series.text()), RELABEL_DROPPED);
+            return Ok(RELABEL_DROPPED);
         }
         labels::check(merged, rules)?;
         let name = merged.get(METRIC_NAME).unwrap_or_default();
         if self.target.generated.contains(name, merged.iter(), &self.target.labels) {
-            return Err(SeriesError::Generated { series: labels::shown(merged.iter()) });
+            return Err(SeriesError::Generated { series: labels::describe(merged.iter()) });
         }
-        let wanted = rules.honor_metadata.then(|| merged.get(METRIC_NAME)).flatten();
-        let metadata = wanted.and_then(|name| families.of(name, &self.target.layout));
+        let metadata_name = rules.honor_metadata.then(|| merged.get(METRIC_NAME)).flatten();
+        let metadata = metadata_name.and_then(|name| wants_families.metadata_for(name, &self.target.layout));
         let text = series.text();
         // Line-based parsers cannot match an expected text that spans several lines.
         let expectable = self.target.format == Format::Protobuf || !text.contains(&b'\n');

@@ -5,12 +5,12 @@ use exposition::LabelBuffer;
 use hashbrown::HashMap;
 use model::Histogram;
 
-use super::comments::Run;
+use super::comments::CommentRun;
 use super::details::DetailColumns;
-use super::families::Families;
+use super::families::MetadataTracker;
 use super::format::Format;
 use super::new_series::NewSeries;
-use super::stamps::Stamp;
+use super::timestamps::Stamp;
 
 /// The bit pattern of a missing value. Parsers never produce this NaN, because they normalize all scraped
 /// NaNs.
@@ -19,11 +19,11 @@ pub(super) const UNSEEN: f64 = f64::from_bits(UNSEEN_BITS);
 
 /// Columns with a larger capacity are freed before reuse, so that one large target does not inflate every
 /// scratch buffer.
-const MAX_KEPT_ROWS: usize = 1 << 16;
+const MAX_RETAINED_ROWS: usize = 1 << 16;
 
 /// An additional sample of a row, with an explicit timestamp.
 #[derive(Debug)]
-pub(super) struct Extra {
+pub(super) struct ExtraSample {
     pub(super) row: u32,
     pub(super) stamp: Stamp,
     pub(super) value: f64,
@@ -38,13 +38,13 @@ pub(super) struct Columns {
     pub(super) stamps: Vec<Stamp>,
     pub(super) new_series: NewSeries,
     pub(super) details: DetailColumns,
-    pub(super) families: Families,
+    pub(super) families: MetadataTracker,
     /// The rows whose sample is not forwarded.
     pub(super) omitted: Vec<u32>,
-    pub(super) extras: Vec<Extra>,
+    pub(super) extras: Vec<ExtraSample>,
     /// The last timestamp of each row with additional samples.
-    pub(super) last: HashMap<u32, Stamp>,
-    pub(super) runs: Vec<Run>,
+    pub(super) last_extra_stamps: HashMap<u32, Stamp>,
+    pub(super) runs: Vec<CommentRun>,
     pub(super) exposed: LabelBuffer,
     pub(super) merged: LabelBuffer,
 }
@@ -53,7 +53,7 @@ impl Columns {
     /// Prepares the columns for a body in `format` and a layout of `rows` rows. `keep_families` selects
     /// whether series keep their metadata.
     pub(super) fn reset(&mut self, rows: usize, keep_families: bool, format: Format) {
-        if self.values.capacity() > MAX_KEPT_ROWS {
+        if self.values.capacity() > MAX_RETAINED_ROWS {
             *self = Self::default();
         }
         self.values.clear();
@@ -64,7 +64,7 @@ impl Columns {
         self.families.reset(keep_families, format);
         self.omitted.clear();
         self.extras.clear();
-        self.last.clear();
+        self.last_extra_stamps.clear();
         self.runs.clear();
     }
 
@@ -74,7 +74,8 @@ impl Columns {
 
     /// Returns whether the most recent sample is a histogram of this row.
     pub(super) fn is_histogram(&self, row: u32) -> bool {
-        let first = self.details.histograms.last().is_some_and(|(last, _)| *last == row);
+        let first =
+            self.details.histograms.last().is_some_and(|(last_extra_stamps, _)| *last_extra_stamps == row);
         first || self.extras.last().is_some_and(|extra| extra.row == row && extra.histogram.is_some())
     }
 }

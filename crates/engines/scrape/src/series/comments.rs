@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// One run; 16 bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Run {
+pub(super) struct CommentRun {
     hash: u64,
     /// The row that follows.
     row: u32,
@@ -18,11 +18,11 @@ pub(super) struct Run {
 
 /// The runs of a target in row order, at most one before each row.
 #[derive(Debug, Default)]
-pub(super) struct Runs {
-    runs: Vec<Run>,
+pub(super) struct CommentCache {
+    runs: Vec<CommentRun>,
 }
 
-impl Runs {
+impl CommentCache {
     /// Returns the run before `row` if `rest` starts with it. `next` is a search hint, which this method
     /// advances.
     #[inline]
@@ -41,29 +41,29 @@ impl Runs {
     }
 
     /// Adds the runs that were parsed in a body.
-    pub(super) fn learn(&mut self, learnt: &mut Vec<Run>) {
-        if learnt.is_empty() {
+    pub(super) fn learn(&mut self, learned: &mut Vec<CommentRun>) {
+        if learned.is_empty() {
             return;
         }
-        let known = std::mem::take(&mut self.runs);
-        self.runs = learnt.drain(..).chain(known).collect();
+        let cached = std::mem::take(&mut self.runs);
+        self.runs = learned.drain(..).chain(cached).collect();
         // The sort is stable, so a new run replaces a known run of the same row.
         self.runs.sort_by_key(|run| run.row);
         self.runs.dedup_by_key(|run| run.row);
         self.runs.shrink_to_fit();
     }
 
-    /// Renumbers the runs for a new layout of `rows` rows. `place` is non-decreasing, and maps each new row
+    /// Renumbers the runs for a new layout of `rows` rows. `old_row` is non-decreasing, and maps each new row
     /// to its old row, or to the old row before which it was found. A run moves to the first row that may
     /// follow it. If that guess is wrong, the run is simply parsed again.
-    pub(super) fn renumber(&mut self, rows: usize, place: impl Fn(usize) -> u32) {
-        let mut at = 0;
+    pub(super) fn renumber(&mut self, rows: usize, old_row: impl Fn(usize) -> u32) {
+        let mut new_row = 0;
         self.runs.retain_mut(|run| {
-            while at < rows && place(at) < run.row {
-                at += 1;
+            while new_row < rows && old_row(new_row) < run.row {
+                new_row += 1;
             }
-            run.row = at as u32;
-            at < rows
+            run.row = new_row as u32;
+            new_row < rows
         });
         // Keep the last run of each row. Earlier ones belonged to removed series.
         self.runs.reverse();
@@ -76,11 +76,11 @@ impl Runs {
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        self.runs.capacity() * size_of::<Run>()
+        self.runs.capacity() * size_of::<CommentRun>()
     }
 }
 
-impl Run {
+impl CommentRun {
     /// Returns `None` if the run is too long to cache.
     pub(super) fn new(row: u32, text: &[u8], comments: Comments) -> Option<Self> {
         let len = u16::try_from(comments.len).ok()?;
@@ -93,31 +93,31 @@ impl Run {
 mod tests {
     use super::*;
 
-    fn run(row: u32, text: &str) -> Run {
+    fn run(row: u32, text: &str) -> CommentRun {
         let comments = Comments { len: text.len(), lines: 1, kind: Some(MetricType::Gauge) };
-        Run::new(row, text.as_bytes(), comments).unwrap()
+        CommentRun::new(row, text.as_bytes(), comments).unwrap()
     }
 
     #[test]
     fn run_is_recognized_in_any_access_order() {
-        let mut runs = Runs::default();
+        let mut runs = CommentCache::default();
         runs.learn(&mut vec![run(0, "# a\n"), run(5, "# b\n"), run(7, "# c\n")]);
         let mut next = 0;
-        for (row, text, known) in [
+        for (row, text, is_cached) in [
             (0, "# a\nx", true),
             (5, "# b\n", true),
             (7, "# x\n", false),
             (0, "# a\n", true),
             (6, "# a\n", false),
         ] {
-            assert_eq!(runs.expect(row, text.as_bytes(), &mut next).is_some(), known, "{row}");
+            assert_eq!(runs.expect(row, text.as_bytes(), &mut next).is_some(), is_cached, "{row}");
         }
         assert!(runs.expect(7, b"# c", &mut next).is_none(), "an incomplete run must not match");
     }
 
     #[test]
     fn runs_are_renumbered_for_new_layout() {
-        let mut runs = Runs::default();
+        let mut runs = CommentCache::default();
         runs.learn(&mut vec![
             run(0, "# a\n"),
             run(1, "# b\n"),
@@ -126,30 +126,30 @@ mod tests {
             run(5, "# e\n"),
         ]);
         // Row 1 is replaced, a new row precedes row 2, and rows 3 and 5 are removed.
-        let places = [0, 1, 2, 2, 4];
-        runs.renumber(places.len(), |row| places[row]);
+        let old_rows = [0, 1, 2, 2, 4];
+        runs.renumber(old_rows.len(), |row| old_rows[row]);
         let mut next = 0;
-        for (row, text, known) in [
+        for (row, text, is_cached) in [
             (0, "# a\n", true),
             (1, "# b\n", true),
             (4, "# d\n", true),
             (4, "# c\n", false),
             (5, "# e\n", false),
         ] {
-            assert_eq!(runs.expect(row, text.as_bytes(), &mut next).is_some(), known, "{text}");
+            assert_eq!(runs.expect(row, text.as_bytes(), &mut next).is_some(), is_cached, "{text}");
         }
         assert_eq!(runs.runs.len(), 3);
     }
 
     #[test]
     fn new_run_replaces_cached_run() {
-        let mut runs = Runs::default();
+        let mut runs = CommentCache::default();
         runs.learn(&mut vec![run(5, "# b\n"), run(0, "# a\n")]);
         runs.learn(&mut vec![run(5, "# new\n"), run(9, "# d\n")]);
         let mut next = 0;
         assert!(runs.expect(5, b"# b\n", &mut next).is_none());
         assert_eq!(runs.expect(5, b"# new\n", &mut next).unwrap().len, 6);
         assert_eq!(runs.runs.len(), 3);
-        assert_eq!(size_of::<Run>(), 16);
+        assert_eq!(size_of::<CommentRun>(), 16);
     }
 }

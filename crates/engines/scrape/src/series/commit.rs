@@ -6,61 +6,61 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 use model::{Batch, Details, LayoutBuilder, SeriesRef};
 
-use super::appender::{Appender, LEFT_OUT};
-use super::columns::{Columns, Extra};
+use super::appender::{Appender, RELABEL_DROPPED};
+use super::columns::{Columns, ExtraSample};
 use super::details;
-use super::exemplars::{self, Inherited, Memory};
+use super::exemplars::{self, ExemplarCache, InheritedExemplars};
 use super::index::SeriesIndex;
-use super::layouts::{self, Finder};
+use super::layouts::{self, RowFinder};
 use super::new_series;
-use super::plan::Plan;
-use super::session::Scraped;
-use super::stamps::{self, MAX_AGE_MS, Stamp};
+use super::plan::LayoutPlan;
+use super::session::ScrapeOutput;
 use super::state::Rows;
+use super::timestamps::{self, MAX_AGE_MS, Stamp};
 
 /// Applies a scrape to the target's state, and returns its batches.
-pub(super) fn commit(mut visit: Appender<'_>) -> Scraped {
+pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     let mut stale = LayoutBuilder::default();
-    let mut scraped = Scraped::default();
-    visit.columns.new_series.finish();
-    let settled = if visit.columns.new_series.is_empty() { Vec::new() } else { visit.reconcile() };
-    let added = settled.iter().filter(|settled| !**settled).count();
-    visit.judge_unstamped();
-    scraped.bad = visit.bad_samples();
-    visit.retell();
-    let extras = visit.extras();
-    let same = visit.seen == visit.rows && added == 0;
-    if same {
-        visit.columns.values.truncate(visit.rows);
-        visit.columns.stamps.truncate(visit.rows);
-        visit.target.elsewhere.end();
-        visit.target.rows.unchanged();
-        visit.target.runs.learn(&mut visit.columns.runs);
+    let mut scraped = ScrapeOutput::default();
+    appender.columns.new_series.finish();
+    let is_known = if appender.columns.new_series.is_empty() { Vec::new() } else { appender.reconcile() };
+    let added = is_known.iter().filter(|is_known| !**is_known).count();
+    appender.drop_outdated_implicit();
+    scraped.dropped_samples = appender.dropped_samples();
+    appender.update_metadata();
+    let extras = appender.extras();
+    let unchanged = appender.seen == appender.rows && added == 0;
+    if unchanged {
+        appender.columns.values.truncate(appender.rows);
+        appender.columns.stamps.truncate(appender.rows);
+        appender.target.index.end();
+        appender.target.rows.unchanged();
+        appender.target.runs.learn(&mut appender.columns.runs);
     } else {
-        visit.mark_vanished(&mut stale);
-        let plan = Plan::new(&visit, &settled);
-        visit.apply(plan);
+        appender.mark_vanished(&mut stale);
+        let plan = LayoutPlan::new(&appender, &is_known);
+        appender.apply(plan);
     }
-    visit.settle_inheritance(&mut stale);
-    let forwarded_until = visit.settle_exemplars();
-    let (details, zeros) = visit.details(forwarded_until);
-    let main = visit.main_batch().with_details(details);
-    visit.remember_stamps();
-    (visit.target.alive, visit.target.last_time) = (true, visit.timestamp);
+    appender.mark_inherited_stale(&mut stale);
+    let forwarded_until = appender.import_exemplars();
+    let (details, zeros) = appender.details(forwarded_until);
+    let main = appender.main_batch().with_details(details);
+    appender.store_timestamps();
+    (appender.target.alive, appender.target.last_time) = (true, appender.timestamp);
     let main = (!main.is_empty()).then_some(main);
-    scraped.batches.extend([zeros, main, extras].into_iter().flatten().flat_map(stamps::separate_late));
+    scraped.batches.extend([zeros, main, extras].into_iter().flatten().flat_map(timestamps::separate_late));
     let stale = stale.finish();
     if !stale.is_empty() {
-        scraped.batches.push(Batch::markers(visit.target.source, Arc::new(stale), visit.timestamp));
+        scraped.batches.push(Batch::markers(appender.target.source, Arc::new(stale), appender.timestamp));
     }
-    (scraped.counts, scraped.dropped) = (visit.counts, visit.dropped);
+    (scraped.counts, scraped.dropped) = (appender.counts, appender.dropped);
     scraped.counts.added = added;
     scraped
 }
 
 impl Appender<'_> {
     /// Returns a known or new series by its row in the columns.
-    pub(super) fn series<'a>(&'a self, finder: &Finder<'a>, row: u32) -> SeriesRef<'a> {
+    pub(super) fn series<'a>(&'a self, finder: &RowFinder<'a>, row: u32) -> SeriesRef<'a> {
         match (row as usize).checked_sub(self.rows) {
             Some(number) => self.columns.new_series.series(number as u32),
             None => finder.series(row as usize),
@@ -68,7 +68,7 @@ impl Appender<'_> {
     }
 
     /// Replaces the chunks of known series whose metadata has changed.
-    fn retell(&mut self) {
+    fn update_metadata(&mut self) {
         let changed = &mut self.columns.families.changed;
         if changed.is_empty() {
             return;
@@ -77,7 +77,7 @@ impl Appender<'_> {
         changed.reverse();
         changed.sort_by_key(|(row, _)| *row);
         changed.dedup_by_key(|(row, _)| *row);
-        self.target.layout = Arc::new(layouts::retold(&self.target.layout, changed));
+        self.target.layout = Arc::new(layouts::with_metadata(&self.target.layout, changed));
         // Invalidate the cached runs, which contain the old metadata.
         self.target.runs.clear();
     }
@@ -91,7 +91,7 @@ impl Appender<'_> {
         for chunk in self.target.layout.chunks() {
             for at in 0..chunk.len() {
                 if !self.columns.is_seen(row) && self.target.is_tracked(row) {
-                    stale.push_known(chunk.series(at));
+                    stale.push_existing(chunk.series(at));
                 }
                 row += 1;
             }
@@ -99,7 +99,7 @@ impl Appender<'_> {
     }
 
     /// Installs the planned layout, and reorders the columns to match it.
-    fn apply(&mut self, plan: Plan) {
+    fn apply(&mut self, plan: LayoutPlan) {
         let (known, new_series) = (&self.target.rows, &self.columns.new_series);
         let mut rows = Rows::with_capacity(plan.order.len());
         for from in &plan.order {
@@ -132,39 +132,42 @@ impl Appender<'_> {
                 .map(|from| last.get(*from as usize).copied().unwrap_or(Stamp::NONE))
                 .collect();
         }
-        let memory = &mut self.target.exemplars;
+        let exemplar_cache = &mut self.target.exemplars;
         if !(columns.omitted.is_empty()
             && columns.extras.is_empty()
             && columns.details.is_empty()
-            && memory.is_none())
+            && exemplar_cache.is_none())
         {
-            let at: HashMap<u32, u32> =
-                plan.order.iter().enumerate().map(|(at, from)| (*from, at as u32)).collect();
-            columns.omitted = columns.omitted.iter().filter_map(|from| at.get(from).copied()).collect();
-            columns.extras.retain_mut(|extra| at.get(&extra.row).map(|row| extra.row = *row).is_some());
-            columns.details.renumber(|row| at.get(&row).copied());
+            let new_rows: HashMap<u32, u32> =
+                plan.order.iter().enumerate().map(|(new_rows, from)| (*from, new_rows as u32)).collect();
+            columns.omitted = columns.omitted.iter().filter_map(|from| new_rows.get(from).copied()).collect();
+            columns.extras.retain_mut(|extra| new_rows.get(&extra.row).map(|row| extra.row = *row).is_some());
+            columns.details.renumber(|row| new_rows.get(&row).copied());
             // Forget the exemplars of vanished series.
-            let kept = memory.take().map(|memory| {
-                memory.iter().filter_map(|(row, latest)| Some((*at.get(row)?, *latest))).collect()
+            let kept = exemplar_cache.take().map(|exemplar_cache| {
+                exemplar_cache
+                    .iter()
+                    .filter_map(|(row, latest)| Some((*new_rows.get(row)?, *latest)))
+                    .collect()
             });
-            *memory = kept.filter(|kept: &Memory| !kept.is_empty()).map(Box::new);
+            *exemplar_cache = kept.filter(|kept: &ExemplarCache| !kept.is_empty()).map(Box::new);
         }
-        self.follow_runs(&plan.order);
+        self.renumber_runs(&plan.order);
         self.rows = plan.order.len();
         self.target.layout = Arc::new(plan.layout);
         self.target.rows = rows;
-        self.target.elsewhere = SeriesIndex::default();
+        self.target.index = SeriesIndex::default();
         // Relabelling results are independent of the layout, but the entries of vanished series must not
         // accumulate.
-        let most = 2 * self.counts.left_out + 1000;
-        self.target.aliases = self.target.aliases.take().filter(|known| known.len() <= most);
+        let max_aliases = 2 * self.counts.relabel_dropped + 1000;
+        self.target.aliases = self.target.aliases.take().filter(|known| known.len() <= max_aliases);
         if let Some(known) = &mut self.target.aliases {
-            known.retain(|_, row| *row == LEFT_OUT);
+            known.retain(|_, row| *row == RELABEL_DROPPED);
         }
     }
 
     /// Renumbers the comment runs for the new row order.
-    fn follow_runs(&mut self, order: &[u32]) {
+    fn renumber_runs(&mut self, order: &[u32]) {
         let Self { target, columns, rows, .. } = self;
         if target.rules.wants_families() {
             // A run that implies a row's metadata must precede exactly that row, so it cannot be moved by
@@ -173,15 +176,15 @@ impl Appender<'_> {
             return;
         }
         target.runs.learn(&mut columns.runs);
-        let place = |row: usize| match (order[row] as usize).checked_sub(*rows) {
+        let old_row = |row: usize| match (order[row] as usize).checked_sub(*rows) {
             Some(number) => columns.new_series.before[number],
             None => order[row],
         };
-        target.runs.renumber(order.len(), place);
+        target.runs.renumber(order.len(), old_row);
     }
 
     /// Marks the inherited series that the scrape did not contain as stale.
-    fn settle_inheritance(&mut self, stale: &mut LayoutBuilder) {
+    fn mark_inherited_stale(&mut self, stale: &mut LayoutBuilder) {
         let Some(inherited) = self.target.inherited.take() else { return };
         let mut by_id: HashMap<u32, Vec<SeriesRef<'_>>> = HashMap::with_capacity(self.rows);
         for series in self.target.layout.iter() {
@@ -190,17 +193,17 @@ impl Appender<'_> {
         for series in inherited.iter() {
             let same_id = by_id.get(&new_series::id(series.iter()));
             if !same_id.is_some_and(|all| all.iter().any(|other| other.iter().eq(series.iter()))) {
-                stale.push_known(series);
+                stale.push_existing(series);
             }
         }
     }
 
     /// Applies inherited exemplars to the new layout. Returns the time up to which exemplars count as
     /// forwarded, if nothing more exact is known.
-    fn settle_exemplars(&mut self) -> Option<i64> {
+    fn import_exemplars(&mut self) -> Option<i64> {
         match *self.target.inherited_exemplars.take()? {
-            Inherited::Until(timestamp) => Some(timestamp),
-            Inherited::Exact(sent) => {
+            InheritedExemplars::Until(timestamp) => Some(timestamp),
+            InheritedExemplars::Exact(sent) => {
                 self.target.exemplars = Some(Box::new(exemplars::import(&sent, &self.target.layout)));
                 None
             }
@@ -220,10 +223,13 @@ impl Appender<'_> {
         details.renumber(|row| rank(row).map(|_| row));
         details.sort();
         let time_of = |row: u32| {
-            stamps.get(row as usize).filter(|stamp| stamp.is_given()).map_or(*timestamp, |stamp| stamp.at)
+            stamps
+                .get(row as usize)
+                .filter(|stamp| stamp.is_explicit())
+                .map_or(*timestamp, |stamp| stamp.timestamp)
         };
         if !details.exemplars.is_empty() {
-            let sorted = exemplars::sort_out(
+            let sorted = exemplars::deduplicate(
                 target.exemplars.get_or_insert_default(),
                 std::mem::take(&mut details.exemplars),
                 time_of,
@@ -239,14 +245,14 @@ impl Appender<'_> {
                     .stamps
                     .as_ref()
                     .and_then(|stamps| stamps.get(row as usize))
-                    .map_or(i64::MIN, |stamp| stamp.at)
+                    .map_or(i64::MIN, |stamp| stamp.timestamp)
             };
-            let is_news = |(row, start): &&(u32, i64)| {
+            let is_new = |(row, start): &&(u32, i64)| {
                 let oldest = timestamp.saturating_sub(MAX_AGE_MS);
                 *start < time_of(*row) && *start > last(*row).max(target.last_time).max(oldest)
             };
-            let starts: Vec<(u32, i64)> = details.created.iter().filter(is_news).copied().collect();
-            details::zeros(target.source, &target.layout, &starts, details, *timestamp)
+            let starts: Vec<(u32, i64)> = details.created.iter().filter(is_new).copied().collect();
+            details::zero_samples(target.source, &target.layout, &starts, details, *timestamp)
         } else {
             None
         };
@@ -266,24 +272,29 @@ impl Appender<'_> {
         let mut batch = Batch::new(self.target.source, layout, self.timestamp, values);
         if !columns.stamps.is_empty() {
             columns.stamps.resize(self.rows, Stamp::NONE);
-            let own = |stamp: &Stamp| if stamp.is_given() { stamp.at } else { self.timestamp };
-            let stamps =
-                columns.stamps.iter().enumerate().filter(|(row, _)| kept(*row)).map(|(_, stamp)| own(stamp));
+            let timestamp_of =
+                |stamp: &Stamp| if stamp.is_explicit() { stamp.timestamp } else { self.timestamp };
+            let stamps = columns
+                .stamps
+                .iter()
+                .enumerate()
+                .filter(|(row, _)| kept(*row))
+                .map(|(_, stamp)| timestamp_of(stamp));
             batch.timestamps = Some(stamps.collect());
         }
         batch
     }
 
     /// Stores the latest explicit timestamps for comparison in the next scrape.
-    fn remember_stamps(&mut self) {
+    fn store_timestamps(&mut self) {
         let columns = &mut *self.columns;
         for extra in &columns.extras {
-            if let Some(last) = columns.stamps.get_mut(extra.row as usize).filter(|last| last.is_given()) {
+            if let Some(last) = columns.stamps.get_mut(extra.row as usize).filter(|last| last.is_explicit()) {
                 *last = extra.stamp;
             }
         }
-        let given = columns.stamps.iter().any(Stamp::is_given);
-        self.target.stamps = given.then(|| columns.stamps.as_slice().into());
+        let has_explicit = columns.stamps.iter().any(Stamp::is_explicit);
+        self.target.stamps = has_explicit.then(|| columns.stamps.as_slice().into());
     }
 
     /// Returns the additional samples in body order, as one batch in which a series may repeat.
@@ -293,12 +304,12 @@ impl Appender<'_> {
         }
         let mut extras = std::mem::take(&mut self.columns.extras);
         let mut builder = LayoutBuilder::default();
-        let finder = Finder::new(&self.target.layout);
-        extras.iter().for_each(|extra| builder.push_known(self.series(&finder, extra.row)));
+        let finder = RowFinder::new(&self.target.layout);
+        extras.iter().for_each(|extra| builder.push_existing(self.series(&finder, extra.row)));
         let values: Arc<[f64]> = extras.iter().map(|extra| extra.value).collect();
         let mut batch = Batch::new(self.target.source, Arc::new(builder.finish()), self.timestamp, values);
-        batch.timestamps = Some(extras.iter().map(|extra| extra.stamp.at).collect());
-        let histogram = |(at, extra): (usize, &mut Extra)| Some((at as u32, *extra.histogram.take()?));
+        batch.timestamps = Some(extras.iter().map(|extra| extra.stamp.timestamp).collect());
+        let histogram = |(at, extra): (usize, &mut ExtraSample)| Some((at as u32, *extra.histogram.take()?));
         let histograms = extras.iter_mut().enumerate().filter_map(histogram).collect();
         self.columns.extras = extras;
         Some(batch.with_details(Details { histograms, ..Details::default() }))

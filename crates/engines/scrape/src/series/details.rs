@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{Batch, Counts, Details, Exemplar, Histogram, Layout, LayoutBuilder, ResetHint};
 
-use super::layouts::Finder;
+use super::layouts::RowFinder;
 
 /// The overhead of a label in addition to its strings.
 const LABEL_BYTES: usize = 16;
@@ -79,7 +79,7 @@ fn renumber<T>(rows: &mut Vec<(u32, T)>, new_row: impl Fn(u32) -> Option<u32>) {
 
 /// Builds zero samples for `starts`, which are pairs of row and start time. A histogram row gets an empty
 /// histogram with a reset hint.
-pub(super) fn zeros(
+pub(super) fn zero_samples(
     source: u64,
     layout: &Layout,
     starts: &[(u32, i64)],
@@ -90,8 +90,8 @@ pub(super) fn zeros(
         return None;
     }
     let mut builder = LayoutBuilder::default();
-    let finder = Finder::new(layout);
-    starts.iter().for_each(|(row, _)| builder.push_known(finder.series(*row as usize)));
+    let finder = RowFinder::new(layout);
+    starts.iter().for_each(|(row, _)| builder.push_existing(finder.series(*row as usize)));
     let values: Arc<[f64]> = std::iter::repeat_n(0.0, starts.len()).collect();
     let mut batch = Batch::new(source, Arc::new(builder.finish()), timestamp, values);
     batch.timestamps = Some(starts.iter().map(|(_, start)| *start).collect());
@@ -100,15 +100,17 @@ pub(super) fn zeros(
             .histograms
             .binary_search_by_key(&row, |(row, _)| *row)
             .ok()
-            .map(|at| &details.histograms[at].1)
+            .map(|index| &details.histograms[index].1)
     };
-    let empty =
-        starts.iter().enumerate().filter_map(|(at, (row, _))| Some((at as u32, emptied(histogram(*row)?))));
+    let empty = starts
+        .iter()
+        .enumerate()
+        .filter_map(|(index, (row, _))| Some((index as u32, empty_like(histogram(*row)?))));
     Some(batch.with_details(Details { histograms: empty.collect(), ..Details::default() }))
 }
 
 /// An empty histogram of the same form, which counts as a reset.
-pub(super) fn emptied(histogram: &Histogram) -> Histogram {
+pub(super) fn empty_like(histogram: &Histogram) -> Histogram {
     let counts = match histogram.counts {
         Counts::Integer { .. } => {
             Counts::Integer { count: 0, zero_count: 0, positive: Box::default(), negative: Box::default() }

@@ -122,7 +122,7 @@ pub enum SeriesError {
 impl SeriesError {
     /// Returns whether the error affects only one series, which is dropped while the scrape continues.
     #[must_use]
-    pub fn is_of_series(&self) -> bool {
+    pub fn affects_one_series(&self) -> bool {
         matches!(
             self,
             Self::DuplicateLabel { .. }
@@ -135,9 +135,9 @@ impl SeriesError {
 
     /// Returns whether a sample caused the error. That sample counts as scraped but not accepted.
     #[must_use]
-    pub fn is_of_sample(&self) -> bool {
+    pub fn is_caused_by_sample(&self) -> bool {
         matches!(self, Self::TooManySeries | Self::Memory { .. })
-            || self.is_of_series()
+            || self.affects_one_series()
             || self.is_label_limit()
     }
 
@@ -149,6 +149,6 @@ impl SeriesError {
 }
 
 /// Truncates a text to 50 characters, as Prometheus does in these errors.
-pub(super) fn beginning(text: &str) -> Box<str> {
+pub(super) fn truncate(text: &str) -> Box<str> {
     text.chars().take(50).collect()
 }

@@ -10,66 +10,67 @@ use model::{Exemplar, Layout};
 
 /// The identifying fields of a series' latest exemplar.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Latest {
+pub(super) struct LatestExemplar {
     labels: u64,
     value: f64,
     timestamp: i64,
     /// Whether the timestamp is explicit.
-    given: bool,
+    explicit: bool,
 }
 
 /// The latest exemplars by row.
-pub(super) type Memory = HashMap<u32, Latest>;
+pub(super) type ExemplarCache = HashMap<u32, LatestExemplar>;
 
 /// The latest exemplar that was forwarded for a series, in a form that does not depend on a layout.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct SentExemplar {
     /// The stable hash of the series' labels.
     series: u64,
-    latest: Latest,
+    latest: LatestExemplar,
 }
 
 impl SentExemplar {
     /// Returns the fields that a handover state stores.
     pub(crate) fn to_words(self) -> [u64; 5] {
-        let Latest { labels, value, timestamp, given } = self.latest;
-        [self.series, labels, value.to_bits(), timestamp.cast_unsigned(), u64::from(given)]
+        let LatestExemplar { labels, value, timestamp, explicit } = self.latest;
+        [self.series, labels, value.to_bits(), timestamp.cast_unsigned(), u64::from(explicit)]
     }
 
     /// The inverse of [`Self::to_words`].
-    pub(crate) fn from_words([series, labels, value, timestamp, given]: [u64; 5]) -> Self {
+    pub(crate) fn from_words([series, labels, value, timestamp, explicit]: [u64; 5]) -> Self {
         let (value, timestamp) = (f64::from_bits(value), timestamp.cast_signed());
-        Self { series, latest: Latest { labels, value, timestamp, given: given != 0 } }
+        Self { series, latest: LatestExemplar { labels, value, timestamp, explicit: explicit != 0 } }
     }
 }
 
 /// What a predecessor has forwarded. It applies to the first successful scrape.
 #[derive(Debug)]
-pub(super) enum Inherited {
+pub(super) enum InheritedExemplars {
     /// The latest exemplar of each series.
     Exact(Vec<SentExemplar>),
     /// Only the time of its last scrape is known. Exemplars up to that time count as forwarded.
     Until(i64),
 }
 
-/// Returns the contents of `memory`, whose rows are those of `layout`.
-pub(super) fn export(memory: &Memory, layout: &Layout) -> Vec<SentExemplar> {
+/// Returns the contents of `cache`, whose rows are those of `layout`.
+pub(super) fn export(cache: &ExemplarCache, layout: &Layout) -> Vec<SentExemplar> {
     let sent = |(row, series): (u32, model::SeriesRef<'_>)| {
-        memory.get(&row).map(|latest| SentExemplar { series: series.stable_hash(), latest: *latest })
+        cache.get(&row).map(|latest| SentExemplar { series: series.stable_hash(), latest: *latest })
     };
     (0..).zip(layout.iter()).filter_map(sent).collect()
 }
 
 /// Returns the memory for the rows of `layout`.
-pub(super) fn import(sent: &[SentExemplar], layout: &Layout) -> Memory {
-    let by_series: HashMap<u64, Latest> = sent.iter().map(|sent| (sent.series, sent.latest)).collect();
+pub(super) fn import(sent: &[SentExemplar], layout: &Layout) -> ExemplarCache {
+    let by_series: HashMap<u64, LatestExemplar> =
+        sent.iter().map(|sent| (sent.series, sent.latest)).collect();
     let rows = (0..).zip(layout.iter());
     rows.filter_map(|(row, series)| Some((row, *by_series.get(&series.stable_hash())?))).collect()
 }
 
 /// Forgets exemplars from `now` on, which would make all new ones look out of order.
-pub(super) fn rewind(memory: &mut Memory, now: i64) {
-    memory.retain(|_, latest| latest.timestamp < now);
+pub(super) fn rewind(cache: &mut ExemplarCache, now: i64) {
+    cache.retain(|_, latest| latest.timestamp < now);
 }
 
 /// Whether an exemplar is one that Prometheus would store.
@@ -81,7 +82,7 @@ pub(super) fn is_valid(exemplar: &Exemplar) -> bool {
 
 /// Exemplars that are new, in row order and by time within a row.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Sorted {
+pub(super) struct Deduplicated {
     pub(super) new: Vec<(u32, Exemplar)>,
     /// The number of exemplars older than the latest one of their series. As in Prometheus, they count only
     /// if all exemplars of the series in this scrape are that old.
@@ -90,59 +91,59 @@ pub(super) struct Sorted {
 
 /// Selects and remembers the new exemplars of a scrape. `time_of` returns the time of a row's sample, which
 /// applies to exemplars without a timestamp.
-pub(super) fn sort_out(
-    memory: &mut Memory,
+pub(super) fn deduplicate(
+    cache: &mut ExemplarCache,
     exemplars: Vec<(u32, Exemplar)>,
     time_of: impl Fn(u32) -> i64,
-) -> Sorted {
-    let candidate = |(row, exemplar)| (row, Latest::new(&exemplar, time_of(row)), exemplar);
-    let mut candidates: Vec<(u32, Latest, Exemplar)> = exemplars.into_iter().map(candidate).collect();
+) -> Deduplicated {
+    let candidate = |(row, exemplar)| (row, LatestExemplar::new(&exemplar, time_of(row)), exemplar);
+    let mut candidates: Vec<(u32, LatestExemplar, Exemplar)> = exemplars.into_iter().map(candidate).collect();
     candidates.sort_by(|one, other| one.0.cmp(&other.0).then_with(|| one.1.cmp(&other.1)));
-    let mut sorted = Sorted::default();
+    let mut result = Deduplicated::default();
     let (mut series, mut count, mut late) = (None, 0, 0);
     for (row, candidate, exemplar) in candidates {
         if series != Some(row) {
-            sorted.end_series(count, late);
+            result.end_series(count, late);
             (series, count, late) = (Some(row), 0, 0);
         }
         count += 1;
-        match memory.get(&row).map(|known| (known.is_same(&candidate), candidate.cmp(known))) {
+        match cache.get(&row).map(|latest| (latest.is_same(&candidate), candidate.cmp(latest))) {
             Some((true, _)) => {}
             Some((_, Ordering::Less)) => late += 1,
             _ => {
-                memory.insert(row, candidate);
-                sorted.new.push((row, exemplar));
+                cache.insert(row, candidate);
+                result.new.push((row, exemplar));
             }
         }
     }
-    sorted.end_series(count, late);
-    sorted
+    result.end_series(count, late);
+    result
 }
 
-impl Sorted {
+impl Deduplicated {
     fn end_series(&mut self, count: usize, late: usize) {
         self.out_of_order += if late == count { late } else { 0 };
     }
 }
 
-impl Latest {
+impl LatestExemplar {
     fn new(exemplar: &Exemplar, sample_time: i64) -> Self {
         let Exemplar { labels, value, timestamp } = exemplar;
         Self {
             labels: labels.stable_hash(),
             value: *value,
             timestamp: timestamp.unwrap_or(sample_time),
-            given: timestamp.is_some(),
+            explicit: timestamp.is_some(),
         }
     }
 
     /// Compares two exemplars. The time is ignored if neither has an explicit timestamp, because it is then
     /// the scrape time.
     fn is_same(&self, other: &Self) -> bool {
-        let timed = self.given || other.given;
+        let has_timestamp = self.explicit || other.explicit;
         self.labels == other.labels
             && self.value == other.value
-            && (!timed || self.timestamp == other.timestamp)
+            && (!has_timestamp || self.timestamp == other.timestamp)
     }
 
     /// Orders by time, then by value. Labels break ties, so that exemplars with the same time are not
@@ -162,28 +163,28 @@ mod tests {
     }
 
     /// The traces that are new, and how many are out of order.
-    fn scrape(memory: &mut Memory, now: i64, exemplars: &[(u32, Exemplar)]) -> (Vec<String>, usize) {
-        let sorted = sort_out(memory, exemplars.to_vec(), |_| now);
-        let traces = sorted
+    fn scrape(cache: &mut ExemplarCache, now: i64, exemplars: &[(u32, Exemplar)]) -> (Vec<String>, usize) {
+        let result = deduplicate(cache, exemplars.to_vec(), |_| now);
+        let traces = result
             .new
             .iter()
             .map(|(row, exemplar)| format!("{row}:{}", exemplar.labels.get("trace_id").unwrap()));
-        (traces.collect(), sorted.out_of_order)
+        (traces.collect(), result.out_of_order)
     }
 
     #[test]
     fn repeated_exemplar_is_forwarded_once() {
-        let mut memory = Memory::new();
+        let mut cache = ExemplarCache::new();
         let (with, without) = (exemplar("a", 1.0, Some(500)), exemplar("a", 1.0, None));
         assert_eq!(
-            scrape(&mut memory, 1000, &[(0, with.clone()), (1, without.clone())]),
+            scrape(&mut cache, 1000, &[(0, with.clone()), (1, without.clone())]),
             (vec!["0:a".to_owned(), "1:a".to_owned()], 0)
         );
-        assert_eq!(scrape(&mut memory, 2000, &[(0, with.clone()), (1, without.clone())]), (vec![], 0));
+        assert_eq!(scrape(&mut cache, 2000, &[(0, with.clone()), (1, without.clone())]), (vec![], 0));
         let newer = [(0, exemplar("a", 1.0, Some(501))), (1, exemplar("b", 1.0, None))];
-        assert_eq!(scrape(&mut memory, 3000, &newer), (vec!["0:a".to_owned(), "1:b".to_owned()], 0));
+        assert_eq!(scrape(&mut cache, 3000, &newer), (vec!["0:a".to_owned(), "1:b".to_owned()], 0));
         assert_eq!(
-            scrape(&mut memory, 4000, &[(1, without)]),
+            scrape(&mut cache, 4000, &[(1, without)]),
             (vec!["1:a".to_owned()], 0),
             "it differs from the latest exemplar"
         );
@@ -191,13 +192,13 @@ mod tests {
 
     #[test]
     fn older_exemplars_count_only_without_newer_one() {
-        let mut memory = Memory::new();
-        scrape(&mut memory, 1000, &[(0, exemplar("a", 1.0, Some(500)))]);
+        let mut cache = ExemplarCache::new();
+        scrape(&mut cache, 1000, &[(0, exemplar("a", 1.0, Some(500)))]);
         let (older, newer) = (exemplar("b", 1.0, Some(400)), exemplar("c", 1.0, Some(600)));
-        assert_eq!(scrape(&mut memory, 2000, &[(0, older.clone())]), (vec![], 1));
-        assert_eq!(scrape(&mut memory, 2000, &[(0, newer), (0, older)]), (vec!["0:c".to_owned()], 0));
+        assert_eq!(scrape(&mut cache, 2000, &[(0, older.clone())]), (vec![], 1));
+        assert_eq!(scrape(&mut cache, 2000, &[(0, newer), (0, older)]), (vec!["0:c".to_owned()], 0));
         assert_eq!(
-            scrape(&mut memory, 3000, &[(0, exemplar("d", 0.5, Some(600)))]),
+            scrape(&mut cache, 3000, &[(0, exemplar("d", 0.5, Some(600)))]),
             (vec![], 1),
             "a smaller value at the same time"
         );
@@ -205,23 +206,23 @@ mod tests {
 
     #[test]
     fn exemplars_with_same_time_are_forwarded_once() {
-        let mut memory = Memory::new();
+        let mut cache = ExemplarCache::new();
         let set: Vec<(u32, Exemplar)> =
             ["a", "b", "c", "d"].map(|trace| (7, exemplar(trace, 1.0, Some(500)))).to_vec();
-        let (mut first, _) = scrape(&mut memory, 1000, &set);
+        let (mut first, _) = scrape(&mut cache, 1000, &set);
         first.sort();
         assert_eq!(first, ["7:a", "7:b", "7:c", "7:d"]);
-        assert_eq!(scrape(&mut memory, 2000, &set).0, Vec::<String>::new());
+        assert_eq!(scrape(&mut cache, 2000, &set).0, Vec::<String>::new());
     }
 
     #[test]
     fn exemplars_are_sorted_by_row_and_time() {
-        let given = [
+        let explicit = [
             (3, exemplar("late", 1.0, Some(9))),
             (1, exemplar("x", 1.0, None)),
             (3, exemplar("early", 1.0, Some(8))),
         ];
-        assert_eq!(scrape(&mut Memory::new(), 1000, &given).0, ["1:x", "3:early", "3:late"]);
+        assert_eq!(scrape(&mut ExemplarCache::new(), 1000, &explicit).0, ["1:x", "3:early", "3:late"]);
     }
 
     #[test]

@@ -19,22 +19,22 @@ use super::layouts::Cursor;
 enum Source {
     /// No metadata has been seen yet.
     #[default]
-    Nothing,
+    Unset,
     /// The metadata that was parsed last in this body.
-    Told,
+    Parsed,
     /// A cached comment run matched, so the metadata of this row applies.
     Row(u32),
 }
 
 /// The metadata state of one scrape. Its string buffers are reused.
 #[derive(Debug, Default)]
-pub(super) struct Families {
-    kept: bool,
+pub(super) struct MetadataTracker {
+    keep_metadata: bool,
     format: Format,
     source: Source,
     /// Whether series interrupted the current family's metadata, so that the latest comments are only part of
     /// it.
-    parted: bool,
+    interrupted: bool,
     family: String,
     kind: MetricType,
     help: String,
@@ -48,22 +48,22 @@ pub(super) struct Families {
     pub(super) changed: Vec<(u32, Arc<Metadata>)>,
 }
 
-impl Families {
-    /// Prepares for a body in `format`. `kept` selects whether series keep their metadata.
-    pub(super) fn reset(&mut self, kept: bool, format: Format) {
-        (self.kept, self.format) = (kept, format);
-        (self.source, self.parted, self.shared, self.since) = (Source::Nothing, false, None, 0);
+impl MetadataTracker {
+    /// Prepares for a body in `format`. `keep_metadata` selects whether series keep their metadata.
+    pub(super) fn reset(&mut self, keep_metadata: bool, format: Format) {
+        (self.keep_metadata, self.format) = (keep_metadata, format);
+        (self.source, self.interrupted, self.shared, self.since) = (Source::Unset, false, None, 0);
         self.cursor.reset();
         self.changed.clear();
     }
 
     /// Processes a metadata line. `next` is the row expected after it, and `is_first` indicates that it is
     /// the first such line since the last series.
-    pub(super) fn tell(&mut self, entry: Entry<'_>, layout: &Layout, next: usize, is_first: bool) {
+    pub(super) fn record(&mut self, entry: Entry<'_>, layout: &Layout, next: usize, is_first: bool) {
         self.compare(layout, next);
         let (Entry::Help { family, .. } | Entry::Type { family, .. } | Entry::Unit { family, .. }) = entry;
-        let goes_on = self.begin(family, layout);
-        self.parted = goes_on && (is_first || self.parted);
+        let continues = self.begin(family, layout);
+        self.interrupted = continues && (is_first || self.interrupted);
         self.shared = None;
         match entry {
             Entry::Help { text, .. } => {
@@ -80,19 +80,20 @@ impl Families {
 
     /// Switches to `family` unless it is the current family. Returns whether it already was.
     fn begin(&mut self, family: &str, layout: &Layout) -> bool {
-        let known = match self.source {
+        let existing = match self.source {
             Source::Row(row) => {
                 self.cursor.series(layout, row as usize).and_then(|series| series.metadata().cloned())
             }
             _ => None,
         };
-        let source = std::mem::replace(&mut self.source, Source::Told);
-        if let Some(known) = known.filter(|known| &*known.family == family) {
-            (self.kind, self.help, self.unit) = (known.kind, known.help.to_string(), known.unit.to_string());
+        let source = std::mem::replace(&mut self.source, Source::Parsed);
+        if let Some(existing) = existing.filter(|existing| &*existing.family == family) {
+            (self.kind, self.help, self.unit) =
+                (existing.kind, existing.help.to_string(), existing.unit.to_string());
             self.family = family.to_owned();
             return true;
         }
-        if source == Source::Told && self.family == family {
+        if source == Source::Parsed && self.family == family {
             return true;
         }
         self.kind = MetricType::Unknown;
@@ -103,17 +104,17 @@ impl Families {
 
     /// Returns whether the comments before `row` continue a family that appeared earlier in this body, with
     /// series in between. They must then be parsed even if they are cached.
-    pub(super) fn goes_on(&mut self, layout: &Layout, row: usize) -> bool {
-        self.source == Source::Told
+    pub(super) fn continues_family(&mut self, layout: &Layout, row: usize) -> bool {
+        self.source == Source::Parsed
             && self
                 .cursor
                 .series(layout, row)
                 .and_then(|series| series.metadata())
-                .is_some_and(|known| *known.family == *self.family)
+                .is_some_and(|existing| *existing.family == *self.family)
     }
 
     /// Records that a cached run matched before `row`, so the known metadata of that row applies.
-    pub(super) fn recognised(&mut self, layout: &Layout, row: usize) {
+    pub(super) fn record_cached_run(&mut self, layout: &Layout, row: usize) {
         self.compare(layout, row);
         self.source = Source::Row(row as u32);
     }
@@ -132,7 +133,7 @@ impl Families {
     /// Compares the rows up to `next` with the metadata that preceded them.
     pub(super) fn compare(&mut self, layout: &Layout, next: usize) {
         let rows = std::mem::replace(&mut self.since, next)..next;
-        if self.kept && self.source == Source::Told {
+        if self.keep_metadata && self.source == Source::Parsed {
             self.compare_rows(layout, rows);
         }
     }
@@ -140,72 +141,72 @@ impl Families {
     fn compare_rows(&mut self, layout: &Layout, rows: Range<usize>) {
         for row in rows {
             let Some(series) = self.cursor.series(layout, row) else { return };
-            let is_news = !series.metadata().is_some_and(|known| self.says_anew(known));
-            if is_news && belongs(series.metric_name(), &self.family, self.kind) {
-                let told = self.shared();
-                self.changed.push((row as u32, told));
+            let is_changed = !series.metadata().is_some_and(|existing| self.matches_and_share(existing));
+            if is_changed && belongs_to_family(series.metric_name(), &self.family, self.kind) {
+                let metadata = self.shared();
+                self.changed.push((row as u32, metadata));
             }
         }
     }
 
-    /// Like [`Families::says`], but caches a match, because the following series share the same value.
-    fn says_anew(&mut self, known: &Arc<Metadata>) -> bool {
-        if self.shared.as_ref().is_some_and(|shared| Arc::ptr_eq(shared, known)) {
+    /// Like [`MetadataTracker::matches`], but caches a match, because the following series share the same value.
+    fn matches_and_share(&mut self, existing: &Arc<Metadata>) -> bool {
+        if self.shared.as_ref().is_some_and(|shared| Arc::ptr_eq(shared, existing)) {
             return true;
         }
-        let same = self.says(known);
+        let same = self.matches(existing);
         if same {
-            self.shared = Some(known.clone());
+            self.shared = Some(existing.clone());
         }
         same
     }
 
-    fn says(&self, known: &Metadata) -> bool {
-        let Metadata { family, kind, help, unit } = known;
+    fn matches(&self, existing: &Metadata) -> bool {
+        let Metadata { family, kind, help, unit } = existing;
         *kind == self.kind && **family == *self.family && **unit == *self.unit && **help == *self.help
     }
 
     fn shared(&mut self) -> Arc<Metadata> {
         let Self { family, kind, help, unit, shared, .. } = self;
         let text = |text: &str| text.into();
-        let told = || Metadata { family: text(family), kind: *kind, help: text(help), unit: text(unit) };
-        shared.get_or_insert_with(|| told().shared()).clone()
+        let metadata = || Metadata { family: text(family), kind: *kind, help: text(help), unit: text(unit) };
+        shared.get_or_insert_with(|| metadata().shared()).clone()
     }
 
     /// Returns whether the current metadata equals that of `row` and was declared completely since the last
     /// series.
-    pub(super) fn hold_of(&mut self, layout: &Layout, row: usize) -> bool {
-        let known = self.cursor.series(layout, row).and_then(|series| series.metadata());
+    pub(super) fn matches_row(&mut self, layout: &Layout, row: usize) -> bool {
+        let existing = self.cursor.series(layout, row).and_then(|series| series.metadata());
         match self.source {
-            Source::Nothing => known.is_none(),
-            Source::Told => !self.parted && known.is_some_and(|known| self.says(known)),
-            Source::Row(_) => self.holding(layout).as_ref() == known,
+            Source::Unset => existing.is_none(),
+            Source::Parsed => !self.interrupted && existing.is_some_and(|existing| self.matches(existing)),
+            Source::Row(_) => self.current(layout).as_ref() == existing,
         }
     }
 
     /// Returns the metadata for a new series with this name, if its family has any.
-    pub(super) fn of(&mut self, name: &str, layout: &Layout) -> Option<Arc<Metadata>> {
-        self.holding(layout).filter(|metadata| belongs(name, &metadata.family, metadata.kind))
+    pub(super) fn metadata_for(&mut self, name: &str, layout: &Layout) -> Option<Arc<Metadata>> {
+        self.current(layout).filter(|metadata| belongs_to_family(name, &metadata.family, metadata.kind))
     }
 
     /// Returns the metadata for the following series.
-    fn holding(&mut self, layout: &Layout) -> Option<Arc<Metadata>> {
+    fn current(&mut self, layout: &Layout) -> Option<Arc<Metadata>> {
         match self.source {
-            Source::Nothing => None,
-            Source::Told => Some(self.shared()),
+            Source::Unset => None,
+            Source::Parsed => Some(self.shared()),
             Source::Row(row) => self.cursor.series(layout, row as usize)?.metadata().cloned(),
         }
     }
 
     /// Returns the most recently parsed unit.
     pub(super) fn unit(&self) -> &str {
-        if self.source == Source::Told { &self.unit } else { "" }
+        if self.source == Source::Parsed { &self.unit } else { "" }
     }
 }
 
 /// Whether a series of this name belongs to a family (Prometheus: `isSeriesPartOfFamily`).
-fn belongs(name: &str, family: &str, kind: MetricType) -> bool {
-    let (suffixes, own): (&[&str], &str) = match kind {
+fn belongs_to_family(name: &str, family: &str, kind: MetricType) -> bool {
+    let (suffixes, declared_suffix): (&[&str], &str) = match kind {
         MetricType::Counter => (&["_total"], "_total"),
         MetricType::Histogram => (&["_bucket", "_sum", "_count"], ""),
         MetricType::GaugeHistogram => (&["_bucket", "_gsum", "_gcount"], ""),
@@ -218,7 +219,7 @@ fn belongs(name: &str, family: &str, kind: MetricType) -> bool {
     }
     let stem = suffixes.iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name);
     // Counters and infos may be declared with their suffixes.
-    stem == family.strip_suffix(own).unwrap_or(family)
+    stem == family.strip_suffix(declared_suffix).unwrap_or(family)
 }
 
 #[cfg(test)]
@@ -255,7 +256,7 @@ mod tests {
         ];
         for (name, family, kind, expected) in cases {
             assert_eq!(
-                belongs(name, family, kind),
+                belongs_to_family(name, family, kind),
                 expected,
                 "series {name}, family {family}, type {kind:?}"
             );

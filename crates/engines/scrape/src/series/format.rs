@@ -60,59 +60,59 @@ impl Parsers {
     ///
     /// # Errors
     /// Returns [`SeriesError`] if the scrape has failed.
-    pub(super) fn feed(&mut self, bytes: &[u8], visit: &mut Appender<'_>) -> Result<(), SeriesError> {
-        self.parse(visit, Piece::Bytes(bytes))
+    pub(super) fn feed(&mut self, bytes: &[u8], appender: &mut Appender<'_>) -> Result<(), SeriesError> {
+        self.parse(appender, Input::Bytes(bytes))
     }
 
     /// Parses the remaining input at the end of the body.
     ///
     /// # Errors
     /// See [`Parsers::feed`].
-    pub(super) fn finish(&mut self, visit: &mut Appender<'_>) -> Result<(), SeriesError> {
-        self.parse(visit, Piece::End)?;
-        visit.dropped.exemplars_refused += self.text.refused_exemplars() as usize;
-        if let Some(mut classic) = visit.target.classic.take() {
-            visit.dropped.not_converted = classic.finish(visit)? as usize;
-            visit.target.classic = Some(classic);
+    pub(super) fn finish(&mut self, appender: &mut Appender<'_>) -> Result<(), SeriesError> {
+        self.parse(appender, Input::End)?;
+        appender.dropped.exemplars_rejected += self.text.rejected_exemplars() as usize;
+        if let Some(mut classic) = appender.target.classic.take() {
+            appender.dropped.not_converted = classic.finish(appender)? as usize;
+            appender.target.classic = Some(classic);
         }
         Ok(())
     }
 
-    fn parse(&mut self, visit: &mut Appender<'_>, piece: Piece<'_>) -> Result<(), SeriesError> {
-        let keep = visit.target.rules.histograms.keep_classic;
+    fn parse(&mut self, appender: &mut Appender<'_>, input: Input<'_>) -> Result<(), SeriesError> {
+        let keep = appender.target.rules.histograms.keep_classic;
         // The histogram converter sits between the parser and the visitor, and its state belongs to the
         // target.
-        let Some(mut classic) = visit.target.classic.take() else {
-            return self.tell(visit, piece).map_err(flat);
+        let Some(mut classic) = appender.target.classic.take() else {
+            return self.dispatch(appender, input).map_err(flatten_error);
         };
-        let parsed = classic.around(keep, visit, |converting| self.tell(converting, piece));
-        visit.target.classic = Some(classic);
-        parsed.map_err(flat)
+        let parsed = classic.with_converter(keep, appender, |converting| self.dispatch(converting, input));
+        appender.target.classic = Some(classic);
+        parsed.map_err(flatten_error)
     }
 
-    fn tell<V: Visitor>(&mut self, visitor: &mut V, piece: Piece<'_>) -> Result<(), Error<V::Error>> {
-        match (self.format, piece) {
-            (Format::PrometheusText | Format::OpenMetrics, Piece::Bytes(bytes)) => {
+    fn dispatch<V: Visitor>(&mut self, visitor: &mut V, input: Input<'_>) -> Result<(), Error<V::Error>> {
+        match (self.format, input) {
+            (Format::PrometheusText | Format::OpenMetrics, Input::Bytes(bytes)) => {
                 self.text.feed(bytes, visitor)
             }
-            (Format::PrometheusText | Format::OpenMetrics, Piece::End) => self.text.finish(visitor),
-            (Format::Protobuf, Piece::Bytes(bytes)) => self.protobuf.feed(bytes, visitor),
-            (Format::Protobuf, Piece::End) => self.protobuf.finish(visitor),
+            (Format::PrometheusText | Format::OpenMetrics, Input::End) => self.text.finish(visitor),
+            (Format::Protobuf, Input::Bytes(bytes)) => self.protobuf.feed(bytes, visitor),
+            (Format::Protobuf, Input::End) => self.protobuf.finish(visitor),
         }
     }
 }
 
 /// A piece of a body.
 #[derive(Clone, Copy)]
-enum Piece<'a> {
+enum Input<'a> {
     Bytes(&'a [u8]),
     End,
 }
 
-fn flat(error: Error<SeriesError>) -> SeriesError {
+fn flatten_error(error: Error<SeriesError>) -> SeriesError {
     match error {
         Error::Syntax(error) => error.into(),
         Error::Protobuf(error) => error.into(),
-        Error::Refused(error) => error,
+        Error::Rejected(error) => error,
     }
 }

@@ -8,22 +8,22 @@ const MAX_IDLE: u8 = 8;
 
 /// The number of linear searches per scrape before an index is built, which costs about twenty searches. Most
 /// changes affect only a few series.
-const MAX_LOOKS: u8 = 8;
+const MAX_LINEAR_SEARCHES: u8 = 8;
 
 /// Finds rows that are not where they are expected.
 #[derive(Debug, Default)]
 pub(super) struct SeriesIndex {
     index: Option<Index>,
     /// The number of linear searches in this scrape.
-    looks: u8,
+    linear_searches: u8,
 }
 
 impl SeriesIndex {
     /// The row of a text.
     pub(super) fn find(&mut self, text: u64, texts: &[u64]) -> Option<u32> {
-        if self.index.is_none() && self.looks < MAX_LOOKS {
-            self.looks += 1;
-            return look_through(text, texts);
+        if self.index.is_none() && self.linear_searches < MAX_LINEAR_SEARCHES {
+            self.linear_searches += 1;
+            return linear_search(text, texts);
         }
         self.index.get_or_insert_with(|| Index::new(texts)).find(text, texts)
     }
@@ -35,7 +35,7 @@ impl SeriesIndex {
 
     /// Notes the beginning of a scrape.
     pub(super) fn begin(&mut self) {
-        self.looks = 0;
+        self.linear_searches = 0;
     }
 
     /// Notes the end of a scrape that left the rows as they were.
@@ -51,7 +51,7 @@ impl SeriesIndex {
 }
 
 /// Searches linearly. Blocks are compared without branches, so that the compiler can vectorize the loop.
-fn look_through(text: u64, texts: &[u64]) -> Option<u32> {
+fn linear_search(text: u64, texts: &[u64]) -> Option<u32> {
     const BLOCK: usize = 64;
     let has = |block: &&[u64]| block.iter().fold(false, |found, other| found | (*other == text));
     let nth = texts.chunks(BLOCK).position(|block| has(&block))?;
@@ -104,19 +104,19 @@ mod tests {
     #[test]
     fn few_lookups_do_not_build_index() {
         let texts: Vec<u64> = (0..1000).collect();
-        let mut elsewhere = SeriesIndex::default();
+        let mut index = SeriesIndex::default();
         for text in [0, 63, 64, 130, 999] {
-            assert_eq!(elsewhere.find(text, &texts), Some(text as u32));
+            assert_eq!(index.find(text, &texts), Some(text as u32));
         }
-        assert_eq!(elsewhere.find(1000, &texts), None);
-        assert!(!elsewhere.is_indexed());
-        let looked = |elsewhere: &mut SeriesIndex| {
-            (0..=MAX_LOOKS.into()).for_each(|text| assert!(elsewhere.find(text, &texts).is_some()))
+        assert_eq!(index.find(1000, &texts), None);
+        assert!(!index.is_indexed());
+        let search_many = |index: &mut SeriesIndex| {
+            (0..=MAX_LINEAR_SEARCHES.into()).for_each(|text| assert!(index.find(text, &texts).is_some()))
         };
-        looked(&mut elsewhere);
-        assert!(elsewhere.is_indexed() && elsewhere.heap_bytes() > 0);
-        elsewhere.end();
-        assert!(elsewhere.is_indexed());
+        search_many(&mut index);
+        assert!(index.is_indexed() && index.heap_bytes() > 0);
+        index.end();
+        assert!(index.is_indexed());
     }
 
     #[test]

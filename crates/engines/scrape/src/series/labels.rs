@@ -4,7 +4,7 @@
 use exposition::LabelBuffer;
 use model::{Labels, MetricType, labels::METRIC_NAME, relabel};
 
-use super::error::{SeriesError, beginning};
+use super::error::{SeriesError, truncate};
 use super::rules::{NameValidation, Rules};
 
 /// The maximum number of labels per series, safely below the chunk limit of 32,767.
@@ -45,9 +45,9 @@ pub(super) fn merge(
     into: &mut LabelBuffer,
 ) {
     into.clear();
-    let said =
+    let is_overridden =
         |name: &str| (name == TYPE && !schema.kind.is_empty()) || (name == UNIT && !schema.unit.is_empty());
-    let exposed_labels = || exposed.iter().filter(|(name, value)| !value.is_empty() && !said(name));
+    let exposed_labels = || exposed.iter().filter(|(name, value)| !value.is_empty() && !is_overridden(name));
     schema.labels().for_each(|(name, value)| into.push(name, value));
     if honor {
         // An empty exposed label also takes precedence, which lets a target suppress a label.
@@ -58,8 +58,10 @@ pub(super) fn merge(
         exposed_labels().for_each(|(name, value)| into.push(name, value));
     } else {
         target.iter().for_each(|(name, value)| into.push(name, value));
-        let free = |name: &str| target.get(name).is_none();
-        exposed_labels().filter(|(name, _)| free(name)).for_each(|(name, value)| into.push(name, value));
+        let has_no_conflict = |name: &str| target.get(name).is_none();
+        exposed_labels()
+            .filter(|(name, _)| has_no_conflict(name))
+            .for_each(|(name, value)| into.push(name, value));
         export_conflicts(exposed, target, into);
     }
     // Names are unique by now.
@@ -84,10 +86,10 @@ fn export_conflicts(exposed: &LabelBuffer, target: &Labels, into: &mut LabelBuff
 /// Relabels a series. Returns false if the rules drop it.
 pub(super) fn relabel(labels: &mut LabelBuffer, rules: &relabel::Rules) -> bool {
     let mut edited = labels.iter().collect::<Labels>().to_builder();
-    let stays = rules.apply(&mut edited);
+    let keep = rules.apply(&mut edited);
     labels.clear();
     edited.build().iter().for_each(|(name, value)| labels.push(name, value));
-    stays
+    keep
 }
 
 /// Validates the labels of a series, which must be in name order.
@@ -96,43 +98,43 @@ pub(super) fn check(labels: &LabelBuffer, rules: &Rules) -> Result<(), SeriesErr
     let valid = labels.iter().all(|(name, _)| is_valid(name, false, rules.names))
         && is_valid(metric, true, rules.names);
     if !valid {
-        return Err(SeriesError::InvalidName { series: shown(labels.iter()) });
+        return Err(SeriesError::InvalidName { series: describe(labels.iter()) });
     }
     check_limits(labels, metric, rules)?;
     if labels.len() > MAX_LABELS {
-        return Err(SeriesError::TooManyLabels { series: shown(labels.iter()), labels: labels.len() });
+        return Err(SeriesError::TooManyLabels { series: describe(labels.iter()), labels: labels.len() });
     }
     Ok(())
 }
 
 fn check_limits(labels: &LabelBuffer, metric: &str, rules: &Rules) -> Result<(), SeriesError> {
-    let breached = |length: usize, limit: usize| limit > 0 && length > limit;
-    if breached(labels.len(), rules.label_limit) {
+    let exceeds = |length: usize, limit: usize| limit > 0 && length > limit;
+    if exceeds(labels.len(), rules.label_limit) {
         return Err(SeriesError::LabelLimit {
-            metric: beginning(metric),
+            metric: truncate(metric),
             labels: labels.len(),
             limit: rules.label_limit,
         });
     }
     for (name, value) in labels.iter() {
-        let metric = || beginning(metric);
+        let metric = || truncate(metric);
         let limit = rules.label_name_length_limit;
-        if breached(name.len(), limit) {
+        if exceeds(name.len(), limit) {
             return Err(SeriesError::LabelNameLength {
                 metric: metric(),
-                name: beginning(name),
+                name: truncate(name),
                 length: name.len(),
                 limit,
             });
         }
         let limit = rules.label_value_length_limit;
-        if breached(value.len(), limit) {
-            let name = beginning(name);
+        if exceeds(value.len(), limit) {
+            let name = truncate(name);
             let length = value.len();
             return Err(SeriesError::LabelValueLength {
                 metric: metric(),
                 name,
-                value: beginning(value),
+                value: truncate(value),
                 length,
                 limit,
             });
@@ -155,9 +157,9 @@ fn is_valid(name: &str, metric: bool, scheme: NameValidation) -> bool {
 }
 
 /// Returns an abbreviated and redacted series, for errors.
-pub(super) fn shown<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Box<str> {
+pub(super) fn describe<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Box<str> {
     let set: Labels = labels.take(8).collect();
-    crate::shown_labels(&set).to_string().chars().take(200).collect()
+    crate::redact_labels(&set).to_string().chars().take(200).collect()
 }
 
 #[cfg(test)]
@@ -166,7 +168,7 @@ mod tests {
 
     #[test]
     fn series_in_errors_are_redacted() {
-        assert_eq!(&*shown([("instance", "a/?token=S")].into_iter()), "{instance=\"a/?token=x\"}");
+        assert_eq!(&*describe([("instance", "a/?token=S")].into_iter()), "{instance=\"a/?token=x\"}");
     }
 
     fn merged(exposed: &[(&str, &str)], target: &[(&str, &str)], honor: bool) -> String {
@@ -212,17 +214,18 @@ mod tests {
     fn type_and_unit_labels_override_exposed_labels() {
         let exposed = [("__name__", "m"), ("__type__", "x"), ("__unit__", "y"), ("a", "1")];
         for honor in [false, true] {
-            let of = |kind, unit| merged_with(Schema::new(kind, unit), &exposed, &[("job", "j")], honor);
+            let merge_schema =
+                |kind, unit| merged_with(Schema::new(kind, unit), &exposed, &[("job", "j")], honor);
             assert_eq!(
-                of(MetricType::Counter, "bytes"),
+                merge_schema(MetricType::Counter, "bytes"),
                 "__name__=m __type__=counter __unit__=bytes a=1 job=j "
             );
             assert_eq!(
-                of(MetricType::GaugeHistogram, ""),
+                merge_schema(MetricType::GaugeHistogram, ""),
                 "__name__=m __type__=gaugehistogram __unit__=y a=1 job=j "
             );
             assert_eq!(
-                of(MetricType::Unknown, ""),
+                merge_schema(MetricType::Unknown, ""),
                 "__name__=m __type__=x __unit__=y a=1 job=j ",
                 "an unknown type adds no label"
             );
@@ -263,7 +266,7 @@ mod tests {
         }
     }
 
-    fn verdict(labels: &[(&str, &str)], rules: &Rules) -> Result<(), SeriesError> {
+    fn validate(labels: &[(&str, &str)], rules: &Rules) -> Result<(), SeriesError> {
         let mut buffer = LabelBuffer::default();
         labels.iter().for_each(|(name, value)| buffer.push(name, value));
         buffer.sort().unwrap();
@@ -285,10 +288,10 @@ mod tests {
             (&[("__name__", "a"), ("", "x")], false, false),
         ];
         for (labels, in_legacy, in_utf8) in cases {
-            assert_eq!(verdict(labels, &legacy).is_ok(), in_legacy, "{labels:?}");
-            assert_eq!(verdict(labels, &utf8).is_ok(), in_utf8, "{labels:?}");
+            assert_eq!(validate(labels, &legacy).is_ok(), in_legacy, "{labels:?}");
+            assert_eq!(validate(labels, &utf8).is_ok(), in_utf8, "{labels:?}");
         }
-        assert_eq!(verdict(&[("l", "x")], &utf8), Err(SeriesError::NoName));
+        assert_eq!(validate(&[("l", "x")], &utf8), Err(SeriesError::NoName));
     }
 
     #[test]
@@ -300,8 +303,8 @@ mod tests {
             label_value_length_limit: value,
             ..Rules::default()
         };
-        assert_eq!(verdict(&labels, &rules(2, 8, 6)), Ok(()));
-        let text = |rules| verdict(&labels, &rules).unwrap_err().to_string();
+        assert_eq!(validate(&labels, &rules(2, 8, 6)), Ok(()));
+        let text = |rules| validate(&labels, &rules).unwrap_err().to_string();
         assert_eq!(
             text(rules(1, 0, 0)),
             "label_limit exceeded (metric: metric, number of labels: 2, limit: 1)"

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use model::{Chunk, Layout, LayoutBuilder, MAX_CHUNK_SERIES, Metadata, SeriesRef};
 
 /// Finds series by their row.
-pub(super) struct Finder<'a> {
+pub(super) struct RowFinder<'a> {
     layout: &'a Layout,
     /// The first row of each chunk.
     starts: Vec<usize>,
 }
 
-impl<'a> Finder<'a> {
+impl<'a> RowFinder<'a> {
     pub(super) fn new(layout: &'a Layout) -> Self {
         let starts = layout
             .chunks()
@@ -69,26 +69,26 @@ impl Cursor {
 
 /// Returns the layout with new metadata for the `changed` rows, which must be ascending and unique. Other
 /// chunks are shared.
-pub(super) fn retold(layout: &Layout, changed: &[(u32, Arc<Metadata>)]) -> Layout {
+pub(super) fn with_metadata(layout: &Layout, changed: &[(u32, Arc<Metadata>)]) -> Layout {
     let mut builder = LayoutBuilder::default();
     let mut start = 0;
     let mut rest = changed;
     for chunk in layout.chunks() {
         let end = start + chunk.len();
-        let (here, after) = rest.split_at(rest.partition_point(|(row, _)| (*row as usize) < end));
+        let (in_chunk, after) = rest.split_at(rest.partition_point(|(row, _)| (*row as usize) < end));
         rest = after;
-        if here.is_empty() {
+        if in_chunk.is_empty() {
             builder.push_chunk(chunk.clone());
         } else {
             for (row, series) in (start..).zip(chunk.iter()) {
-                let said = here
+                let metadata = in_chunk
                     .binary_search_by_key(&row, |(changed, _)| *changed as usize)
                     .ok()
-                    .map(|at| &here[at].1);
-                let pushed = builder.push_with(series.iter(), said.or(series.metadata()));
+                    .map(|index| &in_chunk[index].1);
+                let pushed = builder.push_with_metadata(series.iter(), metadata.or(series.metadata()));
                 debug_assert!(pushed.is_ok());
             }
-            builder.cut();
+            builder.finish_chunk();
         }
         start = end;
     }
@@ -100,7 +100,7 @@ const MERGED_SERIES: usize = 256;
 
 /// Merges small adjacent chunks if the layout has too many. That more than halves their number, so repacking
 /// is rare.
-pub(super) fn repacked(layout: Layout) -> Layout {
+pub(super) fn compact(layout: Layout) -> Layout {
     let needed = layout.len().div_ceil(MAX_CHUNK_SERIES);
     if layout.chunks().len() <= 8 * needed + 8 {
         return layout;
@@ -124,9 +124,11 @@ pub(super) fn repacked(layout: Layout) -> Layout {
 fn merge(builder: &mut LayoutBuilder, group: &mut Vec<&Arc<Chunk>>) {
     match group.as_slice() {
         [chunk] => builder.push_chunk((*chunk).clone()),
-        chunks => chunks.iter().flat_map(|chunk| chunk.iter()).for_each(|series| builder.push_known(series)),
+        chunks => {
+            chunks.iter().flat_map(|chunk| chunk.iter()).for_each(|series| builder.push_existing(series))
+        }
     }
-    builder.cut();
+    builder.finish_chunk();
     group.clear();
 }
 
@@ -138,7 +140,7 @@ mod tests {
         let mut builder = LayoutBuilder::default();
         for names in chunks {
             names.iter().for_each(|name| builder.push([("__name__", *name)].into_iter()).unwrap());
-            builder.cut();
+            builder.finish_chunk();
         }
         Arc::new(builder.finish())
     }
@@ -150,7 +152,7 @@ mod tests {
     #[test]
     fn rows_are_found_across_chunks() {
         let layout = layout(&[&["a", "b"], &["c"]]);
-        let finder = Finder::new(&layout);
+        let finder = RowFinder::new(&layout);
         assert_eq!([0, 1, 2].map(|row| finder.series(row).metric_name()), ["a", "b", "c"]);
         let mut cursor = Cursor::default();
         let mut named = |row| cursor.series(&layout, row).map(|series| series.metric_name());
@@ -162,17 +164,17 @@ mod tests {
     fn metadata_change_replaces_only_affected_chunks() {
         let before = layout(&[&["a", "b"], &["c"], &["d", "e"]]);
         let family = |name: &str| Metadata { family: name.into(), ..Metadata::default() }.shared();
-        let after = retold(&before, &[(1, family("b")), (4, family("e"))]);
-        let told = |layout: &Layout| {
+        let after = with_metadata(&before, &[(1, family("b")), (4, family("e"))]);
+        let families = |layout: &Layout| {
             layout.iter().map(|series| Some(series.metadata()?.family.to_string())).collect::<Vec<_>>()
         };
-        assert_eq!(told(&after), [None, Some("b".to_owned()), None, None, Some("e".to_owned())]);
+        assert_eq!(families(&after), [None, Some("b".to_owned()), None, None, Some("e".to_owned())]);
         assert_eq!(names(&after), names(&before));
         let shared: Vec<bool> =
             after.chunks().iter().zip(before.chunks()).map(|(one, other)| Arc::ptr_eq(one, other)).collect();
         assert_eq!(shared, [false, true, false]);
         assert_eq!(
-            told(&retold(&after, &[(0, family("a"))]))[1],
+            families(&with_metadata(&after, &[(0, family("a"))]))[1],
             Some("b".to_owned()),
             "the metadata of other rows is kept"
         );
@@ -182,17 +184,17 @@ mod tests {
     fn small_adjacent_chunks_are_merged_when_too_many() {
         let names: Vec<String> = (0..600).map(|n| format!("m{n}")).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let mut pieces: Vec<&[&str]> = names[..300].chunks(10).collect();
-        pieces.push(&names[300..]);
-        let crumbs = layout(&pieces);
-        let after = repacked(Layout::clone(&crumbs));
+        let mut chunks: Vec<&[&str]> = names[..300].chunks(10).collect();
+        chunks.push(&names[300..]);
+        let fragmented = layout(&chunks);
+        let after = compact(Layout::clone(&fragmented));
         assert_eq!(
             after.chunks().iter().map(|chunk| chunk.len()).collect::<Vec<_>>(),
             [250, 50, 300],
             "25 small chunks, 5 small chunks, and one large chunk"
         );
         assert!(after.iter().map(|series| series.metric_name()).eq(names.iter().copied()));
-        let few = repacked(Layout::clone(&layout(&pieces[..16])));
+        let few = compact(Layout::clone(&layout(&chunks[..16])));
         assert_eq!(few.chunks().len(), 16, "few chunks are not merged");
     }
 }

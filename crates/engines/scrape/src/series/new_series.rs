@@ -21,7 +21,7 @@ pub(super) struct NewSeries {
     /// The number of the first series of each chunk.
     starts: Vec<u32>,
     /// Numbers by their texts' hashes.
-    known: HashTable<u32>,
+    by_text: HashTable<u32>,
     /// Heap of the finished chunks.
     chunk_bytes: usize,
     pub(super) texts: Vec<u64>,
@@ -41,7 +41,7 @@ impl NewSeries {
     }
 
     pub(super) fn find(&self, text: u64) -> Option<u32> {
-        self.known.find(text, |number| self.texts[*number as usize] == text).copied()
+        self.by_text.find(text, |number| self.texts[*number as usize] == text).copied()
     }
 
     /// Adds a series that was found before row `before`, with its family's metadata. `len` is the text length
@@ -54,15 +54,15 @@ impl NewSeries {
         family: Option<&Arc<Metadata>>,
     ) -> Result<(), SeriesError> {
         let number = self.len() as u32;
-        if self.open.push_with(labels.iter(), family).is_err() {
+        if self.open.push_with_metadata(labels.iter(), family).is_err() {
             self.cut();
             // Label counts are bounded, so any series fits into an empty chunk.
-            self.open.push_with(labels.iter(), family).map_err(|_| SeriesError::TooManySeries)?;
+            self.open.push_with_metadata(labels.iter(), family).map_err(|_| SeriesError::TooManySeries)?;
         }
         let hash = xxh3_64(text);
         self.texts.push(hash);
         let texts = &self.texts;
-        self.known.insert_unique(hash, number, |number| texts[*number as usize]);
+        self.by_text.insert_unique(hash, number, |number| texts[*number as usize]);
         self.lens.push(len);
         self.ids.push(id(labels.iter()));
         self.before.push(before);
@@ -90,7 +90,7 @@ impl NewSeries {
         self.chunks.clear();
         self.chunk_bytes = 0;
         self.starts.clear();
-        self.known.clear();
+        self.by_text.clear();
         self.texts.clear();
         self.lens.clear();
         self.ids.clear();

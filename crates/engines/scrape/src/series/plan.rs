@@ -10,66 +10,66 @@ use std::sync::Arc;
 use model::{Chunk, Layout, LayoutBuilder, MAX_CHUNK_SERIES};
 
 use super::appender::Appender;
-use super::layouts::{self, Finder};
+use super::layouts::{self, RowFinder};
 
 /// The minimum run of unchanged series that forms its own chunk. Shorter runs join the adjacent change,
 /// because a chunk costs as much as thirty samples per scrape and duplicates symbols.
 const MIN_STABLE: usize = 64;
 
 /// The new layout, and where its rows come from.
-pub(super) struct Plan {
+pub(super) struct LayoutPlan {
     pub(super) layout: Layout,
     /// The rows in the columns, in the new order.
     pub(super) order: Vec<u32>,
 }
 
-impl Plan {
+impl LayoutPlan {
     /// Plans a layout without the vanished series, and with each new series at the position where it was
-    /// found. `settled` marks the new series that turned out to be known.
-    pub(super) fn new(visit: &Appender<'_>, settled: &[bool]) -> Self {
-        let new_series = &visit.columns.new_series;
+    /// found. `is_known` marks the new series that turned out to be known.
+    pub(super) fn new(appender: &Appender<'_>, is_known: &[bool]) -> Self {
+        let new_series = &appender.columns.new_series;
         let mut inserted: Vec<u32> =
-            (0..settled.len() as u32).filter(|number| !settled[*number as usize]).collect();
-        if visit.rows == 0 && inserted.len() == settled.len() {
+            (0..is_known.len() as u32).filter(|number| !is_known[*number as usize]).collect();
+        if appender.rows == 0 && inserted.len() == is_known.len() {
             return Self { layout: Layout::new(new_series.chunks().to_vec()), order: inserted };
         }
         // The sort is stable, so series found before the same row keep their body order.
         inserted.sort_by_key(|number| new_series.before[*number as usize]);
-        let mut draft = Draft::new(visit, &inserted);
+        let mut builder = PlanBuilder::new(appender, &inserted);
         let mut start = 0;
-        for chunk in visit.target.layout.chunks() {
+        for chunk in appender.target.layout.chunks() {
             let end = start + chunk.len();
-            draft.chunk(chunk, start..end);
+            builder.chunk(chunk, start..end);
             start = end;
         }
-        draft.finish()
+        builder.finish()
     }
 }
 
 /// A plan under construction.
-struct Draft<'a, 'b> {
-    visit: &'a Appender<'b>,
-    finder: Finder<'a>,
+struct PlanBuilder<'a, 'b> {
+    appender: &'a Appender<'b>,
+    finder: RowFinder<'a>,
     builder: LayoutBuilder,
     order: Vec<u32>,
     /// The new series that are not yet placed, in order.
     inserted: &'a [u32],
     /// The rows since the last stable run.
-    short: Vec<u32>,
+    pending: Vec<u32>,
     /// The original chunks of those rows, which are reused if nothing changed.
     chunks: Vec<Arc<Chunk>>,
     changed: bool,
 }
 
-impl<'a, 'b> Draft<'a, 'b> {
-    fn new(visit: &'a Appender<'b>, inserted: &'a [u32]) -> Self {
+impl<'a, 'b> PlanBuilder<'a, 'b> {
+    fn new(appender: &'a Appender<'b>, inserted: &'a [u32]) -> Self {
         Self {
-            visit,
-            finder: Finder::new(&visit.target.layout),
+            appender,
+            finder: RowFinder::new(&appender.target.layout),
             builder: LayoutBuilder::default(),
-            order: Vec::with_capacity(visit.seen + inserted.len()),
+            order: Vec::with_capacity(appender.seen + inserted.len()),
             inserted,
-            short: Vec::new(),
+            pending: Vec::new(),
             chunks: Vec::new(),
             changed: false,
         }
@@ -80,13 +80,13 @@ impl<'a, 'b> Draft<'a, 'b> {
         self.insert_before(rows.start);
         let mut from = rows.start;
         while from < rows.end {
-            let to = self.stretch_end(from, rows.end);
+            let to = self.run_end(from, rows.end);
             match from..to {
-                whole if whole == rows => self.whole(chunk, whole),
-                part => self.part(part),
+                whole if whole == rows => self.add_whole_chunk(chunk, whole),
+                part => self.add_partial_chunk(part),
             }
             from = to;
-            while from < rows.end && !self.visit.columns.is_seen(from) {
+            while from < rows.end && !self.appender.columns.is_seen(from) {
                 self.changed = true;
                 from += 1;
             }
@@ -97,29 +97,29 @@ impl<'a, 'b> Draft<'a, 'b> {
     }
 
     /// Returns the end of the run of unchanged rows that starts at `from`.
-    fn stretch_end(&self, from: usize, end: usize) -> usize {
-        let next = self.inserted.first().map_or(usize::MAX, |number| self.place(*number));
-        (from..end.min(next)).find(|row| !self.visit.columns.is_seen(*row)).unwrap_or(end.min(next))
+    fn run_end(&self, from: usize, end: usize) -> usize {
+        let next = self.inserted.first().map_or(usize::MAX, |number| self.insert_position(*number));
+        (from..end.min(next)).find(|row| !self.appender.columns.is_seen(*row)).unwrap_or(end.min(next))
     }
 
     /// The row before which a new series was found.
-    fn place(&self, number: u32) -> usize {
-        self.visit.columns.new_series.before[number as usize] as usize
+    fn insert_position(&self, number: u32) -> usize {
+        self.appender.columns.new_series.before[number as usize] as usize
     }
 
     fn insert_before(&mut self, row: usize) {
         while let Some((number, rest)) =
-            self.inserted.split_first().filter(|(number, _)| self.place(**number) <= row)
+            self.inserted.split_first().filter(|(number, _)| self.insert_position(**number) <= row)
         {
-            self.short.push(self.visit.rows as u32 + number);
+            self.pending.push(self.appender.rows as u32 + number);
             (self.changed, self.inserted) = (true, rest);
         }
     }
 
-    fn whole(&mut self, chunk: &Arc<Chunk>, rows: Range<usize>) {
+    fn add_whole_chunk(&mut self, chunk: &Arc<Chunk>, rows: Range<usize>) {
         if rows.len() < MIN_STABLE {
             self.chunks.push(chunk.clone());
-            self.short.extend(rows.start as u32..rows.end as u32);
+            self.pending.extend(rows.start as u32..rows.end as u32);
             return;
         }
         self.flush();
@@ -127,12 +127,12 @@ impl<'a, 'b> Draft<'a, 'b> {
         self.order.extend(rows.start as u32..rows.end as u32);
     }
 
-    fn part(&mut self, rows: Range<usize>) {
+    fn add_partial_chunk(&mut self, rows: Range<usize>) {
         let long = rows.len() >= MIN_STABLE;
         if long {
             self.flush();
         }
-        self.short.extend(rows.start as u32..rows.end as u32);
+        self.pending.extend(rows.start as u32..rows.end as u32);
         self.changed = true;
         if long {
             self.flush();
@@ -143,23 +143,24 @@ impl<'a, 'b> Draft<'a, 'b> {
     /// of similar size.
     fn flush(&mut self) {
         if std::mem::take(&mut self.changed) {
-            let total = self.short.len();
+            let total = self.pending.len();
             let size = total.div_ceil(total.div_ceil(MAX_CHUNK_SERIES).max(1)).max(1);
-            self.builder.cut();
-            for part in self.short.chunks(size) {
-                part.iter().for_each(|row| self.builder.push_known(self.visit.series(&self.finder, *row)));
-                self.builder.cut();
+            self.builder.finish_chunk();
+            for part in self.pending.chunks(size) {
+                part.iter()
+                    .for_each(|row| self.builder.push_existing(self.appender.series(&self.finder, *row)));
+                self.builder.finish_chunk();
             }
         } else {
             self.chunks.iter().for_each(|chunk| self.builder.push_chunk(chunk.clone()));
         }
         self.chunks.clear();
-        self.order.append(&mut self.short);
+        self.order.append(&mut self.pending);
     }
 
-    fn finish(mut self) -> Plan {
+    fn finish(mut self) -> LayoutPlan {
         self.insert_before(usize::MAX);
         self.flush();
-        Plan { layout: layouts::repacked(self.builder.finish()), order: self.order }
+        LayoutPlan { layout: layouts::compact(self.builder.finish()), order: self.order }
     }
 }

@@ -8,16 +8,16 @@ use super::appender::Appender;
 use super::columns::UNSEEN;
 use super::index::SeriesIndex;
 use super::new_series::NewSeries;
-use super::stamps::Stamp;
+use super::timestamps::Stamp;
 
 /// An index of new series by labels. It keeps the first of several with the same labels.
-struct ByLabels<'a> {
+struct LabelIndex<'a> {
     new_series: &'a NewSeries,
     numbers: HashTable<u32>,
     filter: u64,
 }
 
-impl<'a> ByLabels<'a> {
+impl<'a> LabelIndex<'a> {
     fn new(new_series: &'a NewSeries) -> Self {
         Self { new_series, numbers: HashTable::with_capacity(new_series.len()), filter: 0 }
     }
@@ -32,8 +32,8 @@ impl<'a> ByLabels<'a> {
         };
         match numbers.entry(spread(id), same, |other| spread(new_series.ids[*other as usize])) {
             Entry::Occupied(first) => Some(*first.get()),
-            Entry::Vacant(place) => {
-                place.insert(number);
+            Entry::Vacant(vacant) => {
+                vacant.insert(number);
                 None
             }
         }
@@ -60,62 +60,68 @@ fn spread(id: u32) -> u64 {
 }
 
 /// Pairs of a new series and the row that has the same labels.
-struct SameLabels {
+struct LabelMatches {
     /// The matches with an earlier new series.
-    seconds: Vec<(u32, u32)>,
+    duplicates: Vec<(u32, u32)>,
     /// The matches with a row of the layout.
     rows: Vec<(u32, u32)>,
 }
 
 /// The new series that turned out to be known.
-struct Settled {
+struct Reconciled {
     /// A flag for each new series.
-    all: Vec<bool>,
+    is_known: Vec<bool>,
     /// Maps the column row of a respelled series to its layout row.
-    anew: HashMap<u32, u32>,
+    moved_rows: HashMap<u32, u32>,
 }
 
 impl Appender<'_> {
     /// Matches new texts with known labels. If the old text is absent, the new text replaces it. If both are
     /// present, the first one counts. Returns, for each new series, whether it was already known.
     pub(super) fn reconcile(&mut self) -> Vec<bool> {
-        let mut settled = Settled { all: vec![false; self.columns.new_series.len()], anew: HashMap::new() };
-        let same = self.same_labels();
-        for (number, row) in same.seconds {
-            self.second_spelling(number, row);
-            settled.all[number as usize] = true;
+        let mut reconciled =
+            Reconciled { is_known: vec![false; self.columns.new_series.len()], moved_rows: HashMap::new() };
+        let same = self.find_label_matches();
+        for (number, row) in same.duplicates {
+            self.record_duplicate(number, row);
+            reconciled.is_known[number as usize] = true;
         }
         for (number, row) in same.rows {
             if self.columns.is_seen(row as usize) {
-                self.second_spelling(number, row);
+                self.record_duplicate(number, row);
             } else {
-                self.spelt_anew(number, row);
-                settled.anew.insert(self.rows as u32 + number, row);
+                self.replace_text(number, row);
+                reconciled.moved_rows.insert(self.rows as u32 + number, row);
             }
-            settled.all[number as usize] = true;
+            reconciled.is_known[number as usize] = true;
         }
-        self.follow(&settled);
-        settled.all
+        self.move_details(&reconciled);
+        reconciled.is_known
     }
 
     /// Finds the new series whose labels are known. Their metadata is applied to the matching rows.
-    fn same_labels(&mut self) -> SameLabels {
-        self.target.rows.need_ids(&self.target.layout);
+    fn find_label_matches(&mut self) -> LabelMatches {
+        self.target.rows.ensure_ids(&self.target.layout);
         let (new_series, rows) = (&self.columns.new_series, self.rows as u32);
-        let mut by_labels = ByLabels::new(new_series);
-        let seconds = (0..new_series.len() as u32)
+        let mut by_labels = LabelIndex::new(new_series);
+        let duplicates = (0..new_series.len() as u32)
             .filter_map(|number| Some((number, rows + by_labels.add(number)?)))
             .collect();
-        let mut same = SameLabels { seconds, rows: Vec::new() };
+        let mut same = LabelMatches { duplicates, rows: Vec::new() };
         let mut row = 0;
         let ids = self.target.rows.ids.as_deref().unwrap_or_default();
         for chunk in self.target.layout.chunks() {
             for at in 0..chunk.len() {
                 if let Some(number) = by_labels.find(ids[row], chunk, at) {
                     same.rows.push((number, row as u32));
-                    let told =
-                        new_series.series(number).metadata().filter(|told| chunk.metadata(at) != Some(*told));
-                    self.columns.families.changed.extend(told.map(|told| (row as u32, told.clone())));
+                    let metadata = new_series
+                        .series(number)
+                        .metadata()
+                        .filter(|metadata| chunk.metadata(at) != Some(*metadata));
+                    self.columns
+                        .families
+                        .changed
+                        .extend(metadata.map(|metadata| (row as u32, metadata.clone())));
                 }
                 row += 1;
             }
@@ -124,9 +130,9 @@ impl Appender<'_> {
     }
 
     /// Handles a new series that duplicates `row` under another text.
-    fn second_spelling(&mut self, number: u32, row: u32) {
+    fn record_duplicate(&mut self, number: u32, row: u32) {
         self.counts.duplicates += 1;
-        self.note_bad(row, "exposed more than once by the target");
+        self.record_dropped(row, "exposed more than once by the target");
         // Rows beyond the layout are renumbered at the commit, so their aliases are learned again in the next
         // scrape.
         if (row as usize) < self.rows {
@@ -136,28 +142,29 @@ impl Appender<'_> {
     }
 
     /// Handles a new text for the series of `row`, whose old text is absent.
-    fn spelt_anew(&mut self, number: u32, row: u32) {
-        let own = self.rows + number as usize;
+    fn replace_text(&mut self, number: u32, row: u32) {
+        let new_row = self.rows + number as usize;
         let at = row as usize;
         let columns = &mut *self.columns;
-        columns.values[at] = std::mem::replace(&mut columns.values[own], UNSEEN);
+        columns.values[at] = std::mem::replace(&mut columns.values[new_row], UNSEEN);
         if !columns.stamps.is_empty() {
             columns.stamps.resize(columns.values.len(), Stamp::NONE);
-            columns.stamps[at] = columns.stamps[own];
+            columns.stamps[at] = columns.stamps[new_row];
         }
         self.seen += 1;
         self.target.rows.texts[at] = columns.new_series.texts[number as usize];
         self.target.rows.lens[at] = columns.new_series.lens[number as usize];
-        self.target.elsewhere = SeriesIndex::default();
+        self.target.index = SeriesIndex::default();
         self.target.runs.clear();
     }
 
     /// Moves the details of respelled series to their rows, and drops those of duplicates.
-    fn follow(&mut self, settled: &Settled) {
+    fn move_details(&mut self, reconciled: &Reconciled) {
         let rows = self.rows;
-        let is_settled =
-            |row: u32| (row as usize).checked_sub(rows).is_some_and(|number| settled.all[number]);
-        let new_row = |row: u32| if is_settled(row) { settled.anew.get(&row).copied() } else { Some(row) };
+        let is_known =
+            |row: u32| (row as usize).checked_sub(rows).is_some_and(|number| reconciled.is_known[number]);
+        let new_row =
+            |row: u32| if is_known(row) { reconciled.moved_rows.get(&row).copied() } else { Some(row) };
         let columns = &mut *self.columns;
         columns.details.renumber(new_row);
         columns.omitted.retain_mut(|row| new_row(*row).map(|new| *row = new).is_some());

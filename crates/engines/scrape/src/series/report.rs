@@ -25,18 +25,18 @@ const SERIES: [(&str, &str, &str); 8] = [
         "bytes",
     ),
 ];
-const BASIC: usize = 5;
+const BASIC_SERIES: usize = 5;
 
 /// The generated series of a target, which its exposed series must not duplicate. The default is none.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Generated {
+pub(super) struct GeneratedSeries {
     /// The length of the prefix of [`SERIES`] that is generated.
     count: usize,
 }
 
-impl Generated {
+impl GeneratedSeries {
     pub(super) fn new(extra: bool) -> Self {
-        Self { count: if extra { SERIES.len() } else { BASIC } }
+        Self { count: if extra { SERIES.len() } else { BASIC_SERIES } }
     }
 
     /// Whether the series `name` with `labels`, in name order, is generated for a target with the labels
@@ -88,10 +88,10 @@ impl ReportSeries {
     #[must_use]
     pub fn new(source: u64, labels: &Labels, extra: bool, metadata: bool) -> Self {
         let mut builder = LayoutBuilder::default();
-        for (name, help, unit) in SERIES.into_iter().take(Generated::new(extra).count) {
+        for (name, help, unit) in SERIES.into_iter().take(GeneratedSeries::new(extra).count) {
             let mut set = labels.to_builder();
             set.set(METRIC_NAME, name);
-            let said = || {
+            let build_metadata = || {
                 Metadata {
                     family: name.into(),
                     kind: MetricType::Gauge,
@@ -101,7 +101,7 @@ impl ReportSeries {
                 .shared()
             };
             // A target with more labels than a chunk can hold was rejected when it was built.
-            let pushed = builder.push_with(set.iter(), metadata.then(said).as_ref());
+            let pushed = builder.push_with_metadata(set.iter(), metadata.then(build_metadata).as_ref());
             debug_assert!(pushed.is_ok());
         }
         Self { source, layout: Arc::new(builder.finish()), alive: false }
@@ -130,11 +130,11 @@ impl ReportSeries {
 
     /// The report series that `next` doesn't have, and which need markers.
     #[must_use]
-    pub fn vanishing(&self, next: &Self) -> Vec<Arc<Chunk>> {
+    pub fn removed_in(&self, next: &Self) -> Vec<Arc<Chunk>> {
         let mut builder = LayoutBuilder::default();
-        let stays = |series: SeriesRef<'_>| next.layout.iter().any(|other| other.iter().eq(series.iter()));
-        for series in self.layout.iter().filter(|series| self.alive && !stays(*series)) {
-            builder.push_known(series);
+        let is_kept = |series: SeriesRef<'_>| next.layout.iter().any(|other| other.iter().eq(series.iter()));
+        for series in self.layout.iter().filter(|series| self.alive && !is_kept(*series)) {
+            builder.push_existing(series);
         }
         builder.finish().chunks().to_vec()
     }
@@ -168,18 +168,18 @@ mod tests {
 
     #[test]
     fn report_has_five_series_or_eight_with_extra_metrics() {
-        let of = |extra| {
+        let report_for = |extra| {
             let batch = ReportSeries::new(1, &labels(), extra, false).batch(1000, &REPORT);
             batch
                 .iter()
-                .map(|(series, at, value)| (series.metric_name().to_owned(), at, value))
+                .map(|(series, timestamp, value)| (series.metric_name().to_owned(), timestamp, value))
                 .collect::<Vec<_>>()
         };
         let values = [1.0, 0.25, 7.0, 6.0, 5.0, 10.0, 100.0, -1.0];
         let expected: Vec<_> =
             SERIES.iter().zip(values).map(|((name, ..), value)| ((*name).to_owned(), 1000, value)).collect();
-        assert_eq!(of(true), expected);
-        assert_eq!(of(false), expected[..5]);
+        assert_eq!(report_for(true), expected);
+        assert_eq!(report_for(false), expected[..5]);
     }
 
     #[test]
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn report_series_have_metadata_only_when_enabled() {
-        let told = |metadata| {
+        let families = |metadata| {
             let series = ReportSeries::new(1, &labels(), true, metadata);
             series
                 .layout()
@@ -204,8 +204,8 @@ mod tests {
                 .filter_map(|series| Some((series.metadata()?.family.to_string(), series.metadata()?.kind)))
                 .collect::<Vec<_>>()
         };
-        assert_eq!(told(true), SERIES.map(|(name, ..)| (name.to_owned(), MetricType::Gauge)));
-        assert!(told(false).is_empty());
+        assert_eq!(families(true), SERIES.map(|(name, ..)| (name.to_owned(), MetricType::Gauge)));
+        assert!(families(false).is_empty());
     }
 
     #[test]

@@ -4,9 +4,9 @@
 use model::Batch;
 
 use super::appender::Appender;
-use super::bad::BadSamples;
 use super::columns::Columns;
 use super::commit;
+use super::dropped_samples::DroppedSamples;
 use super::error::SeriesError;
 use super::format::{Format, Parsers};
 use super::state::TargetSeries;
@@ -27,25 +27,25 @@ pub struct Counts {
     /// Samples of rejected series, and inconsistent histograms.
     pub invalid: usize,
     /// Samples that count against the sample limit.
-    pub taken: usize,
+    pub accepted: usize,
     /// Samples that relabelling drops.
-    pub left_out: usize,
+    pub relabel_dropped: usize,
 }
 
 /// The histograms and exemplars that a successful scrape dropped.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Dropped {
+pub struct DroppedCounts {
     /// Classic histograms that could not be converted.
     pub not_converted: usize,
     /// Exemplars whose labels are too long, occur twice or are not UTF-8.
-    pub exemplars_refused: usize,
+    pub exemplars_rejected: usize,
     /// Exemplars that are older than the last one of their series, where a series has no other.
     pub exemplars_out_of_order: usize,
 }
 
 /// The result of a successful scrape.
 #[derive(Debug, Default)]
-pub struct Scraped {
+pub struct ScrapeOutput {
     /// The non-empty batches in forwarding order: zero samples at start times, the samples, additional
     /// samples of series that repeat with different timestamps, and staleness markers. Samples more than an
     /// hour old precede the rest in separate batches.
@@ -53,9 +53,9 @@ pub struct Scraped {
     /// The sample counts.
     pub counts: Counts,
     /// The dropped histograms and exemplars.
-    pub dropped: Dropped,
+    pub dropped: DroppedCounts,
     /// The dropped samples, if any.
-    pub bad: Option<BadSamples>,
+    pub dropped_samples: Option<DroppedSamples>,
 }
 
 /// Temporary buffers for a scrape. They can be reused for any target.
@@ -68,7 +68,7 @@ pub struct Scratch {
 /// A running scrape. Dropping it leaves the target's state unchanged.
 pub struct Session<'a> {
     parsers: &'a mut Parsers,
-    visit: Appender<'a>,
+    appender: Appender<'a>,
 }
 
 impl<'a> Session<'a> {
@@ -79,14 +79,17 @@ impl<'a> Session<'a> {
         scratch: &'a mut Scratch,
     ) -> Self {
         scratch.parsers.reset(format, &target.rules);
-        Self { parsers: &mut scratch.parsers, visit: Appender::new(target, &mut scratch.columns, timestamp) }
+        Self {
+            parsers: &mut scratch.parsers,
+            appender: Appender::new(target, &mut scratch.columns, timestamp),
+        }
     }
 
     /// Limits the memory for new series, histograms and exemplars, in bytes. They can take several times
     /// their size in the body. Exceeding the limit fails the scrape.
     #[must_use]
     pub fn with_max_memory(mut self, bytes: usize) -> Self {
-        self.visit.max_memory = bytes;
+        self.appender.max_memory = bytes;
         self
     }
 
@@ -95,7 +98,7 @@ impl<'a> Session<'a> {
     /// # Errors
     /// Returns [`SeriesError`] if the scrape has failed.
     pub fn feed(&mut self, bytes: &[u8]) -> Result<(), SeriesError> {
-        self.parsers.feed(bytes, &mut self.visit)
+        self.parsers.feed(bytes, &mut self.appender)
     }
 
     /// Commits the scrape. An empty body is valid, and means that all series have vanished.
@@ -103,31 +106,31 @@ impl<'a> Session<'a> {
     /// # Errors
     /// Returns a [`SeriesError`] with the counts so far. The target's state is then unchanged, and the caller
     /// must end its series with [`TargetSeries::end`].
-    pub fn finish(mut self) -> Result<Scraped, (SeriesError, Counts)> {
-        let finished = self.parsers.finish(&mut self.visit);
-        self.visit.end();
-        let (counts, limit) = (self.visit.counts, self.visit.target.rules.sample_limit);
-        if let Err(error) = finished.and_then(|()| self.visit.check_memory()) {
+    pub fn finish(mut self) -> Result<ScrapeOutput, (SeriesError, Counts)> {
+        let finished = self.parsers.finish(&mut self.appender);
+        self.appender.end();
+        let (counts, limit) = (self.appender.counts, self.appender.target.rules.sample_limit);
+        if let Err(error) = finished.and_then(|()| self.appender.check_memory()) {
             return Err((error, counts));
         }
-        if limit > 0 && counts.taken > limit {
-            return Err((SeriesError::SampleLimit { samples: counts.taken, limit }, counts));
+        if limit > 0 && counts.accepted > limit {
+            return Err((SeriesError::SampleLimit { samples: counts.accepted, limit }, counts));
         }
-        match self.visit.bucket_limit {
+        match self.appender.bucket_limit {
             Some(error) => Err((error, counts)),
-            None => Ok(commit::commit(self.visit)),
+            None => Ok(commit::commit(self.appender)),
         }
     }
 
     /// Returns the visitor, for tests that need input that no text format can express.
     #[cfg(test)]
-    pub(super) fn visit(&mut self) -> &mut Appender<'a> {
-        &mut self.visit
+    pub(super) fn appender(&mut self) -> &mut Appender<'a> {
+        &mut self.appender
     }
 
     /// Returns the counts so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
-        self.visit.counts
+        self.appender.counts
     }
 }

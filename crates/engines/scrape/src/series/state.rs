@@ -6,15 +6,15 @@ use exposition::ClassicHistograms;
 use hashbrown::HashMap;
 use model::{Batch, Labels, Layout, stale::STALE_NAN_BITS};
 
-use super::comments::Runs;
-use super::exemplars::{self, Inherited, Memory, SentExemplar};
+use super::comments::CommentCache;
+use super::exemplars::{self, ExemplarCache, InheritedExemplars, SentExemplar};
 use super::format::Format;
 use super::index::SeriesIndex;
 use super::new_series;
-use super::report::Generated;
+use super::report::GeneratedSeries;
 use super::rules::Rules;
 use super::session::{Scratch, Session};
-use super::stamps::Stamp;
+use super::timestamps::Stamp;
 
 /// The columns that identify the rows of a layout, with one entry per series.
 #[derive(Debug, Default)]
@@ -44,7 +44,7 @@ impl Rows {
     }
 
     /// Computes the label hashes if they are missing. `layout` must be the layout of these rows.
-    pub(super) fn need_ids(&mut self, layout: &Layout) {
+    pub(super) fn ensure_ids(&mut self, layout: &Layout) {
         self.idle = 0;
         if self.ids.is_none() && !self.texts.is_empty() {
             let mut ids = Vec::with_capacity(self.texts.len());
@@ -63,10 +63,10 @@ impl Rows {
 }
 
 /// A layout without some of its rows.
-pub(super) struct Partial {
-    whole: Arc<Layout>,
+pub(super) struct FilteredLayout {
+    source: Arc<Layout>,
     rows: Box<[u32]>,
-    left: Arc<Layout>,
+    filtered: Arc<Layout>,
 }
 
 /// The series of one target, as its last successful scrape left them.
@@ -75,30 +75,30 @@ pub struct TargetSeries {
     pub(super) rules: Arc<Rules>,
     /// The target labels that every series gets.
     pub(super) labels: Labels,
-    pub(super) generated: Generated,
+    pub(super) generated: GeneratedSeries,
     pub(super) layout: Arc<Layout>,
     pub(super) rows: Rows,
     /// The last explicit timestamp of each row, or [`Stamp::NONE`]. Present only if any series has one.
     pub(super) stamps: Option<Box<[Stamp]>>,
     /// The format of the last body.
     pub(super) format: Format,
-    pub(super) elsewhere: SeriesIndex,
+    pub(super) index: SeriesIndex,
     /// Maps the hashes of alternative texts to their rows, and those of rejected series to
-    /// [`super::appender::REFUSED`]. It is valid only for the current layout.
+    /// [`super::appender::REJECTED`]. It is valid only for the current layout.
     pub(super) aliases: Option<Box<HashMap<u64, u32>>>,
     /// The reason for one of the rejected series.
-    pub(super) refusal: Option<Box<str>>,
+    pub(super) rejection: Option<Box<str>>,
     /// Caches the layout without the last omitted rows, because a persistently invalid series omits the same
     /// rows each time.
-    pub(super) partial: Option<Partial>,
-    pub(super) runs: Runs,
+    pub(super) partial: Option<FilteredLayout>,
+    pub(super) runs: CommentCache,
     /// The conversion state of classic histograms, if their parser does not convert them itself.
     pub(super) classic: Option<Box<ClassicHistograms>>,
     /// Whether the series have samples that no staleness marker has ended.
     pub(super) alive: bool,
     /// The latest exemplars; only if any series has one.
-    pub(super) exemplars: Option<Box<Memory>>,
-    pub(super) inherited_exemplars: Option<Box<Inherited>>,
+    pub(super) exemplars: Option<Box<ExemplarCache>>,
+    pub(super) inherited_exemplars: Option<Box<InheritedExemplars>>,
     /// The time of the latest scrape or staleness markers, on this node or the previous owner.
     pub(super) last_time: i64,
     /// Series from a previous owner, or from this target under other rules. Those that do not reappear get
@@ -116,16 +116,16 @@ impl TargetSeries {
             source,
             rules,
             labels,
-            generated: Generated::default(),
+            generated: GeneratedSeries::default(),
             layout: Arc::default(),
             rows: Rows::default(),
             stamps: None,
             format: Format::default(),
-            elsewhere: SeriesIndex::default(),
+            index: SeriesIndex::default(),
             aliases: None,
-            refusal: None,
+            rejection: None,
             partial: None,
-            runs: Runs::default(),
+            runs: CommentCache::default(),
             classic: None,
             alive: false,
             exemplars: None,
@@ -139,7 +139,7 @@ impl TargetSeries {
     /// `up`. `extra` is as for those.
     #[must_use]
     pub fn with_report(self, extra: bool) -> Self {
-        Self { generated: Generated::new(extra), ..self }
+        Self { generated: GeneratedSeries::new(extra), ..self }
     }
 
     /// Replaces the rules. Only the limits may differ.
@@ -157,15 +157,18 @@ impl TargetSeries {
             .filter(|(_, series)| self.generated.contains(series.metric_name(), series.iter(), &self.labels))
             .map(|(row, _)| row)
             .collect();
-        let layout = layout.without(&generated);
+        let layout = layout.without_rows(&generated);
         self.inherited = if layout.is_empty() { None } else { Some(layout) };
     }
 
     /// Takes over the exemplars that a predecessor has forwarded, so that they are not forwarded again. If
     /// `sent` is empty, the next scrape omits exemplars with a timestamp up to `scraped_until` instead.
     pub fn inherit_exemplars(&mut self, sent: Vec<SentExemplar>, scraped_until: Option<i64>) {
-        let inherited =
-            if sent.is_empty() { scraped_until.map(Inherited::Until) } else { Some(Inherited::Exact(sent)) };
+        let inherited = if sent.is_empty() {
+            scraped_until.map(InheritedExemplars::Until)
+        } else {
+            Some(InheritedExemplars::Exact(sent))
+        };
         self.inherited_exemplars = inherited.map(Box::new);
     }
 
@@ -173,8 +176,8 @@ impl TargetSeries {
     #[must_use]
     pub fn sent_exemplars(&self) -> Vec<SentExemplar> {
         match (self.inherited_exemplars.as_deref(), &self.exemplars) {
-            (Some(Inherited::Exact(sent)), _) => sent.clone(),
-            (_, Some(memory)) => exemplars::export(memory, &self.layout),
+            (Some(InheritedExemplars::Exact(sent)), _) => sent.clone(),
+            (_, Some(cache)) => exemplars::export(cache, &self.layout),
             _ => Vec::new(),
         }
     }
@@ -183,18 +186,18 @@ impl TargetSeries {
     /// jumped back.
     pub fn rewind(&mut self, now: i64) {
         self.last_time = self.last_time.min(now - 1);
-        let future = self.stamps.iter_mut().flatten().filter(|stamp| stamp.at >= now);
-        future.for_each(|stamp| *stamp = Stamp::REFUSED);
-        self.exemplars.iter_mut().for_each(|memory| exemplars::rewind(memory, now));
+        let future = self.stamps.iter_mut().flatten().filter(|stamp| stamp.timestamp >= now);
+        future.for_each(|stamp| *stamp = Stamp::REJECTED);
+        self.exemplars.iter_mut().for_each(|cache| exemplars::rewind(cache, now));
         self.inherited_exemplars = None;
     }
 
     /// Starts a scrape of a body in `format`. `timestamp`, in milliseconds since the epoch, applies to
     /// samples without an explicit one.
     pub fn begin<'a>(&'a mut self, timestamp: i64, format: Format, scratch: &'a mut Scratch) -> Session<'a> {
-        self.elsewhere.begin();
+        self.index.begin();
         if std::mem::replace(&mut self.format, format) != format {
-            self.forget_texts();
+            self.clear_texts();
         }
         if self.rules.histograms.convert_classic && format != Format::Protobuf {
             self.classic.get_or_insert_default().begin();
@@ -206,12 +209,12 @@ impl TargetSeries {
 
     /// Forgets the series texts, because in another format the same text may be invalid or denote another
     /// series. The series remain known by their labels.
-    fn forget_texts(&mut self) {
+    fn clear_texts(&mut self) {
         let rows = &mut self.rows;
         // Use distinct values, because they may be inserted into an index.
         (0..).zip(&mut rows.texts).for_each(|(row, text)| *text = row);
         rows.lens.fill(0);
-        self.elsewhere = SeriesIndex::default();
+        self.index = SeriesIndex::default();
         (self.aliases, self.classic) = (None, None);
         self.runs.clear();
     }
@@ -229,9 +232,12 @@ impl TargetSeries {
             mark(self.tracked());
             if self.rules.track_timestamps_staleness {
                 // Later samples must follow the marker.
-                let given =
-                    self.stamps.iter_mut().flatten().filter(|stamp| stamp.is_given() && stamp.at < timestamp);
-                given.for_each(|stamp| *stamp = Stamp { at: timestamp, bits: STALE_NAN_BITS });
+                let explicit = self
+                    .stamps
+                    .iter_mut()
+                    .flatten()
+                    .filter(|stamp| stamp.is_explicit() && stamp.timestamp < timestamp);
+                explicit.for_each(|stamp| *stamp = Stamp { timestamp, bits: STALE_NAN_BITS });
             }
         }
         if let Some(inherited) = self.inherited.take() {
@@ -273,9 +279,9 @@ impl TargetSeries {
             + 2 * rows.lens.capacity()
             + rows.ids.as_ref().map_or(0, |ids| 4 * ids.capacity())
             + self.stamps.as_ref().map_or(0, |stamps| size_of_val(&**stamps))
-            + self.elsewhere.heap_bytes()
+            + self.index.heap_bytes()
             + self.aliases.as_ref().map_or(0, |aliases| aliases.allocation_size())
-            + self.exemplars.as_ref().map_or(0, |memory| memory.allocation_size())
+            + self.exemplars.as_ref().map_or(0, |cache| cache.allocation_size())
             + self.classic.as_ref().map_or(0, |classic| size_of::<ClassicHistograms>() + classic.heap_bytes())
             + self.runs.heap_bytes()
     }
@@ -283,7 +289,7 @@ impl TargetSeries {
     /// Whether a row gets a staleness marker when its series ends.
     pub(super) fn is_tracked(&self, row: usize) -> bool {
         self.rules.track_timestamps_staleness
-            || self.stamps.as_ref().is_none_or(|stamps| !stamps[row].is_given())
+            || self.stamps.as_ref().is_none_or(|stamps| !stamps[row].is_explicit())
     }
 
     /// The layout without some rows (ascending).
@@ -292,20 +298,24 @@ impl TargetSeries {
             self.partial = None;
             return self.layout.clone();
         }
-        let is_known =
-            |partial: &&Partial| Arc::ptr_eq(&partial.whole, &self.layout) && *partial.rows == *rows;
-        if let Some(partial) = self.partial.as_ref().filter(is_known) {
-            return partial.left.clone();
+        let is_cached =
+            |partial: &&FilteredLayout| Arc::ptr_eq(&partial.source, &self.layout) && *partial.rows == *rows;
+        if let Some(partial) = self.partial.as_ref().filter(is_cached) {
+            return partial.filtered.clone();
         }
-        let left = self.layout.without(rows);
-        self.partial = Some(Partial { whole: self.layout.clone(), rows: rows.into(), left: left.clone() });
-        left
+        let filtered = self.layout.without_rows(rows);
+        self.partial = Some(FilteredLayout {
+            source: self.layout.clone(),
+            rows: rows.into(),
+            filtered: filtered.clone(),
+        });
+        filtered
     }
 
     fn tracked(&self) -> Arc<Layout> {
         let untracked: Vec<u32> =
             (0..self.rows.texts.len() as u32).filter(|row| !self.is_tracked(*row as usize)).collect();
-        self.layout.without(&untracked)
+        self.layout.without_rows(&untracked)
     }
 }
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use model::{Batch, Labels, stale::is_stale};
 
-use super::{Counts, Format, Rules, Scraped, Scratch, SeriesError, TargetSeries};
+use super::{Counts, Format, Rules, ScrapeOutput, Scratch, SeriesError, TargetSeries};
 
 /// A target with `job="j"`, and a scratch that is reused between scrapes.
 struct Target {
@@ -36,24 +36,24 @@ impl Target {
     }
 
     /// A scrape one second after the last one.
-    fn try_scrape(&mut self, body: &str) -> Result<Scraped, (SeriesError, Counts)> {
+    fn try_scrape(&mut self, body: &str) -> Result<ScrapeOutput, (SeriesError, Counts)> {
         self.try_read(Format::PrometheusText, body.as_bytes())
     }
 
-    fn try_read(&mut self, format: Format, body: &[u8]) -> Result<Scraped, (SeriesError, Counts)> {
+    fn try_read(&mut self, format: Format, body: &[u8]) -> Result<ScrapeOutput, (SeriesError, Counts)> {
         self.now += 1000;
         let mut session = self.series.begin(self.now, format, &mut self.scratch);
         // Feed two pieces, so that nothing can depend on having the whole body.
-        let (one, two) = body.split_at(body.len() / 2);
-        for piece in [one, two] {
-            if let Err(error) = session.feed(piece) {
+        let (first, second) = body.split_at(body.len() / 2);
+        for chunk in [first, second] {
+            if let Err(error) = session.feed(chunk) {
                 return Err((error, session.counts()));
             }
         }
         session.finish()
     }
 
-    fn scrape(&mut self, body: &str) -> Scraped {
+    fn scrape(&mut self, body: &str) -> ScrapeOutput {
         self.try_scrape(body).unwrap_or_else(|(error, _)| panic!("{error}"))
     }
 
@@ -66,22 +66,26 @@ impl Target {
 
 /// The samples of batches, one line each: labels without the target's, timestamp, value or `stale`.
 fn lines(batches: &[Batch]) -> Vec<String> {
-    let of = |batch: &Batch| {
+    let batch_lines = |batch: &Batch| {
         assert_eq!(batch.source, 42);
         assert_eq!(batch.values.len(), batch.layout.len());
         assert!(!batch.is_empty());
-        let line = |(series, at, value): (model::SeriesRef<'_>, i64, f64)| {
+        let line = |(series, timestamp, value): (model::SeriesRef<'_>, i64, f64)| {
             let labels: String = series
                 .iter()
                 .filter(|(name, _)| *name != "job")
                 .map(|(name, value)| format!("{name}={value} "))
                 .collect();
             let labels = labels.trim_start_matches("__name__=").to_owned();
-            if is_stale(value) { format!("{labels}@{at} stale") } else { format!("{labels}@{at} {value}") }
+            if is_stale(value) {
+                format!("{labels}@{timestamp} stale")
+            } else {
+                format!("{labels}@{timestamp} {value}")
+            }
         };
         batch.iter().map(line).collect::<Vec<_>>()
     };
-    batches.iter().flat_map(of).collect()
+    batches.iter().flat_map(batch_lines).collect()
 }
 
 /// A body of `count` plain series that begin with `name`.

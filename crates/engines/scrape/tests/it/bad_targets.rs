@@ -8,10 +8,10 @@ use model::stale::NORMAL_NAN_BITS;
 use prost::Message;
 use proto::client::{Gauge, Metric, MetricFamily, MetricType};
 use scrape::series::Rules;
-use scrape::{Ending, Health};
+use scrape::{Health, StopReason};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::support::{Bench, PROTOBUF, TEXT, fixed, target};
+use crate::support::{Harness, PROTOBUF, TEXT, fixed, target};
 
 #[tokio::test]
 async fn hanging_targets_do_not_block_others() {
@@ -32,10 +32,10 @@ async fn hanging_targets_do_not_block_others() {
     let head = slow("HTTP/1.1 200 OK\r\nX-Slow: ").await;
     let body = slow("HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n\r\n").await;
     for address in [hang.await, head, body] {
-        let bench = Bench::start(&address, Rules::default()).await;
-        bench.others_go_on(5).await;
-        assert_eq!(bench.statuses().0.health, Health::Unknown, "the first scrape must still be running");
-        bench.engine.stop(Ending::Continued).await;
+        let harness = Harness::start(&address, Rules::default()).await;
+        harness.wait_for_healthy_scrapes(5).await;
+        assert_eq!(harness.statuses().0.health, Health::Unknown, "the first scrape must still be running");
+        harness.engine.stop(StopReason::Continued).await;
     }
 }
 
@@ -44,31 +44,31 @@ async fn megabyte_labels_obey_length_limit() {
     let value = "x".repeat(1_000_000);
     let body = format!("m{{a=\"{value}\"}} 1\nm{{a=\"y\"}} 2\n");
     let address = fixed(TEXT, body).await;
-    let bench = Bench::start(&address, Rules::default()).await;
-    bench.until("a successful scrape", |bad, _| bad.health == Health::Up).await;
-    assert_eq!(bench.statuses().0.samples, 2);
-    let bench = Bench::start(&address, Rules { label_value_length_limit: 100, ..Rules::default() }).await;
-    let error = bench.error().await;
+    let harness = Harness::start(&address, Rules::default()).await;
+    harness.wait_until("a successful scrape", |bad, _| bad.health == Health::Up).await;
+    assert_eq!(harness.statuses().0.samples, 2);
+    let harness = Harness::start(&address, Rules { label_value_length_limit: 100, ..Rules::default() }).await;
+    let error = harness.error().await;
     let text = "label_value_length_limit exceeded (metric: m, label name: a, value: \"xxxxx";
     assert!(error.starts_with(text) && error.len() < 300, "{error}");
-    assert_eq!(bench.counted("prometheus_target_scrape_pool_exceeded_label_limits_total"), 1.0);
-    bench.others_go_on(1).await;
+    assert_eq!(harness.counter_value("prometheus_target_scrape_pool_exceeded_label_limits_total"), 1.0);
+    harness.wait_for_healthy_scrapes(1).await;
 }
 
 #[tokio::test]
 async fn duplicates_and_out_of_bounds_samples_are_counted() {
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
     let body = format!("a 1\na 2\nb 1 9223372036854775807\nc 3\nd 4 {now}\nd 5 {now}\ne 6 1\n");
-    let bench = Bench::start(&fixed(TEXT, body).await, Rules::default()).await;
-    bench.until("a successful scrape", |bad, _| bad.health == Health::Up).await;
-    let batch = bench.sink.0.lock()[0].clone();
-    let taken: Vec<_> =
+    let harness = Harness::start(&fixed(TEXT, body).await, Rules::default()).await;
+    harness.wait_until("a successful scrape", |bad, _| bad.health == Health::Up).await;
+    let batch = harness.sink.0.lock()[0].clone();
+    let accepted: Vec<_> =
         batch.iter().map(|(series, _, value)| (series.metric_name().to_owned(), value)).collect();
-    assert_eq!(taken, [("a".to_owned(), 1.0), ("c".to_owned(), 3.0), ("d".to_owned(), 4.0)]);
-    assert_eq!(bench.counted("prometheus_target_scrapes_sample_duplicate_timestamp_total"), 2.0);
-    assert_eq!(bench.counted("prometheus_target_scrapes_sample_out_of_bounds_total"), 2.0);
-    let bench = Bench::start(&fixed(TEXT, "a 1 9223372036854775808\n").await, Rules::default()).await;
-    assert!(bench.error().await.contains("line 1: timestamp out of range"));
+    assert_eq!(accepted, [("a".to_owned(), 1.0), ("c".to_owned(), 3.0), ("d".to_owned(), 4.0)]);
+    assert_eq!(harness.counter_value("prometheus_target_scrapes_sample_duplicate_timestamp_total"), 2.0);
+    assert_eq!(harness.counter_value("prometheus_target_scrapes_sample_out_of_bounds_total"), 2.0);
+    let harness = Harness::start(&fixed(TEXT, "a 1 9223372036854775808\n").await, Rules::default()).await;
+    assert!(harness.error().await.contains("line 1: timestamp out of range"));
 }
 
 #[tokio::test]
@@ -80,14 +80,15 @@ async fn exposed_nans_are_never_stale_markers() {
         ..MetricFamily::default()
     };
     // The staleness marker and other NaNs.
-    let odd = [0x7ff0_0000_0000_0002, 0x7ff8_dead_dead_dead, 0xffff_ffff_ffff_ffff, 0x7ff8_0000_0000_0000];
-    let body: Vec<u8> = odd
+    let nan_patterns =
+        [0x7ff0_0000_0000_0002, 0x7ff8_dead_dead_dead, 0xffff_ffff_ffff_ffff, 0x7ff8_0000_0000_0000];
+    let body: Vec<u8> = nan_patterns
         .iter()
         .enumerate()
         .flat_map(|(n, bits)| gauge(&format!("g{n}"), *bits).encode_length_delimited_to_vec())
         .collect();
-    let bench = Bench::start(&fixed(PROTOBUF, body).await, Rules::default()).await;
-    bench.until("a successful scrape", |bad, _| bad.health == Health::Up).await;
-    let batch = bench.sink.0.lock()[0].clone();
+    let harness = Harness::start(&fixed(PROTOBUF, body).await, Rules::default()).await;
+    harness.wait_until("a successful scrape", |bad, _| bad.health == Health::Up).await;
+    let batch = harness.sink.0.lock()[0].clone();
     assert_eq!(batch.values.iter().map(|value| value.to_bits()).collect::<Vec<_>>(), [NORMAL_NAN_BITS; 4]);
 }

@@ -4,5 +4,5 @@
 
 mod bad_targets;
 mod memory;
+mod recorded_results;
 mod support;
-mod verdicts;

@@ -1,10 +1,10 @@
 //! Tests that oversized bodies stop at the limit and use at most twice that much memory. The measurement runs
 //! in its own process.
 
-use scrape::Ending;
+use scrape::StopReason;
 use scrape::series::Rules;
 
-use crate::support::{Bench, LIMIT, OPEN_METRICS, PROTOBUF, TEXT, endless, fixed, gzip};
+use crate::support::{Harness, LIMIT, OPEN_METRICS, PROTOBUF, TEXT, endless, fixed, gzip};
 
 /// The highest resident memory of the process since the last reset, in bytes.
 fn peak() -> u64 {
@@ -14,7 +14,7 @@ fn peak() -> u64 {
 }
 
 /// The allowance for the rest of the process: other targets, sockets and allocator overhead.
-const OTHERS: u64 = 1 << 20;
+const OVERHEAD: u64 = 1 << 20;
 
 /// Scrapes each oversized body in turn in an otherwise idle process, and checks the peak memory of each.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -26,18 +26,18 @@ async fn oversized_bodies_stop_at_limit_with_bounded_memory() {
     let gzipped = "Content-Type: text/plain\r\nContent-Encoding: gzip";
     // A message that declares a length of 200 MiB.
     let message = vec![0x80, 0x80, 0x80, 0x64];
-    let large = format!("body size limit exceeded: {LIMIT} bytes or more (--scrape.max-body-size)");
+    let too_large = format!("body size limit exceeded: {LIMIT} bytes or more (--scrape.max-body-size)");
     let bad = [
-        ("gzip bomb", fixed(gzipped, bomb).await, large.clone()),
+        ("gzip bomb", fixed(gzipped, bomb).await, too_large.clone()),
         (
             "gzip bomb of series",
             fixed(gzipped, gzip(&series)).await,
             format!("new series, histograms and exemplars exceed the memory limit of {LIMIT} bytes"),
         ),
-        ("endless text", endless(TEXT, Vec::new(), line.clone()).await, large.clone()),
-        ("endless OpenMetrics", endless(OPEN_METRICS, Vec::new(), line).await, large.clone()),
-        ("an endless message", endless(PROTOBUF, message, vec![0x0a; 10_000]).await, large.clone()),
-        ("endless comments", endless(TEXT, b"# ".to_vec(), b"\n# ".repeat(10_000)).await, large),
+        ("endless text", endless(TEXT, Vec::new(), line.clone()).await, too_large.clone()),
+        ("endless OpenMetrics", endless(OPEN_METRICS, Vec::new(), line).await, too_large.clone()),
+        ("an endless message", endless(PROTOBUF, message, vec![0x0a; 10_000]).await, too_large.clone()),
+        ("endless comments", endless(TEXT, b"# ".to_vec(), b"\n# ".repeat(10_000)).await, too_large),
         (
             "an endless line",
             endless(TEXT, b"m{a=\"".to_vec(), vec![b'x'; 10_000]).await,
@@ -45,20 +45,20 @@ async fn oversized_bodies_stop_at_limit_with_bounded_memory() {
         ),
     ];
     // Warm up, so that fixed allocations are not measured.
-    let warm = Bench::start(&fixed(TEXT, "a 1\n").await, Rules::default()).await;
-    warm.others_go_on(2).await;
-    warm.engine.stop(Ending::Continued).await;
+    let warm = Harness::start(&fixed(TEXT, "a 1\n").await, Rules::default()).await;
+    warm.wait_for_healthy_scrapes(2).await;
+    warm.engine.stop(StopReason::Continued).await;
     for (name, address, message) in &bad {
         std::fs::write("/proc/self/clear_refs", "5").unwrap();
         let before = peak();
-        let bench = Bench::start(address, Rules::default()).await;
-        let error = bench.error().await;
+        let harness = Harness::start(address, Rules::default()).await;
+        let error = harness.error().await;
         assert!(error.contains(message), "{name}: {error}");
-        bench.others_go_on(2).await;
-        bench.engine.stop(Ending::Continued).await;
+        harness.wait_for_healthy_scrapes(2).await;
+        harness.engine.stop(StopReason::Continued).await;
         let grown = peak().saturating_sub(before);
         assert!(
-            grown <= 2 * LIMIT + OTHERS,
+            grown <= 2 * LIMIT + OVERHEAD,
             "{name}: used {} KiB with a limit of {} KiB",
             grown >> 10,
             LIMIT >> 10
@@ -69,8 +69,8 @@ async fn oversized_bodies_stop_at_limit_with_bounded_memory() {
 /// Runs the test above in its own process, so that the memory of other tests is not measured.
 #[test]
 fn memory_is_bounded() {
-    let alone = ["--ignored", "--exact", "memory::oversized_bodies_stop_at_limit_with_bounded_memory"];
-    let output = std::process::Command::new(std::env::current_exe().unwrap()).args(alone).output().unwrap();
-    let told = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && told.contains("1 passed"), "{told}");
+    let args = ["--ignored", "--exact", "memory::oversized_bodies_stop_at_limit_with_bounded_memory"];
+    let output = std::process::Command::new(std::env::current_exe().unwrap()).args(args).output().unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && stdout.contains("1 passed"), "{stdout}");
 }

@@ -6,26 +6,26 @@ use std::time::{Duration, Instant};
 
 use model::flow::{Consume, QueueControl};
 use model::logs::{Lines, Logs};
-use model::{Labels, Pause, Receipt};
+use model::{Labels, PauseGuard, Receipt};
 use tail::{Files, Options, Target};
 
-use crate::support::{Deaf, Sink};
+use crate::support::{MockSink, NoopObserver};
 
 /// Buffers the lines that start with `held`, pauses their file, and acknowledges all other lines.
 #[derive(Default)]
 struct Stage {
-    sink: Sink,
-    held: Mutex<Vec<(Receipt, Vec<Pause>)>>,
+    sink: MockSink,
+    held: Mutex<Vec<(Receipt, Vec<PauseGuard>)>>,
 }
 
 impl Consume<Logs> for Stage {
     fn consume(&self, lines: Lines<'_>) {
         for entry in lines.entries.iter().filter(|entry| entry.line.starts_with("held")) {
-            let receipt = lines.receipt.of_stream(entry.stream);
+            let receipt = lines.receipt.for_stream(entry.stream);
             self.held.lock().unwrap().push((receipt.clone(), receipt.pause_sources().collect()));
         }
         self.sink.consume(lines);
-        self.sink.settle();
+        self.sink.acknowledge();
     }
 
     fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
@@ -45,10 +45,10 @@ fn only_the_file_with_a_buffered_line_is_reread_after_crash() {
     let (directory, now) = (tempfile::tempdir().unwrap(), Instant::now());
     std::fs::write(directory.path().join("job.log"), "held\n").unwrap();
     std::fs::write(directory.path().join("web.log"), "delivered\n").unwrap();
-    let (before, after) = (Stage::default(), Sink::default());
-    open(directory.path(), now).round(now, &before, &mut Deaf);
+    let (before, after) = (Stage::default(), MockSink::default());
+    open(directory.path(), now).poll_round(now, &before, &mut NoopObserver);
     assert_eq!(before.sink.lines().len(), 2);
-    open(directory.path(), now).round(now, &after, &mut Deaf);
+    open(directory.path(), now).poll_round(now, &after, &mut NoopObserver);
     assert_eq!(after.lines(), ["held"]);
 }
 
@@ -60,7 +60,7 @@ fn paused_file_waits_while_other_files_are_read() {
     let (mut files, stage) = (open(directory.path(), now), Stage::default());
     let mut round = || {
         now += Duration::from_secs(2);
-        files.round(now, &stage, &mut Deaf)
+        files.poll_round(now, &stage, &mut NoopObserver)
     };
     round();
     let first = stage.sink.lines().len();
@@ -68,7 +68,7 @@ fn paused_file_waits_while_other_files_are_read() {
     std::fs::write(directory.path().join("web.log"), "delivered\n").unwrap();
     assert!(!round().is_zero(), "a paused file does not cause a busy loop");
     assert_eq!(stage.sink.lines()[first..], ["delivered"]);
-    stage.held.lock().unwrap().drain(..).for_each(|(receipt, _)| receipt.settle());
+    stage.held.lock().unwrap().drain(..).for_each(|(receipt, _)| receipt.acknowledge());
     round();
     assert_eq!(stage.sink.lines().len(), 5002);
 }

@@ -4,9 +4,9 @@
 
 mod acknowledgement;
 mod identity;
-mod pace;
+mod poll_interval;
+mod randomized;
 mod recovery;
 mod rotation;
-mod schedule;
 mod support;
 mod text;

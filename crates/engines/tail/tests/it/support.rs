@@ -7,30 +7,30 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use model::flow::{Consume, QueueControl, Room};
+use model::flow::{Capacity, Consume, QueueControl};
 use model::logs::{Lines, Logs};
 use model::{Labels, Receipt};
 use tail::{Files, Observer, Options, Target, TextProblem};
 
 /// Collects lines, and acknowledges them on request.
 #[derive(Clone, Default)]
-pub struct Sink(Arc<Mutex<Taken>>);
+pub struct MockSink(Arc<Mutex<SinkState>>);
 
 #[derive(Default)]
-struct Taken {
+struct SinkState {
     lines: Vec<(String, i64, String)>,
     receipts: Vec<Receipt>,
     is_full: bool,
 }
 
-impl Consume<Logs> for Sink {
+impl Consume<Logs> for MockSink {
     fn consume(&self, lines: Lines<'_>) {
-        let mut taken = self.0.lock().unwrap();
+        let mut state = self.0.lock().unwrap();
         for entry in lines.entries {
             let name = lines.streams[entry.stream as usize].get("filename").unwrap_or_default();
-            taken.lines.push((entry.line.to_owned(), entry.time, name.to_owned()));
+            state.lines.push((entry.line.to_owned(), entry.time, name.to_owned()));
         }
-        taken.receipts.push(lines.receipt.clone());
+        state.receipts.push(lines.receipt.clone());
     }
 
     fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
@@ -38,9 +38,9 @@ impl Consume<Logs> for Sink {
     }
 }
 
-impl QueueControl for Sink {
-    fn room(&self) -> Room {
-        if self.0.lock().unwrap().is_full { Room::Full } else { Room::Free }
+impl QueueControl for MockSink {
+    fn capacity(&self) -> Capacity {
+        if self.0.lock().unwrap().is_full { Capacity::Full } else { Capacity::Available }
     }
 
     fn is_durable(&self) -> bool {
@@ -58,11 +58,11 @@ impl QueueControl for Sink {
     }
 }
 
-impl Sink {
+impl MockSink {
     /// Acknowledges all received lines.
-    pub fn settle(&self) {
+    pub fn acknowledge(&self) {
         let receipts = std::mem::take(&mut self.0.lock().unwrap().receipts);
-        receipts.into_iter().for_each(Receipt::settle);
+        receipts.into_iter().for_each(Receipt::acknowledge);
     }
 
     /// Reports the unacknowledged lines as lost.
@@ -82,17 +82,17 @@ impl Sink {
 
     /// How many distinct copies of the [`header`] have arrived. A repeated line keeps its timestamp.
     pub fn headers(&self) -> usize {
-        let taken = self.0.lock().unwrap();
-        let first = taken.lines.iter().filter(|(line, ..)| line.starts_with("#setting-00"));
+        let state = self.0.lock().unwrap();
+        let first = state.lines.iter().filter(|(line, ..)| line.starts_with("#setting-00"));
         first.map(|(_, time, _)| *time).collect::<BTreeSet<_>>().len()
     }
 
     /// Returns each line with its time. Asserts that a repeated line has the same time and file name.
     pub fn unique(&self) -> BTreeMap<String, i64> {
         let mut unique = BTreeMap::new();
-        let taken = self.0.lock().unwrap();
+        let state = self.0.lock().unwrap();
         // Header lines occur in every file.
-        for (line, time, name) in taken.lines.iter().filter(|(line, ..)| !line.starts_with('#')) {
+        for (line, time, name) in state.lines.iter().filter(|(line, ..)| !line.starts_with('#')) {
             let before = unique.insert(line.clone(), (*time, name.clone()));
             let now = (*time, name.clone());
             assert!(before.as_ref().is_none_or(|before| *before == now), "{line}: {before:?}, then {now:?}");
@@ -107,22 +107,22 @@ pub fn header() -> String {
 }
 
 /// An observer that ignores all events.
-pub struct Deaf;
+pub struct NoopObserver;
 
-impl Observer for Deaf {
+impl Observer for NoopObserver {
     fn read(&mut self, _: &Arc<str>, _: u64, _: u64, _: u64) {}
 
-    fn left(&mut self, _: &str) {}
+    fn removed(&mut self, _: &str) {}
 }
 
 /// An `app.log` in its own directory, and a reader that can be stopped and restarted.
-pub struct Scene {
-    pub folder: tempfile::TempDir,
-    pub sink: Sink,
+pub struct Fixture {
+    pub dir: tempfile::TempDir,
+    pub sink: MockSink,
     pub options: Options,
     /// Whether the pattern also matches rotated files.
-    pub with_older: bool,
-    /// Text that [`Scene::write`] puts at the start of each file.
+    pub includes_rotated: bool,
+    /// Text that [`Fixture::write`] puts at the start of each file.
     pub header: String,
     pub headers_written: usize,
     /// The names of further targets in the log's directory.
@@ -133,18 +133,18 @@ pub struct Scene {
     written: usize,
 }
 
-impl Scene {
+impl Fixture {
     pub fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        fs::create_dir(folder.path().join("logs")).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("logs")).unwrap();
         let options = Options::default();
-        let (sink, now) = (Sink::default(), Instant::now());
+        let (sink, now) = (MockSink::default(), Instant::now());
         let (header, others) = (String::new(), Vec::new());
         Self {
-            folder,
+            dir,
             sink,
             options,
-            with_older: false,
+            includes_rotated: false,
             header,
             headers_written: 0,
             others,
@@ -156,7 +156,7 @@ impl Scene {
     }
 
     pub fn log(&self) -> PathBuf {
-        self.folder.path().join("logs/app.log")
+        self.dir.path().join("logs/app.log")
     }
 
     /// A file in the log's directory.
@@ -172,8 +172,7 @@ impl Scene {
 
     /// Waits until the file system's clock, which advances in steps of milliseconds, has a new value.
     pub fn tick(&self) {
-        let now =
-            || tempfile::tempfile_in(self.folder.path()).unwrap().metadata().unwrap().modified().unwrap();
+        let now = || tempfile::tempfile_in(self.dir.path()).unwrap().metadata().unwrap().modified().unwrap();
         let before = now();
         while now() == before {
             std::thread::yield_now();
@@ -183,7 +182,7 @@ impl Scene {
     /// Gives every file a new inode and keeps its name, content and modification time, as a restore does.
     pub fn restore(&mut self) {
         self.writer = None;
-        let (old, new) = (self.folder.path().join("logs"), self.folder.path().join("restored"));
+        let (old, new) = (self.dir.path().join("logs"), self.dir.path().join("restored"));
         fs::create_dir(&new).unwrap();
         for entry in fs::read_dir(&old).unwrap().map(Result::unwrap) {
             let copy = new.join(entry.file_name());
@@ -204,13 +203,13 @@ impl Scene {
         self.files.as_ref()?.states().next()?.text_problem
     }
 
-    fn older(&self, number: usize) -> PathBuf {
-        self.folder.path().join(format!("logs/app.log.{number}"))
+    fn rotated(&self, number: usize) -> PathBuf {
+        self.dir.path().join(format!("logs/app.log.{number}"))
     }
 
     /// Writes `count` numbered lines.
     pub fn write(&mut self, count: usize) {
-        let is_empty = !fs::metadata(self.log()).is_ok_and(|found| found.len() > 0);
+        let is_empty = !fs::metadata(self.log()).is_ok_and(|metadata| metadata.len() > 0);
         let mut text = if is_empty { self.header.clone() } else { String::new() };
         self.headers_written += usize::from(!text.is_empty());
         for number in self.written..self.written + count {
@@ -232,15 +231,15 @@ impl Scene {
     pub fn rename(&mut self) {
         for number in (1..20).rev() {
             for end in ["", ".gz", ".xz"] {
-                let from = format!("{}{end}", self.older(number).display());
-                let to = format!("{}{end}", self.older(number + 1).display());
+                let from = format!("{}{end}", self.rotated(number).display());
+                let to = format!("{}{end}", self.rotated(number + 1).display());
                 if Path::new(&from).exists() {
                     fs::rename(from, to).unwrap();
                 }
             }
         }
         if self.log().exists() {
-            fs::rename(self.log(), self.older(1)).unwrap();
+            fs::rename(self.log(), self.rotated(1)).unwrap();
         }
         self.writer = None;
     }
@@ -248,20 +247,20 @@ impl Scene {
     /// Copies and truncates the log.
     pub fn copy_and_truncate(&mut self) {
         let writer = self.writer.take();
-        let copy = self.folder.path().join("logs/copy");
+        let copy = self.dir.path().join("logs/copy");
         if self.log().exists() {
             fs::copy(self.log(), &copy).unwrap();
             let log = self.log();
-            self.rename_older();
-            fs::rename(copy, self.older(1)).unwrap();
+            self.shift_rotated();
+            fs::rename(copy, self.rotated(1)).unwrap();
             OpenOptions::new().write(true).truncate(true).open(log).unwrap();
         }
         self.writer = writer;
     }
 
-    fn rename_older(&mut self) {
+    fn shift_rotated(&mut self) {
         let log = self.log();
-        let aside = self.folder.path().join("logs/aside");
+        let aside = self.dir.path().join("logs/aside");
         fs::rename(&log, &aside).unwrap();
         self.rename();
         fs::rename(aside, log).unwrap();
@@ -269,11 +268,11 @@ impl Scene {
 
     /// Compresses a rotated file, as `logrotate` does with `delaycompress`.
     pub fn compress(&self, number: usize) {
-        let path = self.older(number);
+        let path = self.rotated(number);
         let Ok(text) = fs::read(&path) else { return };
         let modified = fs::metadata(&path).unwrap().modified().unwrap();
-        let packed = File::create(format!("{}.gz", path.display())).unwrap();
-        let mut encoder = flate2::write::GzEncoder::new(packed, flate2::Compression::fast());
+        let archive = File::create(format!("{}.gz", path.display())).unwrap();
+        let mut encoder = flate2::write::GzEncoder::new(archive, flate2::Compression::fast());
         encoder.write_all(&text).unwrap();
         encoder.finish().unwrap().set_modified(modified).unwrap();
         fs::remove_file(path).unwrap();
@@ -281,7 +280,7 @@ impl Scene {
 
     /// Compresses a rotated file with xz.
     pub fn compress_xz(&self, number: usize) {
-        let path = self.older(number);
+        let path = self.rotated(number);
         let Ok(text) = fs::read(&path) else { return };
         let modified = fs::metadata(&path).unwrap().modified().unwrap();
         let file = File::create(format!("{}.xz", path.display())).unwrap();
@@ -293,8 +292,8 @@ impl Scene {
 
     fn targets(&self) -> Vec<Target> {
         let labels = [("app", "a")].into_iter().collect::<Labels>();
-        let older = (1..20).filter(|_| self.with_older).map(|number| self.older(number));
-        let paths = older
+        let rotated_paths = (1..20).filter(|_| self.includes_rotated).map(|number| self.rotated(number));
+        let paths = rotated_paths
             .chain([self.log()])
             .chain(self.others.iter().map(|name| self.file(name)))
             .filter(|path| path.exists());
@@ -302,10 +301,10 @@ impl Scene {
     }
 
     /// Rediscovers the targets as a pattern would, so missing files are removed.
-    pub fn find(&mut self) {
-        let found = self.targets();
+    pub fn discover(&mut self) {
+        let targets = self.targets();
         if let Some(files) = &mut self.files {
-            files.follow(found, self.now);
+            files.follow(targets, self.now);
         }
     }
 
@@ -314,13 +313,13 @@ impl Scene {
         let log = self.targets();
         let now = self.now;
         let files = self.files.get_or_insert_with(|| {
-            let mut files = Files::open(&self.folder.path().join("data"), self.options.clone()).unwrap();
+            let mut files = Files::open(&self.dir.path().join("data"), self.options.clone()).unwrap();
             files.follow(log, now);
             files
         });
         for _ in 0..1000 {
             self.now += Duration::from_millis(1);
-            if !files.round(self.now, &self.sink, &mut Deaf).is_zero() {
+            if !files.poll_round(self.now, &self.sink, &mut NoopObserver).is_zero() {
                 break;
             }
         }
@@ -336,16 +335,16 @@ impl Scene {
         self.files = None;
     }
 
-    pub fn trouble(&self) -> Option<String> {
-        self.files.as_ref()?.states().next()?.trouble.map(|trouble| trouble.text.clone())
+    pub fn problem(&self) -> Option<String> {
+        self.files.as_ref()?.states().next()?.error.map(|problem| problem.text.clone())
     }
 
     /// Checks that all written lines have arrived, and no others.
     pub fn check(&self) {
         let numbers = |line: &String| line.split(' ').nth(1)?.parse::<usize>().ok();
-        let came: Vec<usize> = self.sink.unique().keys().filter_map(numbers).collect();
-        let missing: Vec<usize> = (0..self.written).filter(|number| !came.contains(number)).collect();
+        let received: Vec<usize> = self.sink.unique().keys().filter_map(numbers).collect();
+        let missing: Vec<usize> = (0..self.written).filter(|number| !received.contains(number)).collect();
         assert!(missing.is_empty(), "missing: {missing:?} of {}", self.written);
-        assert_eq!(came.len(), self.written);
+        assert_eq!(received.len(), self.written);
     }
 }

@@ -2,7 +2,7 @@
 
 use tail::TextProblem;
 
-use crate::support::Scene;
+use crate::support::Fixture;
 
 #[test]
 fn unexpected_line_endings_and_encodings_are_reported() {
@@ -16,28 +16,28 @@ fn unexpected_line_endings_and_encodings_are_reported() {
         (b"one\r\n10%\r20%", None),
         ("grüße \u{fffd}\n".as_bytes(), None),
     ] {
-        let mut scene = Scene::new();
-        std::fs::write(scene.log(), bytes).unwrap();
-        scene.round();
-        assert_eq!(scene.text_problem(), expected, "{}", bytes.escape_ascii());
+        let mut fixture = Fixture::new();
+        std::fs::write(fixture.log(), bytes).unwrap();
+        fixture.round();
+        assert_eq!(fixture.text_problem(), expected, "{}", bytes.escape_ascii());
     }
 }
 
 #[test]
 fn the_configured_encoding_is_not_a_problem() {
-    let mut scene = Scene::new();
-    scene.options.encoding = encoding_rs::WINDOWS_1252;
-    std::fs::write(scene.log(), b"gr\xfc\xdfe\n").unwrap();
-    scene.round();
-    assert_eq!((scene.sink.lines(), scene.text_problem()), (vec!["grüße".to_owned()], None));
+    let mut fixture = Fixture::new();
+    fixture.options.encoding = encoding_rs::WINDOWS_1252;
+    std::fs::write(fixture.log(), b"gr\xfc\xdfe\n").unwrap();
+    fixture.round();
+    assert_eq!((fixture.sink.lines(), fixture.text_problem()), (vec!["grüße".to_owned()], None));
 }
 
 #[test]
 fn progress_bar_problem_clears_when_its_line_ends() {
-    let mut scene = Scene::new();
-    scene.append("10%\r20%");
-    scene.round();
-    scene.append("\n");
-    scene.round();
-    assert_eq!(scene.text_problem(), None);
+    let mut fixture = Fixture::new();
+    fixture.append("10%\r20%");
+    fixture.round();
+    fixture.append("\n");
+    fixture.round();
+    assert_eq!(fixture.text_problem(), None);
 }

@@ -10,7 +10,7 @@ pub fn open_metrics(body: &str) -> String {
 }
 
 /// Appends `end` after the value of every `nth` sample.
-pub fn with_ends(body: &str, nth: usize, end: &str) -> String {
+pub fn with_suffix(body: &str, nth: usize, end: &str) -> String {
     let mut samples = 0;
     let line = |line: &str| {
         samples += usize::from(!line.starts_with('#'));

@@ -9,7 +9,7 @@ use crate::float::open_metrics_float;
 const MAX_BUCKETS: usize = 1 << 16;
 
 /// The maximum bucket capacity that is retained between histograms.
-const MAX_KEPT: usize = 1 << 10;
+const MAX_RETAINED_BUCKETS: usize = 1 << 10;
 
 /// In integer histograms, runs of up to this many empty buckets are kept instead of starting a new span.
 const MAX_EMPTY: u32 = 2;
@@ -57,7 +57,7 @@ pub(crate) struct ClassicHistogram {
     unsorted: bool,
     count: Option<f64>,
     sum: f64,
-    wrong: Option<ConvertError>,
+    error: Option<ConvertError>,
 }
 
 impl ClassicHistogram {
@@ -65,16 +65,16 @@ impl ClassicHistogram {
     pub(crate) fn clear(&mut self) {
         let mut buckets = std::mem::take(&mut self.buckets);
         buckets.clear();
-        buckets.shrink_to(MAX_KEPT);
+        buckets.shrink_to(MAX_RETAINED_BUCKETS);
         *self = Self { buckets, ..Self::default() };
     }
 
     /// Adds a bucket. If a bound is repeated, the first bucket wins.
     pub(crate) fn bucket(&mut self, le: f64, count: f64) {
-        if self.wrong.is_some() {
+        if self.error.is_some() {
             return;
         }
-        let wrong = match self.buckets.last() {
+        let error = match self.buckets.last() {
             _ if le.is_nan() => ConvertError::NanBound,
             _ if count < 0.0 => ConvertError::NegativeBucket { le: open_metrics_float(le).into() },
             Some(last) if last.le == le => return,
@@ -84,13 +84,13 @@ impl ClassicHistogram {
                 return self.buckets.push(Bucket { le, count });
             }
         };
-        self.wrong = Some(wrong);
+        self.error = Some(error);
     }
 
     /// Sets the total count.
     pub(crate) fn count(&mut self, count: f64) {
         if count < 0.0 {
-            self.wrong.get_or_insert(ConvertError::NegativeCount);
+            self.error.get_or_insert(ConvertError::NegativeCount);
         }
         self.count = Some(count);
     }
@@ -103,8 +103,8 @@ impl ClassicHistogram {
     /// Builds an integer histogram if all counts are integers, otherwise a float histogram. A missing count
     /// defaults to that of the highest bucket, and a missing `+Inf` bucket defaults to the count.
     pub(crate) fn convert(&mut self) -> Result<Histogram, ConvertError> {
-        if let Some(wrong) = self.wrong.take() {
-            return Err(wrong);
+        if let Some(error) = self.error.take() {
+            return Err(error);
         }
         self.sort();
         if let Some(pair) = self.buckets.windows(2).find(|pair| pair[1].count < pair[0].count) {
@@ -117,9 +117,9 @@ impl ClassicHistogram {
         if self.buckets.last().is_none_or(|last| last.count != total) {
             return Err(ConvertError::CountMismatch);
         }
-        let whole =
+        let is_integer =
             self.buckets.iter().all(|bucket| bucket.count.fract() == 0.0 && bucket.count < 2_f64.powi(63));
-        let counts = if whole { self.whole(total) } else { self.fractional(total) };
+        let counts = if is_integer { self.integer_counts(total) } else { self.float_counts(total) };
         let mut histogram = Histogram {
             schema: CUSTOM_BUCKETS_SCHEMA,
             zero_threshold: 0.0,
@@ -130,7 +130,7 @@ impl ClassicHistogram {
             counts,
             reset_hint: ResetHint::Unknown,
         };
-        histogram.compact(if whole { MAX_EMPTY } else { 0 });
+        histogram.compact(if is_integer { MAX_EMPTY } else { 0 });
         Ok(histogram)
     }
 
@@ -143,23 +143,23 @@ impl ClassicHistogram {
         }
     }
 
-    fn whole(&self, total: f64) -> Counts {
-        let (mut before, mut count_before) = (0, 0);
+    fn integer_counts(&self, total: f64) -> Counts {
+        let (mut previous, mut previous_count) = (0, 0);
         let delta = |bucket: &Bucket| {
-            let count = bucket.count as i64 - before;
-            before = bucket.count as i64;
-            count - std::mem::replace(&mut count_before, count)
+            let count = bucket.count as i64 - previous;
+            previous = bucket.count as i64;
+            count - std::mem::replace(&mut previous_count, count)
         };
         let positive = self.buckets.iter().map(delta).collect();
         Counts::Integer { count: total as u64, zero_count: 0, positive, negative: Box::new([]) }
     }
 
-    fn fractional(&self, total: f64) -> Counts {
-        let mut before = 0.0;
+    fn float_counts(&self, total: f64) -> Counts {
+        let mut previous = 0.0;
         let positive = self
             .buckets
             .iter()
-            .map(|bucket| bucket.count - std::mem::replace(&mut before, bucket.count))
+            .map(|bucket| bucket.count - std::mem::replace(&mut previous, bucket.count))
             .collect();
         Counts::Float { count: total, zero_count: 0.0, positive, negative: Box::new([]) }
     }
@@ -197,12 +197,12 @@ mod tests {
 
     #[test]
     fn inf_bucket_and_count_default_to_each_other() {
-        let whole = converted(&[(1.0, 4.0), (f64::INFINITY, 6.0)], Some(6.0));
-        assert_eq!(converted(&[(1.0, 4.0)], Some(6.0)), whole);
-        assert_eq!(converted(&[(1.0, 4.0), (f64::INFINITY, 6.0)], None), whole);
-        let nothing = converted(&[], None).unwrap();
-        assert!(nothing.custom_values.is_empty() && nothing.positive_spans.is_empty());
-        assert_eq!(nothing.validate(), Ok(()));
+        let integer_counts = converted(&[(1.0, 4.0), (f64::INFINITY, 6.0)], Some(6.0));
+        assert_eq!(converted(&[(1.0, 4.0)], Some(6.0)), integer_counts);
+        assert_eq!(converted(&[(1.0, 4.0), (f64::INFINITY, 6.0)], None), integer_counts);
+        let empty = converted(&[], None).unwrap();
+        assert!(empty.custom_values.is_empty() && empty.positive_spans.is_empty());
+        assert_eq!(empty.validate(), Ok(()));
     }
 
     #[test]
@@ -257,8 +257,8 @@ mod tests {
             (&[(1.0, 1.0), (f64::INFINITY, 2.0)], Some(3.0), ConvertError::CountMismatch),
             (&[(1.0, 1.0)], Some(f64::NAN), ConvertError::CountMismatch),
         ];
-        for (buckets, count, wrong) in cases {
-            assert_eq!(converted(buckets, count), Err(wrong), "{buckets:?}");
+        for (buckets, count, error) in cases {
+            assert_eq!(converted(buckets, count), Err(error), "{buckets:?}");
         }
         let many: Vec<(f64, f64)> = (0..=MAX_BUCKETS).map(|n| (-(n as f64), 0.0)).collect();
         assert_eq!(converted(&many, None), Err(ConvertError::TooManyBuckets));

@@ -40,7 +40,7 @@ struct Group {
 
 /// The lines of a target's histogram sections, in the order of the last scrape.
 #[derive(Debug, Default)]
-pub(super) struct Lines {
+pub(super) struct LineCache {
     lines: Vec<Line>,
     groups: Vec<Group>,
     group_index: HashMap<u64, u32>,
@@ -53,15 +53,15 @@ pub(super) struct Lines {
     /// The indexes of the lines that followed them.
     order: Vec<u32>,
     /// The number of lines and groups from completed scrapes.
-    kept: (usize, usize),
+    committed: (usize, usize),
     text: SeriesText,
 }
 
-impl Lines {
+impl LineCache {
     pub(super) fn begin(&mut self) {
-        if (self.lines.len(), self.groups.len()) != self.kept {
-            self.lines.truncate(self.kept.0);
-            self.groups.truncate(self.kept.1);
+        if (self.lines.len(), self.groups.len()) != self.committed {
+            self.lines.truncate(self.committed.0);
+            self.groups.truncate(self.committed.1);
             self.index = None;
             self.index_groups();
         }
@@ -69,8 +69,8 @@ impl Lines {
         self.order.clear();
     }
 
-    pub(super) fn get(&self, at: usize) -> Line {
-        self.lines[at]
+    pub(super) fn get(&self, position: usize) -> Line {
+        self.lines[position]
     }
 
     /// The text of a histogram's series.
@@ -94,7 +94,7 @@ impl Lines {
         }
         let lines = &self.lines;
         let index = self.index.get_or_insert_with(|| lines.iter().map(|line| line.key).zip(0..).collect());
-        index.get(&key).map(|at| *at as usize)
+        index.get(&key).map(|position| *position as usize)
     }
 
     /// Adds a new line. `render` writes the series text of its histogram if the histogram is also new.
@@ -106,15 +106,15 @@ impl Lines {
         group: Option<u64>,
         render: impl FnOnce(&mut SeriesText),
     ) -> usize {
-        let at = self.lines.len();
+        let position = self.lines.len();
         let key = key(text, section);
         let group = group.map_or(NO_GROUP, |hash| self.group(hash, render));
         let len = if text.contains(&b'\n') { 0 } else { text.len() as u32 };
         self.lines.push(Line { key, len, group, part });
         if let Some(index) = &mut self.index {
-            index.insert(key, at as u32);
+            index.insert(key, position as u32);
         }
-        at
+        position
     }
 
     fn group(&mut self, hash: u64, render: impl FnOnce(&mut SeriesText)) -> u32 {
@@ -128,14 +128,14 @@ impl Lines {
 
     /// Records that a line occurred, and advances the expected position.
     #[inline]
-    pub(super) fn pass(&mut self, at: usize) -> Line {
-        if at == self.in_order && self.order.is_empty() {
+    pub(super) fn advance(&mut self, position: usize) -> Line {
+        if position == self.in_order && self.order.is_empty() {
             self.in_order += 1;
         } else {
-            self.order.push(at as u32);
+            self.order.push(position as u32);
         }
-        self.next = at + 1;
-        self.lines[at]
+        self.next = position + 1;
+        self.lines[position]
     }
 
     /// Retains only the lines of this scrape, in their order.
@@ -145,19 +145,19 @@ impl Lines {
         } else {
             self.index = None;
         }
-        self.kept = (self.lines.len(), self.groups.len());
+        self.committed = (self.lines.len(), self.groups.len());
     }
 
     fn rebuild(&mut self) {
-        let mut taken = vec![false; self.lines.len()];
+        let mut seen = vec![false; self.lines.len()];
         let mut new_group: Vec<Option<u32>> = vec![None; self.groups.len()];
         let mut groups = Vec::with_capacity(self.groups.len());
         let mut lines = Vec::with_capacity(self.in_order + self.order.len());
-        for at in (0..self.in_order).chain(self.order.drain(..).map(|at| at as usize)) {
-            if std::mem::replace(&mut taken[at], true) {
+        for position in (0..self.in_order).chain(self.order.drain(..).map(|position| position as usize)) {
+            if std::mem::replace(&mut seen[position], true) {
                 continue;
             }
-            let mut line = self.lines[at];
+            let mut line = self.lines[position];
             if line.group != NO_GROUP {
                 let (hash, text) =
                     (self.groups[line.group as usize].hash, &mut self.groups[line.group as usize].text);

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::Parser;
-use crate::recorder::{Recorder, Refused};
+use crate::recorder::{Recorder, Rejected};
 
 const LATENCY: &str = "\
 # HELP lat Latency.
@@ -24,16 +24,16 @@ struct Target {
 }
 
 impl Target {
-    fn scrape(&mut self, body: &str) -> Result<u64, Error<Refused>> {
+    fn scrape(&mut self, body: &str) -> Result<u64, Error<Rejected>> {
         let mut parser = Parser::default();
         let Self { state, recorder, keep } = self;
-        recorder.again();
+        recorder.reset();
         state.begin();
-        for piece in body.as_bytes().chunks(11) {
-            state.around(*keep, recorder, |visitor| parser.feed(piece, visitor))?;
+        for chunk in body.as_bytes().chunks(11) {
+            state.with_converter(*keep, recorder, |visitor| parser.feed(chunk, visitor))?;
         }
-        state.around(*keep, recorder, |visitor| parser.finish(visitor))?;
-        state.finish(recorder).map_err(Error::Refused)
+        state.with_converter(*keep, recorder, |visitor| parser.finish(visitor))?;
+        state.finish(recorder).map_err(Error::Rejected)
     }
 
     fn lines(&self) -> Vec<&str> {
@@ -134,15 +134,15 @@ fn histogram_ends_at_other_series_or_comment() {
 
 #[test]
 fn failed_conversion_is_counted_and_keeps_classic_series() {
-    let falling = LATENCY.replace("} 3", "} 0");
+    let decreasing = LATENCY.replace("} 3", "} 0");
     let total_too_low = "# TYPE h histogram\nh_bucket{le=\"1\"} 3\nh_count 2\nh_sum{a=\"1\"} 0\n";
-    for (body, told) in [(&*falling, 0), (total_too_low, 1)] {
+    for (body, emitted) in [(&*decreasing, 0), (total_too_low, 1)] {
         for keep in [false, true] {
             let mut target = Target { keep, ..Target::default() };
             assert_eq!(target.scrape(body), Ok(1));
             let histograms = target.lines().iter().filter(|line| line.contains("schema")).count();
-            assert_eq!(histograms, told, "the next histogram is still emitted");
-            assert_eq!(target.lines().len() > told, keep);
+            assert_eq!(histograms, emitted, "the next histogram is still emitted");
+            assert_eq!(target.lines().len() > emitted, keep);
         }
     }
 }
@@ -160,13 +160,13 @@ fn histogram_uses_timestamp_of_its_own_lines() {
 fn quoted_names_are_supported() {
     let body = "# TYPE \"my.\\\"lat\" histogram\n{\"my.\\\"lat_bucket\",\"x.y\"=\"\\n\",le=\"1\"} 1\n{\"my.\\\"lat_count\",\"x.y\"=\"\\n\"} 1\n";
     let mut target = Target::default();
-    for learnt in [1, 0] {
+    for learned in [1, 0] {
         target.scrape(body).unwrap();
         assert_eq!(
             target.lines(),
             ["my.\"lat{x.y=\n} schema -53 sum 0 count 1 zero 0 [0:1] [1] [] [] bounds [1.0]"]
         );
-        assert_eq!(target.recorder.learnt, learnt);
+        assert_eq!(target.recorder.learned, learned);
     }
 }
 
@@ -184,7 +184,7 @@ fn second_scrape_finds_lines_at_cached_positions() {
         target.scrape(&body(4)).unwrap();
         let lines = target.state.lines.len();
         target.scrape(&body(5)).unwrap();
-        assert_eq!((target.recorder.learnt, target.state.lines.len()), (0, lines));
+        assert_eq!((target.recorder.learned, target.state.lines.len()), (0, lines));
         assert!(target.state.lines.is_unindexed(), "no index lookup was needed");
         assert!(
             target
@@ -213,14 +213,14 @@ fn reordered_lines_are_found_and_missing_lines_evicted() {
     for body in [reversed(LATENCY), LATENCY.to_owned(), LATENCY.to_owned()] {
         target.scrape(&body).unwrap();
         assert_eq!(target.lines(), [CONVERTED]);
-        assert_eq!((target.state.lines.len(), target.recorder.learnt), (5, 0));
+        assert_eq!((target.state.lines.len(), target.recorder.learned), (5, 0));
     }
     assert!(target.state.lines.is_unindexed());
     target.scrape("").unwrap();
     assert_eq!((target.state.lines.len(), target.lines().len()), (0, 0));
     target.scrape(LATENCY).unwrap();
     assert_eq!(
-        (target.lines(), target.recorder.learnt),
+        (target.lines(), target.recorder.learned),
         (vec![CONVERTED], 0),
         "the series is still cached by the visitor"
     );
@@ -266,8 +266,8 @@ fn visitor_error_aborts_scrape() {
     let next = LATENCY.to_owned() + "# TYPE g gauge\ng 1\n";
     for body in [LATENCY, &next] {
         let mut target = Target::default();
-        target.recorder.refuse_at = Some(0);
-        assert_eq!(target.scrape(body), Err(Error::Refused(Refused)));
+        target.recorder.reject_at = Some(0);
+        assert_eq!(target.scrape(body), Err(Error::Rejected(Rejected)));
         assert!(target.lines().is_empty());
     }
 }
@@ -279,7 +279,7 @@ fn exemplars_and_start_times_move_to_histogram() {
         let mut state = ClassicHistograms::default();
         let mut recorder = Recorder::default();
         let mut parser = Parser::default();
-        let told = state.around(keep, &mut recorder, |visitor| {
+        let emitted = state.with_converter(keep, &mut recorder, |visitor| {
             parser.feed(b"# TYPE h histogram\nh_bucket{le=\"1\"} 1\n", visitor)?;
             visitor.exemplar(0, exemplar(Some(3)));
             visitor.exemplar(0, exemplar(None));
@@ -289,7 +289,7 @@ fn exemplars_and_start_times_move_to_histogram() {
             visitor.created(1, 8);
             Ok(())
         });
-        assert_eq!(told, Ok(()));
+        assert_eq!(emitted, Ok(()));
         state.finish(&mut recorder).unwrap();
         let classic =
             ["h_bucket{le=1.0} 1", "h_bucket{le=1.0} exemplar {} 0.5", "h_bucket{le=1.0} created 7"];

@@ -3,21 +3,21 @@
 use model::MetricType;
 
 use crate::error::Reason;
-use crate::series::{Stop, continues_metric, quoted_end, skip_nul, skip_while, starts_metric};
+use crate::series::{LexError, continues_metric, quoted_end, skip_nul, skip_while, starts_metric};
 use crate::visitor::Entry;
 
 /// A parsed `#` line.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Comment<'a> {
     /// Family metadata.
-    About(About<'a>),
+    Metadata(Metadata<'a>),
     /// The end of the body; the newline is at `end`.
     Eof { end: usize },
 }
 
 /// A HELP, TYPE or UNIT line.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct About<'a> {
+pub(crate) struct Metadata<'a> {
     pub(crate) kind: Option<MetricType>,
     /// Set if the entry was requested and its strings are valid UTF-8.
     pub(crate) entry: Option<Entry<'a>>,
@@ -37,7 +37,7 @@ enum Keyword {
 
 /// Parses the comment at the start of `text`. `newline` is the offset of the line's newline, but a quoted
 /// family name may extend past it.
-pub(crate) fn read(text: &[u8], newline: usize, want: bool) -> Result<Comment<'_>, Stop> {
+pub(crate) fn read(text: &[u8], newline: usize, want_entry: bool) -> Result<Comment<'_>, LexError> {
     if !text.starts_with(b"# ") {
         return Err(Reason::Comment.into());
     }
@@ -52,7 +52,7 @@ pub(crate) fn read(text: &[u8], newline: usize, want: bool) -> Result<Comment<'_
             None => return Err(Reason::Comment.into()),
         },
     };
-    about(text, keyword, skip_nul(text, name), want).map(Comment::About)
+    parse_metadata(text, keyword, skip_nul(text, name), want_entry).map(Comment::Metadata)
 }
 
 /// Matches a keyword with NULs between or after its letters. Returns the keyword (`None` for EOF) and its
@@ -72,8 +72,13 @@ fn keyword(line: &[u8]) -> Option<(Option<Keyword>, usize)> {
     })
 }
 
-fn about(text: &[u8], keyword: Keyword, name: usize, want: bool) -> Result<About<'_>, Stop> {
-    let (family, name_end) = match text.get(name).copied().ok_or(Stop::More)? {
+fn parse_metadata(
+    text: &[u8],
+    keyword: Keyword,
+    name: usize,
+    want_entry: bool,
+) -> Result<Metadata<'_>, LexError> {
+    let (family, name_end) = match text.get(name).copied().ok_or(LexError::Incomplete)? {
         b'"' => {
             let end = quoted_end(text, name)?;
             (&text[name + 1..end - 1], end)
@@ -84,40 +89,44 @@ fn about(text: &[u8], keyword: Keyword, name: usize, want: bool) -> Result<About
         }
         _ => return Err(Reason::FamilyName.into()),
     };
-    if *text.get(name_end).ok_or(Stop::More)? != b' ' {
+    if *text.get(name_end).ok_or(LexError::Incomplete)? != b' ' {
         return Err(Reason::FamilyText.into());
     }
-    let end = name_end + memchr::memchr(b'\n', &text[name_end..]).ok_or(Stop::More)?;
-    let said = &text[name_end + 1..end];
-    let (kind, entry) = judge(keyword, family, said)?;
-    Ok(About {
+    let end = name_end + memchr::memchr(b'\n', &text[name_end..]).ok_or(LexError::Incomplete)?;
+    let content = &text[name_end + 1..end];
+    let (kind, entry) = parse_entry(keyword, family, content)?;
+    Ok(Metadata {
         kind,
-        entry: entry.filter(|_| want),
+        entry: entry.filter(|_| want_entry),
         family_len: family.len(),
         is_help: keyword == Keyword::Help,
         end,
     })
 }
 
-fn judge<'a>(
+fn parse_entry<'a>(
     keyword: Keyword,
     family: &'a [u8],
-    said: &'a [u8],
-) -> Result<(Option<MetricType>, Option<Entry<'a>>), Stop> {
+    content: &'a [u8],
+) -> Result<(Option<MetricType>, Option<Entry<'a>>), LexError> {
     let name = simdutf8::basic::from_utf8(family).ok();
     match keyword {
         Keyword::Help => {
-            let text = simdutf8::basic::from_utf8(said).map_err(|_| Reason::HelpUtf8)?;
+            let text = simdutf8::basic::from_utf8(content).map_err(|_| Reason::HelpUtf8)?;
             Ok((None, name.map(|family| Entry::Help { family, text })))
         }
         Keyword::Type => {
-            let kind = metric_type(said).ok_or(Reason::OpenMetricsType)?;
+            let kind = metric_type(content).ok_or(Reason::OpenMetricsType)?;
             Ok((Some(kind), name.map(|family| Entry::Type { family, kind })))
         }
         Keyword::Unit => {
-            let fits = said.is_empty() || family.strip_suffix(said).is_some_and(|rest| rest.ends_with(b"_"));
-            let unit =
-                if fits { simdutf8::basic::from_utf8(said).ok() } else { return Err(Reason::Unit.into()) };
+            let is_suffix =
+                content.is_empty() || family.strip_suffix(content).is_some_and(|rest| rest.ends_with(b"_"));
+            let unit = if is_suffix {
+                simdutf8::basic::from_utf8(content).ok()
+            } else {
+                return Err(Reason::Unit.into());
+            };
             Ok((None, name.zip(unit).map(|(family, unit)| Entry::Unit { family, unit })))
         }
     }
@@ -141,7 +150,7 @@ fn metric_type(text: &[u8]) -> Option<MetricType> {
 mod tests {
     use super::*;
 
-    fn read_line(line: &[u8]) -> Result<Comment<'_>, Stop> {
+    fn read_line(line: &[u8]) -> Result<Comment<'_>, LexError> {
         read(line, memchr::memchr(b'\n', line).unwrap(), true)
     }
 
@@ -178,18 +187,25 @@ mod tests {
             ("# UNIT _s s\n", unit("_s", "s"), 2),
         ];
         for (line, entry, family_len) in cases {
-            let Ok(Comment::About(about)) = read_line(line.as_bytes()) else { panic!("{line:?}") };
-            assert_eq!(about.entry, Some(entry), "{line:?}");
+            let Ok(Comment::Metadata(parse_metadata)) = read_line(line.as_bytes()) else {
+                panic!("{line:?}")
+            };
+            assert_eq!(parse_metadata.entry, Some(entry), "{line:?}");
             assert_eq!(
-                about.kind,
+                parse_metadata.kind,
                 if let Entry::Type { kind, .. } = entry { Some(kind) } else { None },
                 "{line:?}"
             );
-            assert_eq!((about.family_len, about.end), (family_len, line.len() - 1), "{line:?}");
-            let Ok(Comment::About(unwanted)) = read(line.as_bytes(), line.find('\n').unwrap(), false) else {
+            assert_eq!(
+                (parse_metadata.family_len, parse_metadata.end),
+                (family_len, line.len() - 1),
+                "{line:?}"
+            );
+            let Ok(Comment::Metadata(without_entry)) = read(line.as_bytes(), line.find('\n').unwrap(), false)
+            else {
                 panic!("{line:?}")
             };
-            assert_eq!(unwanted, About { entry: None, ..about }, "{line:?}");
+            assert_eq!(without_entry, Metadata { entry: None, ..parse_metadata }, "{line:?}");
         }
     }
 
@@ -203,10 +219,10 @@ mod tests {
     #[test]
     fn invalid_utf8_yields_no_entry() {
         for line in [&b"# TYPE \"\xff\" gauge\n"[..], b"# UNIT \"a_\xff\" \xff\n"] {
-            let Ok(Comment::About(about)) = read_line(line) else {
+            let Ok(Comment::Metadata(parse_metadata)) = read_line(line) else {
                 panic!("{:?}", String::from_utf8_lossy(line))
             };
-            assert_eq!(about.entry, None);
+            assert_eq!(parse_metadata.entry, None);
         }
     }
 
@@ -242,10 +258,15 @@ mod tests {
             (b"# UNIT a_seconds second\n", Reason::Unit),
         ];
         for (line, reason) in cases {
-            assert_eq!(read_line(line), Err(Stop::Bad(reason)), "{:?}", String::from_utf8_lossy(line));
+            assert_eq!(
+                read_line(line),
+                Err(LexError::Invalid(reason)),
+                "{:?}",
+                String::from_utf8_lossy(line)
+            );
         }
-        assert_eq!(read_line(b"# HELP \"a\n"), Err(Stop::More));
-        assert_eq!(read_line(b"# HELP \"a\n\" b"), Err(Stop::More));
-        assert_eq!(read_line(b"# HELP \"a\0\" b\n"), Err(Stop::Bad(Reason::Nul)));
+        assert_eq!(read_line(b"# HELP \"a\n"), Err(LexError::Incomplete));
+        assert_eq!(read_line(b"# HELP \"a\n\" b"), Err(LexError::Incomplete));
+        assert_eq!(read_line(b"# HELP \"a\0\" b\n"), Err(LexError::Invalid(Reason::Nul)));
     }
 }

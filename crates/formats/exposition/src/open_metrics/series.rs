@@ -2,7 +2,8 @@
 
 use crate::error::Reason;
 use crate::series::{
-    Span, Spans, Stop, check_utf8, continues_label, continues_metric, quoted_end, skip_while, span, value_end,
+    LexError, Span, Spans, check_utf8, continues_label, continues_metric, quoted_end, skip_while, span,
+    value_end,
 };
 use crate::series::{starts_label, starts_metric};
 
@@ -11,22 +12,22 @@ pub(crate) type LabelSpans = Vec<(Span, Span)>;
 
 impl Spans {
     /// Like [`Spans::lex`], for OpenMetrics.
-    pub(crate) fn lex_open_metrics(&mut self, text: &[u8]) -> Result<usize, Stop> {
+    pub(crate) fn lex_open_metrics(&mut self, text: &[u8]) -> Result<usize, LexError> {
         self.metric = None;
         self.labels.clear();
-        let mut at = 0;
-        let first = *text.first().ok_or(Stop::More)?;
+        let mut pos = 0;
+        let first = *text.first().ok_or(LexError::Incomplete)?;
         if starts_metric(first) {
-            at = skip_while(text, 1, continues_metric);
-            self.metric = Some(span(0, at));
-            if text.get(at) != Some(&b'{') {
-                return Ok(at);
+            pos = skip_while(text, 1, continues_metric);
+            self.metric = Some(span(0, pos));
+            if text.get(pos) != Some(&b'{') {
+                return Ok(pos);
             }
         } else if first != b'{' {
             return Err(Reason::Start.into());
         }
-        let mut list = List { text, labels: &mut self.labels, metric: Some(&mut self.metric) };
-        let end = list.lex(at + 1)?;
+        let mut list = LabelListLexer { text, labels: &mut self.labels, metric: Some(&mut self.metric) };
+        let end = list.lex(pos + 1)?;
         if self.metric.is_none() {
             return Err(Reason::NoName.into());
         }
@@ -35,93 +36,93 @@ impl Spans {
 }
 
 /// Lexes an exemplar's labels, whose opening brace is at `at - 1`, and returns their end.
-pub(crate) fn exemplar_labels(text: &[u8], at: usize, labels: &mut LabelSpans) -> Result<usize, Stop> {
+pub(crate) fn exemplar_labels(text: &[u8], pos: usize, labels: &mut LabelSpans) -> Result<usize, LexError> {
     labels.clear();
-    List { text, labels, metric: None }.lex(at)
+    LabelListLexer { text, labels, metric: None }.lex(pos)
 }
 
 /// A lexer for a label list in braces.
-struct List<'a> {
+struct LabelListLexer<'a> {
     text: &'a [u8],
     labels: &'a mut LabelSpans,
     /// The destination for a quoted metric name. `None` for exemplars, which have no name.
     metric: Option<&'a mut Option<Span>>,
 }
 
-impl List<'_> {
-    fn lex(&mut self, mut at: usize) -> Result<usize, Stop> {
+impl LabelListLexer<'_> {
+    fn lex(&mut self, mut pos: usize) -> Result<usize, LexError> {
         loop {
-            if self.byte(at)? == b'}' {
-                return Ok(at + 1);
+            if self.byte(pos)? == b'}' {
+                return Ok(pos + 1);
             }
-            let (name, end) = self.name(at)?;
-            let quoted = self.text[at] == b'"';
+            let (name, end) = self.name(pos)?;
+            let quoted = self.text[pos] == b'"';
             let mut next = self.byte(end)?;
-            at = end + 1;
+            pos = end + 1;
             if quoted && matches!(next, b',' | b'}') {
                 let metric = self.metric.as_deref_mut().ok_or(Reason::Equal)?;
                 if metric.replace(name).is_some() {
                     return Err(Reason::SecondName.into());
                 }
             } else if next == b'=' {
-                let end = self.value(at)?;
-                self.labels.push((name, span(at + 1, end - 1)));
+                let end = self.value(pos)?;
+                self.labels.push((name, span(pos + 1, end - 1)));
                 next = self.byte(end)?;
-                at = end + 1;
+                pos = end + 1;
             } else {
                 return Err(Reason::Equal.into());
             }
             match next {
                 b',' => {}
-                b'}' => return Ok(at),
+                b'}' => return Ok(pos),
                 _ => return Err(Reason::Comma.into()),
             }
         }
     }
 
-    fn name(&self, at: usize) -> Result<(Span, usize), Stop> {
-        match self.byte(at)? {
+    fn name(&self, pos: usize) -> Result<(Span, usize), LexError> {
+        match self.byte(pos)? {
             b'"' => {
-                let end = quoted_end(self.text, at)?;
+                let end = quoted_end(self.text, pos)?;
                 if self.metric.is_none() {
-                    one_line(&self.text[at..end])?;
+                    check_single_line(&self.text[pos..end])?;
                 } else {
                     // Prometheus also rejects these names, although not in its parser.
-                    check_utf8(&self.text[at..end], Reason::NameUtf8)?;
+                    check_utf8(&self.text[pos..end], Reason::NameUtf8)?;
                 }
-                Ok((span(at + 1, end - 1), end))
+                Ok((span(pos + 1, end - 1), end))
             }
             byte if starts_label(byte) => {
-                let end = skip_while(self.text, at, continues_label);
-                Ok((span(at, end), end))
+                let end = skip_while(self.text, pos, continues_label);
+                Ok((span(pos, end), end))
             }
             0 => Err(Reason::Nul.into()),
             _ => Err(Reason::LabelName.into()),
         }
     }
 
-    /// Returns the end of the label value that starts at `at`.
-    fn value(&self, at: usize) -> Result<usize, Stop> {
-        if self.byte(at)? != b'"' {
+    /// Returns the end of the label value that starts at `pos`.
+    fn value(&self, pos: usize) -> Result<usize, LexError> {
+        if self.byte(pos)? != b'"' {
             return Err(Reason::LabelValue.into());
         }
         let end = if self.metric.is_some() {
-            value_end::<false>(self.text, at)?
+            value_end::<false>(self.text, pos)?
         } else {
-            let end = quoted_end(self.text, at)?;
-            one_line(&self.text[at..end])?;
+            let end = quoted_end(self.text, pos)?;
+            check_single_line(&self.text[pos..end])?;
             end
         };
-        check_utf8(&self.text[at..end], Reason::ValueUtf8)?;
+        check_utf8(&self.text[pos..end], Reason::ValueUtf8)?;
         Ok(end)
     }
 
-    fn byte(&self, at: usize) -> Result<u8, Stop> {
-        self.text.get(at).copied().ok_or(Stop::More)
+    fn byte(&self, pos: usize) -> Result<u8, LexError> {
+        self.text.get(pos).copied().ok_or(LexError::Incomplete)
     }
 }
 
-fn one_line(text: &[u8]) -> Result<(), Stop> {
+fn check_single_line(text: &[u8]) -> Result<(), LexError> {
     if text.contains(&b'\n') { Err(Reason::Unterminated.into()) } else { Ok(()) }
 }
 
@@ -133,7 +134,7 @@ mod tests {
     use crate::buffer::LabelBuffer;
     use crate::series::Series;
 
-    fn labels_of(text: &[u8], kind: MetricType) -> Result<Vec<(String, String)>, Stop> {
+    fn labels_of(text: &[u8], kind: MetricType) -> Result<Vec<(String, String)>, LexError> {
         let mut spans = Spans::default();
         let mut buffer = LabelBuffer::default();
         assert_eq!(spans.lex_open_metrics(text)?, text.len(), "{:?}", String::from_utf8_lossy(text));
@@ -181,18 +182,18 @@ mod tests {
 
     #[test]
     fn invalid_series_are_rejected_with_reason() {
-        let cases: [(&[u8], Stop); 33] = [
+        let cases: [(&[u8], LexError); 33] = [
             (b"9m", Reason::Start.into()),
             (b" m", Reason::Start.into()),
-            (b"", Stop::More),
-            (b"m{", Stop::More),
-            (b"m{a", Stop::More),
-            (b"m{a=", Stop::More),
-            (b"m{a=\"b", Stop::More),
-            (b"m{a=\"b\\", Stop::More),
-            (b"m{a=\"b\\\0", Stop::More),
-            (b"m{a=\"b\"", Stop::More),
-            (b"m{a=\"b\"\0", Stop::More),
+            (b"", LexError::Incomplete),
+            (b"m{", LexError::Incomplete),
+            (b"m{a", LexError::Incomplete),
+            (b"m{a=", LexError::Incomplete),
+            (b"m{a=\"b", LexError::Incomplete),
+            (b"m{a=\"b\\", LexError::Incomplete),
+            (b"m{a=\"b\\\0", LexError::Incomplete),
+            (b"m{a=\"b\"", LexError::Incomplete),
+            (b"m{a=\"b\"\0", LexError::Incomplete),
             (b"m{ a=\"b\"}", Reason::LabelName.into()),
             (b"m{a =\"b\"}", Reason::Equal.into()),
             (b"m{a= \"b\"}", Reason::LabelValue.into()),
@@ -232,7 +233,7 @@ mod tests {
         assert_eq!(exemplar_labels(b"}", 0, &mut labels), Ok(1));
         assert_eq!(exemplar_labels(b"a=\"b\",\"c d\"=\"e\",} 1", 0, &mut labels), Ok(17));
         assert_eq!(labels, [(0..1, 3..4), (7..10, 13..14)]);
-        let cases: [(&[u8], Stop); 7] = [
+        let cases: [(&[u8], LexError); 7] = [
             (b"\"m\"}", Reason::Equal.into()),
             (b"\"m\",a=\"b\"}", Reason::Equal.into()),
             (b"\"a\nb\"=\"c\"}", Reason::Unterminated.into()),

@@ -5,9 +5,9 @@ use model::Exemplar;
 
 use super::series::{LabelSpans, exemplar_labels};
 use crate::error::Reason;
-use crate::exemplar::{RefusedExemplar, exemplar_of};
+use crate::exemplar::{RejectedExemplar, build_exemplar};
 use crate::number::parse_value;
-use crate::series::{Stop, skip_while};
+use crate::series::{LexError, skip_while};
 
 /// The prefix of an exemplar's labels.
 const EXEMPLAR: &[u8] = b" # {";
@@ -31,8 +31,8 @@ pub(crate) struct ExemplarTail {
 
 /// Parses the fields after the series that ends at `at`. The spans of an exemplar's labels are stored in
 /// `labels`.
-pub(crate) fn read(text: &[u8], at: usize, labels: &mut LabelSpans) -> Result<Tail, Stop> {
-    let (value, mut end) = word(text, at, Reason::Value)?;
+pub(crate) fn read(text: &[u8], at: usize, labels: &mut LabelSpans) -> Result<Tail, LexError> {
+    let (value, mut end) = token(text, at, Reason::Value)?;
     let value = parse_value(value).map_err(Reason::Number)?;
     let mut timestamp = None;
     if byte(text, end)? == b' ' && !begins_exemplar(text, end)? {
@@ -48,18 +48,22 @@ pub(crate) fn read(text: &[u8], at: usize, labels: &mut LabelSpans) -> Result<Ta
 }
 
 /// Whether an exemplar begins at `at`.
-pub(crate) fn begins_exemplar(text: &[u8], at: usize) -> Result<bool, Stop> {
+pub(crate) fn begins_exemplar(text: &[u8], at: usize) -> Result<bool, LexError> {
     let rest = &text[at..];
     if rest.len() < EXEMPLAR.len() && EXEMPLAR.starts_with(rest) {
-        return Err(Stop::More);
+        return Err(LexError::Incomplete);
     }
     Ok(rest.starts_with(EXEMPLAR))
 }
 
 /// Reads the exemplar that begins at `at` up to the end of its line.
-pub(crate) fn read_exemplar(text: &[u8], at: usize, labels: &mut LabelSpans) -> Result<ExemplarTail, Stop> {
+pub(crate) fn read_exemplar(
+    text: &[u8],
+    at: usize,
+    labels: &mut LabelSpans,
+) -> Result<ExemplarTail, LexError> {
     let end = exemplar_labels(text, at + EXEMPLAR.len(), labels)?;
-    let (value, mut end) = word(text, end, Reason::ExemplarValue)?;
+    let (value, mut end) = token(text, end, Reason::ExemplarValue)?;
     let value = parse_value(value).map_err(Reason::Number)?;
     let mut timestamp = None;
     if byte(text, end)? == b' ' {
@@ -74,13 +78,13 @@ pub(crate) fn read_exemplar(text: &[u8], at: usize, labels: &mut LabelSpans) -> 
 
 impl ExemplarTail {
     /// Builds the exemplar from the label spans in `text`. As in Prometheus, escapes are not resolved.
-    pub(crate) fn build(&self, text: &[u8], labels: &LabelSpans) -> Result<Exemplar, RefusedExemplar> {
+    pub(crate) fn build(&self, text: &[u8], labels: &LabelSpans) -> Result<Exemplar, RejectedExemplar> {
         let at =
             |span: &std::ops::Range<u32>| std::str::from_utf8(&text[span.start as usize..span.end as usize]);
         let pairs: Result<Vec<_>, _> =
             labels.iter().map(|(name, value)| Ok((at(name)?, at(value)?))).collect();
-        exemplar_of(
-            pairs.map_err(|_: std::str::Utf8Error| RefusedExemplar::NotUtf8)?,
+        build_exemplar(
+            pairs.map_err(|_: std::str::Utf8Error| RejectedExemplar::NotUtf8)?,
             self.value,
             self.timestamp,
         )
@@ -88,7 +92,7 @@ impl ExemplarTail {
 }
 
 /// Returns the token after the space at `at`, and its end.
-fn word(text: &[u8], at: usize, missing: Reason) -> Result<(&[u8], usize), Stop> {
+fn token(text: &[u8], at: usize, missing: Reason) -> Result<(&[u8], usize), LexError> {
     if byte(text, at)? != b' ' {
         return Err(missing.into());
     }
@@ -97,9 +101,9 @@ fn word(text: &[u8], at: usize, missing: Reason) -> Result<(&[u8], usize), Stop>
     if end == at + 1 { Err(missing.into()) } else { Ok((&text[at + 1..end], end)) }
 }
 
-fn seconds(text: &[u8], at: usize) -> Result<(Option<i64>, usize), Stop> {
-    let (word, end) = word(text, at, Reason::Seconds)?;
-    let seconds = parse_value(word).map_err(|_| Reason::Seconds)?;
+fn seconds(text: &[u8], at: usize) -> Result<(Option<i64>, usize), LexError> {
+    let (token, end) = token(text, at, Reason::Seconds)?;
+    let seconds = parse_value(token).map_err(|_| Reason::Seconds)?;
     Ok((Some(milliseconds(seconds).ok_or(Reason::Seconds)?), end))
 }
 
@@ -110,8 +114,8 @@ pub(crate) fn milliseconds(seconds: f64) -> Option<i64> {
     seconds.is_finite().then_some((seconds * 1000.0) as i64)
 }
 
-fn byte(text: &[u8], at: usize) -> Result<u8, Stop> {
-    text.get(at).copied().ok_or(Stop::More)
+fn byte(text: &[u8], at: usize) -> Result<u8, LexError> {
+    text.get(at).copied().ok_or(LexError::Incomplete)
 }
 
 #[cfg(test)]
@@ -174,7 +178,7 @@ mod tests {
     fn incomplete_line_needs_more_input() {
         let whole = b" 1.5 17 # {a=\"b\"} 3 4\n";
         for end in 0..whole.len() {
-            assert_eq!(read(&whole[..end], 0, &mut LabelSpans::new()), Err(Stop::More), "{end}");
+            assert_eq!(read(&whole[..end], 0, &mut LabelSpans::new()), Err(LexError::Incomplete), "{end}");
         }
     }
 
@@ -215,7 +219,11 @@ mod tests {
             (" 1 # {a} 1\n", Reason::Equal),
         ];
         for (text, reason) in cases {
-            assert_eq!(read(text.as_bytes(), 0, &mut LabelSpans::new()), Err(Stop::Bad(reason)), "{text:?}");
+            assert_eq!(
+                read(text.as_bytes(), 0, &mut LabelSpans::new()),
+                Err(LexError::Invalid(reason)),
+                "{text:?}"
+            );
         }
     }
 }

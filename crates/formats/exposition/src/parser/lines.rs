@@ -26,7 +26,7 @@ impl<'a> Line<'a> {
 
 /// The series at the start of a line: its row and the length of its text.
 #[derive(Clone, Copy)]
-pub(super) struct Known {
+pub(super) struct KnownSeries {
     pub(super) row: u32,
     pub(super) len: usize,
 }
@@ -39,13 +39,13 @@ impl Parser {
         visitor: &mut V,
     ) -> Result<usize, Error<V::Error>> {
         if self.is_open_metrics() {
-            self.lines_of::<V, true>(text, visitor)
+            self.parse_lines::<V, true>(text, visitor)
         } else {
-            self.lines_of::<V, false>(text, visitor)
+            self.parse_lines::<V, false>(text, visitor)
         }
     }
 
-    fn lines_of<V: Visitor, const OPEN_METRICS: bool>(
+    fn parse_lines<V: Visitor, const OPEN_METRICS: bool>(
         &mut self,
         text: &[u8],
         visitor: &mut V,
@@ -60,7 +60,7 @@ impl Parser {
                 self.line += 1;
                 used
             } else {
-                self.any_line(line, visitor)?.unwrap_or(0)
+                self.parse_line(line, visitor)?.unwrap_or(0)
             };
             if used == 0 {
                 break;
@@ -68,7 +68,7 @@ impl Parser {
             self.in_comments = comment;
             at += used;
         }
-        self.starts.keep(text);
+        self.start_timestamps.copy_pending(text);
         if self.ended {
             self.after_end(&text[at..])?;
             at = text.len();
@@ -78,22 +78,22 @@ impl Parser {
 
     /// Parses a run of complete `#` lines and returns the number of bytes consumed.
     fn comments<V: Visitor>(&mut self, text: &[u8], visitor: &mut V) -> Result<usize, Error<V::Error>> {
-        let known = visitor.expected_comments(text).filter(|known| self.may_skip(text, known.len));
-        if let Some(known) = known {
-            self.kind = known.kind.unwrap_or(self.kind);
-            self.line += known.lines;
+        let cached = visitor.expected_comments(text).filter(|cached| self.may_skip(text, cached.len));
+        if let Some(cached) = cached {
+            self.kind = cached.kind.unwrap_or(self.kind);
+            self.line += cached.lines;
             if self.skip_created {
-                self.starts.family(last_family_len(&text[..known.len]));
+                self.start_timestamps.family(last_family_len(&text[..cached.len]));
             }
-            return Ok(known.len);
+            return Ok(cached.len);
         }
         let first_line = self.line;
-        self.typed = false;
+        self.saw_type = false;
         let mut len = 0;
         while text.get(len) == Some(&b'#') && !self.ended {
             let rest = &text[len..];
             let used = if self.is_open_metrics() {
-                self.family(rest, visitor)?
+                self.parse_metadata_line(rest, visitor)?
             } else {
                 self.text_line(rest, visitor)?
             };
@@ -101,7 +101,7 @@ impl Parser {
             len += used;
         }
         if len < text.len() && !self.ended && !self.in_comments {
-            let kind = self.typed.then_some(self.kind);
+            let kind = self.saw_type.then_some(self.kind);
             visitor.learn_comments(&text[..len], Comments { len, lines: self.line - first_line, kind });
         }
         Ok(len)
@@ -130,34 +130,34 @@ impl Parser {
         let mut end = len + 1 + used;
         let mut timestamp = None;
         if OPEN_METRICS {
-            if let Some((stamp, used)) =
+            if let Some((millis, used)) =
                 rest.get(end + 1..).filter(|_| rest[end] == b' ').and_then(scan_seconds)
             {
-                timestamp = Some(stamp);
+                timestamp = Some(millis);
                 end += 1 + used;
             }
             if rest[end] != b'\n' || self.skip_created {
-                return self.expected_tail(line, Known { row, len }, value, timestamp, end, visitor);
+                return self.expected_tail(line, KnownSeries { row, len }, value, timestamp, end, visitor);
             }
         } else if rest.get(end) == Some(&b' ') {
-            let Some((stamp, used)) = scan_timestamp(&rest[end + 1..]) else { return Ok(None) };
-            timestamp = Some(stamp);
+            let Some((millis, used)) = scan_timestamp(&rest[end + 1..]) else { return Ok(None) };
+            timestamp = Some(millis);
             end += 1 + used;
         }
         if rest.get(end) != Some(&b'\n') || end > self.max_line {
             return Ok(None);
         }
-        visitor.sample(row, value, timestamp).map_err(Error::Refused)?;
+        visitor.sample(row, value, timestamp).map_err(Error::Rejected)?;
         Ok(Some(end + 1))
     }
 
-    fn any_line<V: Visitor>(
+    fn parse_line<V: Visitor>(
         &mut self,
         line: Line<'_>,
         visitor: &mut V,
     ) -> Result<Option<usize>, Error<V::Error>> {
         if self.is_open_metrics() {
-            self.any_sample(line, visitor)
+            self.parse_sample_line(line, visitor)
         } else {
             self.text_line(line.rest(), visitor)
         }

@@ -3,10 +3,10 @@
 use memchr::{memchr, memchr2, memrchr};
 
 use super::Parser;
-use super::lines::{Known, Line};
+use super::lines::{KnownSeries, Line};
 use crate::error::Error;
 use crate::open_metrics::comment::{self, Comment};
-use crate::open_metrics::starts::{counts, is_created};
+use crate::open_metrics::start_timestamps::{has_start_timestamp, is_created};
 use crate::open_metrics::tail::{self, Tail, begins_exemplar, read_exemplar};
 use crate::series::Series;
 use crate::visitor::Visitor;
@@ -14,26 +14,26 @@ use crate::visitor::Visitor;
 impl Parser {
     /// Parses a metadata line or `# EOF`. Returns the number of bytes consumed, or `None` if the line is
     /// incomplete.
-    pub(super) fn family<V: Visitor>(
+    pub(super) fn parse_metadata_line<V: Visitor>(
         &mut self,
         rest: &[u8],
         visitor: &mut V,
     ) -> Result<Option<usize>, Error<V::Error>> {
         let Some(newline) = self.newline(rest)? else { return Ok(None) };
-        let about = match comment::read(self.view(rest), newline, visitor.wants_metadata()) {
-            Ok(Comment::About(about)) => about,
+        let metadata = match comment::read(self.view(rest), newline, visitor.wants_metadata()) {
+            Ok(Comment::Metadata(metadata)) => metadata,
             Ok(Comment::Eof { end }) => {
                 self.ended = true;
                 return self.complete(rest, Ok(end));
             }
             Err(stop) => return self.complete(rest, Err(stop)),
         };
-        let used = self.complete_at(rest, newline, about.end)?;
-        self.kind = about.kind.unwrap_or(self.kind);
-        self.typed |= about.kind.is_some();
-        self.help_line = about.is_help.then_some(self.line);
-        self.starts.family(about.family_len);
-        if let Some(entry) = about.entry {
+        let used = self.complete_at(rest, newline, metadata.end)?;
+        self.kind = metadata.kind.unwrap_or(self.kind);
+        self.saw_type |= metadata.kind.is_some();
+        self.help_line = metadata.is_help.then_some(self.line);
+        self.start_timestamps.family(metadata.family_len);
+        if let Some(entry) = metadata.entry {
             visitor.metadata(entry);
         }
         Ok(used)
@@ -43,14 +43,14 @@ impl Parser {
     pub(super) fn expected_tail<V: Visitor>(
         &mut self,
         line: Line<'_>,
-        series: Known,
+        series: KnownSeries,
         value: f64,
         timestamp: Option<i64>,
         mut end: usize,
         visitor: &mut V,
     ) -> Result<Option<usize>, Error<V::Error>> {
         let rest = line.rest();
-        if self.skip_created && counts(self.kind) && is_created(&rest[..series.len]) {
+        if self.skip_created && has_start_timestamp(self.kind) && is_created(&rest[..series.len]) {
             return Ok(None);
         }
         let mut exemplar = None;
@@ -61,12 +61,12 @@ impl Parser {
         if rest[end] != b'\n' || end > self.max_line {
             return Ok(None);
         }
-        self.tell(line, series, &Tail { value, timestamp, exemplar, end }, visitor)?;
+        self.emit_sample(line, series, &Tail { value, timestamp, exemplar, end }, visitor)?;
         Ok(Some(end + 1))
     }
 
     /// Parses any sample line. Returns the number of bytes consumed, or `None` if the line is incomplete.
-    pub(super) fn any_sample<V: Visitor>(
+    pub(super) fn parse_sample_line<V: Visitor>(
         &mut self,
         line: Line<'_>,
         visitor: &mut V,
@@ -77,10 +77,10 @@ impl Parser {
         }
         let Some(newline) = self.newline(rest)? else { return Ok(None) };
         let view = self.view(rest);
-        let skips = self.skip_created && counts(self.kind);
+        let skips = self.skip_created && has_start_timestamp(self.kind);
         let guess = guess_end(&rest[..newline]);
         let (known_end, row) = if skips && guess.is_some_and(|end| is_created(&rest[..end])) {
-            (self.starts.known_end(line.text, view), None)
+            (self.start_timestamps.known_end(line.text, view), None)
         } else {
             let row = guess.and_then(|end| visitor.find(&rest[..end]));
             (guess.filter(|_| row.is_some()), row)
@@ -94,39 +94,42 @@ impl Parser {
         };
         let series = &view[..end];
         if skips && is_created(series) {
-            self.starts.created(line.text, series, self.kind, tail.value, |row, at| visitor.created(row, at));
+            self.start_timestamps
+                .created(line.text, series, self.kind, tail.value, |row, at| visitor.created(row, at));
             return self.complete_at(rest, newline, tail.end);
         }
         let row = match row.or_else(|| visitor.find(series)) {
             Some(row) => row,
-            None => visitor.learn(Series::new(series, &self.spans, self.kind)).map_err(Error::Refused)?,
+            None => visitor.learn(Series::new(series, &self.spans, self.kind)).map_err(Error::Rejected)?,
         };
-        self.tell(line, Known { row, len: end }, &tail, visitor)?;
+        self.emit_sample(line, KnownSeries { row, len: end }, &tail, visitor)?;
         self.complete_at(rest, newline, tail.end)
     }
 
     /// Emits a sample with its exemplar and start timestamp.
-    fn tell<V: Visitor>(
+    fn emit_sample<V: Visitor>(
         &mut self,
         line: Line<'_>,
-        series: Known,
+        series: KnownSeries,
         tail: &Tail,
         visitor: &mut V,
     ) -> Result<(), Error<V::Error>> {
-        let Known { row, len } = series;
-        visitor.sample(row, tail.value, tail.timestamp).map_err(Error::Refused)?;
+        let KnownSeries { row, len } = series;
+        visitor.sample(row, tail.value, tail.timestamp).map_err(Error::Rejected)?;
         if let Some(exemplar) = &tail.exemplar {
             match exemplar.build(line.rest(), &self.exemplar_labels) {
                 Ok(exemplar) => visitor.exemplar(row, exemplar),
-                Err(_) => self.refused_exemplars += 1,
+                Err(_) => self.rejected_exemplars += 1,
             }
         }
         if !self.skip_created {
             return Ok(());
         }
-        if !counts(self.kind) {
-            self.starts.skip();
-        } else if let Some(at) = self.starts.sample(row, line.text, line.at..line.at + len, self.kind) {
+        if !has_start_timestamp(self.kind) {
+            self.start_timestamps.skip();
+        } else if let Some(at) =
+            self.start_timestamps.sample(row, line.text, line.at..line.at + len, self.kind)
+        {
             visitor.created(row, at);
         }
         Ok(())
@@ -154,10 +157,10 @@ pub(super) fn last_family_len(mut run: &[u8]) -> usize {
     }
     let mut len = 0;
     while let Some(newline) = memchr(b'\n', run)
-        && let Ok(Comment::About(about)) = comment::read(run, newline, false)
+        && let Ok(Comment::Metadata(metadata)) = comment::read(run, newline, false)
     {
-        len = about.family_len;
-        run = &run[about.end + 1..];
+        len = metadata.family_len;
+        run = &run[metadata.end + 1..];
     }
     len
 }

@@ -6,24 +6,24 @@ mod record;
 use model::stale::NORMAL_NAN_BITS;
 use proptest::prelude::*;
 
-use self::record::Record;
+use self::record::RecordingVisitor;
 use super::*;
 
 /// The outcome of parsing a body: the samples, metadata entries, learned labels and final result.
 type Outcome = (Vec<(String, u64, Option<i64>)>, Vec<String>, Vec<String>, Result<(), Error<String>>);
 
-fn run<'a>(pieces: impl IntoIterator<Item = &'a [u8]>, max_line: usize) -> Outcome {
+fn run<'a>(chunks: impl IntoIterator<Item = &'a [u8]>, max_line: usize) -> Outcome {
     let mut parser = Parser::new(max_line);
-    let mut record = Record::default();
-    let fed = pieces.into_iter().try_for_each(|piece| parser.feed(piece, &mut record));
+    let mut record = RecordingVisitor::default();
+    let fed = chunks.into_iter().try_for_each(|fragment| parser.feed(fragment, &mut record));
     let result = fed.and_then(|()| parser.finish(&mut record));
-    (record.samples, record.entries, record.learnt, result)
+    (record.samples, record.entries, record.learned, result)
 }
 
 fn samples(body: &str) -> Vec<(String, f64, Option<i64>)> {
     let (samples, _, _, result) = run([body.as_bytes()], DEFAULT_MAX_LINE);
     result.unwrap_or_else(|error| panic!("{body:?}: {error}"));
-    samples.into_iter().map(|(text, bits, at)| (text, f64::from_bits(bits), at)).collect()
+    samples.into_iter().map(|(text, bits, timestamp)| (text, f64::from_bits(bits), timestamp)).collect()
 }
 
 fn reason(body: &[u8]) -> (Reason, u64) {
@@ -44,7 +44,7 @@ fn parses_body_line_by_line() {
         ("\tx", 3.0, None),
         ("last{}", f64::INFINITY, None),
     ];
-    assert_eq!(got, expected.map(|(text, value, at)| (text.to_owned(), value.to_bits(), at)));
+    assert_eq!(got, expected.map(|(text, value, timestamp)| (text.to_owned(), value.to_bits(), timestamp)));
     assert_eq!(
         entries,
         [r#"Help { family: "a", text: "Some help." }"#, r#"Type { family: "a", kind: Counter }"#]
@@ -68,8 +68,8 @@ fn samples_are_split_like_prometheus() {
         ("m 1e3\n", "m", 1000.0, None),
         ("m -Inf\n", "m", f64::NEG_INFINITY, None),
     ];
-    for (body, text, value, at) in cases {
-        assert_eq!(samples(body), [(text.to_owned(), value, at)], "{body:?}");
+    for (body, text, value, timestamp) in cases {
+        assert_eq!(samples(body), [(text.to_owned(), value, timestamp)], "{body:?}");
     }
     assert_eq!(run([&b"m nan\n"[..]], 100).0, [("m".to_owned(), NORMAL_NAN_BITS, None)]);
 }
@@ -117,7 +117,7 @@ fn nul_at_line_start_ends_body() {
     assert_eq!(samples("a 1\n\0 this is not looked at\n"), [("a".to_owned(), 1.0, None)]);
     assert_eq!(samples("a 1\n#\0\nnor this"), [("a".to_owned(), 1.0, None)]);
     let mut parser = Parser::default();
-    let mut record = Record::default();
+    let mut record = RecordingVisitor::default();
     parser.feed(b"a 1\n\0", &mut record).unwrap();
     parser.feed(b"\n!!!\n", &mut record).unwrap();
     parser.finish(&mut record).unwrap();
@@ -129,7 +129,7 @@ fn nul_at_line_start_ends_body() {
 #[test]
 fn labels_use_most_recent_type() {
     let body = "h{le=\"1\"} 1\n# TYPE h histogram\nh{le=\"2\"} 1\n# TYPE s summary\ns{quantile=\"1\"} 2\n# TYPE g gauge\ng{le=\"1\"} 1\n";
-    let (_, _, learnt, result) = run([body.as_bytes()], 100);
+    let (_, _, learned, result) = run([body.as_bytes()], 100);
     assert_eq!(result, Ok(()));
     let expected = [
         r#"__name__="h" le="1" "#,
@@ -137,7 +137,7 @@ fn labels_use_most_recent_type() {
         r#"__name__="s" quantile="1.0" "#,
         r#"__name__="g" le="1" "#,
     ];
-    assert_eq!(learnt, expected);
+    assert_eq!(learned, expected);
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn line_limit_applies_for_any_chunk_size() {
 fn multiline_quoted_string_parses_in_linear_time() {
     // Feeds a million newlines one at a time. Quadratic work would take minutes.
     let mut parser = Parser::new(2 << 20);
-    let mut record = Record::default();
+    let mut record = RecordingVisitor::default();
     parser.feed(b"m{a=\"", &mut record).unwrap();
     for _ in 0..1_000_000 {
         parser.feed(b"\n", &mut record).unwrap();
@@ -184,7 +184,7 @@ fn multiline_quoted_string_parses_in_linear_time() {
 #[test]
 fn visitor_error_aborts_parsing() {
     let (.., result) = run([&b"m{a=\"1\",a=\"2\"} 1\n"[..]], 100);
-    assert_eq!(result, Err(Error::Refused("duplicate label \"a\"".to_owned())));
+    assert_eq!(result, Err(Error::Rejected("duplicate label \"a\"".to_owned())));
 }
 
 const BODY: &str = "# HELP go_gc A summary.\n# TYPE go_gc summary\ngo_gc{quantile=\"0\"} 4.9351e-05\ngo_gc{quantile=\"0.25\",} 7.424100000000001e-05\n\
@@ -193,9 +193,9 @@ const BODY: &str = "# HELP go_gc A summary.\n# TYPE go_gc summary\ngo_gc{quantil
 
 #[test]
 fn caching_visitor_receives_same_samples() {
-    let (expected, _, learnt, result) = run([BODY.as_bytes()], DEFAULT_MAX_LINE);
+    let (expected, _, learned, result) = run([BODY.as_bytes()], DEFAULT_MAX_LINE);
     assert_eq!(result, Ok(()));
-    let mut record = Record { memory: true, ..Record::default() };
+    let mut record = RecordingVisitor { caching: true, ..RecordingVisitor::default() };
     let mut parser = Parser::default();
     for round in 0..3 {
         record.samples.clear();
@@ -204,7 +204,7 @@ fn caching_visitor_receives_same_samples() {
         parser.feed(BODY.as_bytes(), &mut record).unwrap();
         parser.finish(&mut record).unwrap();
         assert_eq!(record.samples, expected, "round {round}");
-        assert_eq!(record.learnt, learnt, "each series is learned once");
+        assert_eq!(record.learned, learned, "each series is learned once");
     }
     assert_eq!(record.skipped, 2 * 5, "cached comment runs are skipped; the quoted name spans two lines");
     parser.reset();
@@ -217,7 +217,7 @@ fn caching_visitor_receives_same_samples() {
 fn only_complete_comment_runs_are_cached() {
     let body = b"# HELP a b\n# TYPE a gauge\na 1\n# x\n# y\nb 2\n";
     for cut in 0..body.len() {
-        let mut record = Record { memory: true, ..Record::default() };
+        let mut record = RecordingVisitor { caching: true, ..RecordingVisitor::default() };
         let mut parser = Parser::default();
         parser.feed(&body[..cut], &mut record).unwrap();
         parser.feed(&body[cut..], &mut record).unwrap();
@@ -231,7 +231,7 @@ fn only_complete_comment_runs_are_cached() {
 
 #[test]
 fn skipped_comments_still_set_type() {
-    let mut record = Record { memory: true, ..Record::default() };
+    let mut record = RecordingVisitor { caching: true, ..RecordingVisitor::default() };
     let mut parser = Parser::default();
     parser.feed(b"# TYPE h histogram\nh{le=\"1\"} 1\n# TYPE g gauge\n# x\ng 1\n", &mut record).unwrap();
     parser.reset();
@@ -239,12 +239,12 @@ fn skipped_comments_still_set_type() {
         .feed(b"# TYPE h histogram\nh{le=\"2\"} 1\n# TYPE g gauge\n# x\ng{le=\"3\"} 1\n", &mut record)
         .unwrap();
     assert_eq!(record.skipped, 3);
-    assert_eq!(record.learnt[2..], [r#"__name__="h" le="2.0" "#, r#"__name__="g" le="3" "#]);
+    assert_eq!(record.learned[2..], [r#"__name__="h" le="2.0" "#, r#"__name__="g" le="3" "#]);
 }
 
 #[test]
 fn cached_series_with_invalid_value_is_an_error() {
-    let mut record = Record { memory: true, ..Record::default() };
+    let mut record = RecordingVisitor { caching: true, ..RecordingVisitor::default() };
     let mut parser = Parser::default();
     parser.feed(b"a 1\nb{c=\"d\"} 2\n", &mut record).unwrap();
     for body in ["a x\n", "a 1\nb{c=\"d\"} 1e999\n", "a 1\nb{c=\"d\"}\n", "a 1 5 5\n", "a1\n"] {
@@ -257,11 +257,11 @@ fn cached_series_with_invalid_value_is_an_error() {
     parser.reset();
     record.next = 0;
     parser.feed(b"ab 1\n", &mut record).unwrap();
-    assert_eq!(record.learnt.last().unwrap(), "__name__=\"ab\" ");
+    assert_eq!(record.learned.last().unwrap(), "__name__=\"ab\" ");
 }
 
 /// Generates valid and invalid body fragments to combine in any order.
-fn piece() -> impl Strategy<Value = String> {
+fn fragment() -> impl Strategy<Value = String> {
     prop_oneof![
         8 => prop::sample::select(BODY.split_inclusive('\n').map(str::to_owned).collect::<Vec<_>>()),
         4 => "[a-c]\\{d=\"[a-z\\\\\n]{0,4}\"\\} [0-9.e+-]{1,5}( [0-9]{1,3})?\n",
@@ -274,8 +274,8 @@ fn piece() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn chunking_does_not_change_result(pieces in prop::collection::vec(piece(), 0..12), cuts in prop::collection::vec(0_usize..600, 0..40)) {
-        let body = pieces.concat().into_bytes();
+    fn chunking_does_not_change_result(chunks in prop::collection::vec(fragment(), 0..12), cuts in prop::collection::vec(0_usize..600, 0..40)) {
+        let body = chunks.concat().into_bytes();
         let whole = run([&body[..]], 120);
         let mut cuts: Vec<usize> = cuts.into_iter().map(|cut| cut.min(body.len())).chain([0, body.len()]).collect();
         cuts.sort_unstable();

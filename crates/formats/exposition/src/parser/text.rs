@@ -6,7 +6,7 @@ use super::Parser;
 use crate::comment::{self, Comment};
 use crate::error::{Error, Reason};
 use crate::number::{parse_timestamp, parse_value};
-use crate::series::{Series, Stop, is_space, skip_spaces, skip_while};
+use crate::series::{LexError, Series, is_space, skip_spaces, skip_while};
 use crate::visitor::Visitor;
 
 impl Parser {
@@ -44,13 +44,13 @@ impl Parser {
         hash: usize,
         newline: usize,
         visitor: &mut V,
-    ) -> Result<usize, Stop> {
+    ) -> Result<usize, LexError> {
         let view = self.view(rest);
         match comment::read(view, hash, newline, visitor.wants_metadata())? {
             Comment::Plain(end) => Ok(end),
-            Comment::About { kind, entry, end } => {
+            Comment::Metadata { kind, entry, end } => {
                 self.kind = kind.unwrap_or(self.kind);
-                self.typed |= kind.is_some();
+                self.saw_type |= kind.is_some();
                 if let Some(entry) = entry {
                     visitor.metadata(entry);
                 }
@@ -75,11 +75,11 @@ impl Parser {
         let Some(row) = visitor.find(&rest[..end]) else { return Ok(None) };
         match suffix(rest, end) {
             Ok(suffix) => {
-                visitor.sample(row, suffix.value, suffix.timestamp).map_err(Error::Refused)?;
+                visitor.sample(row, suffix.value, suffix.timestamp).map_err(Error::Rejected)?;
                 Ok(Some(suffix.end))
             }
-            Err(Stop::Bad(reason)) => Err(self.error(rest, reason)),
-            Err(Stop::More) => Ok(None),
+            Err(LexError::Invalid(reason)) => Err(self.error(rest, reason)),
+            Err(LexError::Incomplete) => Ok(None),
         }
     }
 
@@ -94,7 +94,7 @@ impl Parser {
         let parts = self
             .spans
             .lex(view)
-            .and_then(|end| Ok((end, suffix(view, end).map_err(|stop| blame_name(view, end, stop))?)));
+            .and_then(|end| Ok((end, suffix(view, end).map_err(|stop| refine_name_error(view, end, stop))?)));
         let (end, suffix) = match parts {
             Ok(parts) if parts.1.end <= self.max_line => parts,
             Ok(parts) => return self.complete(rest, Ok(parts.1.end)),
@@ -103,10 +103,10 @@ impl Parser {
         let row = match visitor.find(&view[..end]) {
             Some(row) => row,
             None => {
-                visitor.learn(Series::new(&view[..end], &self.spans, self.kind)).map_err(Error::Refused)?
+                visitor.learn(Series::new(&view[..end], &self.spans, self.kind)).map_err(Error::Rejected)?
             }
         };
-        visitor.sample(row, suffix.value, suffix.timestamp).map_err(Error::Refused)?;
+        visitor.sample(row, suffix.value, suffix.timestamp).map_err(Error::Rejected)?;
         self.complete(rest, Ok(suffix.end))
     }
 }
@@ -118,11 +118,11 @@ struct Suffix {
     end: usize,
 }
 
-fn suffix(text: &[u8], at: usize) -> Result<Suffix, Stop> {
+fn suffix(text: &[u8], at: usize) -> Result<Suffix, LexError> {
     let start = skip_spaces(text, at);
     let end = skip_while(text, start, |byte| !matches!(byte, b' ' | b'\t' | b'\n' | b'{' | 0));
     if end == text.len() {
-        return Err(Stop::More);
+        return Err(LexError::Incomplete);
     }
     if start == end {
         return Err(Reason::Value.into());
@@ -133,12 +133,12 @@ fn suffix(text: &[u8], at: usize) -> Result<Suffix, Stop> {
         Some(b'\n') => return Ok(Suffix { value, timestamp: None, end: start }),
         Some(b'0'..=b'9') => {}
         Some(_) => return Err(Reason::Timestamp.into()),
-        None => return Err(Stop::More),
+        None => return Err(LexError::Incomplete),
     }
     let end = skip_while(text, start, |byte| byte.is_ascii_digit());
     let timestamp = parse_timestamp(&text[start..end]);
     match text.get(skip_spaces(text, end)) {
-        None => Err(Stop::More),
+        None => Err(LexError::Incomplete),
         Some(_) if timestamp.is_none() => Err(Reason::TimestampRange.into()),
         Some(b'\n') => Ok(Suffix { value, timestamp, end: skip_spaces(text, end) }),
         Some(_) => Err(Reason::End.into()),
@@ -147,11 +147,11 @@ fn suffix(text: &[u8], at: usize) -> Result<Suffix, Stop> {
 
 /// Improves the error for input such as `http.server 1`. The name ends at the dot and the rest is not a
 /// number, but the real cause is the name.
-fn blame_name(text: &[u8], end: usize, stop: Stop) -> Stop {
+fn refine_name_error(text: &[u8], end: usize, stop: LexError) -> LexError {
     let has_braces = text[..end].ends_with(b"}");
-    let goes_on = text.get(end).is_some_and(|byte| byte.is_ascii_punctuation() || !byte.is_ascii());
+    let name_continues = text.get(end).is_some_and(|byte| byte.is_ascii_punctuation() || !byte.is_ascii());
     match stop {
-        Stop::Bad(Reason::Number(_)) if goes_on && !has_braces => Reason::NameCharacter.into(),
+        LexError::Invalid(Reason::Number(_)) if name_continues && !has_braces => Reason::NameCharacter.into(),
         _ => stop,
     }
 }

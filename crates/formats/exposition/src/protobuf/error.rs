@@ -3,11 +3,11 @@
 use crate::nhcb::ConvertError;
 
 /// The maximum number of characters of a family name in an error.
-const MAX_SHOWN: usize = 64;
+const MAX_FAMILY_CHARS: usize = 64;
 
 /// An invalid message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("message {message}{}: {reason}", of_family(family))]
+#[error("message {message}{}: {reason}", family_suffix(family))]
 pub struct ProtobufError {
     /// The 1-based number of the message in the body.
     pub message: u64,
@@ -19,11 +19,15 @@ pub struct ProtobufError {
 
 impl ProtobufError {
     pub(super) fn new(message: u64, family: &[u8], reason: ProtobufReason) -> Self {
-        Self { message, family: String::from_utf8_lossy(family).chars().take(MAX_SHOWN).collect(), reason }
+        Self {
+            message,
+            family: String::from_utf8_lossy(family).chars().take(MAX_FAMILY_CHARS).collect(),
+            reason,
+        }
     }
 }
 
-fn of_family(family: &str) -> String {
+fn family_suffix(family: &str) -> String {
     if family.is_empty() { String::new() } else { format!(" (family {family:?})") }
 }
 

@@ -3,9 +3,9 @@
 use model::{Counts, Histogram, ResetHint, Span};
 
 use super::error::{Malformed, ProtobufReason};
-use super::metric::{Exemplar, Time, field, merge_time};
+use super::metric::{Exemplar, Timestamp, field, merge_time};
 use super::wire::{BYTES, Cursor, FIXED64, Tag, VARINT, find, zigzag};
-use crate::number::normal;
+use crate::number::normalize_nan;
 
 /// The maximum number of buckets or spans per sign, which is checked before allocating. The highest schema
 /// has 256 buckets per power of two and an `f64` spans 2098 powers of two, so a histogram can use only about
@@ -14,7 +14,7 @@ pub(super) const MAX_BUCKETS: usize = 1 << 20;
 
 /// The maximum number of classic buckets to cache. Larger histograms are decoded twice; typical ones have
 /// tens of buckets.
-const MAX_LISTED: usize = 1 << 10;
+const MAX_CACHED_BUCKETS: usize = 1 << 10;
 
 /// The scalar fields and bucket counts of a histogram message.
 #[derive(Debug, Default)]
@@ -26,19 +26,19 @@ pub(super) struct HistogramFields {
     zero_threshold: f64,
     zero_count: u64,
     zero_count_float: f64,
-    pub(super) created: Option<Time>,
+    pub(super) created: Option<Timestamp>,
     pub(super) has_exemplars: bool,
     /// The bounds and counts of the first classic buckets.
     pub(super) buckets: Vec<(f64, f64)>,
     /// Whether there are more buckets than `buckets` holds, or any bucket has an exemplar.
-    pub(super) is_intricate: bool,
-    positive: Side,
-    negative: Side,
+    pub(super) needs_second_pass: bool,
+    positive: BucketStats,
+    negative: BucketStats,
 }
 
 /// The number of spans and buckets of one sign.
 #[derive(Debug, Default)]
-struct Side {
+struct BucketStats {
     spans: usize,
     /// The number of buckets that the spans cover.
     needed: u64,
@@ -55,7 +55,7 @@ pub(super) enum Sign {
 
 /// A decoded field of a histogram message.
 #[derive(Debug)]
-pub(super) enum Item<'a> {
+pub(super) enum HistogramField<'a> {
     Count(u64),
     CountFloat(f64),
     Sum(f64),
@@ -76,7 +76,7 @@ pub(super) enum Item<'a> {
 /// Every pass must use this iterator. As in the decoder of Prometheus, the last value of a packed field may
 /// extend past the field's end, which affects how the following bytes are decoded.
 #[derive(Debug)]
-pub(super) struct Items<'a> {
+pub(super) struct FieldReader<'a> {
     metric: Cursor<'a>,
     histogram: Cursor<'a>,
     /// The number of the packed field being read, which ends at `packed_end`.
@@ -84,26 +84,26 @@ pub(super) struct Items<'a> {
     packed_end: usize,
 }
 
-impl<'a> Items<'a> {
-    pub(super) fn of_metric(metric: &'a [u8]) -> Self {
+impl<'a> FieldReader<'a> {
+    pub(super) fn from_metric(metric: &'a [u8]) -> Self {
         Self { metric: Cursor::new(metric), histogram: Cursor::new(&[]), packed: 0, packed_end: 0 }
     }
 
-    fn of_message(histogram: &'a [u8]) -> Self {
-        Self { histogram: Cursor::new(histogram), ..Self::of_metric(&[]) }
+    fn from_message(histogram: &'a [u8]) -> Self {
+        Self { histogram: Cursor::new(histogram), ..Self::from_metric(&[]) }
     }
 
     #[inline(always)]
-    pub(super) fn next(&mut self) -> Result<Option<Item<'a>>, Malformed> {
-        if self.histogram.at() < self.packed_end {
+    pub(super) fn next(&mut self) -> Result<Option<HistogramField<'a>>, Malformed> {
+        if self.histogram.position() < self.packed_end {
             return self.number(self.packed).map(Some);
         }
         self.next_field()
     }
 
-    fn next_field(&mut self) -> Result<Option<Item<'a>>, Malformed> {
+    fn next_field(&mut self) -> Result<Option<HistogramField<'a>>, Malformed> {
         loop {
-            if self.histogram.at() < self.packed_end {
+            if self.histogram.position() < self.packed_end {
                 return self.number(self.packed).map(Some);
             }
             if let Some(tag) = self.histogram.tag()? {
@@ -120,33 +120,33 @@ impl<'a> Items<'a> {
     /// The fast path: returns the next field if it is a bucket.
     #[inline(always)]
     fn bucket(&mut self) -> Option<&'a [u8]> {
-        let within = self.histogram.at() < self.packed_end;
-        if within { None } else { self.histogram.piece((field::BUCKET << 3) as u8 | BYTES) }
+        let in_packed_field = self.histogram.position() < self.packed_end;
+        if in_packed_field { None } else { self.histogram.try_bytes((field::BUCKET << 3) as u8 | BYTES) }
     }
 
-    fn item(&mut self, tag: Tag) -> Result<Option<Item<'a>>, Malformed> {
+    fn item(&mut self, tag: Tag) -> Result<Option<HistogramField<'a>>, Malformed> {
         let cursor = &mut self.histogram;
         Ok(Some(match tag.field {
-            1 => Item::Count(cursor.number(tag)?),
-            2 => Item::Sum(cursor.double(tag)?),
-            field::BUCKET => Item::Bucket(cursor.bytes(tag)?),
-            4 => Item::CountFloat(cursor.double(tag)?),
-            5 => Item::Schema(zigzag32(cursor.number(tag)?)),
-            6 => Item::ZeroThreshold(cursor.double(tag)?),
-            7 => Item::ZeroCount(cursor.number(tag)?),
-            8 => Item::ZeroCountFloat(cursor.double(tag)?),
-            9 => Item::Span(Sign::Negative, cursor.bytes(tag)?),
-            12 => Item::Span(Sign::Positive, cursor.bytes(tag)?),
+            1 => HistogramField::Count(cursor.number(tag)?),
+            2 => HistogramField::Sum(cursor.double(tag)?),
+            field::BUCKET => HistogramField::Bucket(cursor.bytes(tag)?),
+            4 => HistogramField::CountFloat(cursor.double(tag)?),
+            5 => HistogramField::Schema(zigzag32(cursor.number(tag)?)),
+            6 => HistogramField::ZeroThreshold(cursor.double(tag)?),
+            7 => HistogramField::ZeroCount(cursor.number(tag)?),
+            8 => HistogramField::ZeroCountFloat(cursor.double(tag)?),
+            9 => HistogramField::Span(Sign::Negative, cursor.bytes(tag)?),
+            12 => HistogramField::Span(Sign::Positive, cursor.bytes(tag)?),
             10 | 13 if tag.wire == VARINT => self.number(tag.field)?,
             11 | 14 if tag.wire == FIXED64 => self.number(tag.field)?,
             10 | 11 | 13 | 14 if tag.wire == BYTES => {
                 let length = cursor.length()?;
-                (self.packed, self.packed_end) = (tag.field, cursor.at() + length);
+                (self.packed, self.packed_end) = (tag.field, cursor.position() + length);
                 return Ok(None);
             }
             10 | 11 | 13 | 14 => return Err(Malformed::WireType { field: tag.field }),
-            15 => Item::Created(cursor.bytes(tag)?),
-            16 => Item::Exemplar(cursor.bytes(tag)?),
+            15 => HistogramField::Created(cursor.bytes(tag)?),
+            16 => HistogramField::Exemplar(cursor.bytes(tag)?),
             _ => {
                 cursor.skip(tag)?;
                 return Ok(None);
@@ -156,37 +156,37 @@ impl<'a> Items<'a> {
 
     /// Reads one value of the repeated field `field`.
     #[inline(always)]
-    fn number(&mut self, field: u32) -> Result<Item<'a>, Malformed> {
+    fn number(&mut self, field: u32) -> Result<HistogramField<'a>, Malformed> {
         let sign = if field > 12 { Sign::Positive } else { Sign::Negative };
         Ok(match field {
-            10 | 13 => Item::Delta(sign, zigzag(self.histogram.varint()?)),
-            _ => Item::BucketCount(sign, f64::from_bits(self.histogram.fixed64()?)),
+            10 | 13 => HistogramField::Delta(sign, zigzag(self.histogram.varint()?)),
+            _ => HistogramField::BucketCount(sign, f64::from_bits(self.histogram.fixed64()?)),
         })
     }
 }
 
 impl HistogramFields {
     pub(super) fn merge(&mut self, message: &[u8]) -> Result<(), Malformed> {
-        let mut items = Items::of_message(message);
+        let mut items = FieldReader::from_message(message);
         loop {
             while let Some(bucket) = items.bucket() {
                 self.add(bucket)?;
             }
             let Some(item) = items.next()? else { return Ok(()) };
             match item {
-                Item::Count(count) => self.count = count,
-                Item::CountFloat(count) => self.count_float = count,
-                Item::Sum(sum) => self.sum = sum,
-                Item::Bucket(bucket) => self.add(bucket)?,
-                Item::Schema(schema) => self.schema = schema,
-                Item::ZeroThreshold(threshold) => self.zero_threshold = threshold,
-                Item::ZeroCount(count) => self.zero_count = count,
-                Item::ZeroCountFloat(count) => self.zero_count_float = count,
-                Item::Span(sign, span) => self.side(sign).add(span)?,
-                Item::Delta(sign, _) => self.side(sign).deltas += 1,
-                Item::BucketCount(sign, _) => self.side(sign).counts += 1,
-                Item::Created(time) => merge_time(&mut self.created, time)?,
-                Item::Exemplar(exemplar) => {
+                HistogramField::Count(count) => self.count = count,
+                HistogramField::CountFloat(count) => self.count_float = count,
+                HistogramField::Sum(sum) => self.sum = sum,
+                HistogramField::Bucket(bucket) => self.add(bucket)?,
+                HistogramField::Schema(schema) => self.schema = schema,
+                HistogramField::ZeroThreshold(threshold) => self.zero_threshold = threshold,
+                HistogramField::ZeroCount(count) => self.zero_count = count,
+                HistogramField::ZeroCountFloat(count) => self.zero_count_float = count,
+                HistogramField::Span(sign, span) => self.side(sign).add(span)?,
+                HistogramField::Delta(sign, _) => self.side(sign).deltas += 1,
+                HistogramField::BucketCount(sign, _) => self.side(sign).counts += 1,
+                HistogramField::Created(time) => merge_time(&mut self.created, time)?,
+                HistogramField::Exemplar(exemplar) => {
                     Exemplar::default().merge(exemplar, |_| ())?;
                     self.has_exemplars = true;
                 }
@@ -203,16 +203,16 @@ impl HistogramFields {
 
     fn add(&mut self, bucket: &[u8]) -> Result<(), Malformed> {
         let bucket = Bucket::read(bucket)?;
-        if bucket.has_exemplar || self.buckets.len() == MAX_LISTED {
-            self.is_intricate = true;
+        if bucket.has_exemplar || self.buckets.len() == MAX_CACHED_BUCKETS {
+            self.needs_second_pass = true;
         }
-        if self.buckets.len() < MAX_LISTED {
+        if self.buckets.len() < MAX_CACHED_BUCKETS {
             self.buckets.push((bucket.upper_bound, bucket.count()));
         }
         Ok(())
     }
 
-    fn side(&mut self, sign: Sign) -> &mut Side {
+    fn side(&mut self, sign: Sign) -> &mut BucketStats {
         match sign {
             Sign::Positive => &mut self.positive,
             Sign::Negative => &mut self.negative,
@@ -240,13 +240,18 @@ impl HistogramFields {
     pub(super) fn native(&self, metric: &[u8], reset_hint: ResetHint) -> Result<Histogram, ProtobufReason> {
         self.positive.check("positive", self.is_float())?;
         self.negative.check("negative", self.is_float())?;
-        let mut sides = [&self.positive, &self.negative].map(|side| Parts::new(side, self.is_float()));
-        let mut items = Items::of_metric(metric);
+        let mut sides =
+            [&self.positive, &self.negative].map(|side| BucketBuffers::new(side, self.is_float()));
+        let mut items = FieldReader::from_metric(metric);
         while let Some(item) = items.next()? {
             match item {
-                Item::Span(sign, span) => sides[sign as usize].spans.push(read_span(span)?),
-                Item::Delta(sign, delta) if !self.is_float() => sides[sign as usize].deltas.push(delta),
-                Item::BucketCount(sign, count) if self.is_float() => sides[sign as usize].counts.push(count),
+                HistogramField::Span(sign, span) => sides[sign as usize].spans.push(read_span(span)?),
+                HistogramField::Delta(sign, delta) if !self.is_float() => {
+                    sides[sign as usize].deltas.push(delta)
+                }
+                HistogramField::BucketCount(sign, count) if self.is_float() => {
+                    sides[sign as usize].counts.push(count)
+                }
                 _ => {}
             }
         }
@@ -263,7 +268,7 @@ impl HistogramFields {
         let mut histogram = Histogram {
             schema: self.schema,
             zero_threshold: self.zero_threshold,
-            sum: normal(self.sum),
+            sum: normalize_nan(self.sum),
             counts,
             positive_spans: positive.spans.into_boxed_slice(),
             negative_spans: negative.spans.into_boxed_slice(),
@@ -276,15 +281,15 @@ impl HistogramFields {
 }
 
 /// The buckets of one sign while a native histogram is built.
-struct Parts {
+struct BucketBuffers {
     spans: Vec<Span>,
     deltas: Vec<i64>,
     counts: Vec<f64>,
 }
 
-impl Parts {
+impl BucketBuffers {
     /// Allocates the exact capacity. The counts in `side` have been validated.
-    fn new(side: &Side, float: bool) -> Self {
+    fn new(side: &BucketStats, float: bool) -> Self {
         let (deltas, counts) = if float { (0, side.counts) } else { (side.deltas, 0) };
         Self {
             spans: Vec::with_capacity(side.spans),
@@ -294,7 +299,7 @@ impl Parts {
     }
 }
 
-impl Side {
+impl BucketStats {
     fn add(&mut self, span: &[u8]) -> Result<(), Malformed> {
         self.spans += 1;
         self.needed += u64::from(read_span(span)?.length);
@@ -329,15 +334,15 @@ pub(super) struct Bucket {
 impl Bucket {
     #[inline(always)]
     pub(super) fn read(message: &[u8]) -> Result<Self, Malformed> {
-        match Self::plain(message) {
+        match Self::read_fast(message) {
             Some(bucket) => Ok(bucket),
-            None => Self::any(message),
+            None => Self::read_general(message),
         }
     }
 
     /// The fast path for the typical encoding: a short count followed by a bound.
     #[inline(always)]
-    fn plain(message: &[u8]) -> Option<Self> {
+    fn read_fast(message: &[u8]) -> Option<Self> {
         let (rest, bound) = message.split_last_chunk::<8>()?;
         let [COUNT, count @ .., BOUND] = rest else { return None };
         let (last, others) = count.split_last()?;
@@ -348,7 +353,7 @@ impl Bucket {
         Some(Self { cumulative, upper_bound: f64::from_le_bytes(*bound), ..Self::default() })
     }
 
-    fn any(message: &[u8]) -> Result<Self, Malformed> {
+    fn read_general(message: &[u8]) -> Result<Self, Malformed> {
         let mut bucket = Self::default();
         let mut cursor = Cursor::new(message);
         while let Some(tag) = cursor.tag()? {

@@ -40,7 +40,7 @@ impl<'a> Family<'a> {
     pub(super) fn read(&mut self, message: &'a [u8]) -> Result<(), Malformed> {
         let mut cursor = Cursor::new(message);
         loop {
-            let start = cursor.at();
+            let start = cursor.position();
             let Some(tag) = cursor.tag()? else { return Ok(()) };
             match tag.field {
                 1 => self.name = cursor.bytes(tag)?,
@@ -49,7 +49,7 @@ impl<'a> Family<'a> {
                 Self::METRIC => {
                     cursor.bytes(tag)?;
                     self.metrics.get_or_insert(&message[start..]);
-                    while cursor.piece((Self::METRIC << 3) as u8 | BYTES).is_some() {}
+                    while cursor.try_bytes((Self::METRIC << 3) as u8 | BYTES).is_some() {}
                 }
                 5 => self.unit = cursor.bytes(tag)?,
                 _ => cursor.skip(tag)?,
@@ -60,12 +60,12 @@ impl<'a> Family<'a> {
 
 /// A protobuf `Timestamp`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Time {
+pub(super) struct Timestamp {
     seconds: i64,
     nanos: i32,
 }
 
-impl Time {
+impl Timestamp {
     fn merge(into: &mut Option<Self>, message: &[u8]) -> Result<(), Malformed> {
         let time = into.get_or_insert_default();
         let mut cursor = Cursor::new(message);
@@ -88,7 +88,7 @@ impl Time {
 /// One metric. Only the field for the family's type is used, but all fields are validated.
 #[derive(Debug, Default)]
 pub(super) struct Metric {
-    pub(super) labels: Labels,
+    pub(super) labels: LabelRange,
     pub(super) timestamp: i64,
     pub(super) gauge: f64,
     pub(super) untyped: f64,
@@ -96,12 +96,12 @@ pub(super) struct Metric {
     pub(super) summary: Summary,
     pub(super) histogram: HistogramFields,
     /// Whether a summary or a histogram was decoded. Resetting those is relatively expensive.
-    is_large: bool,
+    needs_full_reset: bool,
 }
 
 /// The byte range of a metric's labels in its message, including their tags.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Labels {
+pub(super) struct LabelRange {
     pub(super) start: usize,
     pub(super) end: usize,
     /// Whether other fields occur between the labels.
@@ -112,23 +112,23 @@ pub(super) struct Labels {
 pub(super) struct Counter {
     pub(super) value: f64,
     pub(super) has_exemplar: bool,
-    pub(super) created: Option<Time>,
+    pub(super) created: Option<Timestamp>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Summary {
     pub(super) count: u64,
     pub(super) sum: f64,
-    pub(super) created: Option<Time>,
+    pub(super) created: Option<Timestamp>,
 }
 
 /// The fast path for the typical encoding: labels, then a message in `field` that contains only a double.
 /// Returns the encoded labels and the value.
 #[inline]
-pub(super) fn plain(message: &[u8], field: u32) -> Option<(&[u8], f64)> {
+pub(super) fn read_simple(message: &[u8], field: u32) -> Option<(&[u8], f64)> {
     let mut cursor = Cursor::new(message);
-    while cursor.piece((field::LABEL << 3) as u8 | BYTES).is_some() {}
-    let (labels, value) = message.split_at_checked(cursor.at())?;
+    while cursor.try_bytes((field::LABEL << 3) as u8 | BYTES).is_some() {}
+    let (labels, value) = message.split_at_checked(cursor.position())?;
     match value {
         [tag, 9, DOUBLE, bits @ ..] if *tag == (field << 3) as u8 | BYTES => {
             Some((labels, f64::from_le_bytes(bits.try_into().ok()?)))
@@ -143,27 +143,27 @@ impl Metric {
         self.clear();
         let mut cursor = Cursor::new(message);
         loop {
-            let start = cursor.at();
-            if cursor.piece((field::LABEL << 3) as u8 | BYTES).is_some() {
-                self.labels.add(start, cursor.at());
+            let start = cursor.position();
+            if cursor.try_bytes((field::LABEL << 3) as u8 | BYTES).is_some() {
+                self.labels.add(start, cursor.position());
                 continue;
             }
             let Some(tag) = cursor.tag()? else { return Ok(()) };
             match tag.field {
                 field::LABEL => {
                     cursor.bytes(tag)?;
-                    self.labels.add(start, cursor.at());
+                    self.labels.add(start, cursor.position());
                 }
                 field::GAUGE => read_value(&mut self.gauge, cursor.bytes(tag)?)?,
                 field::COUNTER => self.counter.merge(cursor.bytes(tag)?)?,
                 field::SUMMARY => {
-                    self.is_large = true;
+                    self.needs_full_reset = true;
                     self.summary.merge(cursor.bytes(tag)?)?;
                 }
                 field::UNTYPED => read_value(&mut self.untyped, cursor.bytes(tag)?)?,
                 6 => self.timestamp = cursor.number(tag)? as i64,
                 field::HISTOGRAM => {
-                    self.is_large = true;
+                    self.needs_full_reset = true;
                     self.histogram.merge(cursor.bytes(tag)?)?;
                 }
                 _ => cursor.skip(tag)?,
@@ -172,17 +172,17 @@ impl Metric {
     }
 
     fn clear(&mut self) {
-        (self.labels, self.timestamp, self.gauge, self.untyped) = (Labels::default(), 0, 0.0, 0.0);
+        (self.labels, self.timestamp, self.gauge, self.untyped) = (LabelRange::default(), 0, 0.0, 0.0);
         self.counter = Counter::default();
-        if self.is_large {
+        if self.needs_full_reset {
             self.summary = Summary::default();
             self.histogram.clear();
-            self.is_large = false;
+            self.needs_full_reset = false;
         }
     }
 }
 
-impl Labels {
+impl LabelRange {
     fn add(&mut self, start: usize, end: usize) {
         if self.end == 0 {
             self.start = start;
@@ -247,8 +247,8 @@ impl Summary {
     }
 }
 
-pub(super) fn merge_time(into: &mut Option<Time>, message: &[u8]) -> Result<(), Malformed> {
-    Time::merge(into, message)
+pub(super) fn merge_time(into: &mut Option<Timestamp>, message: &[u8]) -> Result<(), Malformed> {
+    Timestamp::merge(into, message)
 }
 
 #[derive(Debug, Default)]
@@ -295,7 +295,7 @@ impl<'a> LabelPair<'a> {
     }
 
     /// Decodes and validates a metric's label.
-    pub(super) fn checked(message: &'a [u8]) -> Result<(&'a str, &'a str), ProtobufReason> {
+    pub(super) fn read_validated(message: &'a [u8]) -> Result<(&'a str, &'a str), ProtobufReason> {
         let mut pair = ("", "");
         let mut cursor = Cursor::new(message);
         while let Some(tag) = cursor.tag()? {
@@ -321,7 +321,7 @@ pub(super) fn text(bytes: &[u8]) -> Option<&str> {
 #[derive(Debug, Default)]
 pub(super) struct Exemplar {
     value: f64,
-    pub(super) time: Option<Time>,
+    pub(super) time: Option<Timestamp>,
 }
 
 impl Exemplar {
@@ -342,14 +342,14 @@ impl Exemplar {
         Ok(())
     }
 
-    /// Decodes the exemplar in `pieces`. Returns `None` if there is none or a label is not valid UTF-8,
+    /// Decodes the exemplar in `parts`. Returns `None` if there is none or a label is not valid UTF-8,
     /// because a bad exemplar should not fail the scrape.
-    pub(super) fn read(pieces: &mut Pieces<'_>) -> Result<Option<model::Exemplar>, Malformed> {
+    pub(super) fn read(parts: &mut ExemplarParts<'_>) -> Result<Option<model::Exemplar>, Malformed> {
         let mut exemplar = Self::default();
         let mut labels = Vec::new();
         let mut seen = false;
-        while let Some(piece) = pieces.next()? {
-            exemplar.merge(piece, |pair| labels.push(pair))?;
+        while let Some(part) = parts.next()? {
+            exemplar.merge(part, |pair| labels.push(pair))?;
             seen = true;
         }
         let texts = |pair: &LabelPair<'_>| {
@@ -359,14 +359,14 @@ impl Exemplar {
         Ok(labels.filter(|_| seen).map(|labels| model::Exemplar {
             labels: labels.into_iter().collect(),
             value: exemplar.value,
-            timestamp: exemplar.time.map(Time::millis),
+            timestamp: exemplar.time.map(Timestamp::millis),
         }))
     }
 }
 
 /// The location of an exemplar's encoded parts. Protobuf merges repeated occurrences of a singular message
 /// field.
-pub(super) enum Pieces<'a> {
+pub(super) enum ExemplarParts<'a> {
     /// A single occurrence.
     One(Option<&'a [u8]>),
     /// All occurrences of a field in one message.
@@ -375,10 +375,10 @@ pub(super) enum Pieces<'a> {
     Nested(Nested<'a>),
 }
 
-impl<'a> Pieces<'a> {
+impl<'a> ExemplarParts<'a> {
     fn next(&mut self) -> Result<Option<&'a [u8]>, Malformed> {
         match self {
-            Self::One(piece) => Ok(piece.take()),
+            Self::One(part) => Ok(part.take()),
             Self::Field(cursor, field) => find(cursor, *field),
             Self::Nested(nested) => nested.next(),
         }

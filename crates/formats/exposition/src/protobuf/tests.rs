@@ -1,7 +1,7 @@
 //! Tests typical and invalid bodies against the behavior of Prometheus 3.
 
+mod invalid;
 mod native;
-mod wrong;
 
 use prost::Message as _;
 use proto::client::{
@@ -10,7 +10,7 @@ use proto::client::{
 };
 
 use super::*;
-use crate::recorder::{Recorder, Refused};
+use crate::recorder::{Recorder, Rejected};
 
 const CLASSIC: HistogramForms = HistogramForms { native: false, keep_classic: false, convert_classic: false };
 const NATIVE: HistogramForms = HistogramForms { native: true, ..CLASSIC };
@@ -51,13 +51,13 @@ fn parse(
     body: &[u8],
     step: usize,
     recorder: &mut Recorder,
-) -> Result<(), Error<Refused>> {
+) -> Result<(), Error<Rejected>> {
     parser.reset();
     body.chunks(step.max(1)).try_for_each(|bytes| parser.feed(bytes, recorder))?;
     parser.finish(recorder)
 }
 
-fn told(forms: HistogramForms, families: &[MetricFamily]) -> Vec<String> {
+fn events(forms: HistogramForms, families: &[MetricFamily]) -> Vec<String> {
     let mut parser = ProtobufParser::default();
     let mut recorder = Recorder::default();
     let body = body(families);
@@ -68,7 +68,7 @@ fn told(forms: HistogramForms, families: &[MetricFamily]) -> Vec<String> {
 
 /// Returns the events without metadata.
 fn samples(forms: HistogramForms, family: MetricFamily) -> Vec<String> {
-    told(forms, &[family]).into_iter().filter(|line| !line.starts_with('#')).collect()
+    events(forms, &[family]).into_iter().filter(|line| !line.starts_with('#')).collect()
 }
 
 fn reason(forms: HistogramForms, body: &[u8]) -> ProtobufReason {
@@ -119,26 +119,30 @@ fn simple_metrics_yield_one_series_each() {
         "# TYPE my.metric Unknown",
         "my.metric 1.5 @1234",
     ];
-    assert_eq!(told(CLASSIC, &families), expected);
+    assert_eq!(events(CLASSIC, &families), expected);
 }
 
 #[test]
 fn counters_have_exemplars_and_start_times() {
     let counter = |exemplar, start_timestamp| Counter { value: 3.0, exemplar, start_timestamp };
-    let of = |counter| {
+    let samples_for = |counter| {
         samples(
             CLASSIC,
             family("c_total", Kind::Counter, vec![Metric { counter: Some(counter), ..Default::default() }]),
         )
     };
     let start = Some(Timestamp { seconds: 10, nanos: 2_500_000 });
-    let got = of(counter(Some(exemplar(0.5, Some(7))), start));
+    let got = samples_for(counter(Some(exemplar(0.5, Some(7))), start));
     assert_eq!(got, ["c_total 3", "c_total created 10002", "c_total exemplar {trace=\"t\"} 0.5 @7001"]);
     assert_eq!(
-        of(counter(Some(exemplar(0.5, None)), None)),
+        samples_for(counter(Some(exemplar(0.5, None)), None)),
         ["c_total 3", "c_total exemplar {trace=\"t\"} 0.5"]
     );
-    assert_eq!(of(counter(None, Some(Timestamp::default()))), ["c_total 3"], "a start time of 0 is ignored");
+    assert_eq!(
+        samples_for(counter(None, Some(Timestamp::default()))),
+        ["c_total 3"],
+        "a start time of 0 is ignored"
+    );
 }
 
 #[test]
@@ -157,13 +161,13 @@ fn summaries_have_count_sum_and_quantiles() {
 
 #[test]
 fn classic_histograms_have_count_sum_and_buckets() {
-    let mut with_example = bucket(1.0, 2);
-    with_example.exemplar = Some(exemplar(0.9, None));
+    let mut with_exemplar = bucket(1.0, 2);
+    with_exemplar.exemplar = Some(exemplar(0.9, None));
     let start = Some(Timestamp { seconds: 1, nanos: 0 });
     let h = Histogram {
         sample_count: 3,
         sample_sum: 4.5,
-        bucket: vec![with_example, bucket(1e6, 3)],
+        bucket: vec![with_exemplar, bucket(1e6, 3)],
         start_timestamp: start,
         ..Default::default()
     };
@@ -273,7 +277,7 @@ fn nonzero_float_counts_override_integer_counts() {
 fn metadata_precedes_series() {
     let mut described = family("m_seconds", Kind::Gauge, vec![gauge(&[], 1.0)]);
     (described.help, described.unit) = ("a\\b\nc".into(), "seconds".into());
-    let got = told(CLASSIC, &[described]);
+    let got = events(CLASSIC, &[described]);
     assert_eq!(
         got,
         ["# HELP m_seconds a\\\\b\\nc", "# UNIT m_seconds seconds", "# TYPE m_seconds Gauge", "m_seconds 1"]
@@ -284,8 +288,8 @@ fn metadata_precedes_series() {
 #[test]
 fn families_without_metrics_are_not_validated() {
     let nameless = MetricFamily { r#type: 77, ..Default::default() };
-    assert_eq!(told(CLASSIC, &[nameless, family("m", Kind::Gauge, vec![])]), [""; 0]);
-    assert_eq!(told(CLASSIC, &[]), [""; 0]);
+    assert_eq!(events(CLASSIC, &[nameless, family("m", Kind::Gauge, vec![])]), [""; 0]);
+    assert_eq!(events(CLASSIC, &[]), [""; 0]);
 }
 
 #[test]
@@ -293,9 +297,9 @@ fn exposed_labels_are_not_normalized() {
     let metric = Metric { histogram: Some(native()), label: labels(&[("le", "1")]), ..Default::default() };
     let got = samples(NATIVE, family("h", Kind::Histogram, vec![metric]));
     assert!(got[0].starts_with("h{le=1} "), "only generated bounds are normalized: {}", got[0]);
-    let twice = gauge(&[("a", "1"), ("a", "2")], 1.0);
+    let duplicated = gauge(&[("a", "1"), ("a", "2")], 1.0);
     assert_eq!(
-        samples(CLASSIC, family("m", Kind::Gauge, vec![twice])),
+        samples(CLASSIC, family("m", Kind::Gauge, vec![duplicated])),
         ["duplicate label \"a\"{a=1,a=2} 1"],
         "the visitor checks for duplicates"
     );
@@ -322,15 +326,15 @@ fn repeated_message_fields_are_merged() {
 fn nan_is_never_a_staleness_marker() {
     struct Bits(Vec<u64>);
     impl Visitor for Bits {
-        type Error = Refused;
-        fn learn(&mut self, _: crate::Series<'_>) -> Result<u32, Refused> {
+        type Error = Rejected;
+        fn learn(&mut self, _: crate::Series<'_>) -> Result<u32, Rejected> {
             Ok(0)
         }
-        fn sample(&mut self, _: u32, value: f64, _: Option<i64>) -> Result<(), Refused> {
+        fn sample(&mut self, _: u32, value: f64, _: Option<i64>) -> Result<(), Rejected> {
             self.0.push(value.to_bits());
             Ok(())
         }
-        fn histogram(&mut self, _: u32, histogram: model::Histogram, _: Option<i64>) -> Result<(), Refused> {
+        fn histogram(&mut self, _: u32, histogram: model::Histogram, _: Option<i64>) -> Result<(), Rejected> {
             self.0.push(histogram.sum.to_bits());
             Ok(())
         }
@@ -364,10 +368,10 @@ fn cached_series_are_recognized_without_labels() {
     let mut parser = ProtobufParser::default();
     let mut recorder = Recorder::default();
     parse(&mut parser, &series(1), 1000, &mut recorder).unwrap();
-    assert_eq!(recorder.learnt, 6, "a repeated metric maps to the same series");
-    recorder.again();
+    assert_eq!(recorder.learned, 6, "a repeated metric maps to the same series");
+    recorder.reset();
     parse(&mut parser, &series(7), 1000, &mut recorder).unwrap();
-    assert_eq!(recorder.learnt, 0);
+    assert_eq!(recorder.learned, 0);
     assert_eq!(recorder.samples()[4], "h_bucket{a=b,le=+Inf} 7");
 }
 
@@ -391,7 +395,7 @@ fn distinct_series_get_distinct_ids() {
     let mut parser = ProtobufParser::default();
     let mut recorder = Recorder::default();
     parse(&mut parser, &body(&families), 1000, &mut recorder).unwrap();
-    assert_eq!(recorder.learnt, 8);
+    assert_eq!(recorder.learned, 8);
     assert_eq!(recorder.samples()[6..], ["a_count 0", "a_sum 0"]);
 }
 
@@ -402,9 +406,9 @@ fn non_contiguous_labels_are_collected() {
     let bytes = raw(Kind::Gauge, &metric);
     let mut parser = ProtobufParser::default();
     let mut recorder = Recorder::default();
-    for learnt in [1, 0] {
-        recorder.again();
+    for learned in [1, 0] {
+        recorder.reset();
         parse(&mut parser, &bytes, 1000, &mut recorder).unwrap();
-        assert_eq!((recorder.samples(), recorder.learnt), (vec!["m{a=1,b=2} 3"], learnt));
+        assert_eq!((recorder.samples(), recorder.learned), (vec!["m{a=1,b=2} 3"], learned));
     }
 }

@@ -31,7 +31,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Returns the number of bytes consumed.
-    pub(super) fn at(&self) -> usize {
+    pub(super) fn position(&self) -> usize {
         self.len - self.rest.len()
     }
 
@@ -53,7 +53,7 @@ impl<'a> Cursor<'a> {
     /// length-delimited, and its length prefix has at most two bytes. `None` means that the caller must use
     /// the general path.
     #[inline(always)]
-    pub(super) fn piece(&mut self, tag: u8) -> Option<&'a [u8]> {
+    pub(super) fn try_bytes(&mut self, tag: u8) -> Option<&'a [u8]> {
         let (length, start) = match *self.rest {
             [first, length, ..] if first == tag && length < 0x80 => (usize::from(length), 2),
             [first, low, high, ..] if first == tag && high < 0x80 => {
@@ -61,9 +61,9 @@ impl<'a> Cursor<'a> {
             }
             _ => return None,
         };
-        let (piece, rest) = self.rest[start..].split_at_checked(length)?;
+        let (payload, rest) = self.rest[start..].split_at_checked(length)?;
         self.rest = rest;
-        Some(piece)
+        Some(payload)
     }
 
     #[inline(always)]
@@ -119,12 +119,12 @@ impl<'a> Cursor<'a> {
     #[inline(always)]
     pub(super) fn bytes(&mut self, tag: Tag) -> Result<&'a [u8], Malformed> {
         tag.expect(BYTES)?;
-        self.sized()
+        self.length_delimited()
     }
 
     /// Reads a length prefix and its payload.
     #[inline(always)]
-    fn sized(&mut self) -> Result<&'a [u8], Malformed> {
+    fn length_delimited(&mut self) -> Result<&'a [u8], Malformed> {
         let length = self.length()?;
         let (bytes, rest) = self.rest.split_at(length);
         self.rest = rest;
@@ -142,7 +142,7 @@ impl<'a> Cursor<'a> {
     #[inline(always)]
     pub(super) fn skip(&mut self, tag: Tag) -> Result<(), Malformed> {
         if tag.wire == BYTES {
-            return self.sized().map(drop);
+            return self.length_delimited().map(drop);
         }
         self.skip_any(tag.wire)
     }
@@ -153,7 +153,7 @@ impl<'a> Cursor<'a> {
             match wire {
                 VARINT => drop(self.varint()?),
                 FIXED64 => drop(self.fixed64()?),
-                BYTES => drop(self.sized()?),
+                BYTES => drop(self.length_delimited()?),
                 3 => depth += 1,
                 4 => depth = depth.checked_sub(1).ok_or(Malformed::Tag)?,
                 5 => self.rest = self.rest.get(4..).ok_or(Malformed::Truncated)?,
@@ -184,25 +184,25 @@ pub(super) fn zigzag(value: u64) -> i64 {
 /// message.
 #[derive(Debug, Clone)]
 pub(super) struct Nested<'a> {
-    outside: Cursor<'a>,
+    outer_cursor: Cursor<'a>,
     outer: u32,
-    inside: Cursor<'a>,
+    inner_cursor: Cursor<'a>,
     field: u32,
 }
 
 impl<'a> Nested<'a> {
     pub(super) fn new(message: &'a [u8], outer: u32, field: u32) -> Self {
-        Self { outside: Cursor::new(message), outer, inside: Cursor::new(&[]), field }
+        Self { outer_cursor: Cursor::new(message), outer, inner_cursor: Cursor::new(&[]), field }
     }
 
     #[inline(always)]
     pub(super) fn next(&mut self) -> Result<Option<&'a [u8]>, Malformed> {
         loop {
-            if let Some(bytes) = find(&mut self.inside, self.field)? {
+            if let Some(bytes) = find(&mut self.inner_cursor, self.field)? {
                 return Ok(Some(bytes));
             }
-            match find(&mut self.outside, self.outer)? {
-                Some(message) => self.inside = Cursor::new(message),
+            match find(&mut self.outer_cursor, self.outer)? {
+                Some(message) => self.inner_cursor = Cursor::new(message),
                 None => return Ok(None),
             }
         }
@@ -214,9 +214,9 @@ impl<'a> Nested<'a> {
 pub(super) fn find<'a>(cursor: &mut Cursor<'a>, field: u32) -> Result<Option<&'a [u8]>, Malformed> {
     // Higher field numbers have two-byte tags.
     if field < 16
-        && let Some(piece) = cursor.piece((field << 3) as u8 | BYTES)
+        && let Some(payload) = cursor.try_bytes((field << 3) as u8 | BYTES)
     {
-        return Ok(Some(piece));
+        return Ok(Some(payload));
     }
     while let Some(tag) = cursor.tag()? {
         if tag.field == field {
@@ -297,8 +297,8 @@ mod tests {
         let bytes = [0x3a, 6, 0x1a, 1, b'a', 0x1a, 1, b'b', 0x08, 1, 0x3a, 0, 0x3a, 3, 0x1a, 1, b'c'];
         let mut nested = Nested::new(&bytes, 7, 3);
         let mut found = Vec::new();
-        while let Some(piece) = nested.next().unwrap() {
-            found.extend_from_slice(piece);
+        while let Some(payload) = nested.next().unwrap() {
+            found.extend_from_slice(payload);
         }
         assert_eq!(found, b"abc");
     }

@@ -99,9 +99,9 @@ fn invalid_series_are_rejected_with_reason() {
     for (text, reason) in cases {
         let got = reason_of(text);
         // Input such as `a:b` fails at the next token, so both reasons describe the same position.
-        let near =
+        let equivalent =
             matches!((reason, got), (Reason::LabelName, Reason::Equal) | (Reason::Equal, Reason::LabelName));
-        assert!(got == reason || near, "{:?}: {got:?}", String::from_utf8_lossy(text));
+        assert!(got == reason || equivalent, "{:?}: {got:?}", String::from_utf8_lossy(text));
     }
     assert_eq!(reason_of(b"{\"a\0\"}"), Reason::Nul);
     assert_eq!(reason_of(b"m{a=\"b\"} 1"), Reason::Value);
@@ -122,8 +122,8 @@ fn le_and_quantile_are_normalized() {
 #[test]
 fn duplicate_label_is_returned_to_caller() {
     let mut buffer = LabelBuffer::default();
-    let twice = parse_series(br#"m{a="1",a="2"}"#, MetricType::Unknown, &mut buffer).unwrap();
-    assert_eq!(twice.unwrap_err().name.as_ref(), "a");
+    let duplicated = parse_series(br#"m{a="1",a="2"}"#, MetricType::Unknown, &mut buffer).unwrap();
+    assert_eq!(duplicated.unwrap_err().name.as_ref(), "a");
     let name = parse_series(br#"m{__name__="n"}"#, MetricType::Unknown, &mut buffer).unwrap();
     assert_eq!(name.unwrap_err().name.as_ref(), "__name__");
 }

@@ -10,12 +10,12 @@ use proptest::prelude::*;
 type Samples = Vec<(BTreeMap<String, String>, f64, Option<i64>)>;
 
 #[derive(Default)]
-struct Collect {
+struct SampleCollector {
     rows: Vec<BTreeMap<String, String>>,
     samples: Samples,
 }
 
-impl Visitor for Collect {
+impl Visitor for SampleCollector {
     type Error = std::convert::Infallible;
 
     fn learn(&mut self, series: Series<'_>) -> Result<u32, Self::Error> {
@@ -33,10 +33,10 @@ impl Visitor for Collect {
 
 fn ours(body: &str) -> Samples {
     let mut parser = Parser::default();
-    let mut collect = Collect::default();
-    parser.feed(body.as_bytes(), &mut collect).unwrap();
-    parser.finish(&mut collect).unwrap();
-    collect.samples
+    let mut collector = SampleCollector::default();
+    parser.feed(body.as_bytes(), &mut collector).unwrap();
+    parser.finish(&mut collector).unwrap();
+    collector.samples
 }
 
 fn theirs(body: &str) -> Samples {
@@ -69,11 +69,14 @@ fn sample_line() -> impl Strategy<Value = String> {
         Just("+Inf".to_owned())
     ];
     ("[a-z_][a-z0-9_]{0,12}", labels, value, prop::option::of(20_000_i64..2_000_000_000_000)).prop_map(
-        |(name, labels, value, at)| {
+        |(name, labels, value, timestamp)| {
             let labels: Vec<String> =
                 labels.iter().map(|(name, value)| format!("{name}=\"{value}\"")).collect();
             let labels = if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
-            format!("{name}{labels} {value}{}\n", at.map_or(String::new(), |at| format!(" {at}")))
+            format!(
+                "{name}{labels} {value}{}\n",
+                timestamp.map_or(String::new(), |timestamp| format!(" {timestamp}"))
+            )
         },
     )
 }

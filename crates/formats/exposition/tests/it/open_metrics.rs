@@ -17,9 +17,10 @@ struct Events {
 }
 
 impl Events {
-    fn push(&mut self, row: u32, what: String, at: Option<i64>) {
-        let at = at.map_or(String::new(), |at| format!(" @{at}"));
-        self.lines.push(format!("{} {what}{at}", self.series[row as usize]));
+    fn push(&mut self, row: u32, event: String, timestamp_suffix: Option<i64>) {
+        let timestamp_suffix =
+            timestamp_suffix.map_or(String::new(), |timestamp_suffix| format!(" @{timestamp_suffix}"));
+        self.lines.push(format!("{} {event}{timestamp_suffix}", self.series[row as usize]));
     }
 }
 
@@ -79,18 +80,18 @@ fn start_times_match_prometheus() {
     for (body, expected) in good::CREATED {
         let (lines, result) = read(body.as_bytes(), true);
         assert_eq!(result, Ok(()), "{body}");
-        let told: Vec<&String> =
+        let start_events: Vec<&String> =
             lines.iter().filter(|line| line.contains(" since ") || line.contains("_created")).collect();
-        assert_eq!(told, *expected, "{body}");
+        assert_eq!(start_events, *expected, "{body}");
     }
 }
 
 #[test]
 fn created_lines_are_samples_unless_skipped() {
     let body = "# TYPE a counter\na_total 1\na_created 2.5\n# EOF\n";
-    let sum = |skip| read(body.as_bytes(), skip).0[1..].join("; ");
-    assert_eq!(sum(false), r#"name="a_total" = 1; name="a_created" = 2.5"#);
-    assert_eq!(sum(true), r#"name="a_total" = 1; name="a_total" since 2500"#);
+    let summary = |skip| read(body.as_bytes(), skip).0[1..].join("; ");
+    assert_eq!(summary(false), r#"name="a_total" = 1; name="a_created" = 2.5"#);
+    assert_eq!(summary(true), r#"name="a_total" = 1; name="a_total" since 2500"#);
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn request(kind: Kind, seed: u64) -> Bytes {
 }
 
 /// Decodes a request with `prost`, and returns its item count and its re-encoded bytes.
-fn typed(kind: Kind, bytes: &[u8]) -> (usize, Vec<u8>) {
+fn decode_with_prost(kind: Kind, bytes: &[u8]) -> (usize, Vec<u8>) {
     match kind {
         Kind::Traces => {
             let traces = Traces::decode(bytes).unwrap();
@@ -48,7 +48,7 @@ fn typed(kind: Kind, bytes: &[u8]) -> (usize, Vec<u8>) {
     }
 }
 
-fn all(telemetry: &Telemetry) -> Vec<u8> {
+fn concat_parts(telemetry: &Telemetry) -> Vec<u8> {
     telemetry.parts().iter().flat_map(|part| part.bytes.to_vec()).collect()
 }
 
@@ -60,10 +60,10 @@ proptest! {
     #[test]
     fn item_count_and_size_match_prost(kind in kinds(), seed in any::<u64>()) {
         let bytes = request(kind, seed);
-        let telemetry = Telemetry::received(kind, bytes.clone()).unwrap();
-        let (items, again) = typed(kind, &bytes);
+        let telemetry = Telemetry::validate(kind, bytes.clone()).unwrap();
+        let (items, reencoded) = decode_with_prost(kind, &bytes);
         prop_assert_eq!(telemetry.items(), items);
-        prop_assert_eq!(again.len(), bytes.len(), "the schema tables and the prost types must have the same fields");
+        prop_assert_eq!(reencoded.len(), bytes.len(), "the schema tables and the prost types must have the same fields");
     }
 
     #[test]
@@ -72,8 +72,8 @@ proptest! {
         prop_assume!(!bytes.is_empty());
         let at = at % bytes.len();
         bytes[at] = byte;
-        if let Ok(telemetry) = Telemetry::received(kind, bytes.into()) {
-            prop_assert_eq!(typed(kind, &all(&telemetry)).0, telemetry.items());
+        if let Ok(telemetry) = Telemetry::validate(kind, bytes.into()) {
+            prop_assert_eq!(decode_with_prost(kind, &concat_parts(&telemetry)).0, telemetry.items());
         }
     }
 
@@ -82,13 +82,13 @@ proptest! {
         let bytes = request(kind, seed);
         let json = to_json(kind, &bytes);
         let read = from_json(kind, json.as_bytes()).unwrap();
-        prop_assert_eq!(typed(kind, &read).1, typed(kind, &bytes).1, "{}", json);
+        prop_assert_eq!(decode_with_prost(kind, &read).1, decode_with_prost(kind, &bytes).1, "{}", json);
     }
 
     #[test]
     fn no_op_edit_preserves_request(kind in kinds(), seed in any::<u64>()) {
         let bytes = request(kind, seed);
-        let telemetry = Telemetry::received(kind, bytes.clone()).unwrap();
+        let telemetry = Telemetry::validate(kind, bytes.clone()).unwrap();
         for level in [Level::Resource, Level::Scope, Level::Metric, Level::Item] {
             let edited = telemetry.clone().rewrite(level, &mut |entry| {
                 let touched = match level {
@@ -101,54 +101,54 @@ proptest! {
                 true
             });
             prop_assert_eq!(edited.items(), telemetry.items());
-            prop_assert_eq!(typed(kind, &all(&edited)).1, typed(kind, &without_bare(kind, &bytes, level)).1);
+            prop_assert_eq!(decode_with_prost(kind, &concat_parts(&edited)).1, decode_with_prost(kind, &normalized(kind, &bytes, level)).1);
         }
     }
 
     #[test]
     fn split_preserves_items_and_respects_limit(kind in kinds(), seed in any::<u64>(), max in 1_usize..9) {
         let bytes = request(kind, seed);
-        let telemetry = Telemetry::received(kind, bytes).unwrap();
+        let telemetry = Telemetry::validate(kind, bytes).unwrap();
         let items = telemetry.items();
-        let ids = ids(&telemetry);
+        let encoded_items = encoded_items(&telemetry);
         let mut doubled = telemetry.clone();
         doubled.append(telemetry);
-        let safe = Arc::new(AtomicBool::new(false));
-        let told = safe.clone();
-        let receipt = Receipt::new(move |all| told.store(all, Ordering::Relaxed));
-        let doubled = doubled.with(None, &receipt);
-        receipt.settle();
+        let acknowledged = Arc::new(AtomicBool::new(false));
+        let notify = acknowledged.clone();
+        let receipt = Receipt::new(move |concat_parts| notify.store(concat_parts, Ordering::Relaxed));
+        let doubled = doubled.with_origin_and_receipt(None, &receipt);
+        receipt.acknowledge();
         let pieces = doubled.split(max, usize::MAX);
         prop_assert!(pieces.iter().all(|piece| piece.items() <= max));
         prop_assert_eq!(pieces.iter().map(Telemetry::items).sum::<usize>(), 2 * items);
         prop_assert!(pieces.len() <= 2 * (2 * items).div_ceil(max) + 2);
-        let found: Vec<Vec<u8>> = pieces.iter().flat_map(self::ids).collect();
-        prop_assert_eq!(found, [ids.clone(), ids].concat());
+        let actual: Vec<Vec<u8>> = pieces.iter().flat_map(self::encoded_items).collect();
+        prop_assert_eq!(actual, [encoded_items.clone(), encoded_items].concat());
         for piece in pieces {
-            prop_assert_eq!(typed(kind, &all(&piece)).0, piece.items());
-            Otlp::settle(piece);
+            prop_assert_eq!(decode_with_prost(kind, &concat_parts(&piece)).0, piece.items());
+            Otlp::acknowledge(piece);
         }
-        prop_assert!(safe.load(Ordering::Relaxed), "acknowledging all pieces must acknowledge the original receipt");
+        prop_assert!(acknowledged.load(Ordering::Relaxed), "acknowledging all pieces must acknowledge the original receipt");
     }
 }
 
 /// The bytes of all items, in order.
-fn ids(telemetry: &Telemetry) -> Vec<Vec<u8>> {
-    let mut found = Vec::new();
-    Otlp::settle(telemetry.clone().rewrite(Level::Item, &mut |entry| {
+fn encoded_items(telemetry: &Telemetry) -> Vec<Vec<u8>> {
+    let mut actual = Vec::new();
+    Otlp::acknowledge(telemetry.clone().rewrite(Level::Item, &mut |entry| {
         let mut bytes = Vec::new();
         entry.item.write(&mut bytes);
-        found.push(bytes);
+        actual.push(bytes);
         true
     }));
-    found
+    actual
 }
 
 /// Returns the normalized output of a rewrite, in which every resource has a `resource` field, even if it is
 /// empty.
-fn without_bare(kind: Kind, bytes: &Bytes, level: Level) -> Vec<u8> {
-    let telemetry = Telemetry::received(kind, bytes.clone()).unwrap();
-    all(&telemetry.rewrite(level, &mut |entry| {
+fn normalized(kind: Kind, bytes: &Bytes, level: Level) -> Vec<u8> {
+    let telemetry = Telemetry::validate(kind, bytes.clone()).unwrap();
+    concat_parts(&telemetry.rewrite(level, &mut |entry| {
         entry.resource.set(900, None);
         true
     }))
@@ -167,7 +167,7 @@ fn logs(text: &[u8]) -> Bytes {
 
 #[test]
 fn invalid_utf8_is_repaired() {
-    let telemetry = Telemetry::received(Kind::Logs, logs(b"caf\xc3")).unwrap();
+    let telemetry = Telemetry::validate(Kind::Logs, logs(b"caf\xc3")).unwrap();
     let records: Vec<String> = telemetry
         .resources()
         .flat_map(|resource| resource.scopes())
@@ -179,13 +179,13 @@ fn invalid_utf8_is_repaired() {
 
 #[test]
 fn truncated_characters_in_json_are_repaired() {
-    for (given, text) in [
+    for (input, text) in [
         (&b"caf\xc3"[..], "caf\u{fffd}"),
         (br"\ud83d\ude00 \ud83d", "\u{1f600} \u{fffd}"),
         (br"\ude00\\ud83d", "\u{fffd}\\ud83d"),
     ] {
         let before = br#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"severityText":""#;
-        let json = [&before[..], given, br#""}]}]}]}"#].concat();
+        let json = [&before[..], input, br#""}]}]}]}"#].concat();
         assert_eq!(from_json(Kind::Logs, &json).unwrap(), logs(text.as_bytes()));
     }
 }
@@ -215,40 +215,41 @@ fn excessive_nesting_is_rejected() {
         proto::write::bytes(number, &record, &mut outer);
         record = outer;
     }
-    let error = Telemetry::received(Kind::Logs, record.into()).unwrap_err();
+    let error = Telemetry::validate(Kind::Logs, record.into()).unwrap_err();
     assert_eq!(error.to_string(), "messages are nested too deeply");
 }
 
 #[test]
 fn dropping_all_items_resolves_receipt() {
-    let (told, hears) = std::sync::mpsc::channel();
-    let receipt = Receipt::new(move |safe| told.send(safe).unwrap());
-    let telemetry = Telemetry::received(Kind::Logs, logs(b"a")).unwrap().with(None, &receipt);
+    let (notify, results) = std::sync::mpsc::channel();
+    let receipt = Receipt::new(move |acknowledged| notify.send(acknowledged).unwrap());
+    let telemetry =
+        Telemetry::validate(Kind::Logs, logs(b"a")).unwrap().with_origin_and_receipt(None, &receipt);
     drop(receipt);
-    let left = telemetry.rewrite(Level::Item, &mut |_| false);
-    assert!(left.is_empty() && left.items() == 0);
-    assert_eq!(hears.try_recv(), Ok(false), "the first receipt was dropped");
+    let remaining = telemetry.rewrite(Level::Item, &mut |_| false);
+    assert!(remaining.is_empty() && remaining.items() == 0);
+    assert_eq!(results.try_recv(), Ok(false), "the first receipt was dropped");
 }
 
 #[test]
 fn item_edit_can_modify_resource_and_scope() {
-    let telemetry = Telemetry::received(Kind::Logs, logs(b"a")).unwrap();
+    let telemetry = Telemetry::validate(Kind::Logs, logs(b"a")).unwrap();
     let edited = telemetry.rewrite(Level::Item, &mut |entry| {
         entry.resource.set_attribute(1, "host.name", &"a".into());
         entry.scope.set_attribute(3, "b", &Value::Int(2));
         true
     });
     let resource = edited.resources().next().unwrap();
-    assert_eq!(resource.about().attribute(1, "host.name"), Some("a".into()));
-    assert_eq!(resource.scopes().next().unwrap().about().attribute(3, "b"), Some(Value::Int(2)));
-    assert_eq!(typed(Kind::Logs, &all(&edited)).0, 1);
+    assert_eq!(resource.header().attribute(1, "host.name"), Some("a".into()));
+    assert_eq!(resource.scopes().next().unwrap().header().attribute(3, "b"), Some(Value::Int(2)));
+    assert_eq!(decode_with_prost(Kind::Logs, &concat_parts(&edited)).0, 1);
 }
 
 #[test]
 fn parts_keep_their_origin() {
     let origin = otlp::Origin { peer: Some([127, 0, 0, 1].into()), ..otlp::Origin::default() };
-    let telemetry = Telemetry::received(Kind::Logs, logs(b"a")).unwrap();
-    let telemetry = telemetry.with(Some(origin.into()), &Receipt::default());
+    let telemetry = Telemetry::validate(Kind::Logs, logs(b"a")).unwrap();
+    let telemetry = telemetry.with_origin_and_receipt(Some(origin.into()), &Receipt::default());
     let peers = |part: &Part| part.origin.as_ref().and_then(|origin| origin.peer);
     assert_eq!(telemetry.parts().iter().map(peers).collect::<Vec<_>>(), [Some([127, 0, 0, 1].into())]);
 }

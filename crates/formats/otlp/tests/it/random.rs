@@ -1,6 +1,6 @@
 //! Generates random messages for a schema, encoded as a typed encoder would.
 
-use otlp::schema::{Field, Holds, Message};
+use otlp::schema::{Field, FieldType, Message};
 use proto::write;
 
 /// A small generator (xorshift), so that a seed always gives the same message.
@@ -28,18 +28,18 @@ impl Random {
         let one_of = self.below(fields.len() as u64) as usize;
         let picked = fields.get(one_of).map(|field| field.number);
         for field in fields {
-            let excludes = is_one_of(message, field);
-            let count = match (field.repeated, excludes) {
+            let is_exclusive = is_one_of(message, field);
+            let count = match (field.repeated, is_exclusive) {
                 (true, _) => self.below(4),
                 (false, true) => u64::from(picked == Some(field.number)),
                 (false, false) => self.below(3).min(1),
             };
-            let is_packed =
-                field.repeated && matches!(field.holds, Holds::Fixed64 | Holds::Double | Holds::Long);
+            let is_packed = field.repeated
+                && matches!(field.field_type, FieldType::Fixed64 | FieldType::Double | FieldType::Int64);
             if is_packed && count > 0 {
                 write::message(field.number, &mut out, |out| {
-                    (0..count).for_each(|_| match field.holds {
-                        Holds::Long => write::varint(self.below(1 << 40), out),
+                    (0..count).for_each(|_| match field.field_type {
+                        FieldType::Int64 => write::varint(self.below(1 << 40), out),
                         _ => out.extend_from_slice(&self.below(1 << 40).to_le_bytes()),
                     });
                 });
@@ -52,22 +52,22 @@ impl Random {
 
     fn field(&mut self, field: &Field, depth: u32, out: &mut Vec<u8>) {
         let number = field.number;
-        match field.holds {
-            Holds::Text => write::bytes(number, self.text().as_bytes(), out),
-            Holds::Bytes => write::bytes(number, &[1, 2, 255], out),
-            Holds::Id(len) => write::bytes(number, &vec![self.below(255) as u8 + 1; len], out),
-            Holds::Flag => write::number(number, 1, out),
-            Holds::Short => write::number(number, 1 + self.below(1000), out),
-            Holds::Long => write::number(number, 1 + self.below(u64::MAX - 1), out),
-            Holds::Signed => write::number(number, 1 + self.below(1000), out),
-            Holds::Choice(_, names) => write::number(number, 1 + self.below(names.len() as u64 - 1), out),
-            Holds::Fixed32 => write::fixed32(number, 1 + self.below(1000) as u32, out),
-            Holds::Fixed64 | Holds::SignedFixed64 => {
+        match field.field_type {
+            FieldType::Text => write::bytes(number, self.text().as_bytes(), out),
+            FieldType::Bytes => write::bytes(number, &[1, 2, 255], out),
+            FieldType::Id(len) => write::bytes(number, &vec![self.below(255) as u8 + 1; len], out),
+            FieldType::Bool => write::number(number, 1, out),
+            FieldType::Int32 => write::number(number, 1 + self.below(1000), out),
+            FieldType::Int64 => write::number(number, 1 + self.below(u64::MAX - 1), out),
+            FieldType::SInt32 => write::number(number, 1 + self.below(1000), out),
+            FieldType::Enum(_, names) => write::number(number, 1 + self.below(names.len() as u64 - 1), out),
+            FieldType::Fixed32 => write::fixed32(number, 1 + self.below(1000) as u32, out),
+            FieldType::Fixed64 | FieldType::SignedFixed64 => {
                 write::fixed64(number, 1 + self.below(u64::MAX - 1), out)
             }
-            Holds::Double => write::fixed64(number, (1.5 + self.below(1000) as f64).to_bits(), out),
-            Holds::Message(_) if depth == 0 => {}
-            Holds::Message(message) => {
+            FieldType::Double => write::fixed64(number, (1.5 + self.below(1000) as f64).to_bits(), out),
+            FieldType::Message(_) if depth == 0 => {}
+            FieldType::Message(message) => {
                 let content = self.message(message, depth - 1);
                 write::bytes(number, &content, out);
             }
@@ -81,5 +81,5 @@ fn is_one_of(message: &Message, field: &Field) -> bool {
     let is_metric = message.fields.iter().any(|field| field.name == "summary");
     is_value
         || field.name.starts_with("as")
-        || is_metric && matches!(field.holds, Holds::Message(_)) && !field.repeated
+        || is_metric && matches!(field.field_type, FieldType::Message(_)) && !field.repeated
 }

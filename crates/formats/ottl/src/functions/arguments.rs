@@ -6,16 +6,16 @@ use std::borrow::Cow;
 use jiff::tz::TimeZone;
 use otlp::Value;
 
-use super::clock::Clock;
 use super::grok::Grok;
 use super::pattern::Pattern;
-use super::texts::camel;
-use super::{Does, Parameter, Row, Takes};
+use super::strings::to_camel_case;
+use super::time_format::TimeFormat;
+use super::{FunctionDef, Implementation, Parameter, ParameterType};
 use crate::datum::{Datum, NIL};
-use crate::error::{Fault, RunError, suggesting};
+use crate::error::{CompileError, RunError, with_suggestion};
 use crate::expression::{Compiler, Expression};
-use crate::place::{Place, View};
-use crate::tree::{Argument as Written, Call, Is, Node};
+use crate::path::{EvalContext, ResolvedPath};
+use crate::tree::{Argument as Written, Call, Node, NodeKind};
 
 /// The arguments, one for each parameter.
 #[derive(Debug)]
@@ -27,87 +27,108 @@ enum Argument {
     Missing,
     Value(Expression),
     Values(Vec<Expression>),
-    Place(Place),
-    Word(Box<str>),
-    Words(Vec<Box<str>>),
-    Whole(i64),
-    Number(f64),
-    Switch(bool),
+    Path(ResolvedPath),
+    TextLiteral(Box<str>),
+    TextLiteralList(Vec<Box<str>>),
+    IntLiteral(i64),
+    DoubleLiteral(f64),
+    BoolLiteral(bool),
     Pattern(Box<Pattern>),
     Grok(Box<Grok>),
     /// A pattern that is only known at run time. The `bool` is true for a glob.
     Dynamic(Expression, bool),
-    Function(&'static Row),
-    Clock(Box<Clock>),
+    Function(&'static FunctionDef),
+    TimeFormat(Box<TimeFormat>),
     Zone(TimeZone),
 }
 
 impl Arguments {
-    pub(crate) fn compile(row: &'static Row, call: &Call, compiler: Compiler) -> Result<Self, Fault> {
-        let mut arguments: Vec<Argument> = row.parameters.iter().map(|_| Argument::Missing).collect();
+    pub(crate) fn compile(
+        definition: &'static FunctionDef,
+        call: &Call,
+        compiler: Compiler,
+    ) -> Result<Self, CompileError> {
+        let mut arguments: Vec<Argument> = definition.parameters.iter().map(|_| Argument::Missing).collect();
         let mut is_named = false;
-        for (at, written) in call.arguments.iter().enumerate() {
-            let at = match &written.name {
-                Some(name) => position(row, name, written)?,
+        for (at, call_argument) in call.arguments.iter().enumerate() {
+            let at = match &call_argument.name {
+                Some(name) => position(definition, name, call_argument)?,
                 None if is_named => {
-                    return Err(Fault::new(
-                        written.value.at,
+                    return Err(CompileError::new(
+                        call_argument.value.at,
                         "positional arguments must come before named arguments",
                     ));
                 }
                 None => at,
             };
-            is_named |= written.name.is_some();
-            let Some(parameter) = row.parameters.get(at) else {
-                let message = format!("too many arguments: `{}` takes {}", row.name, described(row));
-                return Err(Fault::new(written.value.at, message));
+            is_named |= call_argument.name.is_some();
+            let Some(parameter) = definition.parameters.get(at) else {
+                let message = format!(
+                    "too many arguments: `{}` takes {}",
+                    definition.name,
+                    format_parameters(definition)
+                );
+                return Err(CompileError::new(call_argument.value.at, message));
             };
-            arguments[at] = parameter.argument(&written.value, compiler).map_err(|fault| {
+            arguments[at] = parameter.argument(&call_argument.value, compiler).map_err(|compile_error| {
                 // Other errors already name their subject.
-                match fault.message.strip_prefix("expected ") {
-                    Some(what) => {
-                        Fault::new(fault.at, format!("`{}` of `{}` must be {what}", parameter.name, row.name))
-                    }
-                    None => fault,
+                match compile_error.message.strip_prefix("expected ") {
+                    Some(description) => CompileError::new(
+                        compile_error.at,
+                        format!("`{}` of `{}` must be {description}", parameter.name, definition.name),
+                    ),
+                    None => compile_error,
                 }
             })?;
         }
         let missing =
-            row.parameters.iter().zip(&arguments).find(|(parameter, argument)| {
+            definition.parameters.iter().zip(&arguments).find(|(parameter, argument)| {
                 !parameter.is_optional && matches!(argument, Argument::Missing)
             });
         if let Some((parameter, _)) = missing {
-            let message =
-                format!("`{}` requires `{}`: it takes {}", row.name, parameter.name, described(row));
-            return Err(Fault::new(call.at, message));
+            let message = format!(
+                "`{}` requires `{}`: it takes {}",
+                definition.name,
+                parameter.name,
+                format_parameters(definition)
+            );
+            return Err(CompileError::new(call.at, message));
         }
         let mut arguments = Self(arguments);
-        let fault = |message: String| Fault::new(call.at, format!("`{}`: {message}", row.name));
+        let compile_error =
+            |message: String| CompileError::new(call.at, format!("`{}`: {message}", definition.name));
         // A Grok pattern is compiled last, because it depends on the other arguments.
-        if let Some(at) = row.parameters.iter().position(|parameter| parameter.takes == Takes::Grok)
+        if let Some(at) =
+            definition.parameters.iter().position(|parameter| parameter.kind == ParameterType::Grok)
             && let Some(Datum::Plain(Value::Text(text))) = arguments.constant(at)
         {
-            let grok = Grok::new(text, &arguments).map_err(fault)?;
+            let grok = Grok::new(text, &arguments).map_err(compile_error)?;
             arguments.0[at] = Argument::Grok(Box::new(grok));
         }
-        (row.check)(&arguments).map_err(fault)?;
+        (definition.check)(&arguments).map_err(compile_error)?;
         Ok(arguments)
     }
 }
 
-fn position(row: &'static Row, name: &str, written: &Written) -> Result<usize, Fault> {
+fn position(
+    definition: &'static FunctionDef,
+    name: &str,
+    call_argument: &Written,
+) -> Result<usize, CompileError> {
     // `resolveConflicts` is the same as `resolve_conflicts`.
-    let wanted = camel(name);
-    row.parameters.iter().position(|parameter| camel(parameter.name) == wanted).ok_or_else(|| {
-        let message = format!("`{}` has no parameter `{name}`", row.name);
-        let known = row.parameters.iter().map(|parameter| parameter.name);
-        Fault::new(written.value.at, suggesting(message, name, known))
-    })
+    let wanted = to_camel_case(name);
+    definition.parameters.iter().position(|parameter| to_camel_case(parameter.name) == wanted).ok_or_else(
+        || {
+            let message = format!("`{}` has no parameter `{name}`", definition.name);
+            let names = definition.parameters.iter().map(|parameter| parameter.name);
+            CompileError::new(call_argument.value.at, with_suggestion(message, name, names))
+        },
+    )
 }
 
 /// Formats the parameter list for error messages.
-fn described(row: &Row) -> String {
-    let names = row.parameters.iter().map(|parameter| {
+fn format_parameters(definition: &FunctionDef) -> String {
+    let names = definition.parameters.iter().map(|parameter| {
         if parameter.is_optional { format!("[{}]", parameter.name) } else { parameter.name.to_owned() }
     });
     let names: Vec<String> = names.collect();
@@ -115,81 +136,102 @@ fn described(row: &Row) -> String {
 }
 
 impl Parameter {
-    fn argument(&self, node: &Node, compiler: Compiler) -> Result<Argument, Fault> {
-        let expected = |what: &str| Fault::new(node.at, format!("expected {what}"));
-        Ok(match (self.takes, &node.is) {
-            (Takes::Place, Is::Path(path)) => Argument::Place(Place::compile(path, compiler)?),
-            (Takes::Place, _) => return Err(expected("a path")),
-            (Takes::Word, Is::Text(text)) => Argument::Word(text.as_str().into()),
-            (Takes::Word, _) => return Err(expected("a string literal")),
-            (Takes::Whole, Is::Int(number)) => Argument::Whole(*number),
-            (Takes::Whole, _) => return Err(expected("an integer")),
-            (Takes::Number, Is::Double(number)) => Argument::Number(*number),
-            (Takes::Number, _) => return Err(expected("a float literal, such as `2.0`")),
-            (Takes::Switch, Is::Bool(flag)) => Argument::Switch(*flag),
-            (Takes::Switch, _) => return Err(expected("`true` or `false`")),
-            (Takes::Words, Is::List(nodes)) => Argument::Words(each(nodes, |node| match &node.is {
-                Is::Text(text) => Ok(text.as_str().into()),
-                _ => Err(Fault::new(node.at, "expected a string literal")),
-            })?),
-            (Takes::Anys | Takes::Texts | Takes::TextLikes, Is::List(nodes)) => {
-                let of = match self.takes {
-                    Takes::Texts => Takes::Text,
-                    Takes::TextLikes => Takes::TextLike,
-                    _ => Takes::Any,
-                };
-                Argument::Values(each(nodes, |node| of.expression(node, compiler))?)
+    fn argument(&self, node: &Node, compiler: Compiler) -> Result<Argument, CompileError> {
+        let expected = |description: &str| CompileError::new(node.at, format!("expected {description}"));
+        Ok(match (self.kind, &node.kind) {
+            (ParameterType::Path, NodeKind::Path(path)) => {
+                Argument::Path(ResolvedPath::compile(path, compiler)?)
             }
-            (Takes::Words | Takes::Anys | Takes::Texts | Takes::TextLikes, _) => {
+            (ParameterType::Path, _) => return Err(expected("a path")),
+            (ParameterType::TextLiteral, NodeKind::Text(text)) => Argument::TextLiteral(text.as_str().into()),
+            (ParameterType::TextLiteral, _) => return Err(expected("a string literal")),
+            (ParameterType::IntLiteral, NodeKind::Int(number)) => Argument::IntLiteral(*number),
+            (ParameterType::IntLiteral, _) => return Err(expected("an integer")),
+            (ParameterType::DoubleLiteral, NodeKind::Double(number)) => Argument::DoubleLiteral(*number),
+            (ParameterType::DoubleLiteral, _) => return Err(expected("a float literal, such as `2.0`")),
+            (ParameterType::BoolLiteral, NodeKind::Bool(flag)) => Argument::BoolLiteral(*flag),
+            (ParameterType::BoolLiteral, _) => return Err(expected("`true` or `false`")),
+            (ParameterType::TextLiteralList, NodeKind::List(nodes)) => {
+                Argument::TextLiteralList(elements(nodes, |node| match &node.kind {
+                    NodeKind::Text(text) => Ok(text.as_str().into()),
+                    _ => Err(CompileError::new(node.at, "expected a string literal")),
+                })?)
+            }
+            (
+                ParameterType::AnyList | ParameterType::TextList | ParameterType::TextLikeList,
+                NodeKind::List(nodes),
+            ) => {
+                let element_type = match self.kind {
+                    ParameterType::TextList => ParameterType::Text,
+                    ParameterType::TextLikeList => ParameterType::TextLike,
+                    _ => ParameterType::Any,
+                };
+                Argument::Values(elements(nodes, |node| element_type.expression(node, compiler))?)
+            }
+            (
+                ParameterType::TextLiteralList
+                | ParameterType::AnyList
+                | ParameterType::TextList
+                | ParameterType::TextLikeList,
+                _,
+            ) => {
                 return Err(expected("a list literal"));
             }
-            (Takes::Pattern | Takes::Glob, _) => self.pattern(node, compiler)?,
-            (Takes::Function, Is::Name(name)) => {
-                let row =
-                    super::find(name, compiler.context).map_err(|message| Fault::new(node.at, message))?;
-                if row.parameters.len() != 1 || !matches!(row.does, Does::Yield(_)) {
-                    return Err(Fault::new(
+            (ParameterType::Pattern | ParameterType::Glob, _) => self.pattern(node, compiler)?,
+            (ParameterType::Function, NodeKind::Name(name)) => {
+                let definition = super::find(name, compiler.context)
+                    .map_err(|message| CompileError::new(node.at, message))?;
+                if definition.parameters.len() != 1
+                    || !matches!(definition.implementation, Implementation::Converter(_))
+                {
+                    return Err(CompileError::new(
                         node.at,
                         format!("`{name}` is not a converter with one parameter"),
                     ));
                 }
-                Argument::Function(row)
+                Argument::Function(definition)
             }
-            (Takes::Clock, Is::Text(text)) => {
-                let clock = Clock::new(text).map_err(|message| Fault::new(node.at, message))?;
-                Argument::Clock(Box::new(clock))
+            (ParameterType::TimeFormat, NodeKind::Text(text)) => {
+                let time_format =
+                    TimeFormat::new(text).map_err(|message| CompileError::new(node.at, message))?;
+                Argument::TimeFormat(Box::new(time_format))
             }
-            (Takes::Zone, Is::Text(name)) if name.is_empty() => Argument::Missing,
-            (Takes::Zone, Is::Text(name)) => {
+            (ParameterType::Zone, NodeKind::Text(name)) if name.is_empty() => Argument::Missing,
+            (ParameterType::Zone, NodeKind::Text(name)) => {
                 let zone = if name == "Local" { Ok(TimeZone::system()) } else { TimeZone::get(name) };
-                Argument::Zone(zone.map_err(|_| Fault::new(node.at, format!("unknown time zone {name:?}")))?)
+                Argument::Zone(
+                    zone.map_err(|_| CompileError::new(node.at, format!("unknown time zone {name:?}")))?,
+                )
             }
-            (Takes::Clock | Takes::Zone, _) => return Err(expected("a string literal")),
-            (Takes::Function, _) => return Err(expected("a function name")),
-            _ => Argument::Value(self.takes.expression(node, compiler)?),
+            (ParameterType::TimeFormat | ParameterType::Zone, _) => return Err(expected("a string literal")),
+            (ParameterType::Function, _) => return Err(expected("a function name")),
+            _ => Argument::Value(self.kind.expression(node, compiler)?),
         })
     }
 
-    fn pattern(&self, node: &Node, compiler: Compiler) -> Result<Argument, Fault> {
-        let is_glob = self.takes == Takes::Glob;
-        let expression = Takes::Text.expression(node, compiler)?;
+    fn pattern(&self, node: &Node, compiler: Compiler) -> Result<Argument, CompileError> {
+        let is_glob = self.kind == ParameterType::Glob;
+        let expression = ParameterType::Text.expression(node, compiler)?;
         let Expression::Constant(Datum::Plain(Value::Text(text))) = &expression else {
             return Ok(Argument::Dynamic(expression, is_glob));
         };
-        let pattern = Pattern::new(text, is_glob).map_err(|message| Fault::new(node.at, message))?;
+        let pattern = Pattern::new(text, is_glob).map_err(|message| CompileError::new(node.at, message))?;
         Ok(Argument::Pattern(Box::new(pattern)))
     }
 }
 
-fn each<T>(nodes: &[Node], read: impl FnMut(&Node) -> Result<T, Fault>) -> Result<Vec<T>, Fault> {
+fn elements<T>(
+    nodes: &[Node],
+    read: impl FnMut(&Node) -> Result<T, CompileError>,
+) -> Result<Vec<T>, CompileError> {
     nodes.iter().map(read).collect()
 }
 
-impl Takes {
-    fn expression(self, node: &Node, compiler: Compiler) -> Result<Expression, Fault> {
+impl ParameterType {
+    fn expression(self, node: &Node, compiler: Compiler) -> Result<Expression, CompileError> {
         let expression = compiler.expression(node)?;
         if let Expression::Constant(datum) = &expression {
-            self.accepts(datum.clone()).map_err(|error| Fault::new(node.at, error.0))?;
+            self.accepts(datum.clone()).map_err(|error| CompileError::new(node.at, error.0))?;
         }
         Ok(expression)
     }
@@ -199,7 +241,7 @@ impl Takes {
         match self {
             Self::Text | Self::Grok => datum.into_text().map(drop),
             Self::Int => datum.into_int().map(drop),
-            Self::Flag => datum.into_flag().map(drop),
+            Self::Bool => datum.into_bool().map(drop),
             Self::Double => datum.into_double().map(drop),
             Self::Map => datum.into_map().map(drop),
             Self::List => datum.into_list().map(drop),
@@ -208,7 +250,7 @@ impl Takes {
             Self::TextLike => datum.to_text().map(drop),
             Self::IntLike => datum.to_int().map(drop),
             Self::DoubleLike => datum.to_double().map(drop),
-            Self::FlagLike => datum.to_flag().map(drop),
+            Self::BoolLike => datum.to_bool().map(drop),
             Self::BytesLike => datum.to_bytes().map(drop),
             _ => Ok(()),
         }
@@ -223,7 +265,7 @@ impl Arguments {
 
     /// Returns whether the argument is an empty list.
     pub(super) fn is_empty(&self, at: usize) -> bool {
-        matches!(self.0.get(at), Some(Argument::Values(each)) if each.is_empty())
+        matches!(self.0.get(at), Some(Argument::Values(elements)) if elements.is_empty())
     }
 
     /// Returns the value of a constant argument, for validation at parse time.
@@ -237,21 +279,23 @@ impl Arguments {
 
     /// Iterates over the constants in a list argument.
     pub(super) fn constants(&self, at: usize) -> impl Iterator<Item = &Datum<'static>> {
-        let each = if let Some(Argument::Values(each)) = self.0.get(at) { each.as_slice() } else { &[] };
-        each.iter()
+        let elements =
+            if let Some(Argument::Values(elements)) = self.0.get(at) { elements.as_slice() } else { &[] };
+        elements
+            .iter()
             .filter_map(|value| if let Expression::Constant(datum) = value { Some(datum) } else { None })
     }
 
     /// Evaluates an argument of any type. An omitted argument yields `nil`.
-    pub(super) fn value<'v>(&'v self, at: usize, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    pub(super) fn value<'v>(&'v self, at: usize, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
         if let Some(Argument::Value(expression)) = self.0.get(at) { expression.eval(view) } else { Ok(NIL) }
     }
 
-    pub(super) fn text<'v>(&'v self, at: usize, view: View<'_, 'v>) -> Result<Cow<'v, str>, RunError> {
+    pub(super) fn text<'v>(&'v self, at: usize, view: EvalContext<'_, 'v>) -> Result<Cow<'v, str>, RunError> {
         self.value(at, view)?.into_text()
     }
 
-    pub(super) fn int<'v>(&'v self, at: usize, view: View<'_, 'v>) -> Result<i64, RunError> {
+    pub(super) fn int<'v>(&'v self, at: usize, view: EvalContext<'_, 'v>) -> Result<i64, RunError> {
         self.value(at, view)?.into_int()
     }
 
@@ -259,43 +303,52 @@ impl Arguments {
     pub(super) fn values<'v>(
         &'v self,
         at: usize,
-        view: View<'_, 'v>,
+        view: EvalContext<'_, 'v>,
     ) -> impl Iterator<Item = Result<Datum<'v>, RunError>> {
-        let each = if let Some(Argument::Values(each)) = self.0.get(at) { each.as_slice() } else { &[] };
-        each.iter().map(move |expression| expression.eval(view))
+        let elements =
+            if let Some(Argument::Values(elements)) = self.0.get(at) { elements.as_slice() } else { &[] };
+        elements.iter().map(move |expression| expression.eval(view))
     }
 
-    pub(super) fn place(&self, at: usize) -> Result<&Place, RunError> {
-        if let Some(Argument::Place(place)) = self.0.get(at) {
-            Ok(place)
+    pub(super) fn path(&self, at: usize) -> Result<&ResolvedPath, RunError> {
+        if let Some(Argument::Path(path)) = self.0.get(at) {
+            Ok(path)
         } else {
             Err("missing path argument".into())
         }
     }
 
-    pub(super) fn word(&self, at: usize) -> Option<&str> {
-        if let Some(Argument::Word(word)) = self.0.get(at) { Some(word) } else { None }
+    pub(super) fn text_literal(&self, at: usize) -> Option<&str> {
+        if let Some(Argument::TextLiteral(text_literal)) = self.0.get(at) { Some(text_literal) } else { None }
     }
 
-    pub(super) fn words(&self, at: usize) -> &[Box<str>] {
-        if let Some(Argument::Words(words)) = self.0.get(at) { words } else { &[] }
+    pub(super) fn text_literals(&self, at: usize) -> &[Box<str>] {
+        if let Some(Argument::TextLiteralList(text_literals)) = self.0.get(at) { text_literals } else { &[] }
     }
 
-    pub(super) fn whole(&self, at: usize) -> Option<i64> {
-        if let Some(Argument::Whole(number)) = self.0.get(at) { Some(*number) } else { None }
+    pub(super) fn int_literal(&self, at: usize) -> Option<i64> {
+        if let Some(Argument::IntLiteral(double_literal)) = self.0.get(at) {
+            Some(*double_literal)
+        } else {
+            None
+        }
     }
 
-    pub(super) fn number(&self, at: usize) -> Option<f64> {
-        if let Some(Argument::Number(number)) = self.0.get(at) { Some(*number) } else { None }
+    pub(super) fn double_literal(&self, at: usize) -> Option<f64> {
+        if let Some(Argument::DoubleLiteral(double_literal)) = self.0.get(at) {
+            Some(*double_literal)
+        } else {
+            None
+        }
     }
 
-    pub(super) fn switch(&self, at: usize) -> Option<bool> {
-        if let Some(Argument::Switch(flag)) = self.0.get(at) { Some(*flag) } else { None }
+    pub(super) fn bool_literal(&self, at: usize) -> Option<bool> {
+        if let Some(Argument::BoolLiteral(flag)) = self.0.get(at) { Some(*flag) } else { None }
     }
 
-    pub(super) fn clock(&self, at: usize) -> Result<&Clock, RunError> {
-        if let Some(Argument::Clock(clock)) = self.0.get(at) {
-            Ok(clock)
+    pub(super) fn time_format(&self, at: usize) -> Result<&TimeFormat, RunError> {
+        if let Some(Argument::TimeFormat(time_format)) = self.0.get(at) {
+            Ok(time_format)
         } else {
             Err("missing format argument".into())
         }
@@ -310,7 +363,11 @@ impl Arguments {
         if let Some(Argument::Grok(grok)) = self.0.get(at) { Some(grok) } else { None }
     }
 
-    pub(super) fn pattern<'v>(&'v self, at: usize, view: View<'_, 'v>) -> Result<Cow<'v, Pattern>, RunError> {
+    pub(super) fn pattern<'v>(
+        &'v self,
+        at: usize,
+        view: EvalContext<'_, 'v>,
+    ) -> Result<Cow<'v, Pattern>, RunError> {
         match self.0.get(at) {
             Some(Argument::Pattern(pattern)) => Ok(Cow::Borrowed(pattern)),
             Some(Argument::Dynamic(expression, is_glob)) => {
@@ -322,18 +379,21 @@ impl Arguments {
     }
 
     /// Applies the function argument at `at` to `text`. Returns `text` unchanged if the argument is omitted.
-    pub(super) fn through<'t>(
+    pub(super) fn apply_function<'t>(
         &self,
         at: usize,
         text: Cow<'t, str>,
-        view: View<'_, '_>,
+        view: EvalContext<'_, '_>,
     ) -> Result<Cow<'t, str>, RunError> {
-        let Some(Argument::Function(Row { does: Does::Yield(function), .. })) = self.0.get(at) else {
+        let Some(Argument::Function(FunctionDef {
+            implementation: Implementation::Converter(function), ..
+        })) = self.0.get(at)
+        else {
             return Ok(text);
         };
         let input = Expression::Constant(text.into_owned().into());
         let arguments = Self(vec![Argument::Value(input)]);
-        let result = function(&arguments, View { entry: view.entry, scratch: view.scratch })?;
+        let result = function(&arguments, EvalContext { entry: view.entry, scratch: view.scratch })?;
         Ok(result.into_text()?.into_owned().into())
     }
 }

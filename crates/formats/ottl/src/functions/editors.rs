@@ -1,114 +1,132 @@
 //! Editors that set values or remove keys from maps.
 
-use otlp::{Entry, Raw, Value};
+use otlp::{Entry, FieldValue, Value};
 
-use super::Takes::{Any, Anys, Int, Map, Pattern, Place, Switch, Text, Texts, Whole, Word, Words};
-use super::{Arguments, Row, edits, may, need};
-use crate::datum::{Datum, shown};
+use super::ParameterType::{
+    Any, AnyList, BoolLiteral, Int, IntLiteral, Map, Path, Pattern, Text, TextList, TextLiteral,
+    TextLiteralList,
+};
+use super::{Arguments, FunctionDef, editor, optional, required};
+use crate::datum::{Datum, stringify};
 use crate::error::RunError;
-use crate::place::{View, message_mut};
+use crate::path::{EvalContext, message_mut};
 use crate::scratch::Scratch;
 
-pub(super) const ROWS: &[Row] = &[
-    edits("set", &[need("target", Place), need("value", Any)], set),
-    edits("delete_key", &[need("target", Place), need("key", Text)], delete_key),
-    edits("keep_keys", &[need("target", Place), need("keys", Texts)], keep_keys),
-    edits(
+pub(super) const FUNCTIONS: &[FunctionDef] = &[
+    editor("set", &[required("target", Path), required("value", Any)], set),
+    editor("delete_key", &[required("target", Path), required("key", Text)], delete_key),
+    editor("keep_keys", &[required("target", Path), required("keys", TextList)], keep_keys),
+    editor(
         "delete_matching_keys",
-        &[need("target", Place), need("pattern", Pattern)],
+        &[required("target", Path), required("pattern", Pattern)],
         |arguments, entry, scratch| keep_matching(arguments, entry, scratch, false),
     ),
-    edits(
+    editor(
         "keep_matching_keys",
-        &[need("target", Place), need("pattern", Pattern)],
+        &[required("target", Path), required("pattern", Pattern)],
         |arguments, entry, scratch| keep_matching(arguments, entry, scratch, true),
     ),
-    edits("limit", &[need("target", Place), need("limit", Whole), need("priority_keys", Words)], limit)
-        .checked(check_limit),
-    edits(
+    editor(
+        "limit",
+        &[
+            required("target", Path),
+            required("limit", IntLiteral),
+            required("priority_keys", TextLiteralList),
+        ],
+        limit,
+    )
+    .with_check(check_limit),
+    editor(
         "truncate_all",
         &[
-            need("target", Place),
-            need("limit", Whole),
-            may("utf8_safe", Switch),
-            may("truncation_marker", Word),
+            required("target", Path),
+            required("limit", IntLiteral),
+            optional("utf8_safe", BoolLiteral),
+            optional("truncation_marker", TextLiteral),
         ],
         truncate_all,
     )
-    .checked(check_truncate),
-    edits("merge_maps", &[need("target", Place), need("source", Map), need("strategy", Word)], merge_maps)
-        .checked(|arguments| match arguments.word(2) {
-            Some("insert" | "update" | "upsert") => Ok(()),
-            _ => Err("`strategy` must be \"insert\", \"update\" or \"upsert\"".to_owned()),
-        }),
-    edits("stringify_all", &[need("target", Place)], stringify_all),
-    edits("append", &[need("target", Place), may("value", Any), may("values", Anys)], append).checked(
-        |arguments| {
-            if arguments.is_given(1) || arguments.is_given(2) {
-                Ok(())
-            } else {
-                Err("`value` or `values` is required".into())
-            }
-        },
-    ),
-    edits(
+    .with_check(check_truncate),
+    editor(
+        "merge_maps",
+        &[required("target", Path), required("source", Map), required("strategy", TextLiteral)],
+        merge_maps,
+    )
+    .with_check(|arguments| match arguments.text_literal(2) {
+        Some("insert" | "update" | "upsert") => Ok(()),
+        _ => Err("`strategy` must be \"insert\", \"update\" or \"upsert\"".to_owned()),
+    }),
+    editor("stringify_all", &[required("target", Path)], stringify_all),
+    editor(
+        "append",
+        &[required("target", Path), optional("value", Any), optional("values", AnyList)],
+        append,
+    )
+    .with_check(|arguments| {
+        if arguments.is_given(1) || arguments.is_given(2) {
+            Ok(())
+        } else {
+            Err("`value` or `values` is required".into())
+        }
+    }),
+    editor(
         "delete_index",
-        &[need("target", Place), need("start_index", Int), may("end_index", Int)],
+        &[required("target", Path), required("start_index", Int), optional("end_index", Int)],
         delete_index,
     ),
 ];
 
 fn set(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let value = arguments.value(1, View { entry, scratch })?;
-    if value.is_nil() { Ok(()) } else { arguments.place(0)?.write(entry, scratch, value) }
+    let value = arguments.value(1, EvalContext { entry, scratch })?;
+    if value.is_nil() { Ok(()) } else { arguments.path(0)?.write(entry, scratch, value) }
 }
 
 fn delete_key(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let place = arguments.place(0)?;
-    let key = arguments.text(1, View { entry, scratch })?;
-    if let Some(number) = place.whole_attributes(entry) {
-        message_mut(entry, place.part).remove_attribute(number, &key);
+    let path = arguments.path(0)?;
+    let key = arguments.text(1, EvalContext { entry, scratch })?;
+    if let Some(number) = path.attribute_map_field(entry) {
+        message_mut(entry, path.part).remove_attribute(number, &key);
         return Ok(());
     }
-    retain(place, entry, scratch, |other| other != key)
+    retain(path, entry, scratch, |other| other != key)
 }
 
 fn keep_keys(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let view = View { entry, scratch };
+    let view = EvalContext { entry, scratch };
     let keys = arguments.values(1, view).map(|key| key?.into_text()).collect::<Result<Vec<_>, _>>()?;
-    retain(arguments.place(0)?, entry, scratch, |other| keys.iter().any(|key| key == other))
+    retain(arguments.path(0)?, entry, scratch, |other| keys.iter().any(|key| key == other))
 }
 
 fn keep_matching(
     arguments: &Arguments,
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
-    keeps: bool,
+    keep: bool,
 ) -> Result<(), RunError> {
-    let pattern = arguments.pattern(1, View { entry, scratch })?;
-    retain(arguments.place(0)?, entry, scratch, |key| pattern.regex.is_match(key) == keeps)
+    let pattern = arguments.pattern(1, EvalContext { entry, scratch })?;
+    retain(arguments.path(0)?, entry, scratch, |key| pattern.regex.is_match(key) == keep)
 }
 
-/// Retains the map keys for which `keeps` returns true. Attribute values are not decoded.
+/// Retains the map keys for which `keep` returns true. Attribute values are not decoded.
 fn retain(
-    place: &crate::place::Place,
+    path: &crate::path::ResolvedPath,
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
-    mut keeps: impl FnMut(&str) -> bool,
+    mut keep: impl FnMut(&str) -> bool,
 ) -> Result<(), RunError> {
-    if let Some(number) = place.whole_attributes(entry) {
-        message_mut(entry, place.part).retain_attributes(number, keeps);
+    if let Some(number) = path.attribute_map_field(entry) {
+        message_mut(entry, path.part).retain_attributes(number, keep);
         return Ok(());
     }
-    place.edit_map(entry, scratch, |pairs| {
+    path.edit_map(entry, scratch, |pairs| {
         let before = pairs.len();
-        pairs.retain(|(key, _)| keeps(key));
+        pairs.retain(|(key, _)| keep(key));
         Ok(pairs.len() != before)
     })
 }
 
 fn check_limit(arguments: &Arguments) -> Result<(), String> {
-    let (limit, keys) = (arguments.whole(1).unwrap_or(0), arguments.words(2).len() as i64);
+    let (limit, keys) = (arguments.int_literal(1).unwrap_or(0), arguments.text_literals(2).len() as i64);
     if limit < keys.max(0) {
         Err(format!("the limit {limit} is less than the number of priority keys"))
     } else {
@@ -117,16 +135,16 @@ fn check_limit(arguments: &Arguments) -> Result<(), String> {
 }
 
 fn limit(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let limit = arguments.whole(1).unwrap_or(0) as usize;
-    let first = arguments.words(2);
-    let is_first = |key: &str| first.iter().any(|other| other.as_ref() == key);
-    arguments.place(0)?.edit_map(entry, scratch, |pairs| {
+    let limit = arguments.int_literal(1).unwrap_or(0) as usize;
+    let priority_keys = arguments.text_literals(2);
+    let is_priority = |key: &str| priority_keys.iter().any(|other| other.as_ref() == key);
+    arguments.path(0)?.edit_map(entry, scratch, |pairs| {
         if pairs.len() <= limit {
             return Ok(false);
         }
-        let mut count = pairs.iter().filter(|(key, _)| is_first(key)).count();
+        let mut count = pairs.iter().filter(|(key, _)| is_priority(key)).count();
         pairs.retain(|(key, _)| {
-            is_first(key) || {
+            is_priority(key) || {
                 count += 1;
                 count <= limit
             }
@@ -136,10 +154,10 @@ fn limit(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) ->
 }
 
 fn check_truncate(arguments: &Arguments) -> Result<(), String> {
-    let limit = arguments.whole(1).unwrap_or(0);
+    let limit = arguments.int_literal(1).unwrap_or(0);
     match usize::try_from(limit) {
         Err(_) => Err(format!("the limit {limit} is negative")),
-        Ok(limit) if arguments.word(3).is_some_and(|marker| marker.len() > limit) => {
+        Ok(limit) if arguments.text_literal(3).is_some_and(|marker| marker.len() > limit) => {
             Err("the marker is longer than the limit".to_owned())
         }
         Ok(_) => Ok(()),
@@ -147,20 +165,20 @@ fn check_truncate(arguments: &Arguments) -> Result<(), String> {
 }
 
 fn truncate_all(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let limit = arguments.whole(1).unwrap_or(0) as usize;
-    let marker = arguments.word(3).unwrap_or_default();
-    let place = arguments.place(0)?;
-    if let Some(number) = place.whole_attributes(entry) {
+    let limit = arguments.int_literal(1).unwrap_or(0) as usize;
+    let marker = arguments.text_literal(3).unwrap_or_default();
+    let path = arguments.path(0)?;
+    if let Some(number) = path.attribute_map_field(entry) {
         let mut is_long = false;
-        message_mut(entry, place.part).each(&mut |other, field| {
-            is_long |= other == number && matches!(field, Raw::Bytes(pair) if pair.len() > limit);
+        message_mut(entry, path.part).for_each_field(&mut |other, field| {
+            is_long |= other == number && matches!(field, FieldValue::Bytes(pair) if pair.len() > limit);
             !is_long
         });
         if !is_long {
             return Ok(()); // the common case, which needs no decoding
         }
     }
-    place.edit_map(entry, scratch, |pairs| {
+    path.edit_map(entry, scratch, |pairs| {
         let mut is_changed = false;
         for (_, value) in pairs {
             let Value::Text(text) = value else { continue };
@@ -177,9 +195,9 @@ fn truncate_all(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scra
 }
 
 fn merge_maps(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let source = arguments.value(1, View { entry, scratch })?.into_map()?;
-    let strategy = arguments.word(2);
-    arguments.place(0)?.edit_map(entry, scratch, |pairs| {
+    let source = arguments.value(1, EvalContext { entry, scratch })?.into_map()?;
+    let strategy = arguments.text_literal(2);
+    arguments.path(0)?.edit_map(entry, scratch, |pairs| {
         for (key, value) in source {
             match pairs.iter_mut().find(|(other, _)| *other == key) {
                 Some(_) if strategy == Some("insert") => {}
@@ -197,10 +215,10 @@ fn stringify_all(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    arguments.place(0)?.edit_map(entry, scratch, |pairs| {
+    arguments.path(0)?.edit_map(entry, scratch, |pairs| {
         let mut is_changed = false;
         for (_, value) in pairs.iter_mut().filter(|(_, value)| value.as_text().is_none()) {
-            *value = Value::Text(shown(value));
+            *value = Value::Text(stringify(value));
             is_changed = true;
         }
         Ok(is_changed)
@@ -208,11 +226,11 @@ fn stringify_all(
 }
 
 fn append(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let (place, view) = (arguments.place(0)?, View { entry, scratch });
-    let mut values = match place.read(view)?.into_value()? {
+    let (path, view) = (arguments.path(0)?, EvalContext { entry, scratch });
+    let mut values = match path.read(view)?.into_value()? {
         Value::Empty => Vec::new(),
         Value::List(values) => values,
-        map @ Value::Map(_) => return Datum::Plain(map).is_no("a list or a scalar value"),
+        map @ Value::Map(_) => return Datum::Plain(map).type_mismatch("a list or a scalar value"),
         single => vec![single],
     };
     if arguments.is_given(1) {
@@ -221,12 +239,12 @@ fn append(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -
     for value in arguments.values(2, view) {
         values.push(value?.into_value()?);
     }
-    place.write(entry, scratch, Datum::Plain(Value::List(values)))
+    path.write(entry, scratch, Datum::Plain(Value::List(values)))
 }
 
 fn delete_index(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let (place, view) = (arguments.place(0)?, View { entry, scratch });
-    let mut values = place.read(view)?.into_list()?;
+    let (path, view) = (arguments.path(0)?, EvalContext { entry, scratch });
+    let mut values = path.read(view)?.into_list()?;
     let start = arguments.int(1, view)?;
     let end = if arguments.is_given(2) { arguments.int(2, view)? } else { start.saturating_add(1) };
     let len = values.len() as i64;
@@ -234,5 +252,5 @@ fn delete_index(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scra
         return Err(format!("range {start} to {end} is out of bounds for a list of length {len}").into());
     }
     values.drain(start as usize..end as usize);
-    place.write(entry, scratch, Datum::Plain(Value::List(values)))
+    path.write(entry, scratch, Datum::Plain(Value::List(values)))
 }

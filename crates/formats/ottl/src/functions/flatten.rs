@@ -4,48 +4,57 @@ use std::borrow::Cow;
 
 use otlp::{Entry, Value};
 
-use super::Takes::{Place, Switch, Whole, Word};
-use super::{Arguments, Row, edits, may, need};
+use super::ParameterType::{BoolLiteral, IntLiteral, Path, TextLiteral};
+use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::place::View;
+use crate::path::EvalContext;
 use crate::scratch::Scratch;
 
-pub(super) const ROWS: &[Row] = &[edits(
+pub(super) const FUNCTIONS: &[FunctionDef] = &[editor(
     "flatten",
-    &[need("target", Place), may("prefix", Word), may("depth", Whole), may("resolve_conflicts", Switch)],
+    &[
+        required("target", Path),
+        optional("prefix", TextLiteral),
+        optional("depth", IntLiteral),
+        optional("resolve_conflicts", BoolLiteral),
+    ],
     flatten,
 )
-.checked(|arguments| match arguments.whole(2) {
+.with_check(|arguments| match arguments.int_literal(2) {
     Some(depth) if depth < 1 => Err("`depth` must be at least 1".to_owned()),
     _ => Ok(()),
 })];
 
 fn flatten(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let place = arguments.place(0)?;
-    let pairs = place.read(View { entry, scratch })?.into_map()?;
-    let depth = arguments.whole(2).unwrap_or(i64::MAX);
-    let mut flat = Flat { pairs: Vec::new(), counts: Vec::new(), numbers: arguments.switch(3) == Some(true) };
-    let prefix = arguments.word(1).filter(|prefix| !prefix.is_empty());
+    let path = arguments.path(0)?;
+    let pairs = path.read(EvalContext { entry, scratch })?.into_map()?;
+    let depth = arguments.int_literal(2).unwrap_or(i64::MAX);
+    let mut flattener = Flattener {
+        pairs: Vec::new(),
+        counts: Vec::new(),
+        resolve_conflicts: arguments.bool_literal(3) == Some(true),
+    };
+    let prefix = arguments.text_literal(1).filter(|prefix| !prefix.is_empty());
     for (key, value) in pairs {
         let key = prefix.map_or(key.clone(), |prefix| format!("{prefix}.{key}").into());
-        flat.put(key, value, depth, None);
+        flattener.put(key, value, depth, None);
     }
-    place.write(entry, scratch, Datum::Plain(Value::Map(flat.pairs)))
+    path.write(entry, scratch, Datum::Plain(Value::Map(flattener.pairs)))
 }
 
-struct Flat<'v> {
+struct Flattener<'v> {
     pairs: Pairs<'v>,
     /// The conflicting keys, each with its last suffix.
     counts: Vec<(String, usize)>,
     /// Whether conflicting keys get a numeric suffix. Otherwise the last value wins.
-    numbers: bool,
+    resolve_conflicts: bool,
 }
 
-impl<'v> Flat<'v> {
-    /// Flattens up to `depth` levels. `list` is the key of the list that contains the value. When conflicts
+impl<'v> Flattener<'v> {
+    /// Flattens up to `depth` levels. `list_key` is the key of the list that contains the value. When conflicts
     /// are resolved, scalar elements use that key.
-    fn put(&mut self, key: Cow<'v, str>, value: Value<'v>, depth: i64, list: Option<&str>) {
+    fn put(&mut self, key: Cow<'v, str>, value: Value<'v>, depth: i64, list_key: Option<&str>) {
         match value {
             Value::Map(pairs) if depth > 0 => {
                 for (inner, value) in pairs {
@@ -57,16 +66,20 @@ impl<'v> Flat<'v> {
                     self.put(format!("{key}.{at}").into(), value, depth - 1, Some(&key));
                 }
             }
-            plain => {
-                let key = if self.numbers { list.map_or(key, |list| list.to_owned().into()) } else { key };
-                self.add(key, plain);
+            scalar => {
+                let key = if self.resolve_conflicts {
+                    list_key.map_or(key, |list_key| list_key.to_owned().into())
+                } else {
+                    key
+                };
+                self.add(key, scalar);
             }
         }
     }
 
     fn add(&mut self, mut key: Cow<'v, str>, value: Value<'v>) {
         if let Some(at) = self.pairs.iter().position(|(other, _)| *other == key) {
-            if !self.numbers {
+            if !self.resolve_conflicts {
                 self.pairs[at].1 = value;
                 return;
             }

@@ -4,26 +4,26 @@ use std::borrow::Cow;
 
 use otlp::Value;
 
-use super::Takes::{self, Switch, Text, Words};
-use super::parse::put;
+use super::ParameterType::{self, BoolLiteral, Text, TextLiteralList};
+use super::parse::insert;
 use super::pattern::Pattern;
-use super::{Arguments, Row, may, need, yields};
+use super::{Arguments, FunctionDef, converter, optional, required};
 use crate::datum::Datum;
 use crate::error::RunError;
-use crate::place::View;
+use crate::path::EvalContext;
 
-pub(super) const ROWS: &[Row] = &[yields(
+pub(super) const FUNCTIONS: &[FunctionDef] = &[converter(
     "ExtractGrokPatterns",
     &[
-        need("target", Text),
-        need("pattern", Takes::Grok),
-        may("named_captures_only", Switch),
-        may("pattern_definitions", Words),
+        required("target", Text),
+        required("pattern", ParameterType::Grok),
+        optional("named_captures_only", BoolLiteral),
+        optional("pattern_definitions", TextLiteralList),
     ],
     extract,
 )];
 
-const KNOWN: &str = include_str!("grok.txt");
+const BUILTIN_PATTERNS: &str = include_str!("grok.txt");
 /// Limits on expansion, because definitions can be cyclic or grow exponentially. Real patterns nest six
 /// levels deep and expand to a few kilobytes.
 const MAX_DEPTH: usize = 32;
@@ -82,9 +82,9 @@ impl<'a> Expansion<'a> {
     }
 
     fn definition(&self, name: &str) -> Result<&'a str, String> {
-        let of = |line: &'a str| line.strip_prefix(name)?.strip_prefix('=');
-        let own = self.definitions.iter().rev().find_map(|line| of(line));
-        own.or_else(|| KNOWN.lines().find_map(of)).ok_or_else(|| {
+        let match_line = |line: &'a str| line.strip_prefix(name)?.strip_prefix('=');
+        let custom = self.definitions.iter().rev().find_map(|line| match_line(line));
+        custom.or_else(|| BUILTIN_PATTERNS.lines().find_map(match_line)).ok_or_else(|| {
             format!("unknown pattern `{name}`; define it in the fourth argument, such as `[\"{name}=…\"]`")
         })
     }
@@ -93,7 +93,8 @@ impl<'a> Expansion<'a> {
 impl Grok {
     /// Compiles a pattern with the options in the call's other arguments.
     pub(super) fn new(text: &str, arguments: &Arguments) -> Result<Self, String> {
-        let (is_named_only, definitions) = (arguments.switch(2).unwrap_or(false), arguments.words(3));
+        let (is_named_only, definitions) =
+            (arguments.bool_literal(2).unwrap_or(false), arguments.text_literals(3));
         if definitions.iter().any(|definition| !definition.contains('=')) {
             return Err("a definition must have the form `NAME=PATTERN`".to_owned());
         }
@@ -102,8 +103,9 @@ impl Grok {
         let pattern = Pattern::new(&expansion.out, false)?;
         let field = |(group, name): (usize, &Option<Box<str>>)| {
             let name = name.as_deref()?;
-            let own = name.strip_prefix(GROUP).and_then(|at| expansion.fields.get(at.parse::<usize>().ok()?));
-            let (name, kind) = own.copied().unwrap_or((name, "string"));
+            let custom =
+                name.strip_prefix(GROUP).and_then(|at| expansion.fields.get(at.parse::<usize>().ok()?));
+            let (name, kind) = custom.copied().unwrap_or((name, "string"));
             // The reference implementation encodes a dot in a group name as `___`.
             Some((group, name.replace("___", "."), kind.to_owned()))
         };
@@ -116,25 +118,27 @@ impl Grok {
 }
 
 /// Extracts the fields, omitting those with an empty match.
-fn extract<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn extract<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let grok = match arguments.grok(1) {
         Some(grok) => Cow::Borrowed(grok),
         None => Cow::Owned(Grok::new(&arguments.text(1, view)?, arguments)?),
     };
     let text = arguments.text(0, view)?;
     let mut pairs = Vec::new();
-    let Some(found) = grok.pattern.regex.captures(&text) else { return Ok(Datum::Plain(Value::Map(pairs))) };
+    let Some(captures) = grok.pattern.regex.captures(&text) else {
+        return Ok(Datum::Plain(Value::Map(pairs)));
+    };
     for (group, name, kind) in &grok.fields {
-        if let Some(part) = found.get(*group).filter(|part| !part.is_empty()) {
-            let value = typed(part.as_str(), kind)
+        if let Some(part) = captures.get(*group).filter(|part| !part.is_empty()) {
+            let value = parse_typed(part.as_str(), kind)
                 .ok_or_else(|| format!("the value captured for `{name}` is not a valid `{kind}`"))?;
-            put(&mut pairs, name, value);
+            insert(&mut pairs, name, value);
         }
     }
     Ok(Datum::Plain(Value::Map(pairs)))
 }
 
-fn typed(text: &str, kind: &str) -> Option<Value<'static>> {
+fn parse_typed(text: &str, kind: &str) -> Option<Value<'static>> {
     match (kind, text) {
         ("string", _) => Some(text.to_owned().into()),
         ("int" | "long", _) => text.parse().ok().map(Value::Int),

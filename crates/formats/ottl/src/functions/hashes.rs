@@ -14,72 +14,77 @@ use syntax::{Number, StdlibOptions};
 use uuid::Uuid;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use super::Takes::{Any, Anys, Int, Text, Word};
-use super::{Arguments, Row, may, need, yields};
+use super::ParameterType::{Any, AnyList, Int, Text, TextLiteral};
+use super::{Arguments, FunctionDef, converter, optional, required};
 use crate::datum::Datum;
 use crate::error::RunError;
-use crate::place::View;
+use crate::path::EvalContext;
 
-const TARGET: super::Parameter = need("target", Text);
+const TARGET: super::Parameter = required("target", Text);
 
-pub(super) const ROWS: &[Row] = &[
-    yields("MD5", &[TARGET], |arguments, view| hash(arguments, view, |text| hex(&Md5::digest(text)))),
-    yields("SHA1", &[TARGET], |arguments, view| hash(arguments, view, |text| hex(&Sha1::digest(text)))),
-    yields("SHA256", &[TARGET], |arguments, view| hash(arguments, view, |text| hex(&Sha256::digest(text)))),
-    yields("SHA512", &[TARGET], |arguments, view| hash(arguments, view, |text| hex(&Sha512::digest(text)))),
-    yields("XXH3", &[TARGET], |arguments, view| {
+pub(super) const FUNCTIONS: &[FunctionDef] = &[
+    converter("MD5", &[TARGET], |arguments, view| hash(arguments, view, |text| hex(&Md5::digest(text)))),
+    converter("SHA1", &[TARGET], |arguments, view| hash(arguments, view, |text| hex(&Sha1::digest(text)))),
+    converter("SHA256", &[TARGET], |arguments, view| {
+        hash(arguments, view, |text| hex(&Sha256::digest(text)))
+    }),
+    converter("SHA512", &[TARGET], |arguments, view| {
+        hash(arguments, view, |text| hex(&Sha512::digest(text)))
+    }),
+    converter("XXH3", &[TARGET], |arguments, view| {
         hash(arguments, view, |text| format!("{:016x}", xxh3_64(text)))
     }),
-    yields("XXH128", &[TARGET], |arguments, view| {
+    converter("XXH128", &[TARGET], |arguments, view| {
         hash(arguments, view, |text| format!("{:032x}", xxh3_128(text)))
     }),
-    yields("Murmur3Hash", &[TARGET], |arguments, view| {
+    converter("Murmur3Hash", &[TARGET], |arguments, view| {
         hash(arguments, view, |mut text| {
             hex(&murmur3::murmur3_32(&mut text, 0).unwrap_or_default().to_le_bytes())
         })
     }),
-    yields("Murmur3Hash128", &[TARGET], |arguments, view| {
+    converter("Murmur3Hash128", &[TARGET], |arguments, view| {
         hash(arguments, view, |mut text| {
             hex(&murmur3::murmur3_x64_128(&mut text, 0).unwrap_or_default().to_le_bytes())
         })
     }),
-    yields("FNV", &[TARGET], |arguments, view| {
+    converter("FNV", &[TARGET], |arguments, view| {
         const OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
         const PRIME: u64 = 0x0100_0000_01b3;
         let text = arguments.text(0, view)?;
         let hash = text.bytes().fold(OFFSET, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(PRIME));
         Ok((hash as i64).into())
     }),
-    yields("Base64Encode", &[TARGET, may("variant", Text)], |arguments, view| {
+    converter("Base64Encode", &[TARGET, optional("variant", Text)], |arguments, view| {
         let text = arguments.text(0, view)?;
         let variant = if arguments.is_given(1) { arguments.text(1, view)? } else { "base64".into() };
-        let engine = base64(&variant)
-            .ok_or_else(|| format!("unknown encoding {variant:.40?}", variant = model::Short(&variant)))?;
+        let engine = base64(&variant).ok_or_else(|| {
+            format!("unknown encoding {variant:.40?}", variant = model::Truncated(&variant))
+        })?;
         Ok(engine.encode(text.as_bytes()).into())
     }),
-    yields("Base64Decode", &[TARGET], |arguments, view| {
+    converter("Base64Decode", &[TARGET], |arguments, view| {
         from_base64(&STANDARD, arguments.text(0, view)?.as_bytes())
     }),
-    yields("Decode", &[need("target", Any), need("encoding", Text)], decode).checked(|arguments| {
-        match arguments.constant(1) {
+    converter("Decode", &[required("target", Any), required("encoding", Text)], decode).with_check(
+        |arguments| match arguments.constant(1) {
             Some(Datum::Plain(Value::Text(name))) if !is_encoding(name) => {
-                Err(format!("unknown encoding {name:.40?}", name = model::Short(&name)))
+                Err(format!("unknown encoding {name:.40?}", name = model::Truncated(&name)))
             }
             _ => Ok(()),
-        }
-    }),
-    yields("UUID", &[], |_, _| Ok(Uuid::new_v4().to_string().into())),
-    yields("UUIDv7", &[], |_, _| Ok(Uuid::now_v7().to_string().into())),
-    yields("Format", &[need("format", Word), need("vals", Anys)], format_values),
-    yields(
+        },
+    ),
+    converter("UUID", &[], |_, _| Ok(Uuid::new_v4().to_string().into())),
+    converter("UUIDv7", &[], |_, _| Ok(Uuid::now_v7().to_string().into())),
+    converter("Format", &[required("format", TextLiteral), required("vals", AnyList)], format_values),
+    converter(
         "CommunityID",
         &[
-            need("source_ip", Text),
-            need("source_port", Int),
-            need("destination_ip", Text),
-            need("destination_port", Int),
-            may("protocol", Text),
-            may("seed", Int),
+            required("source_ip", Text),
+            required("source_port", Int),
+            required("destination_ip", Text),
+            required("destination_port", Int),
+            optional("protocol", Text),
+            optional("seed", Int),
         ],
         community_id,
     ),
@@ -87,7 +92,7 @@ pub(super) const ROWS: &[Row] = &[
 
 fn hash<'v>(
     arguments: &'v Arguments,
-    view: View<'_, 'v>,
+    view: EvalContext<'_, 'v>,
     hash: fn(&[u8]) -> String,
 ) -> Result<Datum<'v>, RunError> {
     Ok(hash(arguments.text(0, view)?.as_bytes()).into())
@@ -120,28 +125,28 @@ fn encoding(name: &str) -> Option<&'static Encoding> {
     }
 }
 
-fn decode<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn decode<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let target = arguments.value(0, view)?;
     let bytes = match &target {
         Datum::Plain(Value::Text(text)) => text.as_bytes(),
         Datum::Plain(Value::Bytes(bytes)) => bytes,
-        other => return other.is_no("a string or bytes"),
+        other => return other.type_mismatch("a string or bytes"),
     };
     let name = arguments.text(1, view)?;
     if let Some(engine) = base64(&name) {
         return from_base64(engine, bytes);
     }
-    let encoding =
-        encoding(&name).ok_or_else(|| format!("unknown encoding {name:.40?}", name = model::Short(&name)))?;
+    let encoding = encoding(&name)
+        .ok_or_else(|| format!("unknown encoding {name:.40?}", name = model::Truncated(&name)))?;
     Ok(encoding.decode_without_bom_handling(bytes).0.into_owned().into())
 }
 
 /// Formats like Go's `fmt.Sprintf`, using the implementation of the configuration language.
-fn format_values<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let mut values = vec![syntax::Value::String(arguments.word(0).unwrap_or_default().into())];
+fn format_values<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let mut values = vec![syntax::Value::String(arguments.text_literal(0).unwrap_or_default().into())];
     for value in arguments.values(1, view) {
         values.push(match value? {
-            Datum::Plain(value) => in_configuration(&value),
+            Datum::Plain(value) => to_config_value(&value),
             other => syntax::Value::String(other.to_text()?.unwrap_or_default().into()),
         });
     }
@@ -153,7 +158,7 @@ fn format_values<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Dat
     }
 }
 
-fn in_configuration(value: &Value<'_>) -> syntax::Value {
+fn to_config_value(value: &Value<'_>) -> syntax::Value {
     match value {
         Value::Empty => syntax::Value::Null,
         Value::Text(text) => syntax::Value::String(text.as_ref().into()),
@@ -161,27 +166,27 @@ fn in_configuration(value: &Value<'_>) -> syntax::Value {
         Value::Int(number) => syntax::Value::Number(Number::Int(*number)),
         Value::Double(number) => syntax::Value::Number(Number::Float(*number)),
         Value::Bytes(bytes) => syntax::Value::String(String::from_utf8_lossy(bytes).into()),
-        Value::List(values) => syntax::Value::array(values.iter().map(in_configuration).collect()),
+        Value::List(values) => syntax::Value::array(values.iter().map(to_config_value).collect()),
         Value::Map(pairs) => syntax::Value::object(
-            pairs.iter().map(|(key, value)| (key.to_string(), in_configuration(value))).collect(),
+            pairs.iter().map(|(key, value)| (key.to_string(), to_config_value(value))).collect(),
         ),
     }
 }
 
 /// <https://github.com/corelight/community-id-spec>
-fn community_id<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let end = |at: usize| -> Result<(Vec<u8>, u16), RunError> {
+fn community_id<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let endpoint = |at: usize| -> Result<(Vec<u8>, u16), RunError> {
         let text = arguments.text(at, view)?;
         let address: std::net::IpAddr = text
             .parse()
-            .map_err(|_| format!("{text:.40?} is not an IP address", text = model::Short(&text)))?;
+            .map_err(|_| format!("{text:.40?} is not an IP address", text = model::Truncated(&text)))?;
         let address = match address.to_canonical() {
             std::net::IpAddr::V4(address) => address.octets().to_vec(),
             std::net::IpAddr::V6(address) => address.octets().to_vec(),
         };
         Ok((address, port(arguments.int(at + 1, view)?)?))
     };
-    let (source, destination) = (end(0)?, end(2)?);
+    let (source, destination) = (endpoint(0)?, endpoint(2)?);
     let protocol = if arguments.is_given(4) { arguments.text(4, view)? } else { "TCP".into() };
     let protocol = match protocol.as_ref() {
         "ICMP" => 1,
@@ -191,11 +196,11 @@ fn community_id<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datu
         "ICMP6" => 58,
         "SCTP" => 132,
         other => {
-            return Err(format!("unknown protocol {other:.40?}", other = model::Short(&other)).into());
+            return Err(format!("unknown protocol {other:.40?}", other = model::Truncated(&other)).into());
         }
     };
     let seed = if arguments.is_given(5) { port(arguments.int(5, view)?)? } else { 0 };
-    let key = |end: &(Vec<u8>, u16)| (end.0.len(), end.0.clone(), end.1);
+    let key = |endpoint: &(Vec<u8>, u16)| (endpoint.0.len(), endpoint.0.clone(), endpoint.1);
     let (first, second) =
         if key(&source) > key(&destination) { (destination, source) } else { (source, destination) };
     let mut flow = seed.to_be_bytes().to_vec();

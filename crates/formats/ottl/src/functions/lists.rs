@@ -4,76 +4,82 @@ use std::cmp::Ordering;
 
 use otlp::Value;
 
-use super::Takes::{Any, Anys, List, Map, Switch, Word, Words};
-use super::{Arguments, Row, may, need, yields};
+use super::ParameterType::{Any, AnyList, BoolLiteral, List, Map, TextLiteral, TextLiteralList};
+use super::{Arguments, FunctionDef, converter, optional, required};
 use crate::compare::Comparison;
-use crate::datum::{Datum, NIL, kind, shown};
+use crate::datum::{Datum, NIL, stringify, type_name};
 use crate::error::RunError;
-use crate::place::View;
+use crate::path::EvalContext;
 
-pub(super) const ROWS: &[Row] = &[
-    yields("Len", &[need("target", Any)], len),
-    yields("ContainsValue", &[need("target", List), need("item", Any)], |arguments, view| {
+pub(super) const FUNCTIONS: &[FunctionDef] = &[
+    converter("Len", &[required("target", Any)], len),
+    converter("ContainsValue", &[required("target", List), required("item", Any)], |arguments, view| {
         let (values, item) = (arguments.value(0, view)?.into_list()?, arguments.value(1, view)?);
-        Ok(Datum::flag(position(values, &item).is_some()))
+        Ok(Datum::from_bool(position(values, &item).is_some()))
     }),
-    yields("Coalesce", &[need("values", Anys)], |arguments, view| {
+    converter("Coalesce", &[required("values", AnyList)], |arguments, view| {
         let mut values = arguments.values(0, view);
         values.find(|value| !matches!(value, Ok(value) if value.is_nil())).unwrap_or(Ok(NIL))
     })
-    .checked(|arguments| {
+    .with_check(|arguments| {
         if arguments.is_empty(0) { Err("at least one value is required".to_owned()) } else { Ok(()) }
     }),
-    yields("Keys", &[need("target", Map)], |arguments, view| {
+    converter("Keys", &[required("target", Map)], |arguments, view| {
         let pairs = arguments.value(0, view)?.into_map()?;
         Ok(Datum::Plain(Value::List(pairs.into_iter().map(|(key, _)| Value::Text(key)).collect())))
     }),
-    yields("Values", &[need("target", Map)], |arguments, view| {
+    converter("Values", &[required("target", Map)], |arguments, view| {
         let pairs = arguments.value(0, view)?.into_map()?;
         Ok(Datum::Plain(Value::List(pairs.into_iter().map(|(_, value)| value).collect())))
     }),
-    yields("Sort", &[need("target", Any), may("order", Word)], sort).checked(|arguments| {
-        match arguments.word(1) {
+    converter("Sort", &[required("target", Any), optional("order", TextLiteral)], sort).with_check(
+        |arguments| match arguments.text_literal(1) {
             None | Some("asc" | "desc") => Ok(()),
             _ => Err("`order` must be \"asc\" or \"desc\"".to_owned()),
-        }
-    }),
-    yields(
+        },
+    ),
+    converter(
         "SliceToMap",
-        &[need("target", List), may("key_path", Words), may("value_path", Words)],
+        &[
+            required("target", List),
+            optional("key_path", TextLiteralList),
+            optional("value_path", TextLiteralList),
+        ],
         slice_to_map,
     ),
-    yields(
+    converter(
         "ToKeyValueString",
         &[
-            need("target", Map),
-            may("delimiter", Word),
-            may("pair_delimiter", Word),
-            may("sort_output", Switch),
+            required("target", Map),
+            optional("delimiter", TextLiteral),
+            optional("pair_delimiter", TextLiteral),
+            optional("sort_output", BoolLiteral),
         ],
         to_key_value_string,
     )
-    .checked(check_delimiters),
+    .with_check(check_delimiters),
 ];
 
-fn len<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn len<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let len = match &arguments.value(0, view)? {
         Datum::Plain(Value::Text(text)) => text.len(),
         Datum::Plain(Value::Bytes(bytes)) => bytes.len(),
         Datum::Plain(Value::List(values)) => values.len(),
         Datum::Plain(Value::Map(pairs)) => pairs.len(),
-        Datum::Messages(messages) if !matches!(messages.of, "status" | "buckets") => messages.each.len(),
-        other => return other.is_no("a string, a list or a map"),
+        Datum::Messages(messages) if !matches!(messages.type_name, "status" | "buckets") => {
+            messages.encoded.len()
+        }
+        other => return other.type_mismatch("a string, a list or a map"),
     };
     Ok((len as i64).into())
 }
 
 fn position(values: Vec<Value<'_>>, item: &Datum<'_>) -> Option<usize> {
-    values.into_iter().position(|value| Comparison::Equal.holds(&Datum::Plain(value), item))
+    values.into_iter().position(|value| Comparison::Equal.evaluate(&Datum::Plain(value), item))
 }
 
 /// Returns the byte offset of a substring or the index of a list element, or −1 if it is not found.
-pub(super) fn index<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+pub(super) fn index<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let (target, value) = (arguments.value(0, view)?, arguments.value(1, view)?);
     let found = match target {
         Datum::Plain(Value::Text(text)) => text.find(value.into_text()?.as_ref()),
@@ -84,14 +90,15 @@ pub(super) fn index<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<
 
 /// Sorts numerically if all elements are numbers, otherwise as strings. A list that contains lists, maps or
 /// bytes is returned unchanged.
-fn sort<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn sort<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let mut values = arguments.value(0, view)?.into_list()?;
-    let is_plain = |value: &Value<'_>| !matches!(value, Value::List(_) | Value::Map(_) | Value::Bytes(_));
-    if values.iter().all(is_plain) {
+    let is_scalar = |value: &Value<'_>| !matches!(value, Value::List(_) | Value::Map(_) | Value::Bytes(_));
+    if values.iter().all(is_scalar) {
         let are_numbers = values.iter().all(|value| matches!(value, Value::Int(_) | Value::Double(_)));
-        let order =
-            |a: &Value<'_>, b: &Value<'_>| if are_numbers { numbers(a, b) } else { shown(a).cmp(&shown(b)) };
-        match arguments.word(1) {
+        let order = |a: &Value<'_>, b: &Value<'_>| {
+            if are_numbers { compare_numbers(a, b) } else { stringify(a).cmp(&stringify(b)) }
+        };
+        match arguments.text_literal(1) {
             Some("desc") => values.sort_by(|a, b| order(b, a)),
             _ => values.sort_by(order),
         }
@@ -99,7 +106,7 @@ fn sort<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, R
     Ok(Datum::Plain(Value::List(values)))
 }
 
-fn numbers(left: &Value<'_>, right: &Value<'_>) -> Ordering {
+fn compare_numbers(left: &Value<'_>, right: &Value<'_>) -> Ordering {
     let double = |value: &Value<'_>| match value {
         Value::Int(number) => *number as f64,
         Value::Double(number) => *number,
@@ -111,14 +118,18 @@ fn numbers(left: &Value<'_>, right: &Value<'_>) -> Ordering {
     }
 }
 
-fn slice_to_map<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn slice_to_map<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let mut pairs: crate::datum::Pairs<'v> = Vec::new();
     for (at, element) in arguments.value(0, view)?.into_list()?.into_iter().enumerate() {
         let key = match arguments.is_given(1) {
-            true => Datum::Plain(below(&element, arguments.words(1))?).into_text()?,
+            true => Datum::Plain(value_at_path(&element, arguments.text_literals(1))?).into_text()?,
             false => at.to_string().into(),
         };
-        let value = if arguments.is_given(2) { below(&element, arguments.words(2))? } else { element };
+        let value = if arguments.is_given(2) {
+            value_at_path(&element, arguments.text_literals(2))?
+        } else {
+            element
+        };
         match pairs.iter_mut().find(|(other, _)| *other == key) {
             Some((_, old)) => *old = value,
             None => pairs.push((key, value)),
@@ -127,14 +138,14 @@ fn slice_to_map<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datu
     Ok(Datum::Plain(Value::Map(pairs)))
 }
 
-fn below<'v>(element: &Value<'v>, path: &[Box<str>]) -> Result<Value<'v>, RunError> {
+fn value_at_path<'v>(element: &Value<'v>, path: &[Box<str>]) -> Result<Value<'v>, RunError> {
     if path.is_empty() {
         return Err("a path must have at least one key".into());
     }
     let mut value = element;
     for key in path {
         let Value::Map(pairs) = value else {
-            return Err(format!("expected a map, found {}", kind(value)).into());
+            return Err(format!("expected a map, found {}", type_name(value)).into());
         };
         let found = pairs.iter().find(|(other, _)| *other == key.as_ref());
         value = &found.ok_or_else(|| format!("an element has no key {key:?}"))?.1;
@@ -144,28 +155,39 @@ fn below<'v>(element: &Value<'v>, path: &[Box<str>]) -> Result<Value<'v>, RunErr
 
 /// Returns the key-value delimiter and the pair delimiter.
 pub(super) fn delimiters(arguments: &Arguments) -> (&str, &str) {
-    (arguments.word(1).unwrap_or("="), arguments.word(2).unwrap_or(" "))
+    (arguments.text_literal(1).unwrap_or("="), arguments.text_literal(2).unwrap_or(" "))
 }
 
 pub(super) fn check_delimiters(arguments: &Arguments) -> Result<(), String> {
     match delimiters(arguments) {
         ("", _) | (_, "") => Err("a delimiter must not be empty".to_owned()),
-        (inner, outer) if inner == outer => Err("the two delimiters must be different".to_owned()),
+        (key_delimiter, pair_delimiter) if key_delimiter == pair_delimiter => {
+            Err("the two delimiters must be different".to_owned())
+        }
         _ => Ok(()),
     }
 }
 
-fn to_key_value_string<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let (inner, outer) = delimiters(arguments);
+fn to_key_value_string<'v>(
+    arguments: &'v Arguments,
+    view: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
+    let (key_delimiter, pair_delimiter) = delimiters(arguments);
     let mut pairs = arguments.value(0, view)?.into_map()?;
-    if arguments.switch(3) == Some(true) {
+    if arguments.bool_literal(3) == Some(true) {
         pairs.sort_by(|a, b| a.0.cmp(&b.0));
     }
     let quoted = |text: &str| {
         let text = text.replace('"', "\\\"");
-        if text.contains(inner) || text.contains(outer) { format!("\"{text}\"") } else { text }
+        if text.contains(key_delimiter) || text.contains(pair_delimiter) {
+            format!("\"{text}\"")
+        } else {
+            text
+        }
     };
-    let pairs: Vec<String> =
-        pairs.iter().map(|(key, value)| format!("{}{inner}{}", quoted(key), quoted(&shown(value)))).collect();
-    Ok(pairs.join(outer).into())
+    let pairs: Vec<String> = pairs
+        .iter()
+        .map(|(key, value)| format!("{}{key_delimiter}{}", quoted(key), quoted(&stringify(value))))
+        .collect();
+    Ok(pairs.join(pair_delimiter).into())
 }

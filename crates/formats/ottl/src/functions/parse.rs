@@ -5,45 +5,49 @@ use std::collections::BTreeMap;
 use otlp::Value;
 use serde_json::value::RawValue;
 
-use super::Takes::{Any, Map, Text, Word};
+use super::ParameterType::{Any, Map, Text, TextLiteral};
 use super::lists::{check_delimiters, delimiters};
-use super::{Arguments, Row, may, need, yields};
+use super::{Arguments, FunctionDef, converter, optional, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::place::View;
+use crate::path::EvalContext;
 
-pub(super) const ROWS: &[Row] = &[
-    yields("ParseJSON", &[need("target", Text)], parse_json),
-    yields(
+pub(super) const FUNCTIONS: &[FunctionDef] = &[
+    converter("ParseJSON", &[required("target", Text)], parse_json),
+    converter(
         "ParseKeyValue",
-        &[need("target", Text), may("delimiter", Word), may("pair_delimiter", Word)],
+        &[
+            required("target", Text),
+            optional("delimiter", TextLiteral),
+            optional("pair_delimiter", TextLiteral),
+        ],
         parse_key_value,
     )
-    .checked(check_delimiters),
-    yields(
+    .with_check(check_delimiters),
+    converter(
         "ParseCSV",
         &[
-            need("target", Text),
-            need("header", Text),
-            may("delimiter", Word),
-            may("header_delimiter", Word),
-            may("mode", Word),
+            required("target", Text),
+            required("header", Text),
+            optional("delimiter", TextLiteral),
+            optional("header_delimiter", TextLiteral),
+            optional("mode", TextLiteral),
         ],
         parse_csv,
     )
-    .checked(check_csv),
-    yields("ParseSeverity", &[need("target", Any), need("mapping", Map)], parse_severity),
+    .with_check(check_csv),
+    converter("ParseSeverity", &[required("target", Any), required("mapping", Map)], parse_severity),
 ];
 
 /// Inserts an entry into a map, replacing an existing value.
-pub(super) fn put<'v>(pairs: &mut Pairs<'v>, key: &str, value: Value<'v>) {
+pub(super) fn insert<'v>(pairs: &mut Pairs<'v>, key: &str, value: Value<'v>) {
     match pairs.iter_mut().find(|(other, _)| other == key) {
         Some((_, old)) => *old = value,
         None => pairs.push((key.to_owned().into(), value)),
     }
 }
 
-fn parse_json<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn parse_json<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let text = arguments.text(0, view)?;
     let json = text.trim_ascii();
     if !json.starts_with(['[', '{']) {
@@ -78,18 +82,21 @@ fn from_json(json: &str, depth: usize) -> Result<Value<'static>, Box<dyn std::er
     })
 }
 
-fn parse_key_value<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let (inner, outer) = delimiters(arguments);
+fn parse_key_value<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let (key_delimiter, pair_delimiter) = delimiters(arguments);
     let text = arguments.text(0, view)?;
     if text.is_empty() {
         return Err("cannot parse key-value pairs from an empty string".into());
     }
     let mut pairs = Vec::new();
-    for part in parts(&text, outer)? {
-        let (key, value) = part.split_once(inner).ok_or_else(|| {
-            format!("{part:.40?} does not contain the delimiter {inner:?}", part = model::Short(&part))
+    for part in parts(&text, pair_delimiter)? {
+        let (key, value) = part.split_once(key_delimiter).ok_or_else(|| {
+            format!(
+                "{part:.40?} does not contain the delimiter {key_delimiter:?}",
+                part = model::Truncated(&part)
+            )
         })?;
-        put(&mut pairs, key.trim(), value.trim().to_owned().into());
+        insert(&mut pairs, key.trim(), value.trim().to_owned().into());
     }
     Ok(Datum::Plain(Value::Map(pairs)))
 }
@@ -129,24 +136,24 @@ fn parts(text: &str, delimiter: &str) -> Result<Vec<String>, RunError> {
 
 fn check_csv(arguments: &Arguments) -> Result<(), String> {
     for at in [2, 3] {
-        if arguments.word(at).is_some_and(|delimiter| delimiter.chars().count() != 1) {
+        if arguments.text_literal(at).is_some_and(|delimiter| delimiter.chars().count() != 1) {
             return Err("a delimiter must be one character".to_owned());
         }
     }
-    match arguments.word(4) {
+    match arguments.text_literal(4) {
         None | Some("strict" | "lazyQuotes" | "ignoreQuotes") => Ok(()),
         _ => Err("`mode` must be \"strict\", \"lazyQuotes\" or \"ignoreQuotes\"".to_owned()),
     }
 }
 
-fn parse_csv<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn parse_csv<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let (row, header) = (arguments.text(0, view)?, arguments.text(1, view)?);
-    let delimiter = arguments.word(2).unwrap_or(",");
-    let names: Vec<&str> = header.split(arguments.word(3).unwrap_or(delimiter)).collect();
+    let delimiter = arguments.text_literal(2).unwrap_or(",");
+    let names: Vec<&str> = header.split(arguments.text_literal(3).unwrap_or(delimiter)).collect();
     if header.is_empty() {
         return Err("the header is empty".into());
     }
-    let fields = match arguments.word(4) {
+    let fields = match arguments.text_literal(4) {
         Some("ignoreQuotes") => row.split(delimiter).map(str::to_owned).collect(),
         mode => fields(&row, delimiter, mode == Some("lazyQuotes"))?,
     };
@@ -156,7 +163,7 @@ fn parse_csv<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'
         );
     }
     let mut pairs = Vec::new();
-    names.into_iter().zip(fields).for_each(|(name, field)| put(&mut pairs, name, field.into()));
+    names.into_iter().zip(fields).for_each(|(name, field)| insert(&mut pairs, name, field.into()));
     Ok(Datum::Plain(Value::Map(pairs)))
 }
 
@@ -203,30 +210,30 @@ fn fields(row: &str, delimiter: &str, is_lazy: bool) -> Result<Vec<String>, RunE
 }
 
 /// Returns the first level whose criteria the value meets.
-fn parse_severity<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn parse_severity<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let Some(Datum::Plain(Value::Map(levels))) = arguments.constant(1) else {
         return Err("the mapping must be a literal, such as `{\"error\": [{\"range\": \"4xx\"}]}`".into());
     };
     let value = arguments.value(0, view)?;
-    let mut found = None;
+    let mut matched_level = None;
     for (level, criteria) in levels {
         let Value::List(criteria) = criteria else {
             return Err("each level must have a list of criteria".into());
         };
         for criterion in criteria {
-            if meets(&value, criterion)? && found.is_none() {
-                found = Some(level);
+            if matches_criterion(&value, criterion)? && matched_level.is_none() {
+                matched_level = Some(level);
             }
         }
     }
     if !matches!(value, Datum::Plain(Value::Text(_) | Value::Int(_))) {
-        return value.is_no("a string or an integer");
+        return value.type_mismatch("a string or an integer");
     }
-    let level = found.ok_or("no severity level matches")?;
+    let level = matched_level.ok_or("no severity level matches")?;
     Ok(level.as_ref().into())
 }
 
-fn meets(value: &Datum<'_>, criterion: &Value<'_>) -> Result<bool, RunError> {
+fn matches_criterion(value: &Datum<'_>, criterion: &Value<'_>) -> Result<bool, RunError> {
     let Value::Map(pairs) = criterion else { return Err("a criterion must be a map".into()) };
     let get = |pairs: &[(std::borrow::Cow<'_, str>, Value<'_>)], key: &str| {
         pairs.iter().find(|(other, _)| other == key).map(|(_, value)| value.clone().into_owned())
@@ -241,7 +248,7 @@ fn meets(value: &Datum<'_>, criterion: &Value<'_>) -> Result<bool, RunError> {
     }
     if let Some(range) = get(pairs, "range") {
         let (min, max) = match &range {
-            Value::Map(ends) => match (get(ends, "min"), get(ends, "max")) {
+            Value::Map(bounds) => match (get(bounds, "min"), get(bounds, "max")) {
                 (Some(Value::Int(min)), Some(Value::Int(max))) => (min, max),
                 _ => return Err("`min` and `max` of a range must be integers".into()),
             },
@@ -250,7 +257,7 @@ fn meets(value: &Datum<'_>, criterion: &Value<'_>) -> Result<bool, RunError> {
                 "3xx" => (300, 399),
                 "4xx" => (400, 499),
                 "5xx" => (500, 599),
-                _ => return Err(format!("unknown range {name:.20?}", name = model::Short(&name)).into()),
+                _ => return Err(format!("unknown range {name:.20?}", name = model::Truncated(&name)).into()),
             },
             _ => return Err("a range must be a map or a string such as \"4xx\"".into()),
         };

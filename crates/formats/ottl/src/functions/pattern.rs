@@ -16,9 +16,9 @@ pub(crate) struct Pattern {
 impl Pattern {
     pub(super) fn new(text: &str, is_glob: bool) -> Result<Self, String> {
         if is_glob {
-            let regex = translated(text).and_then(|pattern| Regex::new(&pattern).ok());
+            let regex = glob_to_regex(text).and_then(|pattern| Regex::new(&pattern).ok());
             let regex = regex.ok_or_else(|| {
-                format!("{text:.60?} has an unclosed bracket or brace", text = model::Short(&text))
+                format!("{text:.60?} has an unclosed bracket or brace", text = model::Truncated(&text))
             })?;
             return Ok(Self { regex, names: Vec::new() });
         }
@@ -28,7 +28,7 @@ impl Pattern {
     }
 
     /// Appends `template` to `out`, substituting captures for `$1`, `$name` and `${name}`.
-    pub(super) fn expand(&self, template: &str, found: &Captures<'_>, out: &mut String) {
+    pub(super) fn expand(&self, template: &str, captures: &Captures<'_>, out: &mut String) {
         let mut rest = template;
         while let Some((before, after)) = rest.split_once('$') {
             out.push_str(before);
@@ -54,27 +54,27 @@ impl Pattern {
                 .parse()
                 .ok()
                 .or_else(|| self.names.iter().position(|other| other.as_deref() == Some(name)));
-            out.push_str(group.and_then(|group| found.get(group)).map_or("", |group| group.as_str()));
+            out.push_str(group.and_then(|group| captures.get(group)).map_or("", |group| group.as_str()));
         }
         out.push_str(rest);
     }
 
-    /// Replaces each match with the result of `make`. Returns `None` if there is no match.
+    /// Replaces each match with the result of `replacement`. Returns `None` if there is no match.
     pub(super) fn replace<'t, E>(
         &self,
         text: &'t str,
-        mut make: impl FnMut(&Captures<'t>) -> Result<Cow<'t, str>, E>,
+        mut replacement: impl FnMut(&Captures<'t>) -> Result<Cow<'t, str>, E>,
     ) -> Result<Option<String>, E> {
-        let mut found = self.regex.captures_iter(text).peekable();
-        if found.peek().is_none() {
+        let mut matches = self.regex.captures_iter(text).peekable();
+        if matches.peek().is_none() {
             return Ok(None);
         }
         let (mut out, mut end) = (String::with_capacity(text.len()), 0);
-        for captures in found {
-            let Some(whole) = captures.get(0) else { continue };
-            out.push_str(&text[end..whole.start()]);
-            out.push_str(&make(&captures)?);
-            end = whole.end();
+        for captures in matches {
+            let Some(full_match) = captures.get(0) else { continue };
+            out.push_str(&text[end..full_match.start()]);
+            out.push_str(&replacement(&captures)?);
+            end = full_match.end();
         }
         out.push_str(&text[end..]);
         Ok(Some(out))
@@ -82,7 +82,7 @@ impl Pattern {
 }
 
 /// Translates a glob with `*`, `?`, `[a-z]`, `[!a]` and `{this,that}` into an anchored regular expression.
-fn translated(glob: &str) -> Option<String> {
+fn glob_to_regex(glob: &str) -> Option<String> {
     let mut out = String::from(r"\A(?s:");
     let (mut braces, mut characters) = (0, glob.chars().peekable());
     while let Some(character) = characters.next() {

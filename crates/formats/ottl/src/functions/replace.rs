@@ -4,86 +4,89 @@ use std::borrow::Cow;
 
 use otlp::{Entry, Value};
 
-use super::Takes::{Function, Glob, Pattern, Place, Text, Word};
+use super::ParameterType::{Function, Glob, Path, Pattern, Text, TextLiteral};
 use super::pattern::Pattern as Compiled;
-use super::{Arguments, Row, edits, may, need};
+use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::place::View;
+use crate::path::EvalContext;
 use crate::scratch::Scratch;
 
-pub(super) const ROWS: &[Row] = &[
-    edits(
+pub(super) const FUNCTIONS: &[FunctionDef] = &[
+    editor(
         "replace_match",
         &[
-            need("target", Place),
-            need("pattern", Glob),
-            need("replacement", Text),
-            may("function", Function),
-            may("replacement_format", Text),
+            required("target", Path),
+            required("pattern", Glob),
+            required("replacement", Text),
+            optional("function", Function),
+            optional("replacement_format", Text),
         ],
         replace_match,
     ),
-    edits(
+    editor(
         "replace_pattern",
         &[
-            need("target", Place),
-            need("regex_pattern", Pattern),
-            need("replacement", Text),
-            may("function", Function),
-            may("replacement_format", Text),
+            required("target", Path),
+            required("regex_pattern", Pattern),
+            required("replacement", Text),
+            optional("function", Function),
+            optional("replacement_format", Text),
         ],
         replace_pattern,
     ),
-    edits(
+    editor(
         "replace_all_matches",
         &[
-            need("target", Place),
-            need("pattern", Glob),
-            need("replacement", Text),
-            may("function", Function),
-            may("replacement_format", Text),
+            required("target", Path),
+            required("pattern", Glob),
+            required("replacement", Text),
+            optional("function", Function),
+            optional("replacement_format", Text),
         ],
         replace_all_matches,
     ),
-    edits(
+    editor(
         "replace_all_patterns",
         &[
-            need("target", Place),
-            need("mode", Word),
-            need("regex_pattern", Pattern),
-            need("replacement", Text),
-            may("function", Function),
-            may("replacement_format", Text),
+            required("target", Path),
+            required("mode", TextLiteral),
+            required("regex_pattern", Pattern),
+            required("replacement", Text),
+            optional("function", Function),
+            optional("replacement_format", Text),
         ],
         replace_all_patterns,
     )
-    .checked(|arguments| match arguments.word(1) {
+    .with_check(|arguments| match arguments.text_literal(1) {
         Some("key" | "value") => Ok(()),
         _ => Err("`mode` must be \"key\" or \"value\"".to_owned()),
     }),
 ];
 
 /// Returns the replacement for a whole string, after applying the optional function and format.
-fn whole<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Cow<'v, str>, RunError> {
+fn full_replacement<'v>(
+    arguments: &'v Arguments,
+    view: EvalContext<'_, 'v>,
+) -> Result<Cow<'v, str>, RunError> {
     let replacement = arguments.text(2, view)?;
     if !arguments.is_given(3) {
         return Ok(replacement);
     }
-    formatted(arguments, 4, arguments.through(3, replacement, view)?, view)
+    apply_format(arguments, 4, arguments.apply_function(3, replacement, view)?, view)
 }
 
 /// Inserts `text` into the format argument at `at`, if it is given.
-fn formatted<'t>(
+fn apply_format<'t>(
     arguments: &Arguments,
     at: usize,
     text: Cow<'t, str>,
-    view: View<'_, '_>,
+    view: EvalContext<'_, '_>,
 ) -> Result<Cow<'t, str>, RunError> {
     if !arguments.is_given(at) {
         return Ok(text);
     }
-    let format = arguments.text(at, View { entry: view.entry, scratch: view.scratch })?;
+    let format = arguments.text(at, EvalContext { entry: view.entry, scratch: view.scratch })?;
     match format.split_once("%s") {
         Some((before, after)) if !before.contains('%') && !after.contains('%') && !format.contains('\n') => {
             Ok(format!("{before}{text}{after}").into())
@@ -93,21 +96,21 @@ fn formatted<'t>(
 }
 
 /// Replaces the pattern's matches in `text`. `at` is the index of the replacement argument.
-fn replaced(
+fn replace_in_text(
     arguments: &Arguments,
     at: usize,
     pattern: &Compiled,
     text: &str,
     template: &str,
-    view: View<'_, '_>,
+    view: EvalContext<'_, '_>,
 ) -> Result<Option<String>, RunError> {
-    pattern.replace(text, |found| {
+    pattern.replace(text, |captures| {
         let mut part = String::new();
-        pattern.expand(template, found, &mut part);
+        pattern.expand(template, captures, &mut part);
         if !arguments.is_given(at + 1) {
             return Ok(part.into());
         }
-        formatted(arguments, at + 2, arguments.through(at + 1, part.into(), view)?, view)
+        apply_format(arguments, at + 2, arguments.apply_function(at + 1, part.into(), view)?, view)
     })
 }
 
@@ -116,12 +119,12 @@ fn replace_match(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let (place, view) = (arguments.place(0)?, View { entry, scratch });
+    let (path, view) = (arguments.path(0)?, EvalContext { entry, scratch });
     let pattern = arguments.pattern(1, view)?;
-    let replacement = whole(arguments, view)?;
-    match place.read(view)? {
+    let replacement = full_replacement(arguments, view)?;
+    match path.read(view)? {
         Datum::Plain(Value::Text(text)) if pattern.regex.is_match(&text) => {
-            place.write(entry, scratch, Datum::Plain(Value::Text(replacement)))
+            path.write(entry, scratch, Datum::Plain(Value::Text(replacement)))
         }
         _ => Ok(()),
     }
@@ -132,16 +135,16 @@ fn replace_pattern(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let (place, view) = (arguments.place(0)?, View { entry, scratch });
-    let old = place.read(view)?;
+    let (path, view) = (arguments.path(0)?, EvalContext { entry, scratch });
+    let old = path.read(view)?;
     if old.is_nil() {
         return Ok(());
     }
     let template = arguments.text(2, view)?;
     let Datum::Plain(Value::Text(text)) = old else { return Ok(()) };
     let pattern = arguments.pattern(1, view)?;
-    match replaced(arguments, 2, &pattern, &text, &template, view)? {
-        Some(new) => place.write(entry, scratch, new.into()),
+    match replace_in_text(arguments, 2, &pattern, &text, &template, view)? {
+        Some(new) => path.write(entry, scratch, new.into()),
         None => Ok(()),
     }
 }
@@ -151,10 +154,10 @@ fn replace_all_matches(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let view = View { entry, scratch };
+    let view = EvalContext { entry, scratch };
     let pattern = arguments.pattern(1, view)?;
-    let replacement = whole(arguments, view)?;
-    arguments.place(0)?.edit_map(entry, scratch, |pairs| {
+    let replacement = full_replacement(arguments, view)?;
+    arguments.path(0)?.edit_map(entry, scratch, |pairs| {
         let mut is_changed = false;
         for (_, value) in pairs {
             if value.as_text().is_some_and(|text| pattern.regex.is_match(text)) {
@@ -171,19 +174,22 @@ fn replace_all_patterns(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let place = arguments.place(0)?;
-    let view = View { entry, scratch };
-    let mut pairs = place.read(view)?.into_map()?;
+    let path = arguments.path(0)?;
+    let view = EvalContext { entry, scratch };
+    let mut pairs = path.read(view)?.into_map()?;
     let template = arguments.text(3, view)?;
     let pattern = arguments.pattern(2, view)?;
-    let new = |text: &str| replaced(arguments, 3, &pattern, text, &template, view);
-    let is_changed =
-        if arguments.word(1) == Some("key") { rename(&mut pairs, new) } else { edit(&mut pairs, new) };
-    if is_changed { place.write(entry, scratch, Datum::Plain(Value::Map(pairs))) } else { Ok(()) }
+    let new = |text: &str| replace_in_text(arguments, 3, &pattern, text, &template, view);
+    let is_changed = if arguments.text_literal(1) == Some("key") {
+        replace_keys(&mut pairs, new)
+    } else {
+        replace_values(&mut pairs, new)
+    };
+    if is_changed { path.write(entry, scratch, Datum::Plain(Value::Map(pairs))) } else { Ok(()) }
 }
 
 /// Replaces the values. A value whose replacement fails is unchanged.
-fn edit(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
+fn replace_values(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
     let mut is_changed = false;
     for (_, value) in pairs {
         if let Some(Ok(Some(text))) = value.as_text().map(&new) {
@@ -196,7 +202,7 @@ fn edit(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<String>, RunE
 
 /// Replaces the keys. As in the reference implementation, an entry whose replacement fails is removed. If
 /// keys collide, the last value wins.
-fn rename(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
+fn replace_keys(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
     let mut is_changed = false;
     let mut renamed: Pairs<'_> = Vec::with_capacity(pairs.len());
     for (key, value) in std::mem::take(pairs) {

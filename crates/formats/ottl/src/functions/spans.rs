@@ -5,24 +5,24 @@ use std::borrow::Cow;
 
 use otlp::{Entry, Message, Value};
 
-use super::Takes::Word;
-use super::{Arguments, Row, edits, may, need};
+use super::ParameterType::TextLiteral;
+use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::context::Context;
-use crate::datum::shown;
+use crate::datum::stringify;
 use crate::error::RunError;
 use crate::scratch::Scratch;
 use crate::write::set_text;
 
-pub(super) const ROWS: &[Row] = &[edits(
+pub(super) const FUNCTIONS: &[FunctionDef] = &[editor(
     "set_semconv_span_name",
-    &[need("semconv_version", Word), may("original_span_name_attribute", Word)],
+    &[required("semconv_version", TextLiteral), optional("original_span_name_attribute", TextLiteral)],
     set_semconv_span_name,
 )
-.only(&[Context::Span])
-.checked(check)];
+.only_in(&[Context::Span])
+.with_check(check)];
 
 fn check(arguments: &Arguments) -> Result<(), String> {
-    let version = arguments.word(0).unwrap_or_default();
+    let version = arguments.text_literal(0).unwrap_or_default();
     let mut parts = version.strip_prefix('v').unwrap_or(version).splitn(3, '.');
     let mut part = |default: Option<u32>| parts.next().map_or(default, |part| part.parse().ok());
     let (major, minor, patch) = (part(None), part(Some(0)), part(Some(0)));
@@ -31,11 +31,11 @@ fn check(arguments: &Arguments) -> Result<(), String> {
         _ => {
             return Err(format!(
                 "expected a version from 1.37.0 to 1.40.0, found {version:.20?}",
-                version = model::Short(&version)
+                version = model::Truncated(&version)
             ));
         }
     }
-    if arguments.word(1) == Some("") {
+    if arguments.text_literal(1) == Some("") {
         Err("the attribute name for the original span name must not be empty".to_owned())
     } else {
         Ok(())
@@ -53,7 +53,7 @@ fn set_semconv_span_name(
         return Ok(());
     };
     set_text(span, 5, new.into());
-    if let Some(key) = arguments.word(1) {
+    if let Some(key) = arguments.text_literal(1) {
         span.set_attribute(9, key, &Value::Text(old));
     }
     Ok(())
@@ -67,10 +67,10 @@ impl<'a> Attributes<'_, 'a> {
     fn get(&self, name: &str, old: &str) -> Option<Cow<'a, str>> {
         let value = self.0.attribute(9, name);
         let value = if old.is_empty() { value } else { value.or_else(|| self.0.attribute(9, old)) };
-        value.map(|value| shown(&value))
+        value.map(|value| stringify(&value))
     }
 
-    fn is(&self, name: &str) -> bool {
+    fn is_true(&self, name: &str) -> bool {
         self.0.attribute(9, name) == Some(Value::Bool(true))
     }
 
@@ -125,22 +125,22 @@ impl<'a> Attributes<'_, 'a> {
             None if namespace.is_empty() => self.server(),
             None => namespace.into_owned(),
         };
-        Some(joined(&operation, &target, &system))
+        Some(join_name(&operation, &target, &system))
     }
 
     fn messaging(&self) -> Option<String> {
         let system = self.get("messaging.system", "")?;
         let operation = self.get("messaging.operation.name", "messaging.operation").unwrap_or_default();
-        let destination = if self.is("messaging.destination.temporary") {
+        let destination = if self.is_true("messaging.destination.temporary") {
             "(temporary)".to_owned()
-        } else if self.is("messaging.destination.anonymous") {
+        } else if self.is_true("messaging.destination.anonymous") {
             "(anonymous)".to_owned()
         } else {
             let name = self.get("messaging.destination.template", "");
             let name = name.or_else(|| self.get("messaging.destination.name", "messaging.destination"));
             name.map_or_else(|| self.server(), Cow::into_owned)
         };
-        Some(joined(&operation, &destination, &system))
+        Some(join_name(&operation, &destination, &system))
     }
 
     /// Returns the server's address and port.
@@ -154,7 +154,7 @@ impl<'a> Attributes<'_, 'a> {
 }
 
 /// Joins the operation and the target, falling back to `system` if both are empty.
-fn joined(operation: &str, target: &str, system: &str) -> String {
+fn join_name(operation: &str, target: &str, system: &str) -> String {
     match (operation, target) {
         ("", "") => system.to_owned(),
         ("", only) | (only, "") => only.to_owned(),

@@ -1,88 +1,104 @@
 //! Functions that test or convert the type of a value.
 
-use otlp::{Raw, Value};
+use otlp::{FieldValue, Value};
 
-use super::Takes::{Any, BytesLike, DoubleLike, Flag, FlagLike, Int, IntLike, Map, Text, TextLike, Word};
-use super::{Arguments, Row, need, yields};
+use super::ParameterType::{
+    Any, Bool, BoolLike, BytesLike, DoubleLike, Int, IntLike, Map, Text, TextLike, TextLiteral,
+};
+use super::{Arguments, FunctionDef, converter, required};
 use crate::context::Context;
 use crate::datum::{Datum, NIL};
 use crate::error::RunError;
-use crate::place::View;
+use crate::path::EvalContext;
 
-const TARGET: super::Parameter = need("target", Any);
+const TARGET: super::Parameter = required("target", Any);
 
-pub(super) const ROWS: &[Row] = &[
-    yields("IsBool", &[need("target", Flag)], |arguments, view| {
-        is(arguments, view, |value| matches!(value, Value::Bool(_)))
+pub(super) const FUNCTIONS: &[FunctionDef] = &[
+    converter("IsBool", &[required("target", Bool)], |arguments, view| {
+        has_type(arguments, view, |value| matches!(value, Value::Bool(_)))
     }),
-    yields("IsInt", &[need("target", Int)], |arguments, view| {
-        is(arguments, view, |value| matches!(value, Value::Int(_)))
+    converter("IsInt", &[required("target", Int)], |arguments, view| {
+        has_type(arguments, view, |value| matches!(value, Value::Int(_)))
     }),
-    yields("IsDouble", &[need("target", super::Takes::Double)], |arguments, view| {
-        is(arguments, view, |value| matches!(value, Value::Double(_)))
+    converter("IsDouble", &[required("target", super::ParameterType::Double)], |arguments, view| {
+        has_type(arguments, view, |value| matches!(value, Value::Double(_)))
     }),
-    yields("IsString", &[need("target", Text)], |arguments, view| {
-        is(arguments, view, |value| matches!(value, Value::Text(_)))
+    converter("IsString", &[required("target", Text)], |arguments, view| {
+        has_type(arguments, view, |value| matches!(value, Value::Text(_)))
     }),
-    yields("IsMap", &[need("target", Map)], |arguments, view| {
-        is(arguments, view, |value| matches!(value, Value::Map(_)))
+    converter("IsMap", &[required("target", Map)], |arguments, view| {
+        has_type(arguments, view, |value| matches!(value, Value::Map(_)))
     }),
-    yields("IsList", &[TARGET], |arguments, view| Ok(Datum::flag(arguments.value(0, view)?.is_list()))),
-    yields("IsEmpty", &[TARGET], |arguments, view| Ok(Datum::flag(is_empty(&arguments.value(0, view)?)))),
-    yields("IsRootSpan", &[], |_, view| {
-        Ok(Datum::flag(view.entry.item.bytes(4).iter().all(|byte| *byte == 0)))
+    converter("IsList", &[TARGET], |arguments, view| {
+        Ok(Datum::from_bool(arguments.value(0, view)?.is_list()))
+    }),
+    converter("IsEmpty", &[TARGET], |arguments, view| {
+        Ok(Datum::from_bool(is_empty(&arguments.value(0, view)?)))
+    }),
+    converter("IsRootSpan", &[], |_, view| {
+        Ok(Datum::from_bool(view.entry.item.bytes(4).iter().all(|byte| *byte == 0)))
     })
-    .only(&[Context::Span]),
-    yields("HasAttrKeyOnDatapoint", &[need("key", Word)], |arguments, view| {
-        Ok(Datum::flag(attribute(arguments, view).is_some()))
+    .only_in(&[Context::Span]),
+    converter("HasAttrKeyOnDatapoint", &[required("key", TextLiteral)], |arguments, view| {
+        Ok(Datum::from_bool(attribute(arguments, view).is_some()))
     })
-    .only(&[Context::Metric]),
-    yields("HasAttrOnDatapoint", &[need("key", Word), need("expected_val", Word)], |arguments, view| {
-        let found = attribute(arguments, view);
-        Ok(Datum::flag(found.is_some_and(|value| {
-            value.as_text().unwrap_or_default() == arguments.word(1).unwrap_or_default()
-        })))
-    })
-    .only(&[Context::Metric]),
-    yields("Int", &[need("target", IntLike)], |arguments, view| {
+    .only_in(&[Context::Metric]),
+    converter(
+        "HasAttrOnDatapoint",
+        &[required("key", TextLiteral), required("expected_val", TextLiteral)],
+        |arguments, view| {
+            let found = attribute(arguments, view);
+            Ok(Datum::from_bool(found.is_some_and(|value| {
+                value.as_text().unwrap_or_default() == arguments.text_literal(1).unwrap_or_default()
+            })))
+        },
+    )
+    .only_in(&[Context::Metric]),
+    converter("Int", &[required("target", IntLike)], |arguments, view| {
         Ok(arguments.value(0, view)?.to_int()?.map_or(NIL, Datum::from))
     }),
-    yields("Double", &[need("target", DoubleLike)], |arguments, view| {
+    converter("Double", &[required("target", DoubleLike)], |arguments, view| {
         Ok(arguments.value(0, view)?.to_double()?.map_or(NIL, Datum::double))
     }),
-    yields("Bool", &[need("target", FlagLike)], |arguments, view| {
-        Ok(arguments.value(0, view)?.to_flag()?.map_or(NIL, Datum::flag))
+    converter("Bool", &[required("target", BoolLike)], |arguments, view| {
+        Ok(arguments.value(0, view)?.to_bool()?.map_or(NIL, Datum::from_bool))
     }),
-    yields("String", &[need("target", TextLike)], |arguments, view| {
+    converter("String", &[required("target", TextLike)], |arguments, view| {
         Ok(arguments.value(0, view)?.to_text()?.map_or(NIL, |text| Datum::Plain(Value::Text(text))))
     }),
-    yields("Hex", &[need("target", BytesLike)], |arguments, view| {
+    converter("Hex", &[required("target", BytesLike)], |arguments, view| {
         Ok(otlp::hex(&arguments.value(0, view)?.to_bytes()?).into())
     }),
-    yields("TraceID", &[need("bytes", BytesLike)], |arguments, view| {
+    converter("TraceID", &[required("bytes", BytesLike)], |arguments, view| {
         Ok(Datum::TraceId(id(arguments, view)?))
     })
-    .checked(check_id::<16>),
-    yields("SpanID", &[need("bytes", BytesLike)], |arguments, view| Ok(Datum::SpanId(id(arguments, view)?)))
-        .checked(check_id::<8>),
-    yields("ParseInt", &[need("target", Text), need("base", Int)], parse_int),
-    yields("Log", &[need("target", DoubleLike)], |arguments, view| {
+    .with_check(check_id::<16>),
+    converter("SpanID", &[required("bytes", BytesLike)], |arguments, view| {
+        Ok(Datum::SpanId(id(arguments, view)?))
+    })
+    .with_check(check_id::<8>),
+    converter("ParseInt", &[required("target", Text), required("base", Int)], parse_int),
+    converter("Log", &[required("target", DoubleLike)], |arguments, view| {
         match arguments.value(0, view)?.to_double()? {
             Some(number) if number > 0.0 => Ok(Datum::double(number.ln())),
             _ => Err("the logarithm requires a number greater than 0".into()),
         }
     }),
-    yields("IsValidLuhn", &[need("target", TextLike)], is_valid_luhn),
-    yields("IsInCIDR", &[need("target", Text), need("networks", super::Takes::Texts)], is_in_cidr)
-        .checked(check_networks),
+    converter("IsValidLuhn", &[required("target", TextLike)], is_valid_luhn),
+    converter(
+        "IsInCIDR",
+        &[required("target", Text), required("networks", super::ParameterType::TextList)],
+        is_in_cidr,
+    )
+    .with_check(check_networks),
 ];
 
-fn is<'v>(
+fn has_type<'v>(
     arguments: &'v Arguments,
-    view: View<'_, 'v>,
-    is_it: fn(&Value<'_>) -> bool,
+    view: EvalContext<'_, 'v>,
+    predicate: fn(&Value<'_>) -> bool,
 ) -> Result<Datum<'v>, RunError> {
-    Ok(Datum::flag(matches!(arguments.value(0, view)?, Datum::Plain(value) if is_it(&value))))
+    Ok(Datum::from_bool(matches!(arguments.value(0, view)?, Datum::Plain(value) if predicate(&value))))
 }
 
 fn is_empty(datum: &Datum<'_>) -> bool {
@@ -105,21 +121,21 @@ fn is_empty(datum: &Datum<'_>) -> bool {
 }
 
 /// Returns the attribute's value from the first data point of the metric that has it.
-fn attribute<'v>(arguments: &Arguments, view: View<'_, 'v>) -> Option<Value<'v>> {
-    let (shape, data) = crate::points::data_of(crate::context::Part::Item, view.entry);
-    let (number, key) = (shape?.attributes(), arguments.word(0)?);
+fn attribute<'v>(arguments: &Arguments, view: EvalContext<'_, 'v>) -> Option<Value<'v>> {
+    let (shape, data) = crate::points::data_of(crate::context::EntryPart::Item, view.entry);
+    let (number, key) = (shape?.attributes(), arguments.text_literal(0)?);
     let mut found = None;
-    data.each(&mut |field, point| {
-        if let (1, Raw::Bytes(point)) = (field, point) {
-            found = otlp::Message::of(point.clone()).attribute(number, key);
+    data.for_each_field(&mut |field, point| {
+        if let (1, FieldValue::Bytes(point)) = (field, point) {
+            found = otlp::Message::from_cow(point.clone()).attribute(number, key);
         }
         found.is_none()
     });
     found
 }
 
-fn id<const N: usize>(arguments: &Arguments, view: View<'_, '_>) -> Result<[u8; N], RunError> {
-    let value = arguments.value(0, View { entry: view.entry, scratch: view.scratch })?;
+fn id<const N: usize>(arguments: &Arguments, view: EvalContext<'_, '_>) -> Result<[u8; N], RunError> {
+    let value = arguments.value(0, EvalContext { entry: view.entry, scratch: view.scratch })?;
     read_id(&value.to_bytes()?)
 }
 
@@ -141,19 +157,22 @@ fn check_id<const N: usize>(arguments: &Arguments) -> Result<(), String> {
 }
 
 /// With base 0, the base is inferred from a prefix such as `0x`.
-fn parse_int<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn parse_int<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let (text, base) = (arguments.text(0, view)?, arguments.int(1, view)?);
-    let no_number = || {
-        RunError::from(format!("{text:.40?} is not an integer in base {base}", text = model::Short(&text)))
+    let invalid_number = || {
+        RunError::from(format!(
+            "{text:.40?} is not an integer in base {base}",
+            text = model::Truncated(&text)
+        ))
     };
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => ("-", digits),
         None => ("", text.strip_prefix('+').unwrap_or(&text)),
     };
     if digits.starts_with(['-', '+']) {
-        return Err(no_number());
+        return Err(invalid_number());
     }
-    let is_free = base == 0;
+    let infers_base = base == 0;
     let (base, digits) = match (base, digits.as_bytes()) {
         (0, [b'0', b'x' | b'X', ..]) => (16, &digits[2..]),
         (0, [b'0', b'b' | b'B', ..]) => (2, &digits[2..]),
@@ -161,49 +180,51 @@ fn parse_int<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'
         (0, [b'0', _, ..]) => (8, &digits[1..]),
         (0, _) => (10, digits),
         (2..=36, _) => (base as u32, digits),
-        _ => return Err(no_number()),
+        _ => return Err(invalid_number()),
     };
-    let digits = if is_free { digits.replace('_', "") } else { digits.to_owned() };
-    i64::from_str_radix(&format!("{sign}{digits}"), base).map(Datum::from).map_err(|_| no_number())
+    let digits = if infers_base { digits.replace('_', "") } else { digits.to_owned() };
+    i64::from_str_radix(&format!("{sign}{digits}"), base).map(Datum::from).map_err(|_| invalid_number())
 }
 
-fn is_valid_luhn<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn is_valid_luhn<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let Some(text) = arguments.value(0, view)?.to_text()? else { return Err("nil is not a number".into()) };
     let digits = text.chars().filter(|character| *character != ' ').map(|character| character.to_digit(10));
     let Some(digits) = digits.collect::<Option<Vec<_>>>() else {
-        return Err(format!("{text:.40?} contains non-digit characters", text = model::Short(&text)).into());
+        return Err(
+            format!("{text:.40?} contains non-digit characters", text = model::Truncated(&text)).into()
+        );
     };
     let sum = digits.iter().rev().enumerate().map(|(at, digit)| match at % 2 {
         0 => *digit,
         _ => digit * 2 - if *digit > 4 { 9 } else { 0 },
     });
-    Ok(Datum::flag(!digits.is_empty() && sum.sum::<u32>() % 10 == 0))
+    Ok(Datum::from_bool(!digits.is_empty() && sum.sum::<u32>() % 10 == 0))
 }
 
-fn is_in_cidr<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn is_in_cidr<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let Ok(address) = arguments.text(0, view)?.parse::<std::net::IpAddr>() else {
-        return Ok(Datum::flag(false));
+        return Ok(Datum::from_bool(false));
     };
     for network in arguments.values(1, view) {
-        if is_in(address.to_canonical(), &network?.into_text()?)? {
-            return Ok(Datum::flag(true));
+        if is_in_network(address.to_canonical(), &network?.into_text()?)? {
+            return Ok(Datum::from_bool(true));
         }
     }
-    Ok(Datum::flag(false))
+    Ok(Datum::from_bool(false))
 }
 
-fn is_in(address: std::net::IpAddr, network: &str) -> Result<bool, String> {
+fn is_in_network(address: std::net::IpAddr, network: &str) -> Result<bool, String> {
     use std::net::IpAddr::{V4, V6};
-    let no_network = || {
+    let invalid_network = || {
         format!(
             "{network:.60?} is not a CIDR network such as \"10.0.0.0/8\"",
-            network = model::Short(&network)
+            network = model::Truncated(&network)
         )
     };
-    let (base, len) = network.split_once('/').ok_or_else(no_network)?;
-    let base: std::net::IpAddr = base.parse().map_err(|_| no_network())?;
+    let (base, len) = network.split_once('/').ok_or_else(invalid_network)?;
+    let base: std::net::IpAddr = base.parse().map_err(|_| invalid_network())?;
     let len = len.parse::<u32>().ok().filter(|len| *len <= if base.is_ipv4() { 32 } else { 128 });
-    let len = len.ok_or_else(no_network)?;
+    let len = len.ok_or_else(invalid_network)?;
     Ok(match (address, base) {
         (V4(address), V4(base)) => {
             (address.to_bits() ^ base.to_bits()).checked_shr(32 - len).unwrap_or(0) == 0
@@ -219,7 +240,7 @@ fn is_in(address: std::net::IpAddr, network: &str) -> Result<bool, String> {
 fn check_networks(arguments: &Arguments) -> Result<(), String> {
     let probe = std::net::IpAddr::from([0, 0, 0, 0]);
     arguments.constants(1).try_for_each(|datum| match datum {
-        Datum::Plain(Value::Text(text)) => is_in(probe, text).map(drop),
+        Datum::Plain(Value::Text(text)) => is_in_network(probe, text).map(drop),
         _ => Ok(()),
     })
 }

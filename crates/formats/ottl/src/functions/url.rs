@@ -5,16 +5,16 @@ use std::borrow::Cow;
 
 use otlp::Value;
 
-use super::Takes::Text;
-use super::parse::put;
-use super::{Arguments, Row, need, yields};
+use super::ParameterType::Text;
+use super::parse::insert;
+use super::{Arguments, FunctionDef, converter, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::place::View;
+use crate::path::EvalContext;
 
-pub(super) const ROWS: &[Row] = &[yields("URL", &[need("uri", Text)], url)];
+pub(super) const FUNCTIONS: &[FunctionDef] = &[converter("URL", &[required("uri", Text)], url)];
 
-fn url<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn url<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let text = arguments.text(0, view)?;
     let pairs = match text.strip_prefix('?') {
         _ if text.is_empty() => return Err("the URL is empty".into()),
@@ -29,7 +29,8 @@ fn parameters(query: &str) -> Result<Value<'static>, RunError> {
     let mut parameters: Pairs<'static> = Vec::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let (key, value) = (decoded(&key.replace('+', " "))?, decoded(&value.replace('+', " "))?);
+        let (key, value) =
+            (percent_decode(&key.replace('+', " "))?, percent_decode(&value.replace('+', " "))?);
         match parameters.iter_mut().find(|(other, _)| *other == key) {
             Some((_, Value::List(values))) => values.push(value.into()),
             _ => parameters.push((key.into(), Value::List(vec![value.into()]))),
@@ -55,44 +56,44 @@ fn parts(text: &str) -> Result<Pairs<'static>, RunError> {
         authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host));
     let port_at = host.rfind(':').filter(|at| *at > host.rfind(']').unwrap_or(0)).unwrap_or(host.len());
     let (name, port) = host.split_at(port_at);
-    let path = decoded(path)?;
+    let path = percent_decode(path)?;
     let mut pairs: Pairs<'static> = Vec::new();
-    put(&mut pairs, "url.original", text.to_owned().into());
-    put(&mut pairs, "url.domain", name.trim_matches(['[', ']']).to_owned().into());
-    put(&mut pairs, "url.scheme", scheme.to_ascii_lowercase().into());
+    insert(&mut pairs, "url.original", text.to_owned().into());
+    insert(&mut pairs, "url.domain", name.trim_matches(['[', ']']).to_owned().into());
+    insert(&mut pairs, "url.scheme", scheme.to_ascii_lowercase().into());
     if port.len() > 1 {
         let port: i64 = port[1..]
             .parse()
-            .map_err(|_| format!("{:.20?} is not a valid port", model::Short(&port[1..])))?;
-        put(&mut pairs, "url.port", port.into());
+            .map_err(|_| format!("{:.20?} is not a valid port", model::Truncated(&port[1..])))?;
+        insert(&mut pairs, "url.port", port.into());
     }
     let mut add = |key: &str, value: Cow<'_, str>| {
         if !value.is_empty() {
-            put(&mut pairs, key, value.into_owned().into());
+            insert(&mut pairs, key, value.into_owned().into());
         }
     };
-    add("url.fragment", decoded(fragment)?.into());
+    add("url.fragment", percent_decode(fragment)?.into());
     add("url.query", query.into());
     if let Some(user) = user {
         let (name, password) = user.split_once(':').unwrap_or((user, ""));
         add("url.user_info", user.into());
-        add("url.username", decoded(name)?.into());
-        add("url.password", decoded(password)?.into());
+        add("url.username", percent_decode(name)?.into());
+        add("url.password", percent_decode(password)?.into());
     }
     add("url.extension", path.rsplit_once('.').map_or("", |(_, extension)| extension).into());
-    put(&mut pairs, "url.path", path.into());
+    insert(&mut pairs, "url.path", path.into());
     Ok(pairs)
 }
 
 /// Decodes percent-encoding.
-fn decoded(text: &str) -> Result<String, RunError> {
+fn percent_decode(text: &str) -> Result<String, RunError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('%') {
         bytes.extend_from_slice(before.as_bytes());
         let code = after.get(..2).and_then(crate::write::from_hex);
         bytes.extend(code.ok_or_else(|| {
-            format!("{text:.60?} has a `%` without two hexadecimal digits", text = model::Short(&text))
+            format!("{text:.60?} has a `%` without two hexadecimal digits", text = model::Truncated(&text))
         })?);
         rest = &after[2..];
     }

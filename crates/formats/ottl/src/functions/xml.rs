@@ -5,15 +5,15 @@ use std::collections::HashMap;
 use otlp::Value;
 use roxmltree::{Document, Node};
 
-use super::Takes::Text;
-use super::parse::put;
-use super::{Arguments, Row, need, yields};
+use super::ParameterType::Text;
+use super::parse::insert;
+use super::{Arguments, FunctionDef, converter, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::place::View;
+use crate::path::EvalContext;
 
-pub(super) const ROWS: &[Row] = &[
-    yields("ParseXML", &[need("target", Text)], |arguments, view| {
+pub(super) const FUNCTIONS: &[FunctionDef] = &[
+    converter("ParseXML", &[required("target", Text)], |arguments, view| {
         let text = arguments.text(0, view)?;
         let document = document(&text)?;
         if document.root_element().range().end != text.len() {
@@ -21,7 +21,7 @@ pub(super) const ROWS: &[Row] = &[
         }
         Ok(Datum::Plain(element(document.root_element(), 0)?))
     }),
-    yields("ParseSimplifiedXML", &[need("target", Text)], simplified),
+    converter("ParseSimplifiedXML", &[required("target", Text)], parse_simplified),
 ];
 
 /// The maximum nesting depth of elements, which prevents stack overflow. The depth limit for writing values
@@ -32,34 +32,34 @@ fn document(text: &str) -> Result<Document<'_>, RunError> {
     Document::parse(text).map_err(|error| format!("invalid XML: {error}").into())
 }
 
-fn check(depth: usize) -> Result<(), RunError> {
+fn check_depth(depth: usize) -> Result<(), RunError> {
     if depth < MAX_DEPTH { Ok(()) } else { Err("the XML is nested too deeply".into()) }
 }
 
 /// Converts an element to a map of its tag, content, attributes and children.
 fn element(node: Node<'_, '_>, depth: usize) -> Result<Value<'static>, RunError> {
-    check(depth)?;
+    check_depth(depth)?;
     let mut pairs: Pairs<'static> = vec![("tag".into(), node.tag_name().name().to_owned().into())];
     let content: String =
         node.children().filter_map(|child| child.text().filter(|_| child.is_text())).map(str::trim).collect();
     if !content.is_empty() {
-        put(&mut pairs, "content", content.into());
+        insert(&mut pairs, "content", content.into());
     }
     let mut attributes = Vec::new();
     node.attributes()
-        .for_each(|attribute| put(&mut attributes, attribute.name(), attribute.value().to_owned().into()));
+        .for_each(|attribute| insert(&mut attributes, attribute.name(), attribute.value().to_owned().into()));
     if !attributes.is_empty() {
-        put(&mut pairs, "attributes", Value::Map(attributes));
+        insert(&mut pairs, "attributes", Value::Map(attributes));
     }
     let children = node.children().filter(Node::is_element).map(|child| element(child, depth + 1));
     let children = children.collect::<Result<Vec<_>, _>>()?;
     if !children.is_empty() {
-        put(&mut pairs, "children", Value::List(children));
+        insert(&mut pairs, "children", Value::List(children));
     }
     Ok(Value::Map(pairs))
 }
 
-fn simplified<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn parse_simplified<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let text = arguments.text(0, view)?;
     Ok(Datum::Plain(Value::Map(children(document(&text)?.root(), 0)?)))
 }
@@ -67,7 +67,7 @@ fn simplified<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<
 /// Converts child elements to a map from tag name to text or nested map. Repeated names become lists, and
 /// empty elements are omitted.
 fn children(parent: Node<'_, '_>, depth: usize) -> Result<Pairs<'static>, RunError> {
-    check(depth)?;
+    check_depth(depth)?;
     let mut pairs: Pairs<'static> = Vec::new();
     let mut counts: HashMap<&str, usize> = HashMap::new();
     for child in parent.children().filter(Node::is_element) {

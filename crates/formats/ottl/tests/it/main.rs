@@ -2,6 +2,6 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the test
 
-mod answers;
+mod conformance;
 mod messages;
 mod random;

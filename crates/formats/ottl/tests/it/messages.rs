@@ -125,13 +125,13 @@ const STATEMENTS: &[(&str, &str)] = &[
 
 #[test]
 fn statement_errors_report_column_and_cause() {
-    let told: Vec<(&str, String)> = STATEMENTS
+    let actual: Vec<(&str, String)> = STATEMENTS
         .iter()
         .map(|(text, _)| (*text, Statement::parse(text, Context::Span).unwrap_err().to_string()))
         .collect();
     let expected: Vec<(&str, String)> =
         STATEMENTS.iter().map(|(text, message)| (*text, (*message).to_owned())).collect();
-    assert_eq!(told, expected);
+    assert_eq!(actual, expected);
 }
 
 #[test]
@@ -145,19 +145,19 @@ fn bare_path_is_not_a_condition() {
 
 #[test]
 fn infers_lowest_referenced_context() {
-    let found = |statements: &[&str], conditions: &[&str], kind| {
+    let inferred = |statements: &[&str], conditions: &[&str], kind| {
         infer(statements.iter().copied(), conditions.iter().copied(), kind)
             .map(Context::name)
             .map_err(|error| error.to_string())
     };
     let set = "set(resource.attributes[\"a\"], 1)";
-    assert_eq!(found(&[set], &[], Kind::Metrics), Ok("resource"));
-    assert_eq!(found(&[set, "set(datapoint.attributes[\"a\"], 1)"], &[], Kind::Metrics), Ok("datapoint"));
-    assert_eq!(found(&[set], &["log.severity_number > 5"], Kind::Logs), Ok("log"));
-    assert_eq!(found(&[], &["instrumentation_scope.name == \"a\""], Kind::Logs), Ok("scope"));
+    assert_eq!(inferred(&[set], &[], Kind::Metrics), Ok("resource"));
+    assert_eq!(inferred(&[set, "set(datapoint.attributes[\"a\"], 1)"], &[], Kind::Metrics), Ok("datapoint"));
+    assert_eq!(inferred(&[set], &["log.severity_number > 5"], Kind::Logs), Ok("log"));
+    assert_eq!(inferred(&[], &["instrumentation_scope.name == \"a\""], Kind::Logs), Ok("scope"));
     // A function or an enum symbol may require a lower context.
-    assert_eq!(found(&[], &["resource.attributes[\"a\"] == SEVERITY_NUMBER_INFO"], Kind::Logs), Ok("log"));
-    assert_eq!(found(&["set(span.name, \"a\")"], &["IsRootSpan()"], Kind::Traces), Ok("span"));
+    assert_eq!(inferred(&[], &["resource.attributes[\"a\"] == SEVERITY_NUMBER_INFO"], Kind::Logs), Ok("log"));
+    assert_eq!(inferred(&["set(span.name, \"a\")"], &["IsRootSpan()"], Kind::Traces), Ok("span"));
     for (statements, conditions, kind, message) in [
         (
             &[set, "set(attributes[\"a\"], 1)"][..],
@@ -190,7 +190,7 @@ fn infers_lowest_referenced_context() {
             "column 1: cannot infer the context: no path has a context prefix, such as `log.attributes`",
         ),
     ] {
-        assert_eq!(found(statements, conditions, kind), Err(message.to_owned()));
+        assert_eq!(inferred(statements, conditions, kind), Err(message.to_owned()));
     }
 }
 
@@ -203,19 +203,19 @@ const CONTEXTS: &str = include_str!("reference/contexts.jsonl");
 
 #[test]
 fn inferred_contexts_match_reference_implementation() {
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for line in CONTEXTS.lines() {
-        let answer: Vec<String> = serde_json::from_str(line).unwrap();
-        let kind = Kind::ALL.into_iter().find(|kind| kind.name() == answer[1]).unwrap();
-        let statements = || answer[2..].iter().map(String::as_str);
-        let found = infer(statements(), [], kind).and_then(|context| {
+        let recorded: Vec<String> = serde_json::from_str(line).unwrap();
+        let kind = Kind::ALL.into_iter().find(|kind| kind.name() == recorded[1]).unwrap();
+        let statements = || recorded[2..].iter().map(String::as_str);
+        let inferred = infer(statements(), [], kind).and_then(|context| {
             statements()
                 .try_for_each(|text| Statement::parse(text, context).map(drop))
                 .map(|()| context.name())
         });
-        if found.as_ref().map_or("", |name| name) != answer[0] {
-            wrong.push(format!("{line}\n  actual: {found:?}"));
+        if inferred.as_ref().map_or("", |name| name) != recorded[0] {
+            mismatches.push(format!("{line}\n  actual: {inferred:?}"));
         }
     }
-    assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{} differ:\n{}", mismatches.len(), mismatches.join("\n"));
 }

@@ -6,33 +6,35 @@ use otlp::{Kind, Telemetry, from_json};
 use ottl::{Condition, Context, Scratch, Statement};
 use proptest::prelude::*;
 
-const ANSWERS: &str = include_str!("reference/answers.jsonl");
+const REFERENCE_RESULTS: &str = include_str!("reference/answers.jsonl");
 
 /// Generates statements from the recorded reference cases.
 fn texts() -> impl Strategy<Value = String> {
     let text =
         |line| serde_json::from_str::<Vec<serde_json::Value>>(line).unwrap()[3].as_str().unwrap().to_owned();
-    prop::sample::select(ANSWERS.lines().filter(|line| line.len() < 300).map(text).collect::<Vec<_>>())
+    prop::sample::select(
+        REFERENCE_RESULTS.lines().filter(|line| line.len() < 300).map(text).collect::<Vec<_>>(),
+    )
 }
 
 /// Generates random concatenations of fragments of those statements.
-fn pieces() -> impl Strategy<Value = String> {
+fn fragments() -> impl Strategy<Value = String> {
     let piece = (texts(), any::<prop::sample::Index>(), any::<prop::sample::Index>());
     let cut = piece.prop_map(|(text, from, to)| {
         let characters: Vec<char> = text.chars().collect();
         let (from, to) = (from.index(characters.len() + 1), to.index(characters.len() + 1));
         characters[from.min(to)..from.max(to)].iter().collect::<String>()
     });
-    let sign = prop::sample::select(vec![
+    let symbol = prop::sample::select(vec![
         "(", ")", "[", "]", "{", "\"", ",", " where ", " and ", "-", "0x", ".", "$",
     ]);
-    prop::collection::vec(prop_oneof![cut, sign.prop_map(str::to_owned)], 1..5)
+    prop::collection::vec(prop_oneof![cut, symbol.prop_map(str::to_owned)], 1..5)
         .prop_map(|parts| parts.concat())
 }
 
 proptest! {
     #[test]
-    fn parser_never_panics(text in prop_oneof![pieces(), any::<String>()]) {
+    fn parser_never_panics(text in prop_oneof![fragments(), any::<String>()]) {
         for context in Context::ALL {
             let statement = Statement::parse(&text, context);
             let condition = Condition::parse(&text, context);
@@ -45,16 +47,16 @@ proptest! {
 
     #[test]
     fn valid_statements_keep_telemetry_valid(
-        texts in prop::collection::vec(prop_oneof![3 => texts(), 1 => pieces()], 60),
+        texts in prop::collection::vec(prop_oneof![3 => texts(), 1 => fragments()], 60),
         context in prop::sample::select(Context::ALL.to_vec()),
         record in any::<prop::sample::Index>(),
     ) {
-        let kind = Kind::ALL.into_iter().find(|kind| context.is_in(*kind)).unwrap();
+        let kind = Kind::ALL.into_iter().find(|kind| context.applies_to(*kind)).unwrap();
         let records = records(kind);
         let bytes = from_json(kind, record.get(&records).as_bytes()).unwrap();
         let statements: Vec<Statement> =
             texts.iter().filter_map(|text| Statement::parse(text, context).ok()).collect();
-        let telemetry = Telemetry::received(kind, bytes.into()).unwrap();
+        let telemetry = Telemetry::validate(kind, bytes.into()).unwrap();
         let mut scratch = Scratch::default();
         let telemetry = telemetry.rewrite(context.level(), &mut |entry| {
             for statement in &statements {
@@ -63,7 +65,7 @@ proptest! {
             true
         });
         for part in telemetry.parts().iter().chain(scratch.take_added().iter().flat_map(Telemetry::parts)) {
-            prop_assert!(Telemetry::received(kind, part.bytes.clone()).is_ok());
+            prop_assert!(Telemetry::validate(kind, part.bytes.clone()).is_ok());
         }
     }
 }

@@ -13,16 +13,16 @@ use syntax::{Block, Stability};
 use tokio::time::{Instant, sleep_until};
 
 use refreshes::RefreshMetrics;
-pub use refreshes::{Durations, counter};
+pub use refreshes::{DurationSummary, counter};
 
 use crate::component::{BuildError, Component, RunError};
-use crate::context::{Attended, Context, Setup};
+use crate::context::{Context, Setup, WorkOutcome};
 use crate::permission::Permission;
 use crate::target::Target;
 
 /// The delay between a detected change and the refresh, which lets the writer finish. Alloy's `local.file`
 /// does the same.
-const SETTLE: Duration = Duration::from_millis(30);
+const DEBOUNCE: Duration = Duration::from_millis(30);
 
 /// A source of targets.
 pub trait Discovery: Sized + Send + 'static {
@@ -66,7 +66,7 @@ pub trait Discovery: Sized + Send + 'static {
     fn source(&self) -> String;
 
     /// Fetches the targets. The future is dropped if new arguments arrive or the component stops.
-    fn refresh(&mut self, metrics: &Self::Metrics) -> impl Future<Output = Refreshed> + Send;
+    fn refresh(&mut self, metrics: &Self::Metrics) -> impl Future<Output = RefreshResult> + Send;
 
     /// Waits for a change that warrants an early refresh. Must be cancel-safe.
     fn changed(&mut self) -> impl Future<Output = ()> + Send {
@@ -76,16 +76,16 @@ pub trait Discovery: Sized + Send + 'static {
 
 /// The result of a refresh.
 #[derive(Debug, Default)]
-pub struct Refreshed {
+pub struct RefreshResult {
     /// All targets, or `None` to keep the previous ones.
     pub targets: Option<Vec<Target>>,
     /// Errors, each with its location and cause. The component is unhealthy while there are any.
     pub failures: Vec<String>,
     /// A warning that is appended to the health message.
-    pub remark: String,
+    pub warning: String,
 }
 
-impl Refreshed {
+impl RefreshResult {
     /// Creates the result of a failed refresh, which keeps the previous targets.
     pub fn failed(cause: impl ToString) -> Self {
         Self { failures: vec![cause.to_string()], ..Self::default() }
@@ -100,12 +100,12 @@ pub struct Exports {
 }
 
 /// Adapts a `Discovery` to the `Component` trait.
-pub struct Discoverer<D: Discovery> {
+pub struct DiscoveryComponent<D: Discovery> {
     discovery: D,
     metrics: D::Metrics,
     refreshes: RefreshMetrics,
     /// The last remark, kept so that it is logged only once.
-    remark: String,
+    warning: String,
     /// Whether the exported targets come from the last refresh.
     is_current: bool,
 }
@@ -125,7 +125,7 @@ struct DebugInfo {
     former_source: String,
 }
 
-impl<D: Discovery> Component for Discoverer<D> {
+impl<D: Discovery> Component for DiscoveryComponent<D> {
     const NAME: &'static str = D::NAME;
     const STABILITY: Stability = D::STABILITY;
     type Arguments = D::Arguments;
@@ -141,7 +141,7 @@ impl<D: Discovery> Component for Discoverer<D> {
         let mechanism = D::NAME.trim_start_matches("discovery.");
         let refreshes = RefreshMetrics::new(setup.registry(), mechanism).map_err(BuildError::new)?;
         Ok((
-            Self { discovery, metrics, refreshes, remark: String::new(), is_current: false },
+            Self { discovery, metrics, refreshes, warning: String::new(), is_current: false },
             Exports::default(),
         ))
     }
@@ -150,32 +150,33 @@ impl<D: Discovery> Component for Discoverer<D> {
         let mut info = DebugInfo::default();
         loop {
             let started = Instant::now();
-            match context.attend(&info, self.discovery.refresh(&self.metrics)).await {
-                Attended::Done(refreshed) => {
+            match context.run_until_event(&info, self.discovery.refresh(&self.metrics)).await {
+                WorkOutcome::Done(result) => {
                     info.last_refresh_duration = started.elapsed();
-                    self.publish(refreshed, &mut info, &mut context);
+                    self.publish(result, &mut info, &mut context);
                 }
-                Attended::Update(arguments) => {
+                WorkOutcome::Update(arguments) => {
                     self.update(arguments, &mut info, &context);
                     continue;
                 }
-                Attended::Stop => return Ok(()),
+                WorkOutcome::Stop => return Ok(()),
             }
-            match context.attend(&info, due(&mut self.discovery, started)).await {
-                Attended::Done(()) => {}
-                Attended::Update(arguments) => self.update(arguments, &mut info, &context),
-                Attended::Stop => return Ok(()),
+            match context.run_until_event(&info, wait_for_refresh(&mut self.discovery, started)).await {
+                WorkOutcome::Done(()) => {}
+                WorkOutcome::Update(arguments) => self.update(arguments, &mut info, &context),
+                WorkOutcome::Stop => return Ok(()),
             }
         }
     }
 }
 
-impl<D: Discovery> Discoverer<D> {
-    fn publish(&mut self, refreshed: Refreshed, info: &mut DebugInfo, context: &mut Context<Self>) {
-        let Refreshed { mut targets, failures, remark } = refreshed;
+impl<D: Discovery> DiscoveryComponent<D> {
+    fn publish(&mut self, result: RefreshResult, info: &mut DebugInfo, context: &mut Context<Self>) {
+        let RefreshResult { mut targets, failures, warning } = result;
         // If new arguments produce errors and no targets, keep the targets from the previous source.
-        targets =
-            targets.filter(|found| info.former_source.is_empty() || failures.is_empty() || !found.is_empty());
+        targets = targets.filter(|discovered| {
+            info.former_source.is_empty() || failures.is_empty() || !discovered.is_empty()
+        });
         let error = failures.join("; ");
         self.refreshes.observe(info.last_refresh_duration, !failures.is_empty());
         self.is_current = targets.is_some();
@@ -189,25 +190,28 @@ impl<D: Discovery> Discoverer<D> {
             if error.is_empty() {
                 tracing::info!(component_id = component, "target discovery recovered");
             } else {
-                let stay = stay(info, self.is_current);
-                tracing::warn!(component_id = component, error, targets = %stay, "target discovery failed");
+                let status = describe_stale_targets(info, self.is_current);
+                tracing::warn!(component_id = component, error, targets = %status, "target discovery failed");
             }
         }
         info.last_error = error;
-        report(info, &remark, self.is_current, context);
-        if !remark.is_empty() && remark != self.remark {
-            tracing::warn!(component_id = context.setup().id(), warning = %remark, "target discovery is degraded");
+        report_health(info, &warning, self.is_current, context);
+        if !warning.is_empty() && warning != self.warning {
+            tracing::warn!(component_id = context.setup().id(), warning = %warning, "target discovery is degraded");
         }
-        self.remark = remark;
+        self.warning = warning;
     }
 
     /// Applies new arguments. The previous targets stay until a refresh with the new arguments replaces them.
     fn update(&mut self, arguments: D::Arguments, info: &mut DebugInfo, context: &Context<Self>) {
         match D::new(arguments) {
             Ok(discovery) => {
-                let former = std::mem::replace(&mut self.discovery, discovery).source();
-                if info.targets > 0 && info.former_source.is_empty() && former != self.discovery.source() {
-                    info.former_source = former;
+                let previous_source = std::mem::replace(&mut self.discovery, discovery).source();
+                if info.targets > 0
+                    && info.former_source.is_empty()
+                    && previous_source != self.discovery.source()
+                {
+                    info.former_source = previous_source;
                 }
                 info.arguments_error.clear();
             }
@@ -224,22 +228,35 @@ impl<D: Discovery> Discoverer<D> {
     }
 }
 
-fn report<D: Discovery>(info: &DebugInfo, remark: &str, is_current: bool, context: &Context<Discoverer<D>>) {
+fn report_health<D: Discovery>(
+    info: &DebugInfo,
+    warning: &str,
+    is_current: bool,
+    context: &Context<DiscoveryComponent<D>>,
+) {
     if !info.arguments_error.is_empty() {
         context.health().unhealthy(format!("keeping the last valid arguments: {}", info.arguments_error));
     } else if !info.last_error.is_empty() {
-        context.health().unhealthy(format!("{}: {}", stay(info, is_current), info.last_error));
+        context.health().unhealthy(format!(
+            "{}: {}",
+            describe_stale_targets(info, is_current),
+            info.last_error
+        ));
     } else {
-        let remarked = |message| match remark.is_empty() {
+        let set_health = |message| match warning.is_empty() {
             true => context.health().healthy(message),
-            false => context.health().flawed(message),
+            false => context.health().degraded(message),
         };
-        remarked(format!("{} targets{}{remark}", info.targets, if remark.is_empty() { "" } else { ", " }));
+        set_health(format!(
+            "{} targets{}{warning}",
+            info.targets,
+            if warning.is_empty() { "" } else { ", " }
+        ));
     }
 }
 
 /// Describes the exported targets after a complete or partial failure.
-fn stay(info: &DebugInfo, is_current: bool) -> String {
+fn describe_stale_targets(info: &DebugInfo, is_current: bool) -> String {
     if is_current {
         return format!("{} targets, some stale or missing", info.targets);
     }
@@ -252,12 +269,12 @@ fn stay(info: &DebugInfo, is_current: bool) -> String {
 }
 
 /// Waits until the interval has elapsed or a change triggers an early refresh.
-async fn due<D: Discovery>(discovery: &mut D, started: Instant) {
-    let by_clock = started + discovery.interval();
+async fn wait_for_refresh<D: Discovery>(discovery: &mut D, started: Instant) {
+    let next_interval = started + discovery.interval();
     let earliest = started + discovery.min_gap();
     tokio::select! {
-        () = sleep_until(by_clock) => {}
-        () = discovery.changed() => sleep_until((Instant::now() + SETTLE).max(earliest).min(by_clock)).await,
+        () = sleep_until(next_interval) => {}
+        () = discovery.changed() => sleep_until((Instant::now() + DEBOUNCE).max(earliest).min(next_interval)).await,
     }
 }
 

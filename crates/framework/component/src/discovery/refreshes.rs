@@ -10,7 +10,7 @@ use prometheus::{Histogram, HistogramOpts, IntCounter, Opts, Registry};
 /// The refresh metrics that Prometheus exposes for every polling discovery mechanism.
 pub(crate) struct RefreshMetrics {
     failures: IntCounter,
-    duration: Durations,
+    duration: DurationSummary,
     histogram: Histogram,
 }
 
@@ -25,7 +25,7 @@ impl RefreshMetrics {
             )
             .const_label("config", ""),
         )?;
-        let duration = Durations::new(
+        let duration = DurationSummary::new(
             opts(
                 "prometheus_sd_refresh_duration_seconds",
                 "The duration of a refresh in seconds for the given SD mechanism.",
@@ -65,12 +65,12 @@ pub fn counter(registry: &Registry, name: &str, help: &str) -> Result<IntCounter
 /// A summary of durations with only a count and a sum. Quantiles are omitted because they cannot be
 /// aggregated across instances.
 #[derive(Clone)]
-pub struct Durations {
+pub struct DurationSummary {
     desc: Desc,
     total: std::sync::Arc<Mutex<(u64, f64)>>,
 }
 
-impl Durations {
+impl DurationSummary {
     /// Creates a summary.
     ///
     /// # Errors
@@ -87,7 +87,7 @@ impl Durations {
     }
 }
 
-impl Collector for Durations {
+impl Collector for DurationSummary {
     fn desc(&self) -> Vec<&Desc> {
         vec![&self.desc]
     }

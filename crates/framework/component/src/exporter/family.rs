@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 /// A string that is usually static but is sometimes built at run time.
-pub type Word = Cow<'static, str>;
+pub type CowStr = Cow<'static, str>;
 
 /// The metric families of one scrape, in output order.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -18,29 +18,29 @@ impl From<Vec<Family>> for Families {
 
 impl Families {
     /// Starts a gauge family.
-    pub fn gauge(&mut self, name: impl Into<Word>, help: impl Into<Word>) -> &mut Family {
+    pub fn gauge(&mut self, name: impl Into<CowStr>, help: impl Into<CowStr>) -> &mut Family {
         self.family(name, help, Kind::Gauge)
     }
 
     /// Starts a counter family.
-    pub fn counter(&mut self, name: impl Into<Word>, help: impl Into<Word>) -> &mut Family {
+    pub fn counter(&mut self, name: impl Into<CowStr>, help: impl Into<CowStr>) -> &mut Family {
         self.family(name, help, Kind::Counter)
     }
 
     /// Starts an untyped family.
-    pub fn untyped(&mut self, name: impl Into<Word>, help: impl Into<Word>) -> &mut Family {
+    pub fn untyped(&mut self, name: impl Into<CowStr>, help: impl Into<CowStr>) -> &mut Family {
         self.family(name, help, Kind::Untyped)
     }
 
     /// Reports what could not be collected and why. The message appears in the component's health and is
     /// logged when it is new.
-    pub fn trouble(&mut self, what: impl Into<String>) {
-        self.1.push(what.into());
+    pub fn report_error(&mut self, message: impl Into<String>) {
+        self.1.push(message.into());
     }
 
     /// Sets the text of a [`Page`](super::Page), which is written before the families. The response then
     /// always uses text format 0.0.4.
-    pub fn written(&mut self, text: String) {
+    pub fn set_text(&mut self, text: String) {
         self.2 = text;
     }
 
@@ -52,19 +52,24 @@ impl Families {
     }
 
     /// Starts a family. The name must not be in use yet.
-    pub fn family(&mut self, name: impl Into<Word>, help: impl Into<Word>, kind: Kind) -> &mut Family {
+    pub fn family(&mut self, name: impl Into<CowStr>, help: impl Into<CowStr>, kind: Kind) -> &mut Family {
         let family =
             Family { name: name.into(), help: Some(help.into()), kind: Some(kind), metrics: Vec::new() };
-        let at = self.0.len();
+        let index = self.0.len();
         self.0.push(family);
-        &mut self.0[at]
+        &mut self.0[index]
     }
 
     /// Returns the family with this name, creating it if necessary. The search is linear.
-    pub fn more(&mut self, name: impl Into<Word>, help: impl Into<Word>, kind: Kind) -> &mut Family {
+    pub fn get_or_create(
+        &mut self,
+        name: impl Into<CowStr>,
+        help: impl Into<CowStr>,
+        kind: Kind,
+    ) -> &mut Family {
         let name = name.into();
         match self.0.iter().rposition(|family| family.name == name) {
-            Some(at) => &mut self.0[at],
+            Some(index) => &mut self.0[index],
             None => self.family(name, help, kind),
         }
     }
@@ -74,9 +79,9 @@ impl Families {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Family {
     /// The name as it appears in samples.
-    pub name: Word,
+    pub name: CowStr,
     /// The help text.
-    pub help: Option<Word>,
+    pub help: Option<CowStr>,
     /// The type, or `None` before a TYPE line or the first sample.
     pub kind: Option<Kind>,
     /// The family's metrics.
@@ -87,11 +92,11 @@ impl Family {
     /// Adds a value with its labels.
     pub fn add(&mut self, labels: &[(&'static str, &str)], value: f64) {
         let labels = labels.iter().map(|(name, value)| ((*name).into(), (*value).to_owned())).collect();
-        self.metrics.push(Metric { labels, timestamp: None, points: Points::One(value) });
+        self.metrics.push(Metric { labels, timestamp: None, points: Points::Single(value) });
     }
 
     /// Adds a value without labels.
-    pub fn one(&mut self, value: f64) {
+    pub fn add_unlabeled(&mut self, value: f64) {
         self.add(&[], value);
     }
 }
@@ -130,7 +135,7 @@ impl Kind {
 
     /// Returns the label that distinguishes the samples of a summary or histogram.
     #[must_use]
-    pub fn own_label(self) -> Option<&'static str> {
+    pub fn distribution_label(self) -> Option<&'static str> {
         match self {
             Self::Summary => Some("quantile"),
             Self::Histogram | Self::GaugeHistogram => Some("le"),
@@ -143,7 +148,7 @@ impl Kind {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Metric {
     /// The labels in their original order, excluding `quantile` or `le` for a summary or histogram.
-    pub labels: Vec<(Word, String)>,
+    pub labels: Vec<(CowStr, String)>,
     /// Milliseconds since the epoch.
     pub timestamp: Option<i64>,
     /// The metric's values.
@@ -154,9 +159,9 @@ pub struct Metric {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Points {
     /// One value.
-    One(f64),
+    Single(f64),
     /// The quantiles or buckets of a distribution, in their original order.
-    Many {
+    Distribution {
         /// Pairs of a quantile or upper bound and its value.
         parts: Vec<(f64, f64)>,
         /// The sum of all observations.

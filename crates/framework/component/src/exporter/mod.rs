@@ -4,9 +4,9 @@
 //! the component's HTTP path, encodes responses and applies new arguments while scrapes are running.
 
 mod accept;
+mod errors;
 mod family;
 mod page;
-mod troubles;
 mod write;
 
 use std::collections::BTreeMap;
@@ -24,8 +24,8 @@ use parking_lot::Mutex;
 use syntax::{Block, Stability};
 use tracing::Instrument as _;
 
-pub use family::{Families, Family, Kind, Metric, Points, Word};
-pub use page::{Mark, Page};
+pub use family::{CowStr, Families, Family, Kind, Metric, Points};
+pub use page::{Checkpoint, Page};
 pub use write::{open_metrics, text};
 
 use crate::component::{BuildError, Component, RunError};
@@ -33,7 +33,7 @@ use crate::context::{Context, Event, Setup};
 use crate::health::HealthCell;
 use crate::serve::{ComponentHttp, HttpReply, HttpRequest};
 use crate::target::Target;
-use troubles::Troubles;
+use errors::ExporterErrors;
 
 /// A service that provides the collector's own metrics in the text format.
 #[derive(Clone)]
@@ -58,8 +58,8 @@ pub trait Exporter: Sized + Send + Sync + 'static {
     const NAME: &'static str;
     /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// See [`Component::INSTEAD`].
-    const INSTEAD: Option<&'static str> = None;
+    /// See [`Component::ALTERNATIVE`].
+    const ALTERNATIVE: Option<&'static str> = None;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
 
@@ -75,7 +75,7 @@ pub trait Exporter: Sized + Send + Sync + 'static {
     }
 
     /// Describes any feature that is unavailable with these arguments while the rest of the exporter works.
-    fn trouble(&self) -> Option<String> {
+    fn degradation(&self) -> Option<String> {
         None
     }
 
@@ -114,58 +114,58 @@ pub struct Scrape {
 }
 
 impl Scrape {
-    /// Creates a scrape with a timeout of `limit` and no parameters.
+    /// Creates a scrape with a timeout of `timeout` and no parameters.
     #[must_use]
-    pub fn within(limit: Duration) -> Self {
-        Self { deadline: Instant::now() + limit, parameters: BTreeMap::new() }
+    pub fn with_timeout(timeout: Duration) -> Self {
+        Self { deadline: Instant::now() + timeout, parameters: BTreeMap::new() }
     }
 
-    fn of(request: &HttpRequest) -> Self {
+    fn from_request(request: &HttpRequest) -> Self {
         let query = request.uri().query().unwrap_or_default();
         let parameters = url::form_urlencoded::parse(query.as_bytes()).into_owned().collect();
-        Self { parameters, ..Self::within(patience(request.headers())) }
+        Self { parameters, ..Self::with_timeout(scrape_timeout(request.headers())) }
     }
 }
 
 /// Adapts an `Exporter` to the `Component` trait.
-pub struct Exporting<E: Exporter>(Arc<Current<E>>);
+pub struct ExporterComponent<E: Exporter>(Arc<ActiveExporter<E>>);
 
 /// The active exporter instance and its errors.
-struct Current<E> {
+struct ActiveExporter<E> {
     id: String,
     health: HealthCell,
     exporter: ArcSwap<E>,
-    troubles: Mutex<Troubles>,
+    errors: Mutex<ExporterErrors>,
 }
 
-impl<E: Exporter> Current<E> {
-    fn tell(&self) {
-        self.troubles.lock().tell(&self.id, self.exporter.load().trouble(), &self.health);
+impl<E: Exporter> ActiveExporter<E> {
+    fn report_health(&self) {
+        self.errors.lock().report_health(&self.id, self.exporter.load().degradation(), &self.health);
     }
 }
 
-impl<E: Exporter> Component for Exporting<E> {
+impl<E: Exporter> Component for ExporterComponent<E> {
     const NAME: &'static str = E::NAME;
     const STABILITY: Stability = E::STABILITY;
-    const INSTEAD: Option<&'static str> = E::INSTEAD;
+    const ALTERNATIVE: Option<&'static str> = E::ALTERNATIVE;
     type Arguments = E::Arguments;
     type Exports = Exports;
 
     fn build(arguments: E::Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
-        let current = Arc::new(Current {
+        let active = Arc::new(ActiveExporter {
             id: setup.id().to_owned(),
             health: setup.health.clone(),
             exporter: ArcSwap::from_pointee(E::new(&arguments, setup)?),
-            troubles: Mutex::default(),
+            errors: Mutex::default(),
         });
-        setup.serve(Arc::new(Pages(current.clone())));
-        let exports = Self::exports(&current.exporter.load(), setup)?;
-        Ok((Self(current), exports))
+        setup.serve(Arc::new(MetricsHandler(active.clone())));
+        let exports = Self::exports(&active.exporter.load(), setup)?;
+        Ok((Self(active), exports))
     }
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
         loop {
-            self.0.tell();
+            self.0.report_health();
             let mut work = pin!(self.work());
             loop {
                 let event = tokio::select! {
@@ -176,14 +176,14 @@ impl<E: Exporter> Component for Exporting<E> {
                     Event::Update(arguments) => match self.update(&arguments, context.setup()) {
                         Ok(exports) => {
                             context.export(exports);
-                            self.0.troubles.lock().clear();
+                            self.0.errors.lock().clear();
                             break;
                         }
                         Err(error) => {
-                            let refused = format!("keeping the last valid arguments: {error}");
-                            self.0.troubles.lock().refused = Some(refused.clone());
-                            self.0.tell();
-                            context.health().update_failed(refused);
+                            let message = format!("keeping the last valid arguments: {error}");
+                            self.0.errors.lock().update_error = Some(message.clone());
+                            self.0.report_health();
+                            context.health().update_failed(message);
                         }
                     },
                     Event::Debug(_) => {}
@@ -194,32 +194,32 @@ impl<E: Exporter> Component for Exporting<E> {
     }
 }
 
-impl<E: Exporter> Exporting<E> {
+impl<E: Exporter> ExporterComponent<E> {
     /// Runs the background work of the active instance and restarts it when it ends.
     async fn work(&self) -> Infallible {
         let exporter = self.0.exporter.load_full();
         loop {
             let mut run = pin!(exporter.run());
-            let ended = loop {
-                match tokio::time::timeout(AGAIN, &mut run).await {
-                    Ok(ended) => break ended,
+            let result = loop {
+                match tokio::time::timeout(RESTART_DELAY, &mut run).await {
+                    Ok(result) => break result,
                     Err(_) => {
-                        let mut troubles = self.0.troubles.lock();
+                        let mut errors = self.0.errors.lock();
                         // The work is still running, so clear any earlier failure.
-                        let is_over = troubles.ended.take().is_some();
-                        let is_new = troubles.forget() || is_over;
-                        drop(troubles);
-                        if is_new {
-                            self.0.tell();
+                        let has_recovered = errors.background_error.take().is_some();
+                        let has_changed = errors.remove_expired() || has_recovered;
+                        drop(errors);
+                        if has_changed {
+                            self.0.report_health();
                         }
                     }
                 }
             };
-            if let Err(error) = ended {
-                self.0.troubles.lock().ended = Some(error);
-                self.0.tell();
+            if let Err(error) = result {
+                self.0.errors.lock().background_error = Some(error);
+                self.0.report_health();
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RESTART_DELAY).await;
         }
     }
 
@@ -231,56 +231,56 @@ impl<E: Exporter> Exporting<E> {
     }
 
     fn exports(exporter: &E, setup: &Setup) -> Result<Exports, BuildError> {
-        let memory_addr = &offered(setup)?.memory_addr;
+        let memory_addr = &self_metrics(setup)?.memory_addr;
         let base = target(setup.id(), E::NAME, &exporter.instance(setup), memory_addr);
         Ok(Exports { targets: exporter.targets(base) })
     }
 }
 
-struct Pages<E: Exporter>(Arc<Current<E>>);
+struct MetricsHandler<E: Exporter>(Arc<ActiveExporter<E>>);
 
-impl<E: Exporter> ComponentHttp for Pages<E> {
+impl<E: Exporter> ComponentHttp for MetricsHandler<E> {
     fn call(&self, request: HttpRequest) -> BoxFuture<'static, HttpReply> {
-        let current = self.0.clone();
-        let span = tracing::error_span!(parent: None, "component", component_id = current.id);
-        let answer = async move {
+        let active = self.0.clone();
+        let span = tracing::error_span!(parent: None, "component", component_id = active.id);
+        let handle = async move {
             if request.uri().path() != "/metrics" {
                 return not_found();
             }
             let mut families = Families::default();
-            let exporter = current.exporter.load_full();
-            let scrape = Scrape::of(&request);
+            let exporter = active.exporter.load_full();
+            let scrape = Scrape::from_request(&request);
             let collected = exporter.collect(&scrape, &mut families).await;
-            let mut lacking = std::mem::take(&mut families.1);
-            lacking.extend(collected.as_ref().err().cloned());
+            let mut scrape_errors = std::mem::take(&mut families.1);
+            scrape_errors.extend(collected.as_ref().err().cloned());
             if let Some(target) = scrape.parameters.get("target") {
-                lacking.iter_mut().for_each(|what| *what = format!("{target}: {what}"));
+                scrape_errors.iter_mut().for_each(|error| *error = format!("{target}: {error}"));
             }
-            if current.troubles.lock().take(request.uri().query().unwrap_or_default(), lacking) {
-                current.tell();
+            if active.errors.lock().record(request.uri().query().unwrap_or_default(), scrape_errors) {
+                active.report_health();
             }
             if let Err(error) = collected {
                 return reply(StatusCode::INTERNAL_SERVER_ERROR, TEXT, (error + "\n").into());
             }
-            let wanted = families.2.is_empty() && accept::wants_open_metrics(request.headers());
-            match wanted.then(|| open_metrics(&families.0)).flatten() {
+            let use_open_metrics = families.2.is_empty() && accept::prefers_open_metrics(request.headers());
+            match use_open_metrics.then(|| open_metrics(&families.0)).flatten() {
                 Some(page) => reply(StatusCode::OK, OPEN_METRICS, page.into()),
                 None => reply(StatusCode::OK, TEXT, families.into_text().into()),
             }
         };
-        Box::pin(answer.instrument(span))
+        Box::pin(handle.instrument(span))
     }
 }
 
 /// Returns the scraper's timeout minus an allowance for the response, or 10 s if the header is missing.
-fn patience(headers: &HeaderMap) -> Duration {
-    const WAY_BACK: f64 = 0.5;
-    let given = headers
+fn scrape_timeout(headers: &HeaderMap) -> Duration {
+    const RESPONSE_MARGIN_SECONDS: f64 = 0.5;
+    let requested = headers
         .get("X-Prometheus-Scrape-Timeout-Seconds")
         .and_then(|value| value.to_str().ok()?.parse().ok());
-    let seconds = given
+    let seconds = requested
         .filter(|seconds: &f64| seconds.is_finite())
-        .map_or(10.0, |given| (given - WAY_BACK).max(given / 2.0));
+        .map_or(10.0, |requested| (requested - RESPONSE_MARGIN_SECONDS).max(requested / 2.0));
     Duration::try_from_secs_f64(seconds).unwrap_or(Duration::from_secs(10))
 }
 
@@ -288,9 +288,9 @@ fn patience(headers: &HeaderMap) -> Duration {
 ///
 /// # Errors
 /// Fails if this process has no HTTP server.
-pub fn offered(setup: &Setup) -> Result<Arc<SelfMetrics>, BuildError> {
-    let own = setup.services().get::<SelfMetrics>();
-    own.ok_or_else(|| BuildError::new("this process has no HTTP server to expose component metrics"))
+pub fn self_metrics(setup: &Setup) -> Result<Arc<SelfMetrics>, BuildError> {
+    let service = setup.services().get::<SelfMetrics>();
+    service.ok_or_else(|| BuildError::new("this process has no HTTP server to expose component metrics"))
 }
 
 /// Builds the target that scrapes the component `id` of type `name` through the collector's own HTTP server.
@@ -342,7 +342,7 @@ pub fn not_found() -> HttpReply {
 }
 
 /// The delay before an exporter's background work is restarted.
-const AGAIN: Duration = Duration::from_secs(5);
+const RESTART_DELAY: Duration = Duration::from_secs(5);
 /// The content type of the text format.
 pub const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The content type of OpenMetrics.

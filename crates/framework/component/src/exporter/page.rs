@@ -15,12 +15,12 @@ pub struct Page {
     /// The start offset and family index of each run of lines. Values are appended to the last run.
     runs: Vec<(usize, usize)>,
     /// Whether the last run contains only a family's header.
-    is_bare: bool,
+    is_header_only: bool,
 }
 
 /// A saved position in a page.
 #[derive(Clone, Copy, Debug)]
-pub struct Mark([usize; 3]);
+pub struct Checkpoint([usize; 3]);
 
 impl Page {
     /// Creates an empty page with capacity for `bytes` bytes.
@@ -29,7 +29,7 @@ impl Page {
         // Few families take less than 100 bytes.
         let families = bytes / 100;
         let (names, runs) = (Vec::with_capacity(families), Vec::with_capacity(families));
-        Self { text: String::with_capacity(bytes), names, runs, is_bare: false }
+        Self { text: String::with_capacity(bytes), names, runs, is_header_only: false }
     }
 
     /// Starts a gauge family.
@@ -48,7 +48,7 @@ impl Page {
     }
 
     /// Continues the family with this name, creating it if necessary. The search is linear.
-    pub fn more(&mut self, name: impl AsRef<str>, help: impl Display, kind: Kind) -> &mut Self {
+    pub fn get_or_create(&mut self, name: impl AsRef<str>, help: impl Display, kind: Kind) -> &mut Self {
         let name = name.as_ref();
         if self.resume(name) { self } else { self.begin(&name, &help, kind) }
     }
@@ -68,14 +68,14 @@ impl Page {
             _ => " untyped\n",
         });
         self.names.push(name);
-        self.is_bare = true;
+        self.is_header_only = true;
         self
     }
 
     fn resume(&mut self, name: &str) -> bool {
         self.mark();
-        let is_it = |known: &Range<usize>| self.text.as_bytes()[known.clone()] == *name.as_bytes();
-        let Some(family) = self.names.iter().rposition(is_it) else { return false };
+        let has_name = |range: &Range<usize>| self.text.as_bytes()[range.clone()] == *name.as_bytes();
+        let Some(family) = self.names.iter().rposition(has_name) else { return false };
         self.runs.push((self.text.len(), family));
         true
     }
@@ -83,10 +83,10 @@ impl Page {
     /// Adds a value with its labels to the current family.
     pub fn add(&mut self, labels: &[(&str, &str)], value: f64) {
         let Some((_, family)) = self.runs.last() else { return };
-        self.is_bare = false;
+        self.is_header_only = false;
         self.text.extend_from_within(self.names[*family].clone());
-        for (at, (name, text)) in labels.iter().enumerate() {
-            self.text.push(if at == 0 { '{' } else { ',' });
+        for (index, (name, text)) in labels.iter().enumerate() {
+            self.text.push(if index == 0 { '{' } else { ',' });
             self.text.push_str(name);
             self.text.push_str("=\"");
             self.text.push_str(&super::write::escaped(text, true));
@@ -105,7 +105,7 @@ impl Page {
     }
 
     /// Adds a value without labels.
-    pub fn one(&mut self, value: f64) {
+    pub fn add_unlabeled(&mut self, value: f64) {
         self.add(&[], value);
     }
 
@@ -118,19 +118,19 @@ impl Page {
     }
 
     /// Ends the current family and returns the current position.
-    pub fn mark(&mut self) -> Mark {
-        if std::mem::take(&mut self.is_bare)
+    pub fn mark(&mut self) -> Checkpoint {
+        if std::mem::take(&mut self.is_header_only)
             && let Some((start, _)) = self.runs.pop()
         {
             self.text.truncate(start);
             self.names.pop();
         }
-        Mark([self.text.len(), self.names.len(), self.runs.len()])
+        Checkpoint([self.text.len(), self.names.len(), self.runs.len()])
     }
 
     /// Discards everything that was written after the mark.
-    pub fn back_to(&mut self, Mark([text, names, runs]): Mark) {
-        self.is_bare = false;
+    pub fn roll_back_to(&mut self, Checkpoint([text, names, runs]): Checkpoint) {
+        self.is_header_only = false;
         self.text.truncate(text);
         self.names.truncate(names);
         self.runs.truncate(runs);
@@ -160,14 +160,14 @@ mod tests {
         let mut page = Page::default();
         page.counter("a_total", "A.").add(&[("of", "\"1\"\n")], 1e12);
         page.gauge("empty", "Nothing.");
-        page.more("b", "B.", Kind::Gauge).one(-0.5);
+        page.get_or_create("b", "B.", Kind::Gauge).add_unlabeled(-0.5);
         let mark = page.mark();
-        page.more("a_total", "A.", Kind::Counter).add(&[("of", "lost")], 1.0);
-        page.gauge("c", "Lost.").one(1.0);
-        page.back_to(mark);
+        page.get_or_create("a_total", "A.", Kind::Counter).add(&[("of", "lost")], 1.0);
+        page.gauge("c", "Lost.").add_unlabeled(1.0);
+        page.roll_back_to(mark);
         page.append("d 1\n");
-        page.more("a_total", "A.", Kind::Counter).add(&[("of", "2"), ("and", "")], f64::INFINITY);
-        page.more("c", "Nothing.", Kind::Gauge);
+        page.get_or_create("a_total", "A.", Kind::Counter).add(&[("of", "2"), ("and", "")], f64::INFINITY);
+        page.get_or_create("c", "Nothing.", Kind::Gauge);
         assert_eq!(
             page.finish(),
             "# HELP a_total A.\n# TYPE a_total counter\na_total{of=\"\\\"1\\\"\\n\"} 1000000000000\n\

@@ -8,7 +8,7 @@ use super::family::{Family, Kind, Metric, Points};
 /// Encodes families in the text format.
 #[must_use]
 pub fn text(families: &[Family]) -> String {
-    let mut page = Page { out: String::new(), open_metrics: false };
+    let mut page = Encoder { out: String::new(), open_metrics: false };
     families.iter().for_each(|family| page.family(family, &family.name, &family.name));
     page.out
 }
@@ -17,53 +17,55 @@ pub fn text(families: &[Family]) -> String {
 /// does not allow.
 #[must_use]
 pub fn open_metrics(families: &[Family]) -> Option<String> {
-    let mut page = Page { out: String::new(), open_metrics: true };
+    let mut page = Encoder { out: String::new(), open_metrics: true };
     for family in families {
         if matches!(family.kind, Some(Kind::Histogram | Kind::GaugeHistogram))
-            && !family.metrics.iter().all(is_whole)
+            && !family.metrics.iter().all(has_integer_counts)
         {
             return None;
         }
         // In OpenMetrics, a counter's samples end in `_total` but its family name does not. A counter without
         // the suffix is written with the type `unknown`.
         let is_counter = family.kind == Some(Kind::Counter);
-        let described = family
+        let family_name = family
             .name
             .strip_suffix("_total")
             .filter(|name| is_counter && !name.is_empty())
             .unwrap_or(&family.name);
-        page.family(family, described, &family.name);
+        page.family(family, family_name, &family.name);
     }
     page.out.push_str("# EOF\n");
     Some(page.out)
 }
 
-fn is_whole(metric: &Metric) -> bool {
+fn has_integer_counts(metric: &Metric) -> bool {
     match &metric.points {
-        Points::One(_) => true,
-        Points::Many { parts, count, .. } => {
+        Points::Single(_) => true,
+        Points::Distribution { parts, count, .. } => {
             parts.iter().map(|(_, value)| value).chain([count]).all(|value| value.fract() == 0.0)
         }
     }
 }
 
-struct Page {
+struct Encoder {
     out: String,
     open_metrics: bool,
 }
 
-impl Page {
-    fn family(&mut self, family: &Family, described: &str, name: &str) {
+impl Encoder {
+    fn family(&mut self, family: &Family, family_name: &str, name: &str) {
         if let Some(help) = &family.help {
             let help = escaped(help, self.open_metrics);
-            let _ = writeln!(self.out, "# HELP {described} {help}"); // writing to a string never fails
+            let _ = writeln!(self.out, "# HELP {family_name} {help}"); // writing to a string never fails
         }
         let kind = family.kind.unwrap_or(Kind::Untyped);
-        let _ = writeln!(self.out, "# TYPE {described} {}", self.type_name(kind, name));
+        let _ = writeln!(self.out, "# TYPE {family_name} {}", self.type_name(kind, name));
         for metric in &family.metrics {
             match &metric.points {
-                Points::One(value) => self.sample(name, "", metric, None, *value),
-                Points::Many { parts, sum, count } => self.joined(name, kind, metric, parts, (*sum, *count)),
+                Points::Single(value) => self.sample(name, "", metric, None, *value),
+                Points::Distribution { parts, sum, count } => {
+                    self.distribution(name, kind, metric, parts, (*sum, *count))
+                }
             }
         }
     }
@@ -81,7 +83,7 @@ impl Page {
         }
     }
 
-    fn joined(
+    fn distribution(
         &mut self,
         name: &str,
         kind: Kind,
@@ -90,8 +92,8 @@ impl Page {
         (sum, count): (f64, f64),
     ) {
         let (suffix, label) = if kind == Kind::Summary { ("", "quantile") } else { ("_bucket", "le") };
-        for (own, value) in parts {
-            self.sample(name, suffix, metric, Some((label, *own)), *value);
+        for (part_bound, value) in parts {
+            self.sample(name, suffix, metric, Some((label, *part_bound)), *value);
         }
         if kind != Kind::Summary && !parts.iter().any(|(bound, _)| *bound == f64::INFINITY) {
             self.sample(name, suffix, metric, Some((label, f64::INFINITY)), count);
@@ -100,7 +102,14 @@ impl Page {
         self.sample(name, "_count", metric, None, count);
     }
 
-    fn sample(&mut self, name: &str, suffix: &str, metric: &Metric, own: Option<(&str, f64)>, value: f64) {
+    fn sample(
+        &mut self,
+        name: &str,
+        suffix: &str,
+        metric: &Metric,
+        extra_label: Option<(&str, f64)>,
+        value: f64,
+    ) {
         self.out.push_str(name);
         self.out.push_str(suffix);
         let mut open = '{';
@@ -112,7 +121,7 @@ impl Page {
             self.out.push('"');
             open = ',';
         }
-        if let Some((label, bound)) = own {
+        if let Some((label, bound)) = extra_label {
             let _ = write!(self.out, "{open}{label}=\"{}\"", self.float(bound));
             open = ',';
         }

@@ -88,18 +88,18 @@ fn is_zero(limit: &i64) -> bool {
 
 /// Normalizes a duration as Prometheus formats it, so that `60s` equals `1m`. An invalid value is left for
 /// the ruler to reject.
-fn written(text: String) -> String {
+fn normalize_duration(text: String) -> String {
     duration::parse(&text).map_or(text, duration::format)
 }
 
 /// Deserializes a duration, and treats zero as unset.
 fn span<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    let text = written(nullable(deserializer)?);
+    let text = normalize_duration(nullable(deserializer)?);
     Ok(if text == "0s" { String::new() } else { text })
 }
 
 fn offset<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
-    Ok(Option::deserialize(deserializer)?.map(written))
+    Ok(Option::deserialize(deserializer)?.map(normalize_duration))
 }
 
 /// A query may be a number.
@@ -122,19 +122,19 @@ mod tests {
 
     #[test]
     fn sent_group_equals_returned_group() {
-        let written = serde_json::json!({
+        let normalize_duration = serde_json::json!({
             "name": "g", "interval": "60s", "limit": 0, "query_offset": "0s", "labels": null,
             "partial_response_strategy": "warn",
             "rules": [{"alert": "A", "expr": "up == 0 # gone\n", "for": "0s", "annotations": {"a": "{{ $value }}"}}, {"record": "r", "expr": 1}],
         });
-        let group = Group::deserialize(written).unwrap();
+        let group = Group::deserialize(normalize_duration).unwrap();
         let sent = serde_json::to_string(&group).unwrap();
         assert_eq!(
             sent,
             r#"{"name":"g","interval":"1m","query_offset":"0s","rules":[{"alert":"A","expr":"up == 0 # gone\n","annotations":{"a":"{{ $value }}"}},{"record":"r","expr":"1"}]}"#
         );
         assert_eq!(syntax::from_yaml::<Group>(&sent).unwrap(), Some(group.clone()));
-        let shown = "name: g\ninterval: 1m\nquery_offset: 0s\nrules:\n    - alert: A\n      expr: |\n        up == 0 # gone\n      annotations:\n        a: '{{ $value }}'\n    - record: r\n      expr: \"1\"\n";
-        assert_eq!(syntax::from_yaml::<Group>(shown).unwrap(), Some(group));
+        let returned = "name: g\ninterval: 1m\nquery_offset: 0s\nrules:\n    - alert: A\n      expr: |\n        up == 0 # gone\n      annotations:\n        a: '{{ $value }}'\n    - record: r\n      expr: \"1\"\n";
+        assert_eq!(syntax::from_yaml::<Group>(returned).unwrap(), Some(group));
     }
 }

@@ -18,9 +18,9 @@ pub(super) struct Matcher {
 }
 
 /// Keywords that are followed by a list of labels in parentheses.
-const LISTS: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "group_right"];
+const LABEL_LIST_KEYWORDS: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "group_right"];
 /// Keywords that are not metric names, even without a following parenthesis.
-const WORDS: [&str; 10] =
+const KEYWORDS: [&str; 10] =
     ["and", "or", "unless", "atan2", "bool", "offset", "inf", "nan", "anchored", "smoothed"];
 
 /// Adds the matchers to each selector of the query, replacing those for the same labels. A malformed query is
@@ -29,16 +29,16 @@ pub(super) fn with_matchers(query: &str, matchers: &[Matcher], language: Languag
     if matchers.is_empty() {
         return query.to_owned();
     }
-    let mut scanner = Scanner { rest: query, written: String::with_capacity(query.len() + 64), matchers };
+    let mut scanner = Scanner { rest: query, output: String::with_capacity(query.len() + 64), matchers };
     match scanner.query(language) {
-        Some(()) => scanner.written,
+        Some(()) => scanner.output,
         None => query.to_owned(),
     }
 }
 
 struct Scanner<'a> {
     rest: &'a str,
-    written: String,
+    output: String,
     matchers: &'a [Matcher],
 }
 
@@ -47,9 +47,9 @@ impl<'a> Scanner<'a> {
     fn query(&mut self, language: Language) -> Option<()> {
         while let Some(first) = self.rest.chars().next() {
             match first {
-                '"' | '\'' | '`' => self.copy(text_end(self.rest)?),
+                '"' | '\'' | '`' => self.copy(string_len(self.rest)?),
                 '#' => self.copy(self.rest.find('\n').unwrap_or(self.rest.len())),
-                '[' => self.copy(closing(self.rest, ']')?),
+                '[' => self.copy(len_to_closing(self.rest, ']')?),
                 '{' => self.selector()?,
                 'a'..='z' | 'A'..='Z' | '_' | ':' => self.word(language)?,
                 // A number may have a unit, whose letters are not a name.
@@ -62,7 +62,7 @@ impl<'a> Scanner<'a> {
 
     fn copy(&mut self, length: usize) {
         let (copied, rest) = self.rest.split_at(length);
-        self.written.push_str(copied);
+        self.output.push_str(copied);
         self.rest = rest;
     }
 
@@ -70,52 +70,52 @@ impl<'a> Scanner<'a> {
         let length = word_end(self.rest);
         let word = self.rest[..length].to_ascii_lowercase();
         self.copy(length);
-        let next = past_space(self.rest);
+        let next = skip_space(self.rest);
         if language == Language::LogQl || next.starts_with('{') {
             return Some(());
         }
         if next.starts_with('(') {
-            if LISTS.contains(&&*word) {
+            if LABEL_LIST_KEYWORDS.contains(&&*word) {
                 self.copy(self.rest.len() - next.len());
-                self.copy(closing(next, ')')?);
+                self.copy(len_to_closing(next, ')')?);
             }
             return Some(());
         }
         let following = next[..word_end(next)].to_ascii_lowercase();
         let is_aggregation = ["by", "without"].contains(&&*following);
-        if !is_aggregation && !LISTS.contains(&&*word) && !WORDS.contains(&&*word) {
-            let matchers: Vec<String> = self.matchers.iter().map(Matcher::written).collect();
-            self.written.push_str(&format!("{{{}}}", matchers.join(",")));
+        if !is_aggregation && !LABEL_LIST_KEYWORDS.contains(&&*word) && !KEYWORDS.contains(&&*word) {
+            let matchers: Vec<String> = self.matchers.iter().map(Matcher::render).collect();
+            self.output.push_str(&format!("{{{}}}", matchers.join(",")));
         }
         Some(())
     }
 
     /// Rewrites a selector in braces.
     fn selector(&mut self) -> Option<()> {
-        let length = closing(self.rest, '}')?;
+        let length = len_to_closing(self.rest, '}')?;
         let (selector, rest) = self.rest.split_at(length);
         self.rest = rest;
         let mut parts: Vec<String> = Vec::new();
-        let mut is_there = vec![false; self.matchers.len()];
-        for part in parts_of(&selector[1..length - 1])? {
+        let mut is_present = vec![false; self.matchers.len()];
+        for part in split_selector(&selector[1..length - 1])? {
             let name = label(part);
             match self.matchers.iter().position(|matcher| matcher.name == name) {
-                Some(at) => {
-                    is_there[at] = true;
-                    parts.push(self.matchers[at].written());
+                Some(index) => {
+                    is_present[index] = true;
+                    parts.push(self.matchers[index].render());
                 }
                 None => parts.push(part.to_owned()),
             }
         }
-        let missing = self.matchers.iter().zip(is_there).filter(|(_, is_there)| !is_there);
-        parts.extend(missing.map(|(matcher, _)| matcher.written()));
-        self.written.push_str(&format!("{{{}}}", parts.join(",")));
+        let missing = self.matchers.iter().zip(is_present).filter(|(_, is_present)| !is_present);
+        parts.extend(missing.map(|(matcher, _)| matcher.render()));
+        self.output.push_str(&format!("{{{}}}", parts.join(",")));
         Some(())
     }
 }
 
 impl Matcher {
-    fn written(&self) -> String {
+    fn render(&self) -> String {
         let Self { name, operator, value } = self;
         let is_plain = !name.starts_with(|c: char| c.is_ascii_digit())
             && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
@@ -131,61 +131,61 @@ fn quoted(text: &str) -> String {
 
 /// Returns the label name of a selector part, or an empty string for a quoted metric name.
 fn label(part: &str) -> &str {
-    let part = past_space(part);
+    let part = skip_space(part);
     if part.starts_with(['"', '\'', '`']) {
-        let Some(end) = text_end(part) else { return "" };
-        return if past_space(&part[end..]).is_empty() { "" } else { &part[1..end - 1] };
+        let Some(end) = string_len(part) else { return "" };
+        return if skip_space(&part[end..]).is_empty() { "" } else { &part[1..end - 1] };
     }
     &part[..word_end(part)]
 }
 
 /// Splits a selector at the commas outside strings and comments, and drops empty parts.
-fn parts_of(selector: &str) -> Option<Vec<&str>> {
+fn split_selector(selector: &str) -> Option<Vec<&str>> {
     let mut parts = Vec::new();
     let mut from = 0;
-    let mut at = 0;
-    while at < selector.len() {
-        let rest = &selector[at..];
-        at += match rest.chars().next()? {
-            '"' | '\'' | '`' => text_end(rest)?,
+    let mut index = 0;
+    while index < selector.len() {
+        let rest = &selector[index..];
+        index += match rest.chars().next()? {
+            '"' | '\'' | '`' => string_len(rest)?,
             '#' => rest.find('\n').unwrap_or(rest.len()),
             ',' => {
-                parts.push(&selector[from..at]);
-                from = at + 1;
+                parts.push(&selector[from..index]);
+                from = index + 1;
                 1
             }
             other => other.len_utf8(),
         };
     }
     parts.push(&selector[from..]);
-    parts.retain(|part| !past_space(part).is_empty());
+    parts.retain(|part| !skip_space(part).is_empty());
     Some(parts)
 }
 
 /// Returns the length of a quoted string, including its quotes.
-fn text_end(text: &str) -> Option<usize> {
+fn string_len(text: &str) -> Option<usize> {
     let quote = text.chars().next()?;
     let mut is_escaped = false;
-    for (at, character) in text.char_indices().skip(1) {
+    for (index, character) in text.char_indices().skip(1) {
         if is_escaped {
             is_escaped = false;
         } else if character == '\\' && quote != '`' {
             is_escaped = true;
         } else if character == quote {
-            return Some(at + 1);
+            return Some(index + 1);
         }
     }
     None
 }
 
-/// Returns the length up to and including the first `sign` outside strings and comments.
-fn closing(text: &str, sign: char) -> Option<usize> {
-    let mut at = 1;
+/// Returns the length up to and including the first `delimiter` outside strings and comments.
+fn len_to_closing(text: &str, delimiter: char) -> Option<usize> {
+    let mut index = 1;
     loop {
-        let rest = &text[at..];
-        at += match rest.chars().next()? {
-            character if character == sign => return Some(at + 1),
-            '"' | '\'' | '`' => text_end(rest)?,
+        let rest = &text[index..];
+        index += match rest.chars().next()? {
+            character if character == delimiter => return Some(index + 1),
+            '"' | '\'' | '`' => string_len(rest)?,
             '#' => rest.find('\n')?,
             other => other.len_utf8(),
         };
@@ -200,10 +200,10 @@ fn word_end(text: &str) -> usize {
 }
 
 /// Skips white space and comments.
-fn past_space(text: &str) -> &str {
+fn skip_space(text: &str) -> &str {
     let text = text.trim_start();
     match text.strip_prefix('#') {
-        Some(comment) => past_space(comment.split_once('\n').map_or("", |(_, rest)| rest)),
+        Some(comment) => skip_space(comment.split_once('\n').map_or("", |(_, rest)| rest)),
         None => text,
     }
 }
@@ -226,7 +226,7 @@ mod tests {
     /// The results agree with Prometheus' parser for all 2,066 queries in its tests.
     #[test]
     fn matchers_are_added_to_promql_selectors() {
-        for (query, wanted) in [
+        for (query, expected) in [
             ("up", "up{*}"),
             ("up{}", "up{*}"),
             (
@@ -243,7 +243,7 @@ mod tests {
             ("vector(1) + time()", "vector(1) + time()"),
             ("x{", "x{"),
         ] {
-            assert_eq!(set(query, Language::PromQl), wanted);
+            assert_eq!(set(query, Language::PromQl), expected);
         }
         let replaced = set("x{b!=\"2\",a=~\"3\"}", Language::PromQl);
         assert_eq!(replaced, r#"x{b=~"x\"y",a="1"}"#);

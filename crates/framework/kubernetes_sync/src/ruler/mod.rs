@@ -2,9 +2,9 @@
 //! implement the Cortex API, with YAML groups by namespace. A [`Ruler`] defines the differences.
 
 mod arguments;
+mod desired;
 mod group;
 mod matchers;
-mod wanted;
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -17,15 +17,15 @@ use http::Method;
 use self_metrics::Metrics;
 use syntax::Block;
 
-use crate::{Applied, Failure, Mirror, Service, Source};
+use crate::{Failure, Mirror, Service, Source, SyncResult};
 pub use arguments::{Common, ExtraQueryMatchers, Matcher, check};
+use desired::{Change, DesiredGroups, changes, is_managed};
 use group::Group;
 pub use group::PrometheusRule;
 pub use matchers::Language;
-use wanted::{Change, Wanted, changes, is_own};
 
 /// The maximum number of concurrent requests.
-const PARALLEL: usize = 4;
+const MAX_CONCURRENT_REQUESTS: usize = 4;
 
 /// Groups by namespace.
 type Groups = BTreeMap<String, Vec<Group>>;
@@ -37,7 +37,7 @@ pub trait Ruler: Send + Sync + 'static {
     /// The prefix of its metrics, such as `mimir_rules`.
     const METRICS: &'static str;
     /// The name of its request duration histogram.
-    const TIMING: &'static str;
+    const DURATION_METRIC: &'static str;
     /// The query language of its rules.
     const LANGUAGE: Language;
     /// The component's arguments.
@@ -95,7 +95,7 @@ impl<R: Ruler> Mirror for Rules<R> {
 
     fn new(arguments: &R::Arguments, metrics: &Metrics) -> Result<Self, String> {
         let Common { address, http_client, tenant_id, .. } = R::settings(arguments).common;
-        let service = Service::new(address, http_client, tenant_id, metrics, R::TIMING)?;
+        let service = Service::new(address, http_client, tenant_id, metrics, R::DURATION_METRIC)?;
         Ok(Self { service, ruler: PhantomData })
     }
 
@@ -109,9 +109,9 @@ impl<R: Ruler> Mirror for Rules<R> {
         }
     }
 
-    async fn apply(&self, arguments: &R::Arguments, rules: &[Arc<PrometheusRule>]) -> Applied<DebugInfo> {
+    async fn apply(&self, arguments: &R::Arguments, rules: &[Arc<PrometheusRule>]) -> SyncResult<DebugInfo> {
         let settings = R::settings(arguments);
-        let Wanted { groups, mut failures } = Wanted::of::<R>(&settings, rules);
+        let DesiredGroups { groups, mut failures } = DesiredGroups::from_rules::<R>(&settings, rules);
         failures.extend(self.reconcile(&settings, &groups).await);
         let info = |rule: &Arc<PrometheusRule>| RuleInfo {
             namespace: rule.metadata.namespace.to_string(),
@@ -119,7 +119,7 @@ impl<R: Ruler> Mirror for Rules<R> {
             uid: rule.metadata.uid.to_string(),
             num_rule_groups: rule.spec.groups.len(),
         };
-        Applied {
+        SyncResult {
             failures,
             summary: format!(
                 "{} groups are synced to the ruler",
@@ -131,21 +131,21 @@ impl<R: Ruler> Mirror for Rules<R> {
 }
 
 impl<R: Ruler> Rules<R> {
-    /// Reconciles the ruler's groups with `wanted`. A rejected group does not affect the others.
-    async fn reconcile(&self, settings: &Settings<'_>, wanted: &Groups) -> Vec<Failure> {
-        let mut present = match self.list(&settings.path).await {
-            Ok(present) => present,
+    /// Reconciles the ruler's groups with `desired`. A rejected group does not affect the others.
+    async fn reconcile(&self, settings: &Settings<'_>, desired: &Groups) -> Vec<Failure> {
+        let mut current = match self.list(&settings.path).await {
+            Ok(current) => current,
             Err(failure) => return vec![failure],
         };
-        present.retain(|namespace, _| is_own(settings, namespace));
+        current.retain(|namespace, _| is_managed(settings, namespace));
         let mut requests = Vec::new();
-        for change in changes(wanted, &present) {
-            requests.push(self.make(&settings.path, change));
+        for change in changes(desired, &current) {
+            requests.push(self.apply_change(&settings.path, change));
         }
         let mut failures = Vec::new();
-        let mut answers = stream::iter(requests).buffered(PARALLEL);
-        while let Some(answer) = answers.next().await {
-            failures.extend(answer.err());
+        let mut responses = stream::iter(requests).buffered(MAX_CONCURRENT_REQUESTS);
+        while let Some(response) = responses.next().await {
+            failures.extend(response.err());
         }
         failures
     }
@@ -153,24 +153,24 @@ impl<R: Ruler> Rules<R> {
     /// All groups of the tenant.
     async fn list(&self, path: &str) -> Result<Groups, Failure> {
         // Rulers respond with 404 if there are no groups.
-        let Some(text) = self.service.ask(Method::GET, path, &[], Bytes::new()).await? else {
+        let Some(text) = self.service.request(Method::GET, path, &[], Bytes::new()).await? else {
             return Ok(Groups::new());
         };
-        read(&text)
+        parse_groups(&text)
     }
 
-    async fn make(&self, path: &str, change: Change<'_>) -> Result<(), Failure> {
+    async fn apply_change(&self, path: &str, change: Change<'_>) -> Result<(), Failure> {
         match change {
             Change::Set(namespace, group) => {
                 let body = serde_json::to_vec(group).unwrap_or_default();
-                let set = self.service.ask(Method::POST, path, &[namespace], body.into()).await;
-                let set = set.and_then(|answer| answer.ok_or_else(|| self.service.unknown(path)));
-                set.map_err(|failure| failure.of(&format!("group {} of {namespace}", group.name)))?;
+                let set = self.service.request(Method::POST, path, &[namespace], body.into()).await;
+                let set = set.and_then(|response| response.ok_or_else(|| self.service.not_found(path)));
+                set.map_err(|failure| failure.context(&format!("group {} of {namespace}", group.name)))?;
                 tracing::info!(namespace, group = group.name, "created or updated a rule group");
             }
             // A group that does not exist counts as deleted.
             Change::Delete(namespace, group) => {
-                self.service.ask(Method::DELETE, path, &[namespace, group], Bytes::new()).await?;
+                self.service.request(Method::DELETE, path, &[namespace, group], Bytes::new()).await?;
                 tracing::info!(namespace, group, "deleted a rule group");
             }
         }
@@ -179,10 +179,10 @@ impl<R: Ruler> Rules<R> {
 }
 
 /// Parses the ruler's list of groups.
-fn read(text: &[u8]) -> Result<Groups, Failure> {
+fn parse_groups(text: &[u8]) -> Result<Groups, Failure> {
     let groups = syntax::from_yaml(&String::from_utf8_lossy(text));
     let groups = groups.map_err(|error| {
-        Failure::passing(format!("failed to parse the ruler's response as rule groups: {error}"))
+        Failure::transient(format!("failed to parse the ruler's response as rule groups: {error}"))
     });
     Ok(groups?.unwrap_or_default())
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::Verdict;
+use component::SourceStatus;
 use syntax::{Diagnostic, Diagnostics};
 use tokio::time::{Instant, timeout_at};
 
@@ -41,7 +41,7 @@ impl Engine {
             let node = &self.graph.nodes()[position];
             let message = format!("Failed to update component {}: {reason}", node.id);
             if let Some(import) = node.module.origin.as_ref().and_then(|origin| self.graph.get(origin)) {
-                imports::say(import, Verdict::Refused(message.clone()));
+                imports::report_status(import, SourceStatus::Rejected(message.clone()));
             }
             errors.push(Diagnostic::error(node.block.file(), node.block.header_span(), message));
         }

@@ -3,19 +3,19 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use component::{ErasedArguments, Stop, Verdict};
+use component::{ErasedArguments, SourceStatus, Stop};
 use futures_util::future::join_all;
 use syntax::Diagnostics;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::confirm::CONFIRM_TIMEOUT;
-use super::planning::Planned;
-use super::{Asker, Engine, Removed, imports};
+use super::planning::PlanOutcome;
+use super::{Engine, LoadTrigger, RemovedComponents, imports};
 use crate::controller::LoadReport;
 use crate::drain::{abort, drain};
 use crate::error::{Findings, LoadError};
-use crate::evaluate::Evaluation;
+use crate::evaluate::GraphEvaluation;
 use crate::graph::{Graph, Node};
 use crate::live::Task;
 use crate::module::Module;
@@ -25,46 +25,50 @@ use crate::source::{Source, SourceError};
 
 /// How long new components wait for removed ones that may hold the same resource, such as a port or
 /// directory.
-const HANDOVER: Duration = Duration::from_secs(5);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Engine {
     /// Reads the last source again and loads it.
     pub(super) async fn reload(&mut self) -> Result<LoadReport, LoadError> {
         let source = self.source.clone().ok_or(LoadError::NothingLoaded)?;
-        match self.beside(move || source.read_again()).await? {
-            Ok(source) => self.load(source, Asker::User).await,
+        match self.run_blocking(move || source.reread()).await? {
+            Ok(source) => self.load(source, LoadTrigger::User).await,
             Err(error) => {
-                self.note_unreadable(&error);
+                self.record_read_error(&error);
                 Err(error.into())
             }
         }
     }
 
-    fn note_unreadable(&self, error: &SourceError) {
+    fn record_read_error(&self, error: &SourceError) {
         self.shared.metrics.loaded(false);
         self.shared.status.send_modify(|status| {
             status.attempts += 1;
-            status.at = Some(SystemTime::now());
+            status.finished_at = Some(SystemTime::now());
             status.attempted_hash = None;
             status.error = Some(error.to_string());
         });
     }
 
     /// Loads a source and records the outcome.
-    pub(super) async fn load(&mut self, source: Source, asker: Asker) -> Result<LoadReport, LoadError> {
+    pub(super) async fn load(
+        &mut self,
+        source: Source,
+        trigger: LoadTrigger,
+    ) -> Result<LoadReport, LoadError> {
         self.shared.metrics.evaluating.set(1.0);
-        self.settle().await;
+        self.wait_for_evaluations().await;
         self.source = Some(source.clone());
         let hash = source.hash().to_owned();
-        let outcome = self.replace(source, asker).await;
+        let outcome = self.replace(source, trigger).await;
         self.shared.metrics.loaded(outcome.is_ok());
-        let adopted = outcome.as_ref().map_or_else(LoadError::is_adopted, |_| true);
+        let is_applied = outcome.as_ref().map_or_else(LoadError::is_applied, |_| true);
         self.shared.status.send_modify(|status| {
             status.attempts += 1;
-            status.at = Some(SystemTime::now());
+            status.finished_at = Some(SystemTime::now());
             status.attempted_hash = Some(hash.clone());
             status.error = outcome.as_ref().err().map(ToString::to_string);
-            if adopted {
+            if is_applied {
                 status.running_hash = Some(hash);
             }
         });
@@ -72,59 +76,60 @@ impl Engine {
     }
 
     /// Reloads the running source with its newest imported definitions and `foreach` items.
-    pub(super) async fn reshape(&mut self) {
-        let changed = std::mem::take(&mut self.reshaped);
+    pub(super) async fn replan(&mut self) {
+        let changed = std::mem::take(&mut self.needs_replan);
         let Some(source) = self.running.clone() else { return };
-        self.settle().await;
-        match self.replace(source, Asker::Content).await {
+        self.wait_for_evaluations().await;
+        match self.replace(source, LoadTrigger::Content).await {
             Ok(report) => {
-                self.note_mended();
+                self.clear_load_error();
                 tracing::info!(components = report.components, "applied changed imports or foreach items");
             }
             Err(LoadError::Stopped) => {}
             Err(error) => {
                 let reason = error.to_string();
                 tracing::error!(error = reason, "failed to fully apply changed imports or foreach items");
-                for node in changed.iter().filter_map(|id| self.graph.get(id)).filter(|_| !error.is_adopted())
+                for node in changed.iter().filter_map(|id| self.graph.get(id)).filter(|_| !error.is_applied())
                 {
                     node.live.evaluation_failed(&reason);
-                    imports::say(node, Verdict::Refused(reason.clone()));
+                    imports::report_status(node, SourceStatus::Rejected(reason.clone()));
                 }
             }
         }
     }
 
     /// Clears the error of the last load, if it applied to the running configuration.
-    fn note_mended(&self) {
-        let is_mended = self.shared.status.send_if_modified(|status| {
+    fn clear_load_error(&self) {
+        let is_cleared = self.shared.status.send_if_modified(|status| {
             let is_running = status.attempted_hash.is_some() && status.attempted_hash == status.running_hash;
             is_running && status.error.take().is_some()
         });
-        if is_mended {
+        if is_cleared {
             self.shared.metrics.loaded(true);
         }
     }
 
-    async fn replace(&mut self, source: Source, asker: Asker) -> Result<LoadReport, LoadError> {
-        let Planned { plan, refused } = self.plan(&source).await?;
+    async fn replace(&mut self, source: Source, trigger: LoadTrigger) -> Result<LoadReport, LoadError> {
+        let PlanOutcome { plan, rejected } = self.plan(&source).await?;
         let Plan { nodes, mut warnings, sources, secrets } = plan;
         let findings = |diagnostics| Findings { diagnostics, sources: sources.clone() };
-        if let Some(file) = self.emptied(&source, &nodes).filter(|_| asker == Asker::Watch) {
+        if let Some(file) = self.find_emptied_file(&source, &nodes).filter(|_| trigger == LoadTrigger::Watch)
+        {
             return Err(LoadError::Emptied { file });
         }
-        self.make_way_for(&nodes).await;
+        self.wait_for_reused_ids(&nodes).await;
         if !nodes.iter().any(|node| matches!(node.kind, Kind::Setting(Setting::Logging))) {
             self.evaluator.logging.set(&LoggingConfig::default());
         }
-        let graph = Arc::new(Graph::of(nodes, sources.clone(), secrets, &self.graph));
+        let graph = Arc::new(Graph::from_plan(nodes, sources.clone(), secrets, &self.graph));
         let evaluator = self.evaluator.clone();
         let evaluated = graph.clone();
         let is_first = self.running.is_none();
-        let Evaluation { findings: found, updates, reshaped, failed } =
-            self.beside(move || evaluator.evaluate_all(&evaluated, is_first)).await?;
+        let GraphEvaluation { findings: evaluation_findings, updates, needs_replan, failed } =
+            self.run_blocking(move || evaluator.evaluate_all(&evaluated, is_first)).await?;
         let planned = warnings.clone();
-        warnings.extend(found);
-        warnings.sort_by_place();
+        warnings.extend(evaluation_findings);
+        warnings.sort_by_position();
         if warnings.has_errors() && is_first {
             return Err(LoadError::Rejected(findings(warnings)));
         }
@@ -132,11 +137,11 @@ impl Engine {
         let removed = self.graph.removed_by(&graph);
         let removes = removed.iter().any(|node| matches!(node.kind, Kind::Component(_)));
         let updated = updates.len();
-        self.adopt(graph.clone(), removed, updates).await;
+        self.switch_graph(graph.clone(), removed, updates).await;
         self.running = Some(source);
-        self.reshaped.extend(reshaped);
+        self.needs_replan.extend(needs_replan);
         self.imports.watch(&self.graph);
-        self.imports.judge(&self.graph, &self.evaluator.storage, &failed);
+        self.imports.report_and_cache(&self.graph, &self.evaluator.storage, &failed);
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
         let unapplied = if is_first { Diagnostics::new() } else { self.confirm(deadline).await };
         let may_have_freed = removes || updated > unapplied.len();
@@ -147,12 +152,12 @@ impl Engine {
             warnings.extend(self.evaluate_again(graph).await?);
             warnings.extend(self.confirm(deadline).await);
         }
-        warnings.sort_by_place();
+        warnings.sort_by_position();
         if warnings.has_errors() {
             return Err(LoadError::Degraded(findings(warnings)));
         }
-        match refused {
-            Some(refused) => Err(LoadError::Degraded(refused)),
+        match rejected {
+            Some(rejected) => Err(LoadError::Degraded(rejected)),
             None => Ok(LoadReport { warnings: findings(warnings), components }),
         }
     }
@@ -161,8 +166,8 @@ impl Engine {
     async fn evaluate_again(&self, graph: Arc<Graph>) -> Result<Diagnostics, LoadError> {
         let evaluator = self.evaluator.clone();
         let evaluated = graph.clone();
-        let Evaluation { findings, updates, .. } =
-            self.beside(move || evaluator.evaluate_all(&evaluated, false)).await?;
+        let GraphEvaluation { findings, updates, .. } =
+            self.run_blocking(move || evaluator.evaluate_all(&evaluated, false)).await?;
         self.start(&graph, updates);
         Ok(findings)
     }
@@ -173,32 +178,32 @@ impl Engine {
             node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);
         }
         for (node, arguments) in updates {
-            node.live.give(arguments);
+            node.live.send_arguments(arguments);
         }
     }
 
     /// Returns a file that still exists but has lost all of its components, unless they moved to another
     /// file.
-    fn emptied(&self, source: &Source, nodes: &[PlannedNode]) -> Option<String> {
+    fn find_emptied_file(&self, source: &Source, nodes: &[PlannedNode]) -> Option<String> {
         // Count only top-level blocks, because those inside custom components may come from a library.
-        let stands_there = |kind: Kind, module: &Module| {
+        let is_top_level = |kind: Kind, module: &Module| {
             matches!(kind, Kind::Component(_) | Kind::Custom | Kind::Foreach) && module.id().is_empty()
         };
         let has_components = |file: &str| {
-            nodes.iter().any(|node| stands_there(node.kind, &node.module) && **node.block.file() == *file)
+            nodes.iter().any(|node| is_top_level(node.kind, &node.module) && **node.block.file() == *file)
         };
-        let is_gone = |node: &&Arc<Node>| {
+        let is_lost = |node: &&Arc<Node>| {
             let file = node.block.file();
-            stands_there(node.kind, &node.module)
+            is_top_level(node.kind, &node.module)
                 && source.texts().get(file).is_some()
                 && !has_components(file)
                 && !nodes.iter().any(|new| new.id == node.id)
         };
-        self.graph.nodes().iter().find(is_gone).map(|node| node.block.file().to_string())
+        self.graph.nodes().iter().find(is_lost).map(|node| node.block.file().to_string())
     }
 
     /// Runs blocking work outside the data path.
-    pub(super) async fn beside<T: Send + 'static>(
+    pub(super) async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, LoadError> {
@@ -208,18 +213,18 @@ impl Engine {
 
     /// Waits for removed components whose IDs are in use again, because two instances with the same ID must
     /// not run concurrently.
-    async fn make_way_for(&mut self, nodes: &[PlannedNode]) {
+    async fn wait_for_reused_ids(&mut self, nodes: &[PlannedNode]) {
         self.removed.retain(|removed| !removed.drain.is_finished());
-        let wanted = |node: &&Arc<Node>| nodes.iter().any(|new| new.id == node.id);
+        let is_reused = |node: &&Arc<Node>| nodes.iter().any(|new| new.id == node.id);
         let tasks: Vec<(Arc<str>, Task)> = self
             .removed
             .iter()
             .flat_map(|removed| &removed.nodes)
-            .filter(wanted)
+            .filter(is_reused)
             .filter_map(|node| Some((node.id.clone(), node.live.stop(Stop::Removed)?)))
             .collect();
         join_all(tasks.into_iter().map(|(id, task)| async move {
-            if timeout(HANDOVER, task.clone().finished()).await.is_err() {
+            if timeout(HANDOVER_TIMEOUT, task.clone().finished()).await.is_err() {
                 tracing::warn!(
                     component_id = &*id,
                     "removed component did not stop before its replacement started; aborting it"
@@ -233,7 +238,7 @@ impl Engine {
     /// Makes `graph` the running graph. Removed components without dependants stop first, which frees their
     /// resources, such as ports, for new components. Removed components that receive data stop last, once no
     /// sender references them.
-    async fn adopt(
+    async fn switch_graph(
         &mut self,
         graph: Arc<Graph>,
         removed: Vec<Arc<Node>>,
@@ -244,9 +249,12 @@ impl Engine {
         self.propagation.clear();
         let (open_gate, gate) = oneshot::channel::<()>();
         let sources: Vec<Arc<Node>> =
-            removed.iter().filter(|node| node.dependants.is_empty()).cloned().collect();
+            removed.iter().filter(|node| node.dependents.is_empty()).cloned().collect();
         self.remove(removed, gate);
-        if timeout(HANDOVER, join_all(sources.iter().map(|node| node.live.way_is_free()))).await.is_err() {
+        if timeout(HANDOVER_TIMEOUT, join_all(sources.iter().map(|node| node.live.resources_released())))
+            .await
+            .is_err()
+        {
             tracing::warn!("removed components are slow to stop; starting new components anyway");
         }
         self.start(&graph, updates);
@@ -271,6 +279,6 @@ impl Engine {
                 );
             }
         });
-        self.removed.push(Removed { nodes, drain });
+        self.removed.push(RemovedComponents { nodes, drain });
     }
 }

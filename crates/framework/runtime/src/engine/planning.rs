@@ -7,31 +7,31 @@ use syntax::{Diagnostic, Severity};
 use super::Engine;
 use crate::error::{Findings, LoadError};
 use crate::graph::Graph;
-use crate::plan::{Choice, Known, Looked, Plan, Rules, Wrong};
+use crate::plan::{ContentChoice, Plan, PlanContext, PlanError, PlanRules, ResolvedImport};
 use crate::source::Source;
 
 /// A plan, and the findings that explain why some imports do not use their newest content.
-pub(super) struct Planned {
+pub(super) struct PlanOutcome {
     pub plan: Plan,
-    pub refused: Option<Findings>,
+    pub rejected: Option<Findings>,
 }
 
 impl Engine {
     /// Plans a source with the newest usable content of each import.
-    pub(super) async fn plan(&self, source: &Source) -> Result<Planned, LoadError> {
+    pub(super) async fn plan(&self, source: &Source) -> Result<PlanOutcome, LoadError> {
         let (rules, source, graph) = (self.rules.clone(), source.clone(), self.graph.clone());
-        let known = Known {
+        let context = PlanContext {
             graph: Some(graph.clone()),
             storage: Some(self.evaluator.storage.clone()),
-            ..Known::default()
+            ..PlanContext::default()
         };
-        let planned = self.beside(move || plan(&source, &rules, &graph, known)).await?;
-        let mut planned = planned.map_err(|wrong| {
-            LoadError::Rejected(Findings { diagnostics: wrong.findings, sources: wrong.sources })
+        let planned = self.run_blocking(move || plan(&source, &rules, &graph, context)).await?;
+        let mut planned = planned.map_err(|plan_error| {
+            LoadError::Rejected(Findings { diagnostics: plan_error.findings, sources: plan_error.sources })
         })?;
         if self.running.is_none() {
             // Content that was cached from a server must not prevent startup.
-            let findings = planned.refused.take().map(|refused| refused.diagnostics).unwrap_or_default();
+            let findings = planned.rejected.take().map(|rejected| rejected.diagnostics).unwrap_or_default();
             let as_warning = |finding| Diagnostic { severity: Severity::Warning, ..finding };
             planned.plan.warnings.extend(findings.into_iter().map(as_warning));
         }
@@ -39,57 +39,68 @@ impl Engine {
     }
 }
 
-fn plan(source: &Source, rules: &Rules, graph: &Graph, mut known: Known) -> Result<Planned, Wrong> {
-    let wrong = match Plan::of(source, rules, &known) {
-        Ok(plan) => return Ok(Planned { plan, refused: None }),
-        Err(wrong) => wrong,
+fn plan(
+    source: &Source,
+    rules: &PlanRules,
+    graph: &Graph,
+    mut context: PlanContext,
+) -> Result<PlanOutcome, PlanError> {
+    let plan_error = match Plan::from_source(source, rules, &context) {
+        Ok(plan) => return Ok(PlanOutcome { plan, rejected: None }),
+        Err(plan_error) => plan_error,
     };
-    let suspects: Vec<(&Looked, Vec<Choice>)> =
-        wrong.looked.iter().map(|looked| (looked, instead(looked, graph))).collect();
-    let suspects: Vec<_> = suspects.into_iter().filter(|(_, instead)| !instead.is_empty()).collect();
+    let suspects: Vec<(&ResolvedImport, Vec<ContentChoice>)> =
+        plan_error.resolved_imports.iter().map(|import| (import, fallbacks(import, graph))).collect();
+    let suspects: Vec<_> = suspects.into_iter().filter(|(_, fallbacks)| !fallbacks.is_empty()).collect();
     if suspects.is_empty() {
-        return Err(wrong);
+        return Err(plan_error);
     }
-    let last = |(looked, instead): &(&Looked, Vec<Choice>)| Some((looked.id.clone(), *instead.last()?));
-    known.choices = suspects.iter().filter_map(last).collect();
-    let Ok(mut plan) = Plan::of(source, rules, &known) else { return Err(wrong) };
+    let last = |(import, fallbacks): &(&ResolvedImport, Vec<ContentChoice>)| {
+        Some((import.id.clone(), *fallbacks.last()?))
+    };
+    context.choices = suspects.iter().filter_map(last).collect();
+    let Ok(mut plan) = Plan::from_source(source, rules, &context) else { return Err(plan_error) };
     // Give each import the newest content that is compatible with the others.
-    for (looked, instead) in &suspects {
-        let worst = known.choices.get(&looked.id).copied().unwrap_or_default();
-        let better =
-            [Choice::Newest].into_iter().chain(instead.iter().copied()).filter(|choice| *choice != worst);
-        let found = better.into_iter().find_map(|choice| {
-            known.choices.insert(looked.id.clone(), choice);
-            Plan::of(source, rules, &known).ok()
+    for (import, fallbacks) in &suspects {
+        let last_fallback = context.choices.get(&import.id).copied().unwrap_or_default();
+        let better = [ContentChoice::Newest]
+            .into_iter()
+            .chain(fallbacks.iter().copied())
+            .filter(|choice| *choice != last_fallback);
+        let improved_plan = better.into_iter().find_map(|choice| {
+            context.choices.insert(import.id.clone(), choice);
+            Plan::from_source(source, rules, &context).ok()
         });
-        match found {
+        match improved_plan {
             Some(better) => plan = better,
-            None => drop(known.choices.insert(looked.id.clone(), worst)),
+            None => drop(context.choices.insert(import.id.clone(), last_fallback)),
         }
     }
-    let is_refused = |looked: &Looked| {
-        looked.is_current && known.choices.get(&looked.id).is_some_and(|choice| *choice != Choice::Newest)
+    let is_rejected = |import: &ResolvedImport| {
+        import.is_current
+            && context.choices.get(&import.id).is_some_and(|choice| *choice != ContentChoice::Newest)
     };
-    let refused: Vec<Arc<str>> = suspects
+    let rejected: Vec<Arc<str>> = suspects
         .iter()
-        .filter(|(looked, _)| is_refused(looked))
-        .map(|(looked, _)| looked.id.clone())
+        .filter(|(import, _)| is_rejected(import))
+        .map(|(import, _)| import.id.clone())
         .collect();
-    let Wrong { findings, sources, .. } = wrong;
+    let PlanError { findings, sources, .. } = plan_error;
     let reason: Arc<str> = findings.to_string().into();
-    for node in plan.nodes.iter_mut().filter(|node| refused.contains(&node.id)) {
-        node.refused = Some(reason.clone());
+    for node in plan.nodes.iter_mut().filter(|node| rejected.contains(&node.id)) {
+        node.rejection = Some(reason.clone());
     }
-    let refused = (!refused.is_empty()).then_some(Findings { diagnostics: findings, sources });
-    Ok(Planned { plan, refused })
+    let rejected = (!rejected.is_empty()).then_some(Findings { diagnostics: findings, sources });
+    Ok(PlanOutcome { plan, rejected })
 }
 
 /// Returns the fallbacks for an import's newest content, best first. There are none if that content is
 /// already running.
-fn instead(looked: &Looked, graph: &Graph) -> Vec<Choice> {
-    let running = graph.get(&looked.id).and_then(|node| node.text.as_ref());
-    let is_new = running.map(|text| &text.hash) != looked.hash.as_ref();
-    let running = (running.is_some() && is_new).then_some(Choice::Running);
-    let nothing = (looked.is_offered && (is_new || !looked.is_current)).then_some(Choice::Nothing);
-    running.into_iter().chain(nothing).collect()
+fn fallbacks(import: &ResolvedImport, graph: &Graph) -> Vec<ContentChoice> {
+    let running = graph.get(&import.id).and_then(|node| node.content.as_ref());
+    let is_new = running.map(|text| &text.hash) != import.hash.as_ref();
+    let running = (running.is_some() && is_new).then_some(ContentChoice::Running);
+    let no_content =
+        (import.is_provided && (is_new || !import.is_current)).then_some(ContentChoice::NoContent);
+    running.into_iter().chain(no_content).collect()
 }

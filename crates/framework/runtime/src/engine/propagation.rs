@@ -8,11 +8,11 @@ use syntax::{Diagnostics, Warnings};
 use tokio::task::{Id, JoinError, JoinSet};
 
 use super::Engine;
-use crate::evaluate::{Evaluated, Occasion};
+use crate::evaluate::{EvaluationOutcome, EvaluationTrigger};
 
 /// The maximum number of concurrent evaluations. Several are allowed so that a slow one does not block the
 /// rest, but few enough to leave CPU time for the data path.
-const PARALLEL: usize = 4;
+const MAX_CONCURRENT_EVALUATIONS: usize = 4;
 
 /// The pending and running evaluations. Nodes are identified by their position in the evaluation order.
 #[derive(Default)]
@@ -21,15 +21,15 @@ pub(super) struct Propagation {
     due: BTreeMap<usize, Instant>,
     /// The running evaluations. Each node has at most one, so its results cannot be reordered.
     running: HashMap<Id, usize>,
-    jobs: JoinSet<Evaluated>,
+    jobs: JoinSet<EvaluationOutcome>,
 }
 
 /// A completed evaluation.
-pub(super) type Done = Result<(Id, Evaluated), JoinError>;
+pub(super) type JobResult = Result<(Id, EvaluationOutcome), JoinError>;
 
 impl Propagation {
     /// Waits for the next evaluation to complete. Returns `None` if none is running.
-    pub async fn next(&mut self) -> Option<Done> {
+    pub async fn next(&mut self) -> Option<JobResult> {
         self.jobs.join_next_with_id().await
     }
 
@@ -46,14 +46,14 @@ impl Propagation {
     /// Takes the next node that can be evaluated. The one that has waited longest goes first, to prevent
     /// starvation.
     fn start(&mut self) -> Option<(usize, Instant)> {
-        if self.running.len() >= PARALLEL {
+        if self.running.len() >= MAX_CONCURRENT_EVALUATIONS {
             return None;
         }
-        let free = self
+        let ready = self
             .due
             .iter()
             .filter(|(position, _)| !self.running.values().any(|running| running == *position));
-        let (since, position) = free.map(|(position, since)| (*since, *position)).min()?;
+        let (since, position) = ready.map(|(position, since)| (*since, *position)).min()?;
         self.due.remove(&position);
         Some((position, since))
     }
@@ -69,10 +69,10 @@ impl Engine {
 
     fn exports_changed(&mut self, id: &str) {
         let Some(node) = self.graph.get(id) else { return };
-        if node.is_offering() {
-            self.reshaped.insert(node.id.clone());
+        if node.provides_module_source() {
+            self.needs_replan.insert(node.id.clone());
         }
-        for position in node.dependants.iter().filter_map(|dependant| self.graph.position(dependant)) {
+        for position in node.dependents.iter().filter_map(|dependent| self.graph.position(dependent)) {
             self.propagation.due.entry(position).or_insert_with(Instant::now);
         }
     }
@@ -92,7 +92,8 @@ impl Engine {
             self.shared.metrics.waited(since.elapsed());
             let (evaluator, graph) = (self.evaluator.clone(), self.graph.clone());
             // Warnings were already reported when the configuration was loaded.
-            let evaluate = move || evaluator.evaluate(&graph, &node, Occasion::Exports, &Warnings::new());
+            let evaluate =
+                move || evaluator.evaluate(&graph, &node, EvaluationTrigger::Exports, &Warnings::new());
             let job = self.propagation.jobs.spawn_blocking_on(evaluate, &self.data);
             self.propagation.running.insert(job.id(), position);
         }
@@ -101,7 +102,7 @@ impl Engine {
     }
 
     /// Applies the result of an evaluation. Returns the node's ID and the evaluation's findings.
-    pub(super) fn finish(&mut self, done: Done) -> Option<(Arc<str>, Diagnostics)> {
+    pub(super) fn finish(&mut self, done: JobResult) -> Option<(Arc<str>, Diagnostics)> {
         let (id, evaluated) = match done {
             Ok((id, evaluated)) => (id, Some(evaluated)),
             // This happens only when the data runtime shuts down, because evaluations catch their own panics.
@@ -116,22 +117,22 @@ impl Engine {
         let (node, evaluated) = (node?, evaluated?);
         let mut findings = Diagnostics::new();
         match evaluated {
-            Evaluated::Done | Evaluated::Awaiting => {}
-            Evaluated::Changed(arguments) => node.live.give(arguments),
-            Evaluated::Passed => self.exports_changed(&node.id),
-            Evaluated::Reshaped => drop(self.reshaped.insert(node.id.clone())),
-            Evaluated::Built => {
+            EvaluationOutcome::Done | EvaluationOutcome::Awaiting => {}
+            EvaluationOutcome::Changed(arguments) => node.live.send_arguments(arguments),
+            EvaluationOutcome::ValueChanged => self.exports_changed(&node.id),
+            EvaluationOutcome::NeedsReplan => drop(self.needs_replan.insert(node.id.clone())),
+            EvaluationOutcome::Built => {
                 node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);
                 self.exports_changed(&node.id);
             }
-            Evaluated::Failed(failure) => {
+            EvaluationOutcome::Failed(evaluation_failure) => {
                 let has_run = node.live.exports().is_some();
-                let stays =
+                let effect =
                     if has_run { "keeping the last valid arguments" } else { "the component is not running" };
                 tracing::warn!(
                     component_id = &*node.id,
-                    error = failure.reason,
-                    effect = stays,
+                    error = evaluation_failure.reason,
+                    effect = effect,
                     "evaluation failed"
                 );
                 // A failed component is restarted with its last good arguments despite the error.
@@ -142,14 +143,14 @@ impl Engine {
                 if is_restarted || node.live.exports().is_none() {
                     self.exports_changed(&node.id);
                 }
-                findings = failure.findings;
+                findings = evaluation_failure.findings;
             }
         }
         Some((node.id.clone(), findings))
     }
 
     /// Waits for the running evaluations to complete, without starting new ones.
-    pub(super) async fn settle(&mut self) {
+    pub(super) async fn wait_for_evaluations(&mut self) {
         while let Some(done) = self.propagation.next().await {
             self.finish(done);
         }

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use syntax::ast::{Block, Body, Stmt};
 use syntax::{Diagnostic, Diagnostics, nearest, stdlib};
 
-use super::definitions::{Declare, Definitions, Found};
-use super::{IdKind, Ids, Kind, Rules};
+use super::definitions::{Declare, DefinitionLookup, Definitions};
+use super::{IdKind, Ids, Kind, PlanRules};
 use crate::alloy;
 use crate::setting::{self, Setting};
 
 /// The context of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum BodyContext {
     /// The configuration itself.
     Root,
     /// A custom component.
@@ -28,7 +28,7 @@ pub(super) enum Place {
 
 /// The blocks of a body, by class.
 #[derive(Default)]
-pub(super) struct Sorted {
+pub(super) struct ClassifiedBlocks {
     /// The blocks that map directly to nodes.
     pub nodes: Vec<(Arc<str>, Kind, Arc<Block>)>,
     /// Custom components, each with the definitions that are visible to it.
@@ -42,7 +42,7 @@ pub(super) struct Sorted {
 }
 
 /// Collects the blocks of bodies that form one unit. Top-level attributes are errors.
-pub(super) fn of(bodies: Vec<Body>, findings: &mut Diagnostics) -> Vec<Arc<Block>> {
+pub(super) fn collect(bodies: Vec<Body>, findings: &mut Diagnostics) -> Vec<Arc<Block>> {
     let mut blocks = Vec::new();
     for statement in bodies.into_iter().flat_map(|body| body.statements) {
         match statement {
@@ -58,31 +58,37 @@ pub(super) fn of(bodies: Vec<Body>, findings: &mut Diagnostics) -> Vec<Arc<Block
 }
 
 /// Classifies blocks.
-pub(super) fn sort(
+pub(super) fn classify(
     blocks: Vec<Arc<Block>>,
-    place: Place,
+    context: BodyContext,
     definitions: &Arc<Definitions>,
-    rules: &Rules,
+    rules: &PlanRules,
     findings: &mut Diagnostics,
-) -> Sorted {
-    let mut sorting =
-        Sorting { place, definitions, rules, findings, places: HashMap::new(), sorted: Sorted::default() };
-    blocks.into_iter().for_each(|block| sorting.take(block));
-    sorting.sorted
+) -> ClassifiedBlocks {
+    let mut classifier = Classifier {
+        context,
+        definitions,
+        rules,
+        findings,
+        locations: HashMap::new(),
+        classified: ClassifiedBlocks::default(),
+    };
+    blocks.into_iter().for_each(|block| classifier.add(block));
+    classifier.classified
 }
 
-struct Sorting<'a> {
-    place: Place,
+struct Classifier<'a> {
+    context: BodyContext,
     definitions: &'a Arc<Definitions>,
-    rules: &'a Rules,
+    rules: &'a PlanRules,
     findings: &'a mut Diagnostics,
     /// `file:line:column` of each ID's first block.
-    places: HashMap<Arc<str>, String>,
-    sorted: Sorted,
+    locations: HashMap<Arc<str>, String>,
+    classified: ClassifiedBlocks,
 }
 
 /// The class of a block.
-enum Sort {
+enum BlockClass {
     Node(Kind),
     Custom(Arc<Declare>, Arc<Definitions>),
     Awaiting(Arc<str>),
@@ -93,59 +99,61 @@ enum Sort {
     /// An invalid block whose expressions follow the rules for components.
     Unusable,
     /// A block that is unsupported or not allowed here. Its body has its own scope and is not checked.
-    Foreign,
+    Unsupported,
 }
 
-impl Sorting<'_> {
-    fn take(&mut self, block: Arc<Block>) {
+impl Classifier<'_> {
+    fn add(&mut self, block: Arc<Block>) {
         let id: Arc<str> = block.id().into();
-        let sort = self.sort(&block);
-        let is_whole = !matches!(sort, Sort::Unusable | Sort::Foreign);
-        if is_whole && self.is_duplicate(&id, &block) {
+        let class = self.classify(&block);
+        let is_valid = !matches!(class, BlockClass::Unusable | BlockClass::Unsupported);
+        if is_valid && self.is_duplicate(&id, &block) {
             return;
         }
-        let kind = match &sort {
-            Sort::Node(Kind::Component(registration)) => IdKind::Component(registration),
-            Sort::Node(Kind::Argument) => IdKind::Argument,
-            Sort::Custom(declare, _) => IdKind::Custom(declare.clone()),
-            Sort::Awaiting(_) => IdKind::Awaited,
-            Sort::Node(_) | Sort::Definition | Sort::Items => IdKind::Silent,
-            Sort::Unusable | Sort::Foreign => IdKind::Unusable,
+        let kind = match &class {
+            BlockClass::Node(Kind::Component(registration)) => IdKind::Component(registration),
+            BlockClass::Node(Kind::Argument) => IdKind::Argument,
+            BlockClass::Custom(declare, _) => IdKind::Custom(declare.clone()),
+            BlockClass::Awaiting(_) => IdKind::PendingImport,
+            BlockClass::Node(_) | BlockClass::Definition | BlockClass::Items => IdKind::NoExports,
+            BlockClass::Unusable | BlockClass::Unsupported => IdKind::Unusable,
         };
-        self.sorted.ids.insert(id.clone(), kind);
-        match sort {
+        self.classified.ids.insert(id.clone(), kind);
+        match class {
             // An argument's value comes from the block that instantiates the module.
-            Sort::Node(Kind::Argument) | Sort::Definition | Sort::Foreign => {}
-            Sort::Node(kind) => self.sorted.nodes.push((id, kind, block)),
-            Sort::Custom(declare, home) => self.sorted.customs.push((block, declare, home)),
-            Sort::Awaiting(import) => self.sorted.awaiting.push((block, import)),
-            Sort::Items => self.sorted.items.push(block),
-            Sort::Unusable => self.sorted.unusable.push(block),
+            BlockClass::Node(Kind::Argument) | BlockClass::Definition | BlockClass::Unsupported => {}
+            BlockClass::Node(kind) => self.classified.nodes.push((id, kind, block)),
+            BlockClass::Custom(declare, visible_definitions) => {
+                self.classified.customs.push((block, declare, visible_definitions))
+            }
+            BlockClass::Awaiting(import) => self.classified.awaiting.push((block, import)),
+            BlockClass::Items => self.classified.items.push(block),
+            BlockClass::Unusable => self.classified.unusable.push(block),
         }
     }
 
     fn is_duplicate(&mut self, id: &Arc<str>, block: &Block) -> bool {
-        if let Some(first) = self.places.get(id) {
+        if let Some(first) = self.locations.get(id) {
             let message = format!("block {id} already declared at {first}");
             self.error(block, message, None);
             return true;
         }
-        self.places.insert(id.clone(), format!("{}:{}", block.file(), block.header_span().start));
+        self.locations.insert(id.clone(), format!("{}:{}", block.file(), block.header_span().start));
         false
     }
 
-    fn sort(&mut self, block: &Block) -> Sort {
+    fn classify(&mut self, block: &Block) -> BlockClass {
         let name = block.full_name();
-        if self.place == Place::Import && name != "declare" && !name.starts_with(setting::IMPORTS) {
+        if self.context == BodyContext::Import && name != "declare" && !name.starts_with(setting::IMPORTS) {
             let message = format!("block {name:?} is not allowed in imported content");
             self.error(block, message, Some("move it into a `declare` block".to_owned()));
-            return Sort::Foreign;
+            return BlockClass::Unsupported;
         }
         if let Some(setting) = Setting::by_name(&name) {
             return self.setting(setting, &name, block);
         }
         match &*name {
-            "declare" => self.labelled(block, Sort::Definition),
+            "declare" => self.require_label(block, BlockClass::Definition),
             "argument" => self.in_custom(block, Kind::Argument),
             "export" => self.in_custom(block, Kind::Export),
             "foreach" => self.foreach(block),
@@ -153,114 +161,118 @@ impl Sorting<'_> {
         }
     }
 
-    fn labelled(&mut self, block: &Block, sort: Sort) -> Sort {
+    fn require_label(&mut self, block: &Block, class: BlockClass) -> BlockClass {
         if block.label.is_some() {
-            return sort;
+            return class;
         }
         let name = block.full_name();
         let help = format!("use `{name} \"name\" {{`");
         self.error(block, format!("block {name:?} must have a label"), Some(help));
-        Sort::Foreign
+        BlockClass::Unsupported
     }
 
-    fn in_custom(&mut self, block: &Block, kind: Kind) -> Sort {
-        if self.place == Place::Custom {
-            return self.labelled(block, Sort::Node(kind));
+    fn in_custom(&mut self, block: &Block, kind: Kind) -> BlockClass {
+        if self.context == BodyContext::Custom {
+            return self.require_label(block, BlockClass::Node(kind));
         }
         self.error(block, format!("{} blocks only allowed inside a module", block.full_name()), None);
-        Sort::Foreign
+        BlockClass::Unsupported
     }
 
-    fn foreach(&mut self, block: &Block) -> Sort {
+    fn foreach(&mut self, block: &Block) -> BlockClass {
         let gate = syntax::Stability::Experimental.gate("config block \"foreach\"", self.rules.stability);
         match gate {
             Some(reason) => {
                 self.error(block, reason, None);
-                Sort::Foreign
+                BlockClass::Unsupported
             }
-            None => self.labelled(block, Sort::Items),
+            None => self.require_label(block, BlockClass::Items),
         }
     }
 
-    fn setting(&mut self, setting: Setting, name: &str, block: &Block) -> Sort {
+    fn setting(&mut self, setting: Setting, name: &str, block: &Block) -> BlockClass {
         let warning = |text| Diagnostic::warning(block.file(), block.header_span(), text);
         self.findings.extend(setting.warning(block).map(warning));
-        self.once(name, block).unwrap_or(Sort::Node(Kind::Setting(setting)))
+        self.check_root_singleton(name, block).unwrap_or(BlockClass::Node(Kind::Setting(setting)))
     }
 
     /// Rejects a root-only block that is inside a module or has a label.
-    fn once(&mut self, name: &str, block: &Block) -> Option<Sort> {
-        let wrong = if self.place != Place::Root {
+    fn check_root_singleton(&mut self, name: &str, block: &Block) -> Option<BlockClass> {
+        let message = if self.context != BodyContext::Root {
             format!("{name} block not allowed inside a module")
         } else if block.label.is_some() {
             format!("block {name:?} does not support specifying labels")
         } else {
             return None;
         };
-        self.error(block, wrong, None);
-        Some(Sort::Unusable)
+        self.error(block, message, None);
+        Some(BlockClass::Unusable)
     }
 
-    fn component(&mut self, name: &str, block: &Block) -> Sort {
+    fn component(&mut self, name: &str, block: &Block) -> BlockClass {
         match self.definitions.find(name) {
-            Found::Declare(declare, home) => {
-                declare.uses();
-                return Sort::Custom(declare, home);
+            DefinitionLookup::Declare(declare, visible_definitions) => {
+                declare.mark_used();
+                return BlockClass::Custom(declare, visible_definitions);
             }
-            Found::Awaited(import) => return Sort::Awaiting(import),
-            Found::Missing(known) => {
+            DefinitionLookup::PendingImport(import) => return BlockClass::Awaiting(import),
+            DefinitionLookup::Missing(known) => {
                 let (head, rest) = name.split_once('.').unwrap_or_default();
                 let help = nearest(known.iter().map(|known| (rest, &**known)));
                 self.error(block, format!("{head:?} has no custom component {rest:?}"), help);
-                return Sort::Unusable;
+                return BlockClass::Unusable;
             }
-            Found::Nobody => {}
+            DefinitionLookup::NotCustom => {}
         }
         if let Some(import) = crate::import::Import::by_name(name) {
-            return self.labelled(block, Sort::Node(Kind::Import(import)));
+            return self.require_label(block, BlockClass::Node(Kind::Import(import)));
         }
-        if let Some(reason) = setting::refused(name).filter(|_| self.rules.catalog.get(name).is_none()) {
+        if let Some(reason) =
+            setting::reserved_name_error(name).filter(|_| self.rules.catalog.get(name).is_none())
+        {
             self.error(block, reason, None);
-            return Sort::Foreign;
+            return BlockClass::Unsupported;
         }
         self.registered(name, block)
     }
 
-    fn registered(&mut self, name: &str, block: &Block) -> Sort {
+    fn registered(&mut self, name: &str, block: &Block) -> BlockClass {
         let Some(registration) = self.rules.catalog.get(name) else {
-            if let Some(instead) = alloy::instead(name) {
-                let help = Some(instead.to_owned());
+            if let Some(alternative) = alloy::alternative(name) {
+                let help = Some(alternative.to_owned());
                 self.error(block, format!("component {name:?} is not supported yet"), help);
-                return Sort::Unusable;
+                return BlockClass::Unusable;
             }
             let defined = self.definitions.names();
             let mut known: Vec<&str> = self.rules.catalog.names().chain(setting::names()).collect();
             known.extend(defined.iter().map(String::as_str));
             let help = nearest(known.into_iter().map(|known| (name, known)));
             self.error(block, format!("cannot find the definition of component name {name:?}"), help);
-            return Sort::Unusable;
+            return BlockClass::Unusable;
         };
-        self.warn_of_shadow(block);
+        self.warn_if_shadowing(block);
         if let Some(reason) =
             registration.stability.gate(&format!("component {name:?}"), self.rules.stability)
         {
             self.error(block, reason, None);
-            return Sort::Unusable;
+            return BlockClass::Unusable;
         }
         // A name without a dot is a singleton block, such as `remotecfg`.
         if !name.contains('.') {
-            return self.once(name, block).unwrap_or(Sort::Node(Kind::Component(registration)));
+            return self
+                .check_root_singleton(name, block)
+                .unwrap_or(BlockClass::Node(Kind::Component(registration)));
         }
         if block.label.is_none() {
             let help = format!("use `{name} \"default\" {{`");
             self.error(block, format!("component {name:?} must have a label"), Some(help));
-            return Sort::Unusable;
+            return BlockClass::Unusable;
         }
-        Sort::Node(Kind::Component(registration))
+        BlockClass::Node(Kind::Component(registration))
     }
 
     /// Warns if a component's name shadows a name in the standard library.
-    fn warn_of_shadow(&mut self, block: &Block) {
+    fn warn_if_shadowing(&mut self, block: &Block) {
         if let Some(head) = block.name.first().filter(|head| stdlib::is_name(&head.name)) {
             let message = format!("component {} shadows {} of the standard library", block.id(), head.name);
             self.findings.push(Diagnostic::warning(block.file(), head.span, message));

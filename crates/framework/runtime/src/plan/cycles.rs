@@ -10,7 +10,7 @@ use syntax::{Diagnostic, Diagnostics};
 use super::{Dependency, Kind, PlannedNode};
 
 /// The maximum number of references that are listed for a cycle.
-const MAX_SHOWN: usize = 8;
+const MAX_LISTED_REFERENCES: usize = 8;
 
 /// Returns the evaluation order: dependencies first, settings before components, and otherwise source order.
 /// Reports every cycle. The order within a cycle is arbitrary.
@@ -26,49 +26,49 @@ pub(super) fn order(nodes: &[PlannedNode], findings: &mut Diagnostics) -> Vec<us
         .collect();
     let mut roots: Vec<usize> = (0..nodes.len()).collect();
     roots.sort_by_key(|root| nodes.get(*root).is_none_or(|node| matches!(node.kind, Kind::Component(_))));
-    let groups = Search::run(&edges, &roots);
+    let groups = Tarjan::run(&edges, &roots);
     let is_cycle =
         |group: &&Vec<usize>| group.len() > 1 || group.iter().any(|node| edges[*node].contains(node));
     for group in groups.iter().filter(is_cycle) {
-        findings.extend(complaints(nodes, group));
+        findings.extend(cycle_diagnostics(nodes, group));
     }
     groups.into_iter().flatten().collect()
 }
 
 /// Returns the diagnostics for a strongly connected component.
-fn complaints(nodes: &[PlannedNode], group: &[usize]) -> Vec<Diagnostic> {
+fn cycle_diagnostics(nodes: &[PlannedNode], group: &[usize]) -> Vec<Diagnostic> {
     let mut sorted = group.to_vec();
     sorted.sort_unstable();
     let members: Vec<&PlannedNode> = sorted.iter().filter_map(|index| nodes.get(*index)).collect();
-    let mut found: Vec<Diagnostic> = members
+    let mut diagnostics: Vec<Diagnostic> = members
         .iter()
         .filter_map(|node| {
             Some((node, node.dependencies.iter().find(|dependency| dependency.id == node.id)?))
         })
-        .map(|(node, own)| {
-            Diagnostic::error(node.block.file(), own.span, format!("self reference: {}", node.id))
+        .map(|(node, self_reference)| {
+            Diagnostic::error(node.block.file(), self_reference.span, format!("self reference: {}", node.id))
         })
         .collect();
     if members.len() > 1 {
-        found.extend(cycle(&members));
+        diagnostics.extend(cycle(&members));
     }
-    found
+    diagnostics
 }
 
 fn cycle(members: &[&PlannedNode]) -> Option<Diagnostic> {
-    let within = |node: &PlannedNode| -> Option<Dependency> {
+    let first_edge_in_cycle = |node: &PlannedNode| -> Option<Dependency> {
         let inside = |dependency: &&Dependency| {
             dependency.id != node.id && members.iter().any(|member| member.id == dependency.id)
         };
         node.dependencies.iter().find(inside).cloned()
     };
     let links: Vec<(&PlannedNode, Dependency)> =
-        members.iter().filter_map(|node| Some((*node, within(node)?))).collect();
-    let told = links.iter().take(MAX_SHOWN).map(|(node, to)| {
+        members.iter().filter_map(|node| Some((*node, first_edge_in_cycle(node)?))).collect();
+    let references = links.iter().take(MAX_LISTED_REFERENCES).map(|(node, to)| {
         let start = to.span.start;
         format!("{} refers to {} at {}:{start}", node.id, to.id, node.block.file())
     });
-    let help = told.collect::<Vec<_>>().join(", ");
+    let help = references.collect::<Vec<_>>().join(", ");
     let ids: Vec<&str> = members.iter().map(|node| &*node.id).collect();
     let (first, to) = links.first()?;
     Some(
@@ -78,9 +78,9 @@ fn cycle(members: &[&PlannedNode]) -> Option<Diagnostic> {
 }
 
 /// An iterative version of Tarjan's algorithm, because a long chain of references could overflow the stack.
-struct Search<'a> {
+struct Tarjan<'a> {
     edges: &'a [Vec<usize>],
-    state: Vec<State>,
+    state: Vec<NodeState>,
     /// Nodes whose group is not complete yet.
     open: Vec<usize>,
     groups: Vec<Vec<usize>>,
@@ -88,7 +88,7 @@ struct Search<'a> {
 }
 
 #[derive(Clone, Copy, Default)]
-struct State {
+struct NodeState {
     /// The one-based visit index, or 0 if the node has not been visited.
     entered: usize,
     /// The lowest visit index of a reachable open node.
@@ -96,11 +96,11 @@ struct State {
     open: bool,
 }
 
-impl<'a> Search<'a> {
+impl<'a> Tarjan<'a> {
     fn run(edges: &'a [Vec<usize>], roots: &[usize]) -> Vec<Vec<usize>> {
         let mut search = Self {
             edges,
-            state: vec![State::default(); edges.len()],
+            state: vec![NodeState::default(); edges.len()],
             open: vec![],
             groups: vec![],
             entered: 0,
@@ -116,22 +116,22 @@ impl<'a> Search<'a> {
     fn visit(&mut self, root: usize) {
         self.enter(root);
         // Each node on the current path, with the number of its edges that have been followed.
-        let mut way = vec![(root, 0)];
-        while let Some((node, followed)) = way.last_mut() {
+        let mut path = vec![(root, 0)];
+        while let Some((node, followed)) = path.last_mut() {
             let node = *node;
             let next = self.edges[node].get(*followed).copied();
             *followed += 1;
             match next {
                 Some(to) if self.state[to].entered == 0 => {
                     self.enter(to);
-                    way.push((to, 0));
+                    path.push((to, 0));
                 }
-                Some(to) if self.state[to].open => self.reaches(node, self.state[to].entered),
+                Some(to) if self.state[to].open => self.update_lowest(node, self.state[to].entered),
                 Some(_) => {}
                 None => {
-                    way.pop();
-                    if let Some((parent, _)) = way.last() {
-                        self.reaches(*parent, self.state[node].lowest);
+                    path.pop();
+                    if let Some((parent, _)) = path.last() {
+                        self.update_lowest(*parent, self.state[node].lowest);
                     }
                     self.leave(node);
                 }
@@ -141,11 +141,11 @@ impl<'a> Search<'a> {
 
     fn enter(&mut self, node: usize) {
         self.entered += 1;
-        self.state[node] = State { entered: self.entered, lowest: self.entered, open: true };
+        self.state[node] = NodeState { entered: self.entered, lowest: self.entered, open: true };
         self.open.push(node);
     }
 
-    fn reaches(&mut self, node: usize, entered: usize) {
+    fn update_lowest(&mut self, node: usize, entered: usize) {
         self.state[node].lowest = self.state[node].lowest.min(entered);
     }
 
@@ -167,7 +167,7 @@ mod tests {
     fn groups(edges: &[&[usize]]) -> Vec<Vec<usize>> {
         let edges: Vec<Vec<usize>> = edges.iter().map(|to| to.to_vec()).collect();
         let roots: Vec<usize> = (0..edges.len()).collect();
-        let mut groups = Search::run(&edges, &roots);
+        let mut groups = Tarjan::run(&edges, &roots);
         groups.iter_mut().for_each(|group| group.sort_unstable());
         groups
     }
@@ -186,8 +186,8 @@ mod tests {
     #[test]
     fn a_very_long_chain_does_not_exhaust_the_stack() {
         let edges: Vec<Vec<usize>> = (0..200_000).map(|index| vec![index + 1]).chain([vec![]]).collect();
-        let found = Search::run(&edges, &[0]);
-        assert_eq!(found.len(), 200_001);
-        assert_eq!(found[0], [200_000]);
+        let diagnostics = Tarjan::run(&edges, &[0]);
+        assert_eq!(diagnostics.len(), 200_001);
+        assert_eq!(diagnostics[0], [200_000]);
     }
 }

@@ -35,7 +35,7 @@ pub(super) struct Declare {
     is_used: AtomicBool,
     pub secrets: OnceLock<Arc<HashSet<Arc<str>>>>,
     /// Guards against recursion while the secret arguments are being determined.
-    pub is_looked_at: AtomicBool,
+    pub is_being_visited: AtomicBool,
 }
 
 /// A declared argument of a custom component.
@@ -47,45 +47,45 @@ pub(super) struct Argument {
 }
 
 /// The result of resolving a block name.
-pub(super) enum Found {
+pub(super) enum DefinitionLookup {
     /// A custom component, and the definitions that are visible to it.
     Declare(Arc<Declare>, Arc<Definitions>),
     /// The name belongs to this import, which has no content yet.
-    Awaited(Arc<str>),
+    PendingImport(Arc<str>),
     /// The import does not define the name. Contains the names that it does define.
     Missing(Vec<Arc<str>>),
     /// The name is not a custom component.
-    Nobody,
+    NotCustom,
 }
 
 impl Definitions {
-    pub fn find(self: &Arc<Self>, name: &str) -> Found {
+    pub fn find(self: &Arc<Self>, name: &str) -> DefinitionLookup {
         if let Some(declare) = self.declares.get(name) {
-            return Found::Declare(declare.clone(), self.clone());
+            return DefinitionLookup::Declare(declare.clone(), self.clone());
         }
         let import = name.split_once('.').and_then(|(head, rest)| Some((self.imports.get(head)?, rest)));
         match (import, &self.outer) {
-            (Some((Import { id, definitions: None }, _)), _) => Found::Awaited(id.clone()),
-            (Some((Import { definitions: Some(brought), .. }, rest)), _) => {
-                match brought.declares.get(rest) {
-                    Some(declare) => Found::Declare(declare.clone(), brought.clone()),
-                    None => Found::Missing(brought.declares.keys().cloned().collect()),
+            (Some((Import { id, definitions: None }, _)), _) => DefinitionLookup::PendingImport(id.clone()),
+            (Some((Import { definitions: Some(imported), .. }, rest)), _) => {
+                match imported.declares.get(rest) {
+                    Some(declare) => DefinitionLookup::Declare(declare.clone(), imported.clone()),
+                    None => DefinitionLookup::Missing(imported.declares.keys().cloned().collect()),
                 }
             }
             (None, Some(outer)) => outer.find(name),
-            (None, None) => Found::Nobody,
+            (None, None) => DefinitionLookup::NotCustom,
         }
     }
 
     /// Returns the names of all custom components that are visible in this scope.
     pub fn names(&self) -> Vec<String> {
         let own = self.declares.keys().map(ToString::to_string);
-        let brought = self.imports.iter().flat_map(|(label, import)| {
+        let imported = self.imports.iter().flat_map(|(label, import)| {
             let declares = import.definitions.iter().flat_map(|definitions| definitions.declares.keys());
             declares.map(move |name| format!("{label}.{name}"))
         });
         let outer = self.outer.iter().flat_map(|outer| outer.names());
-        own.chain(brought).chain(outer).collect()
+        own.chain(imported).chain(outer).collect()
     }
 }
 
@@ -99,22 +99,22 @@ struct ArgumentConfig {
 
 impl Declare {
     /// Parses the arguments and exports of a `declare` block.
-    pub fn of(block: Arc<Block>, scope: &Scope, findings: &mut Diagnostics) -> Self {
+    pub fn parse(block: Arc<Block>, scope: &Scope, findings: &mut Diagnostics) -> Self {
         let (mut arguments, mut exports): (Vec<Argument>, Vec<Arc<str>>) = (Vec::new(), Vec::new());
         for inner in block.body.blocks() {
             let Some(label) = inner.label.as_ref().map(|label| label.name.clone()) else { continue };
             match &*inner.full_name() {
-                "argument" => arguments.push(Argument::of(label, inner, scope, findings)),
+                "argument" => arguments.push(Argument::parse(label, inner, scope, findings)),
                 "export" => exports.push(label),
                 _ => {}
             }
         }
-        let (is_used, secrets, is_looked_at) = Default::default();
-        Self { block, arguments, exports, is_used, secrets, is_looked_at }
+        let (is_used, secrets, is_being_visited) = Default::default();
+        Self { block, arguments, exports, is_used, secrets, is_being_visited }
     }
 
     /// Marks the definition as used.
-    pub fn uses(&self) {
+    pub fn mark_used(&self) {
         self.is_used.store(true, Ordering::Relaxed);
     }
 
@@ -124,7 +124,7 @@ impl Declare {
 }
 
 impl Argument {
-    fn of(name: Arc<str>, block: &Block, scope: &Scope, findings: &mut Diagnostics) -> Self {
+    fn parse(name: Arc<str>, block: &Block, scope: &Scope, findings: &mut Diagnostics) -> Self {
         // The default is evaluated on use, because it may reference names that are not in this scope.
         let is_default = |attribute: &&syntax::ast::Attribute| &*attribute.name.name == "default";
         let default = block.body.attributes().find(is_default).map(|attribute| attribute.value.clone());

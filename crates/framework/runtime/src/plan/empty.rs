@@ -18,10 +18,10 @@ pub(super) fn warning(files: &[File]) -> Option<Diagnostic> {
     let warning = |span| {
         Diagnostic::warning(&first.name, span, "the configuration has no components, so nothing is collected")
     };
-    let swallowed = files
+    let commented_out = files
         .iter()
-        .find_map(|file| Some((file, file.comments.iter().find(|comment| holds_blocks(comment))?)));
-    Some(match swallowed {
+        .find_map(|file| Some((file, file.comments.iter().find(|comment| contains_blocks(comment))?)));
+    Some(match commented_out {
         Some((file, comment)) => {
             let help = "this whole line is a comment; if the file lost its line breaks, restore them";
             Diagnostic { file: file.name.clone(), ..warning(comment.span) }.with_help(Some(help))
@@ -31,7 +31,7 @@ pub(super) fn warning(files: &[File]) -> Option<Diagnostic> {
 }
 
 /// Whether a line comment appears to contain blocks, as when a file has lost its line breaks.
-fn holds_blocks(comment: &Comment) -> bool {
+fn contains_blocks(comment: &Comment) -> bool {
     let text = &comment.text;
     !text.starts_with("/*") && text.contains('{') && text.contains('}') && text.contains('=')
 }

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use syntax::ast::{Attribute, Block, Body, Expr, ExprKind, Ident, Literal, LiteralKind, Stmt};
 use syntax::{Diagnostic, Diagnostics, Scope, Sources, Value, nearest};
 
-use super::blocks::{self, Place};
+use super::blocks::{self, BodyContext};
 use super::definitions::{Declare, Definitions, Import};
-use super::links::{self, Names};
+use super::findings::FindingCollector;
+use super::imports::{PlanContext, ResolvedImport};
+use super::links::{self, VisibleNames};
 use super::secrets;
-use super::texts::{Known, Looked};
-use super::told::Told;
-use super::{Ids, Kind, PlannedNode, Rules};
-use crate::import::{self, Text, Unreadable};
+use super::{Ids, Kind, PlanRules, PlannedNode};
+use crate::import::{self, ImportContent, ImportError};
 use crate::module::{self, Module};
 use crate::setting::REMOTE;
 
@@ -28,9 +28,9 @@ const MAX_NODES: usize = 100_000;
 
 /// The expansion of a configuration.
 pub(super) struct Expansion<'a> {
-    rules: &'a Rules,
-    known: &'a Known,
-    pub told: Told,
+    rules: &'a PlanRules,
+    context: &'a PlanContext,
+    pub collector: FindingCollector,
     /// The nodes in source order.
     pub nodes: Vec<PlannedNode>,
     /// Imported texts.
@@ -38,86 +38,93 @@ pub(super) struct Expansion<'a> {
     /// The positions of secrets, by file.
     pub secrets: Secrets,
     /// The imports that were resolved.
-    pub looked: Vec<Looked>,
+    pub resolved_imports: Vec<ResolvedImport>,
     /// Every custom component that was defined.
-    pub declares: Vec<Defined>,
+    pub declares: Vec<DefinedComponent>,
     /// The stack of imports that are being expanded, outermost first.
-    importing: Vec<Arc<Text>>,
+    importing: Vec<Arc<ImportContent>>,
     /// The number of modules created. Some modules have no nodes.
     modules: usize,
     /// Whether a limit was reached, which stops the expansion.
-    is_full: bool,
+    limit_reached: bool,
 }
 
 /// The positions of secrets, by file.
 pub(crate) type Secrets = HashMap<Arc<str>, Vec<Range<usize>>>;
 
 /// A custom component, and the definitions that are visible to it.
-pub(super) type Defined = (Arc<Declare>, Arc<Definitions>);
+pub(super) type DefinedComponent = (Arc<Declare>, Arc<Definitions>);
 
 /// A module whose blocks are about to be expanded.
-struct Inside {
+struct ModuleBody {
     module: Arc<Module>,
     bodies: Vec<Body>,
-    place: Place,
+    body_context: BodyContext,
     /// The definitions that are visible to the module.
-    home: Option<Arc<Definitions>>,
+    visible_definitions: Option<Arc<Definitions>>,
     /// The module's arguments.
-    arguments: Vec<Given>,
+    arguments: Vec<PassedArgument>,
     /// For a `foreach` item: the variable, and the enclosing names.
-    item: Option<(Arc<str>, Arc<Names>)>,
+    item: Option<(Arc<str>, Arc<VisibleNames>)>,
 }
 
 /// An argument that is passed to a module.
-struct Given {
+struct PassedArgument {
     name: Arc<str>,
     /// `argument "name" { value = … }`, or `None` if the value is unknown.
     block: Option<Arc<Block>>,
     /// The names in scope where the value was written, or `None` for a default.
-    from: Option<Arc<Names>>,
+    origin_names: Option<Arc<VisibleNames>>,
 }
 
 impl<'a> Expansion<'a> {
-    pub fn new(rules: &'a Rules, known: &'a Known) -> Self {
+    pub fn new(rules: &'a PlanRules, context: &'a PlanContext) -> Self {
         Self {
             rules,
-            known,
-            told: Told::default(),
+            context,
+            collector: FindingCollector::default(),
             nodes: Vec::new(),
             sources: Sources::new(),
             secrets: Secrets::new(),
-            looked: Vec::new(),
+            resolved_imports: Vec::new(),
             declares: Vec::new(),
             importing: Vec::new(),
             modules: 0,
-            is_full: false,
+            limit_reached: false,
         }
     }
 
     /// Expands the configuration itself.
     pub fn root(&mut self, module: Arc<Module>, bodies: Vec<Body>) {
-        let place = Place::Root;
-        self.inside(Inside { module, bodies, place, home: None, arguments: vec![], item: None });
+        let body_context = BodyContext::Root;
+        self.expand_module(ModuleBody {
+            module,
+            bodies,
+            body_context,
+            visible_definitions: None,
+            arguments: vec![],
+            item: None,
+        });
     }
 
     /// Expands each unused custom component as if it were used, to find its errors.
     pub fn unused(&mut self, root: &Module) {
         let mut next = 0;
-        while let Some((declare, home)) = self.declares.get(next).cloned() {
+        while let Some((declare, visible_definitions)) = self.declares.get(next).cloned() {
             next += 1;
             if declare.is_used() {
                 continue;
             }
-            let unknown = |argument: &super::definitions::Argument| Given {
+            let unknown = |argument: &super::definitions::Argument| PassedArgument {
                 name: argument.name.clone(),
                 block: None,
-                from: None,
+                origin_names: None,
             };
-            self.inside(Inside {
-                module: Arc::new(root.template(&declare.block, home.scope.clone())),
+            self.expand_module(ModuleBody {
+                module: Arc::new(root.template(&declare.block, visible_definitions.scope.clone())),
                 bodies: vec![declare.block.body.clone()],
-                place: Place::Custom,
-                home: Some(home),
+                body_context: BodyContext::Custom,
+                visible_definitions: Some(visible_definitions),
                 arguments: declare.arguments.iter().map(unknown).collect(),
                 item: None,
             });
@@ -125,30 +132,39 @@ impl<'a> Expansion<'a> {
     }
 
     /// Expands a module and returns its definitions, for use by an importer.
-    fn inside(&mut self, inside: Inside) -> Arc<Definitions> {
-        let Inside { module, bodies, place, home, arguments, item } = inside;
+    fn expand_module(&mut self, body: ModuleBody) -> Arc<Definitions> {
+        let ModuleBody { module, bodies, body_context, visible_definitions, arguments, item } = body;
         let mut findings = Diagnostics::new();
-        let blocks = blocks::of(bodies, &mut findings);
+        let blocks = blocks::collect(bodies, &mut findings);
         let (variable, outer) = item.unzip();
-        let given = HashMap::new();
-        let mut names = Names { module: module.clone(), ids: Ids::new(), arguments: given, variable, outer };
-        names.arguments = arguments.iter().map(|given| (given.name.clone(), given.fixed(&names))).collect();
-        let (definitions, texts) = self.definitions(&blocks, &names, home, &mut findings);
-        self.note_secrets(&blocks, &definitions);
-        let sorted = blocks::sort(blocks, place, &definitions, self.rules, &mut findings);
-        self.told.add(&module, findings);
+        let passed_arguments = HashMap::new();
+        let mut names = VisibleNames {
+            module: module.clone(),
+            ids: Ids::new(),
+            arguments: passed_arguments,
+            variable,
+            outer,
+        };
+        names.arguments = arguments
+            .iter()
+            .map(|passed_arguments| (passed_arguments.name.clone(), passed_arguments.static_value(&names)))
+            .collect();
+        let (definitions, texts) = self.definitions(&blocks, &names, visible_definitions, &mut findings);
+        self.record_secrets(&blocks, &definitions);
+        let sorted = blocks::classify(blocks, body_context, &definitions, self.rules, &mut findings);
+        self.collector.add(&module, findings);
         names.ids = sorted.ids;
         let names = Arc::new(names);
-        for Given { name, block, from } in arguments {
+        for PassedArgument { name, block, origin_names } in arguments {
             if let Some(block) = block {
                 let id = format!("argument.{name}");
-                self.node(&id, Kind::Argument, block, &module, from.as_ref().unwrap_or(&names));
+                self.node(&id, Kind::Argument, block, &module, origin_names.as_ref().unwrap_or(&names));
             }
         }
         for (id, kind, block) in sorted.nodes {
             let text = if *id == *REMOTE { self.remote(&block, &names) } else { texts.get(&id).cloned() };
             if let Some(node) = self.node(&id, kind, block, &module, &names) {
-                node.text = text;
+                node.content = text;
                 if matches!(node.kind, Kind::Import(import::Import::String)) {
                     node.secrets = Some(Arc::new(["content".into()].into()));
                 }
@@ -156,17 +172,17 @@ impl<'a> Expansion<'a> {
         }
         for (block, import) in sorted.awaiting {
             if let Some(node) = self.node(&block.id(), Kind::Custom, block, &module, &names) {
-                node.awaits = Some(import);
+                node.pending_import = Some(import);
             }
         }
         for block in sorted.unusable {
             // Follow the references only to report further errors.
-            let mut found = Diagnostics::new();
-            links::follow(&block, &names, self.rules, &mut found);
-            self.told.add(&module, found);
+            let mut diagnostics = Diagnostics::new();
+            links::resolve_references(&block, &names, self.rules, &mut diagnostics);
+            self.collector.add(&module, diagnostics);
         }
-        for (block, declare, home) in sorted.customs {
-            self.custom(&block, &declare, home, &names);
+        for (block, declare, visible_definitions) in sorted.customs {
+            self.custom(&block, &declare, visible_definitions, &names);
         }
         for block in sorted.items {
             self.items(block, &definitions, &names);
@@ -175,23 +191,23 @@ impl<'a> Expansion<'a> {
     }
 
     /// Records the positions of secrets in the source.
-    fn note_secrets(&mut self, blocks: &[Arc<Block>], definitions: &Arc<Definitions>) {
-        let (catalog, noted) = (&self.rules.catalog, &mut self.secrets);
-        secrets::each(blocks.iter().map(|block| &**block), definitions, catalog, &mut |expr| {
-            secrets::texts(expr, noted.entry(expr.file.clone()).or_default());
+    fn record_secrets(&mut self, blocks: &[Arc<Block>], definitions: &Arc<Definitions>) {
+        let (catalog, ranges) = (&self.rules.catalog, &mut self.secrets);
+        secrets::for_each_secret(blocks.iter().map(|block| &**block), definitions, catalog, &mut |expr| {
+            secrets::literal_ranges(expr, ranges.entry(expr.file.clone()).or_default());
         });
     }
 
     /// Whether another node or module is within the limit. Reports an error at the first block that exceeds
     /// it.
-    fn has_room(&mut self, block: &Block, module: &Module) -> bool {
-        if !self.is_full && self.nodes.len().max(self.modules) >= MAX_NODES {
-            self.is_full = true;
+    fn is_within_limit(&mut self, block: &Block, module: &Module) -> bool {
+        if !self.limit_reached && self.nodes.len().max(self.modules) >= MAX_NODES {
+            self.limit_reached = true;
             let message =
                 format!("the configuration has more than {MAX_NODES} blocks, including those in modules");
-            self.told.add(module, [Diagnostic::error(block.file(), block.header_span(), message)]);
+            self.collector.add(module, [Diagnostic::error(block.file(), block.header_span(), message)]);
         }
-        !self.is_full
+        !self.limit_reached
     }
 
     /// Adds a node to `module`, resolving its references in `names`.
@@ -201,27 +217,28 @@ impl<'a> Expansion<'a> {
         kind: Kind,
         block: Arc<Block>,
         module: &Arc<Module>,
-        names: &Names,
+        names: &VisibleNames,
     ) -> Option<&mut PlannedNode> {
-        let mut found = Diagnostics::new();
-        let links = links::follow(&block, names, self.rules, &mut found);
-        self.told.add(&names.module, found);
-        if !self.has_room(&block, module) {
+        let mut diagnostics = Diagnostics::new();
+        let links = links::resolve_references(&block, names, self.rules, &mut diagnostics);
+        self.collector.add(&names.module, diagnostics);
+        if !self.is_within_limit(&block, module) {
             return None;
         }
         self.nodes.push(PlannedNode {
             id: module.global_id(id).into(),
-            is_fixed: matches!(kind, Kind::Import(_) | Kind::Foreach) && names.fixed(&block.body).is_some(),
+            is_static: matches!(kind, Kind::Import(_) | Kind::Foreach)
+                && names.static_scope(&block.body).is_some(),
             kind,
             block,
             module: module.clone(),
             scope: names.module.clone(),
             dependencies: links.dependencies,
-            broken: links.broken,
-            text: None,
-            refused: None,
+            unresolved: links.unresolved_names,
+            content: None,
+            rejection: None,
             secrets: None,
-            awaits: None,
+            pending_import: None,
             decoded: None,
             live: None,
             is_unchanged: false,
@@ -233,10 +250,10 @@ impl<'a> Expansion<'a> {
     fn definitions(
         &mut self,
         blocks: &[Arc<Block>],
-        names: &Names,
+        names: &VisibleNames,
         outer: Option<Arc<Definitions>>,
         findings: &mut Diagnostics,
-    ) -> (Arc<Definitions>, HashMap<Arc<str>, Arc<Text>>) {
+    ) -> (Arc<Definitions>, HashMap<Arc<str>, Arc<ImportContent>>) {
         let scope = outer.as_ref().map_or_else(|| names.module.scope().clone(), |outer| outer.scope.clone());
         let (mut declares, mut imports, mut texts) = (HashMap::new(), HashMap::new(), HashMap::new());
         for block in blocks {
@@ -246,7 +263,7 @@ impl<'a> Expansion<'a> {
                 continue;
             };
             if name == "declare" {
-                let declare = Declare::of(block.clone(), &scope, findings);
+                let declare = Declare::parse(block.clone(), &scope, findings);
                 declares.entry(label).or_insert_with(|| Arc::new(declare));
             } else if name.starts_with(crate::setting::IMPORTS) {
                 let text = self.text(block, names, findings);
@@ -264,23 +281,28 @@ impl<'a> Expansion<'a> {
     }
 
     /// Returns the content of an import, or `None` if it is unavailable or unusable.
-    fn text(&mut self, block: &Arc<Block>, names: &Names, findings: &mut Diagnostics) -> Option<Arc<Text>> {
+    fn text(
+        &mut self,
+        block: &Arc<Block>,
+        names: &VisibleNames,
+        findings: &mut Diagnostics,
+    ) -> Option<Arc<ImportContent>> {
         let id = names.module.global_id(&block.id());
-        let Unreadable { findings: found, texts } =
-            match self.known.text(&id, block, names, self.rules, &mut self.looked)? {
+        let ImportError { findings: diagnostics, texts } =
+            match self.context.import_content(&id, block, names, self.rules, &mut self.resolved_imports)? {
                 Ok(text) => return Some(text),
-                Err(unreadable) => unreadable,
+                Err(error) => error,
             };
         self.sources.extend(texts);
-        findings.extend(found);
+        findings.extend(diagnostics);
         None
     }
 
     /// Expands the configuration from `remotecfg`, which cannot reference the local configuration.
-    fn remote(&mut self, block: &Arc<Block>, names: &Names) -> Option<Arc<Text>> {
-        let mut found = Diagnostics::new();
-        let text = self.text(block, names, &mut found);
-        self.told.add(&names.module, found);
+    fn remote(&mut self, block: &Arc<Block>, names: &VisibleNames) -> Option<Arc<ImportContent>> {
+        let mut diagnostics = Diagnostics::new();
+        let text = self.text(block, names, &mut diagnostics);
+        self.collector.add(&names.module, diagnostics);
         let text = text?;
         self.sources.extend(text.texts.clone());
         let scope = names.module.scope().clone();
@@ -288,24 +310,31 @@ impl<'a> Expansion<'a> {
         module.origin = Some(REMOTE.into());
         let module = Arc::new(module);
         let bodies = text.files.iter().map(|file| file.body.clone()).collect();
-        let place = Place::Remote;
-        self.inside(Inside { module, bodies, place, home: None, arguments: vec![], item: None });
+        let body_context = BodyContext::Remote;
+        self.expand_module(ModuleBody {
+            module,
+            bodies,
+            body_context,
+            visible_definitions: None,
+            arguments: vec![],
+            item: None,
+        });
         Some(text)
     }
 
     /// Expands imported content and returns its definitions.
     fn imported(
         &mut self,
-        text: &Arc<Text>,
+        text: &Arc<ImportContent>,
         block: &Arc<Block>,
-        names: &Names,
+        names: &VisibleNames,
         scope: &Scope,
     ) -> Option<Arc<Definitions>> {
         self.sources.extend(text.texts.clone());
         if self.importing.iter().any(|outer| outer.hash == text.hash && outer.directory == text.directory) {
             let message = format!("{} creates an import cycle", block.id());
             let error = Diagnostic::error(block.file(), block.header_span(), message);
-            self.told
+            self.collector
                 .add(&names.module, [error.with_help(Some("move the shared definitions into a third file"))]);
             return None;
         }
@@ -314,14 +343,20 @@ impl<'a> Expansion<'a> {
             None => scope.clone(),
         };
         let mut module = self.module(&block.id(), block, block, scope, names)?;
-        let is_offered = import::Import::by_name(&block.full_name()).is_none();
-        module.origin = is_offered.then(|| names.module.global_id(&block.id()).into()).or(module.origin);
+        let is_provided = import::Import::by_name(&block.full_name()).is_none();
+        module.origin = is_provided.then(|| names.module.global_id(&block.id()).into()).or(module.origin);
         let module = Arc::new(module);
         let bodies = text.files.iter().map(|file| file.body.clone()).collect();
-        let place = Place::Import;
+        let body_context = BodyContext::Import;
         self.importing.push(text.clone());
-        let definitions =
-            self.inside(Inside { module, bodies, place, home: None, arguments: vec![], item: None });
+        let definitions = self.expand_module(ModuleBody {
+            module,
+            bodies,
+            body_context,
+            visible_definitions: None,
+            arguments: vec![],
+            item: None,
+        });
         self.importing.pop();
         Some(definitions)
     }
@@ -333,66 +368,84 @@ impl<'a> Expansion<'a> {
         block: &Arc<Block>,
         template: &Arc<Block>,
         scope: Scope,
-        names: &Names,
+        names: &VisibleNames,
     ) -> Option<Module> {
         let outer = &names.module;
-        if !self.has_room(block, outer) {
+        if !self.is_within_limit(block, outer) {
             return None;
         }
         self.modules += 1;
-        let wrong = if outer.uses().any(|(_, inside)| Arc::ptr_eq(inside, template)) {
+        let message = if outer.instantiations().any(|(_, body)| Arc::ptr_eq(body, template)) {
             format!("{} contains itself", template.id())
-        } else if outer.uses().count() >= MAX_DEPTH {
+        } else if outer.instantiations().count() >= MAX_DEPTH {
             format!("modules are nested more than {MAX_DEPTH} levels deep")
         } else {
-            return Some(outer.inner(local_path, block, template, scope));
+            return Some(outer.child(local_path, block, template, scope));
         };
-        self.told.add(outer, [Diagnostic::error(block.file(), block.header_span(), wrong)]);
+        self.collector.add(outer, [Diagnostic::error(block.file(), block.header_span(), message)]);
         None
     }
 
     /// Expands a custom component's arguments and body.
-    fn custom(&mut self, block: &Arc<Block>, declare: &Declare, home: Arc<Definitions>, names: &Arc<Names>) {
-        let secrets = declare.secrets(&home, &self.rules.catalog);
+    fn custom(
+        &mut self,
+        block: &Arc<Block>,
+        declare: &Declare,
+        visible_definitions: Arc<Definitions>,
+        names: &Arc<VisibleNames>,
+    ) {
+        let secrets = declare.secrets(&visible_definitions, &self.rules.catalog);
         if let Some(node) = self.node(&block.id(), Kind::Custom, block.clone(), &names.module, names) {
             node.secrets = Some(secrets);
         }
-        let scope = home.scope.clone();
+        let scope = visible_definitions.scope.clone();
         let Some(mut module) = self.module(&block.id(), block, &declare.block, scope, names) else { return };
-        let mut found = Diagnostics::new();
-        let arguments = given(block, declare, names, &mut found);
-        self.told.add(&names.module, found);
-        module.origin = home.origin.clone().or(module.origin);
+        let mut diagnostics = Diagnostics::new();
+        let arguments = passed_arguments(block, declare, names, &mut diagnostics);
+        self.collector.add(&names.module, diagnostics);
+        module.origin = visible_definitions.origin.clone().or(module.origin);
         let (module, bodies) = (Arc::new(module), vec![declare.block.body.clone()]);
-        self.inside(Inside { module, bodies, place: Place::Custom, home: Some(home), arguments, item: None });
+        self.expand_module(ModuleBody {
+            module,
+            bodies,
+            body_context: BodyContext::Custom,
+            visible_definitions: Some(visible_definitions),
+            arguments,
+            item: None,
+        });
     }
 }
 
-impl Given {
+impl PassedArgument {
     /// Returns the value if it does not depend on any component.
-    fn fixed(&self, inner: &Names) -> Option<Value> {
+    fn static_value(&self, inner: &VisibleNames) -> Option<Value> {
         let block = self.block.as_ref()?;
-        let names = self.from.as_deref().unwrap_or(inner);
-        let scope = names.fixed(&block.body)?;
+        let names = self.origin_names.as_deref().unwrap_or(inner);
+        let scope = names.static_scope(&block.body)?;
         syntax::eval(&block.body.attributes().next()?.value, &scope).ok()
     }
 }
 
 /// Returns the arguments that a block passes to its custom component, including defaults.
-fn given(block: &Block, declare: &Declare, names: &Arc<Names>, findings: &mut Diagnostics) -> Vec<Given> {
-    let known = || declare.arguments.iter().map(|argument| &*argument.name);
-    let is_unknown = |name: &Ident| known().all(|known| known != &*name.name);
+fn passed_arguments(
+    block: &Block,
+    declare: &Declare,
+    names: &Arc<VisibleNames>,
+    findings: &mut Diagnostics,
+) -> Vec<PassedArgument> {
+    let declared = || declare.arguments.iter().map(|argument| &*argument.name);
+    let is_unknown = |name: &Ident| declared().all(|declared| declared != &*name.name);
     for Ident { name, span } in
         block.body.attributes().map(|attribute| &attribute.name).filter(|name| is_unknown(name))
     {
         let message = format!("Provided argument {name:?} is not defined in the module");
-        let help = nearest(known().map(|known| (&**name, known)));
+        let help = nearest(declared().map(|declared| (&**name, declared)));
         findings.push(Diagnostic::error(block.file(), *span, message).with_help(help));
     }
-    let mut given = Vec::new();
+    let mut passed_arguments = Vec::new();
     for argument in &declare.arguments {
         let passed = block.body.attributes().find(|attribute| attribute.name.name == argument.name);
-        let (value, from) = match passed {
+        let (value, origin_names) = match passed {
             Some(attribute) => (Some(attribute.value.clone()), Some(names.clone())),
             None if argument.is_optional => (argument.default.clone(), None),
             None => {
@@ -405,16 +458,16 @@ fn given(block: &Block, declare: &Declare, names: &Arc<Names>, findings: &mut Di
             }
         };
         let block = Some(Arc::new(argument_block(block, &argument.name, value)));
-        given.push(Given { name: argument.name.clone(), block, from });
+        passed_arguments.push(PassedArgument { name: argument.name.clone(), block, origin_names });
     }
-    given
+    passed_arguments
 }
 
 /// Synthesizes the block `argument "name" { value = … }`.
-fn argument_block(used: &Block, name: &Arc<str>, value: Option<Expr>) -> Block {
+fn argument_block(block: &Block, name: &Arc<str>, value: Option<Expr>) -> Block {
     let null = || Expr {
-        file: used.file().clone(),
-        span: used.header_span(),
+        file: block.file().clone(),
+        span: block.header_span(),
         kind: ExprKind::Literal(Literal { kind: LiteralKind::Null, text: "null".into() }),
     };
     let value = value.unwrap_or_else(null);

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use syntax::ast::{Block, Body};
 use syntax::{Diagnostic, Diagnostics, Object, Reference, Scope, Value, nearest, references_in_body, stdlib};
 
-use super::{Dependency, IdKind, Ids, Rules};
+use super::{Dependency, IdKind, Ids, PlanRules};
 use crate::module::{MODULE_PATH, Module};
 
 /// The names that are visible to the expressions of a body.
-pub(super) struct Names {
+pub(super) struct VisibleNames {
     pub module: Arc<Module>,
     pub ids: Ids,
     /// The module's arguments, each with its value if that does not depend on component exports.
@@ -18,10 +18,10 @@ pub(super) struct Names {
     /// The variable name of a `foreach` item.
     pub variable: Option<Arc<str>>,
     /// The enclosing names, which a `foreach` item can also reference.
-    pub outer: Option<Arc<Names>>,
+    pub outer: Option<Arc<VisibleNames>>,
 }
 
-impl Names {
+impl VisibleNames {
     /// Iterates over the scopes, innermost first.
     fn levels(&self) -> impl Iterator<Item = &Self> {
         std::iter::successors(Some(self), |names| names.outer.as_deref())
@@ -34,7 +34,7 @@ impl Names {
     }
 
     /// Returns the scope for a body that does not depend on any component, or `None` if it does.
-    pub fn fixed(&self, body: &Body) -> Option<Scope> {
+    pub fn static_scope(&self, body: &Body) -> Option<Scope> {
         let mut values = Vec::new();
         for reference in references_in_body(body) {
             let (head, _) = reference.path.first()?;
@@ -43,14 +43,14 @@ impl Names {
             }
             let (name, _) = reference.path.get(1).filter(|_| head == "argument")?;
             let value = self.levels().find_map(|names| names.arguments.get(&**name))?.clone()?;
-            values.push((format!("argument.{name}"), passed(value)));
+            values.push((format!("argument.{name}"), wrap_argument(value)));
         }
         Some(self.module.scope_with(values.iter().map(|(name, value)| (name.as_str(), value.clone()))))
     }
 }
 
 /// Wraps a value in the object that `argument.name` evaluates to.
-pub(crate) fn passed(value: Value) -> Value {
+pub(crate) fn wrap_argument(value: Value) -> Value {
     Value::object(Object::from_iter([("value", value)]))
 }
 
@@ -61,11 +61,16 @@ pub(super) struct Links {
     pub dependencies: Vec<Dependency>,
     /// The dotted names that cannot be evaluated. An error has been reported at the reference or at its
     /// target.
-    pub broken: Vec<Arc<str>>,
+    pub unresolved_names: Vec<Arc<str>>,
 }
 
 /// Resolves the references of a block, and reports those that are unresolved or not permitted.
-pub(super) fn follow(block: &Block, names: &Names, rules: &Rules, findings: &mut Diagnostics) -> Links {
+pub(super) fn resolve_references(
+    block: &Block,
+    names: &VisibleNames,
+    rules: &PlanRules,
+    findings: &mut Diagnostics,
+) -> Links {
     let mut links = Links::default();
     for reference in references_in_body(&block.body) {
         let error = match resolve(&reference, names) {
@@ -75,14 +80,14 @@ pub(super) fn follow(block: &Block, names: &Names, rules: &Rules, findings: &mut
                 continue;
             }
             Resolved::Unusable => None,
-            Resolved::Ambient => match stdlib::gate(&reference, rules.stability) {
+            Resolved::Ambient => match stdlib::stability_error(&reference, rules.stability) {
                 Some(reason) => Some(Diagnostic::error(&reference.file, reference.span(), reason)),
                 None => continue,
             },
-            Resolved::Nothing => Some(unresolved(&reference, names)),
+            Resolved::NotFound => Some(unresolved(&reference, names)),
         };
         findings.extend(error);
-        links.broken.push(reference.dotted().into());
+        links.unresolved_names.push(reference.dotted().into());
     }
     links
 }
@@ -99,23 +104,23 @@ enum Resolved<'a> {
     Unusable,
     /// The standard library or a variable.
     Ambient,
-    Nothing,
+    NotFound,
 }
 
 /// Resolves a reference to the shortest prefix that is a block ID. Blocks take precedence over the standard
 /// library, and inner scopes over outer ones.
-fn resolve<'a>(reference: &Reference, names: &'a Names) -> Resolved<'a> {
+fn resolve<'a>(reference: &Reference, names: &'a VisibleNames) -> Resolved<'a> {
     let head = reference.path.first().map_or("", |(name, _)| name.as_str());
     for names in names.levels() {
-        let mut beginning = String::new();
+        let mut prefix = String::new();
         for (index, (name, _)) in reference.path.iter().enumerate() {
             if index > 0 {
-                beginning.push('.');
+                prefix.push('.');
             }
-            beginning.push_str(name);
-            match names.ids.get_key_value(beginning.as_str()) {
+            prefix.push_str(name);
+            match names.ids.get_key_value(prefix.as_str()) {
                 Some((_, IdKind::Unusable)) => return Resolved::Unusable,
-                Some((_, IdKind::Silent)) | None => {}
+                Some((_, IdKind::NoExports)) | None => {}
                 Some((name, kind)) => {
                     let (name, module) = (name.clone(), &*names.module);
                     return Resolved::Block { length: index + 1, name, kind, module };
@@ -126,7 +131,7 @@ fn resolve<'a>(reference: &Reference, names: &'a Names) -> Resolved<'a> {
             return Resolved::Ambient;
         }
     }
-    if names.is_ambient(head) { Resolved::Ambient } else { Resolved::Nothing }
+    if names.is_ambient(head) { Resolved::Ambient } else { Resolved::NotFound }
 }
 
 /// Returns an error if the reference names a field that the block does not export.
@@ -142,7 +147,7 @@ fn missing_export(reference: &Reference, length: usize, kind: &IdKind) -> Option
         }
         IdKind::Argument => vec!["value"],
         IdKind::Custom(declare) => declare.exports.iter().map(|name| &**name).collect(),
-        IdKind::Awaited | IdKind::Unusable | IdKind::Silent => return None,
+        IdKind::PendingImport | IdKind::Unusable | IdKind::NoExports => return None,
     };
     if known.contains(&name.as_str()) {
         return None;
@@ -154,7 +159,7 @@ fn missing_export(reference: &Reference, length: usize, kind: &IdKind) -> Option
 
 /// Adds a dependency. A reference to a custom component depends on the `export` nodes inside it.
 fn add(
-    found: &mut Vec<Dependency>,
+    dependencies: &mut Vec<Dependency>,
     name: Arc<str>,
     kind: &IdKind,
     module: &Module,
@@ -162,11 +167,11 @@ fn add(
 ) {
     let mut add = |id: String, name: Arc<str>, length: usize| {
         let fields = reference.path.iter().skip(length).map(|(name, _)| name.clone()).collect();
-        match found.iter_mut().find(|dependency| *dependency.id == *id) {
+        match dependencies.iter_mut().find(|dependency| *dependency.id == *id) {
             Some(dependency) => dependency.fields.push(fields),
             None => {
                 let (id, span) = (id.into(), reference.span());
-                found.push(Dependency { id, name, span, fields: vec![fields] });
+                dependencies.push(Dependency { id, name, span, fields: vec![fields] });
             }
         }
     };
@@ -179,20 +184,21 @@ fn add(
     }
 }
 
-fn unresolved(reference: &Reference, names: &Names) -> Diagnostic {
+fn unresolved(reference: &Reference, names: &VisibleNames) -> Diagnostic {
     let dotted = reference.dotted();
     let message = format!("component {dotted:?} does not exist or is out of scope");
     // For suggestions, replace as many segments as the candidate ID has and keep the rest.
-    let is_block = |kind: &IdKind| !matches!(kind, IdKind::Unusable | IdKind::Silent);
+    let is_block = |kind: &IdKind| !matches!(kind, IdKind::Unusable | IdKind::NoExports);
     let blocks = names.levels().flat_map(|names| &names.ids).filter(|(_, kind)| is_block(kind));
-    let meant = |id: &str| format!("{id}{}", &dotted[fragments(&dotted, id.split('.').count()).len()..]);
-    let meant: Vec<String> = blocks.map(|(id, _)| meant(id)).collect();
-    let help = nearest(meant.iter().map(|known| (dotted.as_str(), known.as_str())));
+    let suggestions =
+        |id: &str| format!("{id}{}", &dotted[leading_segments(&dotted, id.split('.').count()).len()..]);
+    let suggestions: Vec<String> = blocks.map(|(id, _)| suggestions(id)).collect();
+    let help = nearest(suggestions.iter().map(|known| (dotted.as_str(), known.as_str())));
     Diagnostic::error(&reference.file, reference.span(), message).with_help(help)
 }
 
 /// Returns the first `count` segments of a dotted name.
-fn fragments(dotted: &str, count: usize) -> &str {
+fn leading_segments(dotted: &str, count: usize) -> &str {
     let end = dotted.match_indices('.').nth(count.saturating_sub(1)).map_or(dotted.len(), |(end, _)| end);
     dotted.get(..end).unwrap_or(dotted)
 }
@@ -203,9 +209,9 @@ mod tests {
 
     #[test]
     fn leading_segments_splits_at_dots() {
-        assert_eq!(fragments("a.b.c", 1), "a");
-        assert_eq!(fragments("a.b.c", 2), "a.b");
-        assert_eq!(fragments("a.b.c", 3), "a.b.c");
-        assert_eq!(fragments("a.b.c", 4), "a.b.c");
+        assert_eq!(leading_segments("a.b.c", 1), "a");
+        assert_eq!(leading_segments("a.b.c", 2), "a.b");
+        assert_eq!(leading_segments("a.b.c", 3), "a.b.c");
+        assert_eq!(leading_segments("a.b.c", 4), "a.b.c");
     }
 }

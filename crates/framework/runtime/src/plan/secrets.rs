@@ -8,7 +8,7 @@ use std::sync::Arc;
 use syntax::ast::{Attribute, Block, Body, Expr, ExprKind};
 use syntax::{Diagnostics, Schema, references};
 
-use super::definitions::{Declare, Definitions, Found};
+use super::definitions::{Declare, DefinitionLookup, Definitions};
 use crate::catalog::Catalog;
 use crate::import::Import;
 use crate::setting::IMPORTS;
@@ -16,38 +16,43 @@ use crate::setting::IMPORTS;
 /// The substring that identifies secret types, including lists of secrets.
 const SECRET: &str = "secret";
 
-/// Calls `found` with each expression whose value flows into a secret.
-pub(super) fn each<'a>(
+/// Calls `visit` with each expression whose value flows into a secret.
+pub(super) fn for_each_secret<'a>(
     blocks: impl Iterator<Item = &'a Block>,
     definitions: &Arc<Definitions>,
     catalog: &Catalog,
-    found: &mut dyn FnMut(&Expr),
+    visit: &mut dyn FnMut(&Expr),
 ) {
     for block in blocks {
         let name = block.full_name();
-        let mut all = |body: &Body| body.attributes().for_each(|attribute| found(&attribute.value));
+        let mut all = |body: &Body| body.attributes().for_each(|attribute| visit(&attribute.value));
         match (definitions.find(&name), catalog.get(&name)) {
-            (Found::Declare(declare, home), _) => {
-                let secrets = declare.secrets(&home, catalog);
+            (DefinitionLookup::Declare(declare, visible_definitions), _) => {
+                let secrets = declare.secrets(&visible_definitions, catalog);
                 for attribute in block.body.attributes() {
                     match secrets.contains(&attribute.name.name) {
-                        true => found(&attribute.value),
-                        false => logins(&attribute.value, found),
+                        true => visit(&attribute.value),
+                        false => visit_credential_urls(&attribute.value, visit),
                     }
                 }
             }
-            (_, Some(registration)) => of_schema((registration.arguments)(), &block.body, found),
+            (_, Some(registration)) => visit_schema((registration.arguments)(), &block.body, visit),
             // Redact all of its content. The support bundle includes it as a separate file.
             _ if name == Import::STRING => all(&block.body),
             _ if name == "declare" => {
-                let inner = within(&block.body, definitions);
-                each(block.body.blocks(), &inner, catalog, found);
-                defaults(block, &inner, catalog, found);
+                let inner = definitions_in(&block.body, definitions);
+                for_each_secret(block.body.blocks(), &inner, catalog, visit);
+                visit_secret_defaults(block, &inner, catalog, visit);
             }
             _ if name == "template" => {
-                each(block.body.blocks(), &within(&block.body, definitions), catalog, found);
+                for_each_secret(
+                    block.body.blocks(),
+                    &definitions_in(&block.body, definitions),
+                    catalog,
+                    visit,
+                );
             }
-            _ if name == "foreach" => of_items(block, definitions, catalog, found),
+            _ if name == "foreach" => visit_foreach(block, definitions, catalog, visit),
             // The definition is not available yet, so any argument may be a secret.
             _ if name.contains('.') && !name.starts_with(IMPORTS) => all(&block.body),
             _ => {}
@@ -56,28 +61,33 @@ pub(super) fn each<'a>(
 }
 
 /// Finds the secrets in a `foreach` template, and includes the collection if its items flow into secrets.
-fn of_items(block: &Block, definitions: &Arc<Definitions>, catalog: &Catalog, found: &mut dyn FnMut(&Expr)) {
-    let inner = within(&block.body, definitions);
-    each(block.body.blocks(), &inner, catalog, found);
+fn visit_foreach(
+    block: &Block,
+    definitions: &Arc<Definitions>,
+    catalog: &Catalog,
+    visit: &mut dyn FnMut(&Expr),
+) {
+    let inner = definitions_in(&block.body, definitions);
+    for_each_secret(block.body.blocks(), &inner, catalog, visit);
     if has_secret_items(block, definitions, catalog)
-        && let Some(collection) = given(block, "collection")
+        && let Some(collection) = find_attribute(block, "collection")
     {
-        found(&collection.value);
+        visit(&collection.value);
     }
 }
 
-fn given<'a>(block: &'a Block, name: &str) -> Option<&'a Attribute> {
+fn find_attribute<'a>(block: &'a Block, name: &str) -> Option<&'a Attribute> {
     block.body.attributes().find(|attribute| &*attribute.name.name == name)
 }
 
 /// Whether the items of a `foreach` flow into secrets in its template.
 pub(super) fn has_secret_items(block: &Block, definitions: &Arc<Definitions>, catalog: &Catalog) -> bool {
-    let variable = given(block, "var").and_then(|attribute| match &attribute.value.kind {
+    let variable = find_attribute(block, "var").and_then(|attribute| match &attribute.value.kind {
         ExprKind::Literal(literal) => Some(literal.text.trim_matches('"').to_owned()),
         _ => None,
     });
     let mut is_secret = false;
-    each(block.body.blocks(), &within(&block.body, definitions), catalog, &mut |expr| {
+    for_each_secret(block.body.blocks(), &definitions_in(&block.body, definitions), catalog, &mut |expr| {
         let mut names = references(expr).into_iter().filter_map(|name| Some(name.path.first()?.0.clone()));
         is_secret |= names.any(|name| Some(&*name) == variable.as_deref());
     });
@@ -85,9 +95,9 @@ pub(super) fn has_secret_items(block: &Block, definitions: &Arc<Definitions>, ca
 }
 
 /// Returns the definitions that are visible inside a body, including its own `declare` blocks.
-fn within(body: &Body, outer: &Arc<Definitions>) -> Arc<Definitions> {
+fn definitions_in(body: &Body, outer: &Arc<Definitions>) -> Arc<Definitions> {
     let declares = body.blocks().filter(|block| block.full_name() == "declare").filter_map(|block| {
-        let declare = Declare::of(Arc::new(block.clone()), &outer.scope, &mut Diagnostics::new());
+        let declare = Declare::parse(Arc::new(block.clone()), &outer.scope, &mut Diagnostics::new());
         Some((block.label()?.into(), Arc::new(declare)))
     });
     Arc::new(Definitions {
@@ -100,42 +110,50 @@ fn within(body: &Body, outer: &Arc<Definitions>) -> Arc<Definitions> {
 }
 
 /// Finds the defaults of a custom component's secret arguments.
-fn defaults(block: &Block, home: &Arc<Definitions>, catalog: &Catalog, found: &mut dyn FnMut(&Expr)) {
-    let declare = Declare::of(Arc::new(block.clone()), &home.scope, &mut Diagnostics::new());
-    let secrets = declare.secrets(home, catalog);
+fn visit_secret_defaults(
+    block: &Block,
+    visible_definitions: &Arc<Definitions>,
+    catalog: &Catalog,
+    visit: &mut dyn FnMut(&Expr),
+) {
+    let declare =
+        Declare::parse(Arc::new(block.clone()), &visible_definitions.scope, &mut Diagnostics::new());
+    let secrets = declare.secrets(visible_definitions, catalog);
     let secret = declare.arguments.iter().filter(|argument| secrets.contains(&argument.name));
-    secret.filter_map(|argument| argument.default.as_ref()).for_each(found);
+    secret.filter_map(|argument| argument.default.as_ref()).for_each(visit);
 }
 
-fn of_schema(schema: &Schema, body: &Body, found: &mut dyn FnMut(&Expr)) {
+fn visit_schema(schema: &Schema, body: &Body, visit: &mut dyn FnMut(&Expr)) {
     for attribute in body.attributes() {
         let named = schema.field(&attribute.name.name).map(|field| &field.type_name);
         let map = schema.map_of.as_ref().map(|info| info.name.clone());
         if named.is_some_and(|name| name.contains(SECRET)) || map.is_some_and(|name| name.contains(SECRET)) {
-            found(&attribute.value);
+            visit(&attribute.value);
         } else {
-            logins(&attribute.value, found);
+            visit_credential_urls(&attribute.value, visit);
         }
     }
     for block in body.blocks() {
         if let Some(nested) = schema.field(&block.full_name()).and_then(|field| field.nested) {
-            of_schema(nested(), &block.body, found);
+            visit_schema(nested(), &block.body, visit);
         }
     }
 }
 
 /// Finds URLs that are assembled with credentials, such as `"http://me:" + argument.password.value +
 /// "@host"`.
-fn logins(expr: &Expr, found: &mut dyn FnMut(&Expr)) {
+fn visit_credential_urls(expr: &Expr, visit: &mut dyn FnMut(&Expr)) {
     match &expr.kind {
-        ExprKind::Array(items) => items.iter().for_each(|item| logins(item, found)),
-        ExprKind::Object(fields) => fields.iter().for_each(|field| logins(&field.value, found)),
-        ExprKind::Paren(inner) => logins(inner, found),
+        ExprKind::Array(items) => items.iter().for_each(|item| visit_credential_urls(item, visit)),
+        ExprKind::Object(fields) => {
+            fields.iter().for_each(|field| visit_credential_urls(&field.value, visit))
+        }
+        ExprKind::Paren(inner) => visit_credential_urls(inner, visit),
         ExprKind::Binary(_) | ExprKind::Call(..) => {
             let mut text = String::new();
-            written(expr, &mut text);
+            concat_literals(expr, &mut text);
             if text.split_once("://").is_some_and(|(_, rest)| rest.contains('@')) {
-                found(expr);
+                visit(expr);
             }
         }
         _ => {}
@@ -143,14 +161,14 @@ fn logins(expr: &Expr, found: &mut dyn FnMut(&Expr)) {
 }
 
 /// Concatenates the literals in an expression.
-fn written(expr: &Expr, text: &mut String) {
+fn concat_literals(expr: &Expr, text: &mut String) {
     match &expr.kind {
         ExprKind::Literal(literal) => text.push_str(&literal.text),
-        ExprKind::Array(items) => items.iter().for_each(|item| written(item, text)),
-        ExprKind::Call(_, arguments) => arguments.iter().for_each(|argument| written(argument, text)),
-        ExprKind::Paren(inner) => written(inner, text),
+        ExprKind::Array(items) => items.iter().for_each(|item| concat_literals(item, text)),
+        ExprKind::Call(_, arguments) => arguments.iter().for_each(|argument| concat_literals(argument, text)),
+        ExprKind::Paren(inner) => concat_literals(inner, text),
         ExprKind::Binary(binary) => {
-            [&binary.left, &binary.right].into_iter().for_each(|side| written(side, text))
+            [&binary.left, &binary.right].into_iter().for_each(|side| concat_literals(side, text))
         }
         _ => {}
     }
@@ -158,24 +176,24 @@ fn written(expr: &Expr, text: &mut String) {
 
 /// Collects the ranges of the string literals in an expression, excluding their quotes. Names of environment
 /// variables are skipped.
-pub(super) fn texts(expr: &Expr, found: &mut Vec<Range<usize>>) {
+pub(super) fn literal_ranges(expr: &Expr, ranges: &mut Vec<Range<usize>>) {
     match &expr.kind {
         ExprKind::Literal(_) => {
             let quoted = expr.span.range();
-            found.extend((quoted.len() > 2).then(|| quoted.start + 1..quoted.end - 1));
+            ranges.extend((quoted.len() > 2).then(|| quoted.start + 1..quoted.end - 1));
         }
-        ExprKind::Object(fields) => fields.iter().for_each(|field| texts(&field.value, found)),
-        ExprKind::Array(items) => items.iter().for_each(|item| texts(item, found)),
+        ExprKind::Object(fields) => fields.iter().for_each(|field| literal_ranges(&field.value, ranges)),
+        ExprKind::Array(items) => items.iter().for_each(|item| literal_ranges(item, ranges)),
         ExprKind::Call(function, arguments) if !is_environment(function) => {
-            arguments.iter().for_each(|argument| texts(argument, found));
+            arguments.iter().for_each(|argument| literal_ranges(argument, ranges));
         }
         ExprKind::Paren(inner)
         | ExprKind::Unary(_, inner)
         | ExprKind::Access(inner, _)
-        | ExprKind::Index(inner, _) => texts(inner, found),
+        | ExprKind::Index(inner, _) => literal_ranges(inner, ranges),
         ExprKind::Binary(binary) => {
-            texts(&binary.left, found);
-            texts(&binary.right, found);
+            literal_ranges(&binary.left, ranges);
+            literal_ranges(&binary.right, ranges);
         }
         ExprKind::Call(..) | ExprKind::Identifier(_) => {}
     }
@@ -187,24 +205,30 @@ fn is_environment(function: &Expr) -> bool {
 
 impl Declare {
     /// Returns the names of the arguments that flow into secrets, and of the exports that contain them.
-    pub fn secrets(&self, home: &Arc<Definitions>, catalog: &Catalog) -> Arc<HashSet<Arc<str>>> {
-        if let Some(known) = self.secrets.get() {
-            return known.clone();
+    pub fn secrets(
+        &self,
+        visible_definitions: &Arc<Definitions>,
+        catalog: &Catalog,
+    ) -> Arc<HashSet<Arc<str>>> {
+        if let Some(cached) = self.secrets.get() {
+            return cached.clone();
         }
-        if self.is_looked_at.swap(true, std::sync::atomic::Ordering::Relaxed) {
+        if self.is_being_visited.swap(true, std::sync::atomic::Ordering::Relaxed) {
             return Arc::default(); // recursive definition
         }
         let mut secrets = HashSet::new();
-        let inner = within(&self.block.body, home);
-        each(self.block.body.blocks(), &inner, catalog, &mut |expr| secrets.extend(arguments_in(expr)));
+        let inner = definitions_in(&self.block.body, visible_definitions);
+        for_each_secret(self.block.body.blocks(), &inner, catalog, &mut |expr| {
+            secrets.extend(arguments_in(expr))
+        });
         let exports = self.block.body.blocks().filter(|block| block.full_name() == "export");
-        let tells = |export: &&Block| {
+        let exposes_secret = |export: &&Block| {
             let mut values = export.body.attributes().flat_map(|attribute| arguments_in(&attribute.value));
             values.any(|name| secrets.contains(&name))
         };
-        let telling: Vec<Arc<str>> =
-            exports.filter(tells).filter_map(|export| export.label().map(Into::into)).collect();
-        secrets.extend(telling);
+        let secret_exports: Vec<Arc<str>> =
+            exports.filter(exposes_secret).filter_map(|export| export.label().map(Into::into)).collect();
+        secrets.extend(secret_exports);
         self.secrets.get_or_init(|| secrets.into()).clone()
     }
 }

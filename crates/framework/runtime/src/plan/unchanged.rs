@@ -14,14 +14,14 @@ use crate::graph::Node;
 pub(super) fn is_same_node(new: &PlannedNode, old: &Node) -> bool {
     let is_same = |new: &Dependency, old: &Dependency| new.id == old.id && new.name == old.name;
     matches!(new.kind, Kind::Component(_) | Kind::Argument | Kind::Export)
-        && new.module.is_data == old.module.is_data
-        && all(&new.dependencies, &old.dependencies, is_same)
+        && new.module.has_dynamic_values == old.module.has_dynamic_values
+        && all_pairs(&new.dependencies, &old.dependencies, is_same)
         && Scopes { new: new.scope.scope(), old: old.scope.scope() }.block(&new.block, &old.block)
 }
 
 /// Applies [`is_same_value`] pairwise.
 pub(crate) fn are_same_values(new: &[Value], old: &[Value]) -> bool {
-    all(new, old, is_same_value)
+    all_pairs(new, old, is_same_value)
 }
 
 /// Whether no expression can distinguish the values. This is stricter than `==`, because `1 / 2` differs from
@@ -41,7 +41,7 @@ pub(crate) fn is_same_value(new: &Value, old: &Value) -> bool {
     }
 }
 
-fn all<T>(new: &[T], old: &[T], is_same: impl Fn(&T, &T) -> bool) -> bool {
+fn all_pairs<T>(new: &[T], old: &[T], is_same: impl Fn(&T, &T) -> bool) -> bool {
     new.len() == old.len() && new.iter().zip(old).all(|(new, old)| is_same(new, old))
 }
 
@@ -60,9 +60,9 @@ impl Scopes<'_> {
             }
             _ => false,
         };
-        all(&new.name, &old.name, |new: &Ident, old| new.name == old.name)
+        all_pairs(&new.name, &old.name, |new: &Ident, old| new.name == old.name)
             && new.label() == old.label()
-            && all(&new.body.statements, &old.body.statements, is_same)
+            && all_pairs(&new.body.statements, &old.body.statements, is_same)
     }
 
     fn expression(&self, new: &Expr, old: &Expr) -> bool {
@@ -71,13 +71,15 @@ impl Scopes<'_> {
         match (&new.kind, &old.kind) {
             (Identifier(new), Identifier(old)) => new == old && self.name(new),
             (Literal(new), Literal(old)) => new == old,
-            (Array(new), Array(old)) => all(new, old, is_same),
-            (Object(new), Object(old)) => all(new, old, |new: &ObjectField, old| {
+            (Array(new), Array(old)) => all_pairs(new, old, is_same),
+            (Object(new), Object(old)) => all_pairs(new, old, |new: &ObjectField, old| {
                 new.key.name == old.key.name && is_same(&new.value, &old.value)
             }),
             (Access(new, field), Access(old, other)) => field.name == other.name && is_same(new, old),
             (Index(new, index), Index(old, other)) => is_same(new, old) && is_same(index, other),
-            (Call(new, given), Call(old, other)) => is_same(new, old) && all(given, other, is_same),
+            (Call(new, arguments), Call(old, other)) => {
+                is_same(new, old) && all_pairs(arguments, other, is_same)
+            }
             (Unary(operator, new), Unary(other, old)) => operator == other && is_same(new, old),
             (Binary(new), Binary(old)) => {
                 new.operator == old.operator

@@ -6,68 +6,71 @@ use std::sync::Arc;
 
 use syntax::{Scope, Value};
 
-use super::{Kind, PlannedNode, passed};
+use super::{Kind, PlannedNode, wrap_argument};
 
 /// The values of the referenced nodes. Nodes that have not been checked yet are null.
-pub(super) struct Values {
-    known: HashMap<Arc<str>, Known>,
+pub(super) struct StaticValues {
+    by_id: HashMap<Arc<str>, StaticValue>,
     /// The placeholder exports by component name.
-    examples: HashMap<&'static str, Value>,
+    placeholders: HashMap<&'static str, Value>,
 }
 
 #[derive(Clone, Default)]
-struct Known {
+struct StaticValue {
     value: Value,
     /// Whether this is the real value rather than a placeholder.
-    is_sure: bool,
+    is_real: bool,
     /// Whether the running graph was checked with the same value.
     is_unchanged: bool,
 }
 
-impl Values {
+impl StaticValues {
     pub fn for_nodes(nodes: &[PlannedNode]) -> Self {
-        let wanted = nodes.iter().flat_map(|node| &node.dependencies);
-        Self { known: wanted.map(|to| (to.id.clone(), Known::default())).collect(), examples: HashMap::new() }
+        let referenced = nodes.iter().flat_map(|node| &node.dependencies);
+        Self {
+            by_id: referenced.map(|to| (to.id.clone(), StaticValue::default())).collect(),
+            placeholders: HashMap::new(),
+        }
     }
 
     /// Whether all of a node's dependencies have the values that it was last checked with.
     pub fn are_unchanged_for(&self, node: &PlannedNode) -> bool {
-        node.dependencies.iter().all(|to| self.known.get(&to.id).is_some_and(|known| known.is_unchanged))
+        node.dependencies.iter().all(|to| self.by_id.get(&to.id).is_some_and(|by_id| by_id.is_unchanged))
     }
 
     /// Returns the scope for a node's expressions.
     pub fn scope(&self, node: &PlannedNode) -> Scope {
-        let of = |id: &str| self.known.get(id).cloned().unwrap_or_default();
-        let known: Vec<(&Arc<str>, Known)> =
-            node.dependencies.iter().map(|to| (&to.name, of(&to.id))).collect();
-        let awaited = known.iter().filter(|(_, known)| !known.is_sure).map(|(name, _)| *name);
-        let awaited: Vec<Arc<str>> = awaited.chain(&node.broken).cloned().collect();
+        let value_of = |id: &str| self.by_id.get(id).cloned().unwrap_or_default();
+        let by_id: Vec<(&Arc<str>, StaticValue)> =
+            node.dependencies.iter().map(|to| (&to.name, value_of(&to.id))).collect();
+        let pending = by_id.iter().filter(|(_, by_id)| !by_id.is_real).map(|(name, _)| *name);
+        let pending: Vec<Arc<str>> = pending.chain(&node.unresolved).cloned().collect();
         node.scope
-            .scope_with(known.iter().map(|(name, known)| (&***name, known.value.clone())))
-            .awaiting(awaited)
+            .scope_with(by_id.iter().map(|(name, by_id)| (&***name, by_id.value.clone())))
+            .with_pending(pending)
     }
 
     /// Records the value that dependants see for a node. Values derived from unset variables are unknown.
     pub fn add(&mut self, node: &PlannedNode, is_set: bool) {
-        if !self.known.contains_key(&node.id) {
+        if !self.by_id.contains_key(&node.id) {
             return;
         }
-        let known = match node.kind {
+        let by_id = match node.kind {
             Kind::Component(registration) => {
-                let example = self.examples.entry(registration.name);
-                let value = example.or_insert_with(|| (registration.exports)().stand_in()).clone();
-                Known { value, is_sure: false, is_unchanged: node.live.is_some() }
+                let example = self.placeholders.entry(registration.name);
+                let value = example.or_insert_with(|| (registration.exports)().placeholder()).clone();
+                StaticValue { value, is_real: false, is_unchanged: node.live.is_some() }
             }
             Kind::Argument | Kind::Export => {
                 let value = node.block.body.attributes().next().filter(|_| is_set);
-                let example = value.and_then(|value| syntax::example(&value.value, &self.scope(node)));
-                let (value, is_sure) = example.unwrap_or_default();
+                let example = value.and_then(|value| syntax::example_value(&value.value, &self.scope(node)));
+                let (value, is_real) = example.unwrap_or_default();
                 let is_argument = matches!(node.kind, Kind::Argument);
-                let value = if is_argument { passed(value) } else { value };
-                Known { value, is_sure, is_unchanged: node.is_unchanged }
+                let value = if is_argument { wrap_argument(value) } else { value };
+                StaticValue { value, is_real, is_unchanged: node.is_unchanged }
             }
             Kind::Setting(_) | Kind::Custom | Kind::Import(_) | Kind::Foreach => return,
         };
-        self.known.insert(node.id.clone(), known);
+        self.by_id.insert(node.id.clone(), by_id);
     }
 }

@@ -5,11 +5,11 @@ use std::path::Path;
 use runtime::{LoadError, LogFormat, LogLevel, Source};
 use syntax::{Stability, ToValue as _};
 
-use crate::support::{Cue, LONG, World};
+use crate::support::{FakeCommand, Harness, TEST_TIMEOUT};
 
 #[tokio::test]
 async fn dependencies_start_first_then_source_order() {
-    let world = World::running(
+    let harness = Harness::running(
         r#"
         fake.node "scrape" {
             inputs     = [fake.node.discovery.out]
@@ -21,13 +21,13 @@ async fn dependencies_start_first_then_source_order() {
     )
     .await;
     let order = ["discovery", "write", "scrape", "lonely"];
-    assert_eq!(world.stage.only(&["build"]), order.map(|label| format!("build fake.node.{label}")));
-    let listed: Vec<String> = world.controller.components().into_iter().map(|info| info.local_id).collect();
+    assert_eq!(harness.director.events_of(&["build"]), order.map(|label| format!("build fake.node.{label}")));
+    let listed: Vec<String> = harness.controller.components().into_iter().map(|info| info.local_id).collect();
     assert_eq!(listed, order.map(|label| format!("fake.node.{label}")));
     for label in order {
-        world.stage.see(&format!("run fake.node.{label}")).await;
+        harness.director.wait_for(&format!("run fake.node.{label}")).await;
     }
-    assert_eq!(world.stage.only(&["run"]), order.map(|label| format!("run fake.node.{label}")));
+    assert_eq!(harness.director.events_of(&["run"]), order.map(|label| format!("run fake.node.{label}")));
 }
 
 #[tokio::test]
@@ -38,68 +38,74 @@ async fn exports_library_and_module_path_are_in_scope() {
         fake.node "a" { value = {list = [1, 2], version = constants.version} }
         fake.node "b" { value = [fake.node.a.out.list[1] + 1, fake.node.a.out.version, module_path] }"#;
     std::fs::write(&path, config).unwrap();
-    let world = World::new();
-    world.controller.load(Source::read(&path).unwrap()).await.unwrap();
-    let detail = world.controller.component("fake.node.b").await.unwrap();
-    let shown = detail.exports.iter().map(ToString::to_string).collect::<String>();
-    assert!(shown.contains(&format!("[3, \"v1.2.3\", {:?}]", dir.path().display().to_string())), "{shown}");
+    let harness = Harness::new();
+    harness.controller.load(Source::read(&path).unwrap()).await.unwrap();
+    let detail = harness.controller.component("fake.node.b").await.unwrap();
+    let rendered = detail.exports.iter().map(ToString::to_string).collect::<String>();
+    assert!(
+        rendered.contains(&format!("[3, \"v1.2.3\", {:?}]", dir.path().display().to_string())),
+        "{rendered}"
+    );
 }
 
 #[tokio::test]
 async fn component_gets_its_id_and_data_directory() {
-    let world = World::running(r#"fake.node "a" { serve = true }"#).await;
-    let (handler, _) = world.controller.http_handler("fake.node.a").unwrap();
+    let harness = Harness::running(r#"fake.node "a" { serve = true }"#).await;
+    let (handler, _) = harness.controller.http_handler("fake.node.a").unwrap();
     let reply = handler.call(http::Request::get("/").body(bytes::Bytes::new()).unwrap()).await;
     assert_eq!(reply.body(), "fake.node.a /");
     // The runtime does not create data directories. Each component creates its own if it needs one.
-    assert!(!Path::new(world.storage.path()).join("fake.node.a").exists());
+    assert!(!Path::new(harness.storage.path()).join("fake.node.a").exists());
 }
 
 #[tokio::test]
 async fn failed_first_load_can_be_followed_by_a_valid_one() {
-    let world = World::new();
+    let harness = Harness::new();
     let config =
         |error: &str| format!("fake.node \"a\" {{ }}\nfake.node \"b\" {{ build_error = \"{error}\" }}");
-    let error = world.load(&config("no")).await.unwrap_err();
+    let error = harness.load(&config("no")).await.unwrap_err();
     assert!(matches!(error, LoadError::Rejected(_)), "{error}");
     assert_eq!(error.to_string(), "test.alloy:2:1: Failed to build component: building component: no");
-    assert!(world.stage.only(&["run"]).is_empty());
-    world.load(&config("")).await.unwrap();
-    world.stage.see("run fake.node.b").await;
+    assert!(harness.director.events_of(&["run"]).is_empty());
+    harness.load(&config("")).await.unwrap();
+    harness.director.wait_for("run fake.node.b").await;
     // The component is built again, because the failed load discarded its instance.
-    assert_eq!(world.stage.only(&["build"]), ["build fake.node.a", "build fake.node.a", "build fake.node.b"]);
+    assert_eq!(
+        harness.director.events_of(&["build"]),
+        ["build fake.node.a", "build fake.node.a", "build fake.node.b"]
+    );
 }
 
 #[tokio::test]
 async fn a_panic_while_building_is_an_error_at_the_block() {
-    let world = World::new();
-    let error = world.load("fake.node \"a\" { build_panic = \"ouch\" }").await.unwrap_err();
+    let harness = Harness::new();
+    let error = harness.load("fake.node \"a\" { build_panic = \"ouch\" }").await.unwrap_err();
     assert_eq!(error.to_string(), "test.alloy:1:1: Failed to build component: panicked: ouch");
 }
 
 #[tokio::test]
 async fn reload_without_a_configuration_is_rejected() {
-    let error = World::new().controller.reload().await.unwrap_err();
+    let error = Harness::new().controller.reload().await.unwrap_err();
     assert!(matches!(error, LoadError::NothingLoaded));
 }
 
 #[tokio::test]
 async fn logging_is_applied_on_change_and_reset_without_block() {
-    let world = World::running("").await;
-    world.load("").await.unwrap();
-    let levels = || world.logging.lock().iter().map(|config| config.level).collect::<Vec<_>>();
+    let harness = Harness::running("").await;
+    harness.load("").await.unwrap();
+    let levels = || harness.logging.lock().iter().map(|config| config.level).collect::<Vec<_>>();
     assert_eq!(levels(), [LogLevel::Info]);
-    world.load("logging { level = \"debug\"\n format = \"json\" }").await.unwrap();
-    assert_eq!(world.logging.lock().last().unwrap().format, LogFormat::Json);
-    world.load("logging { format = \"json\"\n level = \"debug\" }").await.unwrap();
+    harness.load("logging { level = \"debug\"\n format = \"json\" }").await.unwrap();
+    assert_eq!(harness.logging.lock().last().unwrap().format, LogFormat::Json);
+    harness.load("logging { format = \"json\"\n level = \"debug\" }").await.unwrap();
     assert_eq!(levels(), [LogLevel::Info, LogLevel::Debug]);
-    world.load("").await.unwrap();
+    harness.load("").await.unwrap();
     assert_eq!(levels(), [LogLevel::Info, LogLevel::Debug, LogLevel::Info]);
 }
 
 #[tokio::test]
 async fn logging_is_applied_before_unreferenced_components() {
-    let world = World::running(
+    let harness = Harness::running(
         r#"
         fake.node "a" { }
         fake.node "level" { value = "warn" }
@@ -107,24 +113,24 @@ async fn logging_is_applied_before_unreferenced_components() {
     )
     .await;
     assert_eq!(
-        world.stage.only(&["log", "build"]),
+        harness.director.events_of(&["log", "build"]),
         ["build fake.node.level", "log Warn", "build fake.node.a"]
     );
 }
 
 #[tokio::test]
 async fn logging_can_reference_component_exports() {
-    let world = World::running(
+    let harness = Harness::running(
         r#"
         fake.node "level" { value = "warn" }
         logging { level = fake.node.level.out }"#,
     )
     .await;
-    assert_eq!(world.logging.lock().last().unwrap().level, LogLevel::Warn);
-    world.stage.see("run fake.node.level").await;
-    world.stage.cue("fake.node.level", Cue::Export("error".to_value()));
-    tokio::time::timeout(LONG, async {
-        while world.logging.lock().last().unwrap().level != LogLevel::Error {
+    assert_eq!(harness.logging.lock().last().unwrap().level, LogLevel::Warn);
+    harness.director.wait_for("run fake.node.level").await;
+    harness.director.send_command("fake.node.level", FakeCommand::Export("error".to_value()));
+    tokio::time::timeout(TEST_TIMEOUT, async {
+        while harness.logging.lock().last().unwrap().level != LogLevel::Error {
             tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         }
     })
@@ -134,7 +140,7 @@ async fn logging_can_reference_component_exports() {
 
 #[tokio::test]
 async fn forwarded_and_concatenated_secrets_are_redacted() {
-    let world = World::with(|options| options.stability = Stability::Experimental);
+    let harness = Harness::with(|options| options.stability = Stability::Experimental);
     let config = r#"
         declare "reader" {
             argument "pw" { }
@@ -151,21 +157,21 @@ async fn forwarded_and_concatenated_secrets_are_redacted() {
                 fake.node "d" { password = it["word"] }
             }
         }"#;
-    world.load(config).await.unwrap();
-    let components = world.controller.components();
+    harness.load(config).await.unwrap();
+    let components = harness.controller.components();
     assert_eq!(components.len(), 7, "{components:?}");
     for component in components {
-        let shown = world.controller.component_json(&component.id).await.unwrap().to_string();
-        assert!(!shown.contains("hunter2"), "{shown}");
+        let rendered = harness.controller.component_json(&component.id).await.unwrap().to_string();
+        assert!(!rendered.contains("hunter2"), "{rendered}");
     }
 }
 
 #[tokio::test]
 async fn secrets_are_never_exposed() {
-    let world = World::running(r#"fake.node "a" { password = "hunter2" }"#).await;
-    let shown = world.controller.component_json("fake.node.a").await.unwrap().to_string();
-    assert!(shown.contains("(secret)") && !shown.contains("hunter2"), "{shown}");
+    let harness = Harness::running(r#"fake.node "a" { password = "hunter2" }"#).await;
+    let rendered = harness.controller.component_json("fake.node.a").await.unwrap().to_string();
+    assert!(rendered.contains("(secret)") && !rendered.contains("hunter2"), "{rendered}");
     let error =
-        world.load("fake.node \"a\" {\n password = \"hunter2\"\n count = \"x\"\n}").await.unwrap_err();
-    assert!(!error.to_string().contains("hunter2") && !world.health("fake.node.a").1.contains("hunter2"));
+        harness.load("fake.node \"a\" {\n password = \"hunter2\"\n count = \"x\"\n}").await.unwrap_err();
+    assert!(!error.to_string().contains("hunter2") && !harness.health("fake.node.a").1.contains("hunter2"));
 }

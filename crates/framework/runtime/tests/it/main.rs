@@ -5,7 +5,7 @@
 mod environment;
 mod evaluation;
 mod health;
-mod looking;
+mod introspection;
 mod modules;
 mod propagation;
 mod rejected_updates;

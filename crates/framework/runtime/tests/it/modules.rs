@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 use syntax::{Stability, ToValue as _};
 
-use crate::support::{Cue, World};
+use crate::support::{FakeCommand, Harness};
 
 const DOUBLE: &str = r#"
 declare "double" {
@@ -29,8 +29,8 @@ declare "double" {
 }
 "#;
 
-fn experimental() -> World {
-    World::with(|options| options.stability = Stability::Experimental)
+fn experimental() -> Harness {
+    Harness::with(|options| options.stability = Stability::Experimental)
 }
 
 #[tokio::test]
@@ -44,14 +44,14 @@ async fn values_pass_through_custom_components() {
             more = 10
         }
         fake.node "out" { value = double.b.out }"#;
-    let world = World::running(&config).await;
-    world.stage.see("run fake.node.out").await;
-    world.stage.see("run double.b/fake.node.other").await;
-    world.stage.forget();
-    world.stage.cue("fake.node.in", Cue::Export(5.to_value()));
-    world.stage.see("update fake.node.out 16 0").await;
+    let harness = Harness::running(&config).await;
+    harness.director.wait_for("run fake.node.out").await;
+    harness.director.wait_for("run double.b/fake.node.other").await;
+    harness.director.clear_events();
+    harness.director.send_command("fake.node.in", FakeCommand::Export(5.to_value()));
+    harness.director.wait_for("update fake.node.out 16 0").await;
     let updates = ["update double.a/fake.node.first 6 0", "update double.b/fake.node.first 16 0"];
-    assert_eq!(world.stage.script()[..2], updates, "no other component is updated");
+    assert_eq!(harness.director.events()[..2], updates, "no other component is updated");
 }
 
 #[tokio::test]
@@ -59,18 +59,23 @@ async fn changed_argument_or_template_affects_only_its_users() {
     let with = |template: &str, more: i64| {
         format!("{}\ndouble \"a\" {{\n in = 1\n more = {more}\n}}", DOUBLE.replace("\"other\" { }", template))
     };
-    let world = World::running(&with("\"other\" { }", 1)).await;
-    world.reload(&with("\"other\" { }", 2)).await.unwrap();
-    world.stage.see("update double.a/fake.node.first 3 0").await;
-    assert_eq!(world.stage.only(&["build", "update", "stop"]).len(), 1, "{:?}", world.stage.script());
-    world.reload(&with("\"another\" { }", 2)).await.unwrap();
-    world.stage.see("end double.a/fake.node.other").await;
-    assert_eq!(world.stage.only(&["build", "update"]), ["build double.a/fake.node.another"]);
+    let harness = Harness::running(&with("\"other\" { }", 1)).await;
+    harness.reload(&with("\"other\" { }", 2)).await.unwrap();
+    harness.director.wait_for("update double.a/fake.node.first 3 0").await;
+    assert_eq!(
+        harness.director.events_of(&["build", "update", "stop"]).len(),
+        1,
+        "{:?}",
+        harness.director.events()
+    );
+    harness.reload(&with("\"another\" { }", 2)).await.unwrap();
+    harness.director.wait_for("end double.a/fake.node.other").await;
+    assert_eq!(harness.director.events_of(&["build", "update"]), ["build double.a/fake.node.another"]);
 }
 
 #[tokio::test]
 async fn shutdown_goes_from_sources_to_sinks_through_modules() {
-    let world = World::running(
+    let harness = Harness::running(
         r#"
         declare "sender" {
             argument "to" { }
@@ -80,19 +85,19 @@ async fn shutdown_goes_from_sources_to_sinks_through_modules() {
         sender "a" { to = [fake.node.sink.receiver] }"#,
     )
     .await;
-    world.stage.hold("sender.a/fake.node.inner");
-    let controller = world.controller.clone();
-    let shutdown = tokio::spawn(async move { controller.shutdown(crate::support::LONG).await });
-    world.stage.see("stop sender.a/fake.node.inner Exit").await;
-    assert!(!world.stage.script().contains(&"stop fake.node.sink Exit".to_owned()));
-    world.stage.release("sender.a/fake.node.inner");
+    harness.director.hold("sender.a/fake.node.inner");
+    let controller = harness.controller.clone();
+    let shutdown = tokio::spawn(async move { controller.shutdown(crate::support::TEST_TIMEOUT).await });
+    harness.director.wait_for("stop sender.a/fake.node.inner Exit").await;
+    assert!(!harness.director.events().contains(&"stop fake.node.sink Exit".to_owned()));
+    harness.director.release("sender.a/fake.node.inner");
     assert!(shutdown.await.unwrap().is_empty());
-    assert_eq!(world.stage.only(&["end"]), ["end sender.a/fake.node.inner", "end fake.node.sink"]);
+    assert_eq!(harness.director.events_of(&["end"]), ["end sender.a/fake.node.inner", "end fake.node.sink"]);
 }
 
 #[tokio::test]
 async fn receivers_are_traced_through_arguments_and_exports() {
-    let world = World::running(
+    let harness = Harness::running(
         r#"
         declare "stage" {
             argument "to" { }
@@ -104,16 +109,16 @@ async fn receivers_are_traced_through_arguments_and_exports() {
         fake.node "sink" { }"#,
     )
     .await;
-    let all = world.controller.components();
-    let of = |id: &str| all.iter().find(|one| one.id == id).unwrap().receivers.clone();
-    assert_eq!(of("fake.node.source"), ["stage.a/fake.node.inner"]);
-    assert_eq!(of("stage.a/fake.node.inner"), ["fake.node.sink"]);
+    let all = harness.controller.components();
+    let receivers_of = |id: &str| all.iter().find(|info| info.id == id).unwrap().receivers.clone();
+    assert_eq!(receivers_of("fake.node.source"), ["stage.a/fake.node.inner"]);
+    assert_eq!(receivers_of("stage.a/fake.node.inner"), ["fake.node.sink"]);
 }
 
 /// Modules must appear in the same form as in Alloy's API.
 #[tokio::test]
 async fn api_lists_modules_like_alloy() {
-    let world = experimental();
+    let harness = experimental();
     let config = r#"
         declare "outer" {
             argument "to" { }
@@ -132,13 +137,13 @@ async fn api_lists_modules_like_alloy() {
             var = "one"
             template { fake.node "item" { value = [one, fake.node.sink.out] } }
         }"#;
-    world.load(config).await.unwrap();
-    let shown = |info: runtime::ComponentInfo| {
+    harness.load(config).await.unwrap();
+    let rendered = |info: runtime::ComponentInfo| {
         let json = info.to_json();
         let fields = ["moduleID", "localID", "createdModuleIDs", "referencesTo", "dataFlowEdgesTo"];
         json!(fields.map(|field| json[field].clone()))
     };
-    let found: Vec<Json> = world.controller.components().into_iter().map(shown).collect();
+    let found: Vec<Json> = harness.controller.components().into_iter().map(rendered).collect();
     let expected = [
         json!(["", "fake.node.sink", null, [], ["foreach.f"]]),
         json!(["", "outer.o", ["outer.o"], ["fake.node.sink"], ["fake.node.sink"]]),
@@ -152,76 +157,76 @@ async fn api_lists_modules_like_alloy() {
         assert!(found.contains(expected), "{expected} is missing in {found:#?}");
     }
     assert_eq!(found.len(), expected.len());
-    let detail = world.controller.component_json("outer.o/self.inner").await.unwrap();
+    let detail = harness.controller.component_json("outer.o/self.inner").await.unwrap();
     assert_eq!(detail["exports"][0]["name"], "out");
     assert_eq!(detail["arguments"][0]["name"], "to");
 }
 
 #[tokio::test]
 async fn custom_component_health_includes_its_contents() {
-    let world = World::running(&(DOUBLE.to_owned() + "double \"a\" { in = 1 }")).await;
-    world.stage.see("run double.a/fake.node.other").await;
-    world.health_becomes("double.a", "healthy").await;
-    world.stage.cue("double.a/fake.node.other", Cue::Unhealthy("overloaded"));
-    let message = world.health_becomes("double.a", "unhealthy").await;
+    let harness = Harness::running(&(DOUBLE.to_owned() + "double \"a\" { in = 1 }")).await;
+    harness.director.wait_for("run double.a/fake.node.other").await;
+    harness.wait_for_health("double.a", "healthy").await;
+    harness.director.send_command("double.a/fake.node.other", FakeCommand::Unhealthy("overloaded"));
+    let message = harness.wait_for_health("double.a", "unhealthy").await;
     assert_eq!(message, "double.a/fake.node.other: overloaded");
 }
 
 #[tokio::test]
 async fn imported_file_is_watched_and_bad_content_is_ignored() {
-    let world = World::new();
-    let path = world.storage.path().join("lib.alloy");
+    let harness = Harness::new();
+    let path = harness.storage.path().join("lib.alloy");
     fs::write(&path, DOUBLE).unwrap();
     let config = format!(
         "import.file \"lib\" {{ filename = {:?} }}\nlib.double \"a\" {{ in = 1 }}",
         path.display().to_string()
     );
-    world.load(&config).await.unwrap();
-    world.stage.see("run lib.double.a/fake.node.other").await;
-    world.stage.forget();
+    harness.load(&config).await.unwrap();
+    harness.director.wait_for("run lib.double.a/fake.node.other").await;
+    harness.director.clear_events();
 
     fs::write(&path, DOUBLE.replace("fake.node \"other\"", "fake.nodes \"other\"")).unwrap();
-    let message = world.health_becomes("import.file.lib", "unhealthy").await;
+    let message = harness.wait_for_health("import.file.lib", "unhealthy").await;
     assert!(message.contains("lib.alloy:14:2: cannot find the definition"), "{message}");
-    let error = world.load(&config).await.unwrap_err();
+    let error = harness.load(&config).await.unwrap_err();
     assert!(
-        error.is_adopted() && error.render(false).contains("14 |     fake.nodes"),
+        error.is_applied() && error.render(false).contains("14 |     fake.nodes"),
         "{}",
         error.render(false)
     );
-    assert!(world.stage.script().is_empty(), "{:?}", world.stage.script());
+    assert!(harness.director.events().is_empty(), "{:?}", harness.director.events());
 
-    assert_eq!(world.controller.unhealthy(), ["import.file.lib"]);
+    assert_eq!(harness.controller.unhealthy(), ["import.file.lib"]);
 
     // Restoring the content that is still running also clears the error.
     fs::write(&path, DOUBLE).unwrap();
-    world.health_becomes("import.file.lib", "healthy").await;
+    harness.wait_for_health("import.file.lib", "healthy").await;
     // The reload's error is cleared shortly afterwards.
-    let mut loads = world.controller.loads();
-    let is_over = loads.wait_for(|loads| loads.error.is_none());
-    tokio::time::timeout(Duration::from_secs(10), is_over).await.unwrap().unwrap();
-    assert!(world.stage.script().is_empty(), "{:?}", world.stage.script());
+    let mut loads = harness.controller.loads();
+    let error_cleared = loads.wait_for(|loads| loads.error.is_none());
+    tokio::time::timeout(Duration::from_secs(10), error_cleared).await.unwrap().unwrap();
+    assert!(harness.director.events().is_empty(), "{:?}", harness.director.events());
 
     // The same applies if a reload saw the invalid content first.
     fs::write(&path, "nonsense").unwrap();
-    world.load(&config).await.unwrap_err();
+    harness.load(&config).await.unwrap_err();
     fs::write(&path, DOUBLE).unwrap();
-    world.health_becomes("import.file.lib", "healthy").await;
+    harness.wait_for_health("import.file.lib", "healthy").await;
 
     fs::write(&path, DOUBLE.replace("default  = 1", "default  = 2")).unwrap();
-    world.stage.see("update lib.double.a/fake.node.first 3 0").await;
-    assert_eq!(world.stage.script().len(), 1);
+    harness.director.wait_for("update lib.double.a/fake.node.first 3 0").await;
+    assert_eq!(harness.director.events().len(), 1);
 }
 
 #[tokio::test]
 async fn import_errors_name_the_cause_and_fail_the_start() {
-    let world = World::new();
-    let load = async |config: &str| world.load(config).await.unwrap_err().render(false);
+    let harness = Harness::new();
+    let load = async |config: &str| harness.load(config).await.unwrap_err().render(false);
     let missing = load("import.file \"lib\" { filename = \"/nowhere/lib.alloy\" }").await;
     assert!(missing.contains("/nowhere/lib.alloy: No such file"), "{missing}");
     let text = "import.string \"lib\" { content = `declare \"one\" { }` }\n";
-    let wrong = load(&(text.to_owned() + "lib.on \"x\" { }")).await;
-    assert!(wrong.contains("\"lib\" has no custom component \"on\""), "{wrong}");
+    let misspelled = load(&(text.to_owned() + "lib.on \"x\" { }")).await;
+    assert!(misspelled.contains("\"lib\" has no custom component \"on\""), "{misspelled}");
     let component = load("import.string \"lib\" { content = `fake.node \"a\" { }` }").await;
     assert!(component.contains("is not allowed in imported content"), "{component}");
 }
@@ -233,21 +238,24 @@ async fn definitions_may_come_from_a_component_and_change_with_it() {
         import.string "lib" { content = fake.node.text.out }
         lib.double "a" { in = 1 }
         fake.node "reader" { value = lib.double.a.out }"#;
-    let world = World::running(config).await;
-    assert_eq!(world.health("lib.double.a"), ("unknown", "waiting for import.string.lib".to_owned()));
-    world.stage.cue("fake.node.text", Cue::Export(DOUBLE.to_value()));
-    world.stage.see("run fake.node.reader").await;
-    world.stage.forget();
-    world.stage.cue("fake.node.text", Cue::Export("nonsense".to_value()));
-    world.health_becomes("import.string.lib", "unhealthy").await;
-    world.stage.cue("fake.node.text", Cue::Export(DOUBLE.replace("default  = 1", "default  = 4").to_value()));
-    world.stage.see("update fake.node.reader 5 0").await;
-    assert_eq!(world.stage.only(&["build", "stop"]), [""; 0]);
+    let harness = Harness::running(config).await;
+    assert_eq!(harness.health("lib.double.a"), ("unknown", "waiting for import.string.lib".to_owned()));
+    harness.director.send_command("fake.node.text", FakeCommand::Export(DOUBLE.to_value()));
+    harness.director.wait_for("run fake.node.reader").await;
+    harness.director.clear_events();
+    harness.director.send_command("fake.node.text", FakeCommand::Export("nonsense".to_value()));
+    harness.wait_for_health("import.string.lib", "unhealthy").await;
+    harness.director.send_command(
+        "fake.node.text",
+        FakeCommand::Export(DOUBLE.replace("default  = 1", "default  = 4").to_value()),
+    );
+    harness.director.wait_for("update fake.node.reader 5 0").await;
+    assert_eq!(harness.director.events_of(&["build", "stop"]), [""; 0]);
 }
 
 #[tokio::test]
 async fn foreach_items_follow_the_collection() {
-    let world = experimental();
+    let harness = experimental();
     let config = r#"
         fake.node "names" { value = ["a", "b"] }
         foreach "f" {
@@ -255,30 +263,33 @@ async fn foreach_items_follow_the_collection() {
             var = "name"
             template { fake.node "item" { value = name } }
         }"#;
-    world.load(config).await.unwrap();
-    world.stage.see("run foreach.f/foreach_b_1/fake.node.item").await;
-    world.stage.forget();
-    world.stage.cue("fake.node.names", Cue::Export(vec!["b".to_owned(), "c".to_owned()].to_value()));
-    world.stage.see("run foreach.f/foreach_c_1/fake.node.item").await;
-    world.stage.see("end foreach.f/foreach_a_1/fake.node.item").await;
-    assert!(!world.stage.script().iter().any(|line| line.contains("foreach_b_1")));
+    harness.load(config).await.unwrap();
+    harness.director.wait_for("run foreach.f/foreach_b_1/fake.node.item").await;
+    harness.director.clear_events();
+    harness.director.send_command(
+        "fake.node.names",
+        FakeCommand::Export(vec!["b".to_owned(), "c".to_owned()].to_value()),
+    );
+    harness.director.wait_for("run foreach.f/foreach_c_1/fake.node.item").await;
+    harness.director.wait_for("end foreach.f/foreach_a_1/fake.node.item").await;
+    assert!(!harness.director.events().iter().any(|line| line.contains("foreach_b_1")));
 }
 
 #[tokio::test]
 async fn metrics_are_labeled_with_the_module_path() {
-    let world = World::running(&(DOUBLE.to_owned() + "double \"a\" { in = 1 }")).await;
+    let harness = Harness::running(&(DOUBLE.to_owned() + "double \"a\" { in = 1 }")).await;
     let mut text = Vec::new();
-    prometheus::Encoder::encode(&prometheus::TextEncoder::new(), &world.controller.gather(), &mut text)
+    prometheus::Encoder::encode(&prometheus::TextEncoder::new(), &harness.controller.gather(), &mut text)
         .unwrap();
     let text = String::from_utf8(text).unwrap();
     let value = |name: &str, labels: [(&str, &str); 2]| {
-        let is_it = |line: &&str| {
+        let is_match = |line: &&str| {
             let has = |(label, value)| line.contains(&format!("{label}={value:?}"));
             line.starts_with(name) && labels.into_iter().all(has) && !line.contains("unhealthy")
         };
         let lines = text
             .lines()
-            .filter(is_it)
+            .filter(is_match)
             .filter(|line| !line.contains("health_type") || line.contains("\"healthy"));
         lines.map(|line| line.rsplit_once(' ').unwrap().1.to_owned()).collect::<Vec<_>>()
     };
@@ -292,63 +303,65 @@ async fn metrics_are_labeled_with_the_module_path() {
 const ONE: &str = "declare `one` { fake.node `n` { } }";
 
 /// Builds a cue that exports library source, replacing backticks with quotes that need no escaping.
-fn library(text: &str) -> Cue {
-    Cue::Export(text.replace('`', "'").to_value())
+fn library(text: &str) -> FakeCommand {
+    FakeCommand::Export(text.replace('`', "'").to_value())
 }
 
 #[tokio::test]
 async fn an_import_and_its_users_can_change_at_once() {
-    let world = World::running("import.fake \"lib\" { version = 1 }\nlib.one \"a\" { }").await;
-    world.stage.cue("import.fake.lib", library(ONE));
-    world.stage.see("run lib.one.a/fake.node.n").await;
+    let harness = Harness::running("import.fake \"lib\" { version = 1 }\nlib.one \"a\" { }").await;
+    harness.director.send_command("import.fake.lib", library(ONE));
+    harness.director.wait_for("run lib.one.a/fake.node.n").await;
     let next = "import.fake \"lib\" { version = 2 }\nlib.one \"a\" { }\nlib.two \"b\" { }";
-    world.load(next).await.unwrap();
-    world.stage.see("fetch 2").await;
-    assert_eq!(world.health("lib.two.b").1, "waiting for import.fake.lib");
-    world.stage.cue("import.fake.lib", library(&(ONE.to_owned() + "\n" + &ONE.replace("one", "two"))));
-    world.stage.see("run lib.two.b/fake.node.n").await;
+    harness.load(next).await.unwrap();
+    harness.director.wait_for("fetch 2").await;
+    assert_eq!(harness.health("lib.two.b").1, "waiting for import.fake.lib");
+    harness
+        .director
+        .send_command("import.fake.lib", library(&(ONE.to_owned() + "\n" + &ONE.replace("one", "two"))));
+    harness.director.wait_for("run lib.two.b/fake.node.n").await;
     // A missing definition becomes an error once the import has delivered its content.
-    let error = world.load(&next.replace("lib.two", "lib.three")).await.unwrap_err();
+    let error = harness.load(&next.replace("lib.two", "lib.three")).await.unwrap_err();
     assert!(error.to_string().contains("no custom component \"three\""), "{error}");
 }
 
 #[tokio::test]
 async fn bad_remote_content_blocks_neither_reload_nor_restart() {
     let config = "import.fake \"lib\" { }\nlib.one \"a\" { }\n";
-    let world = World::running(config).await;
-    world.stage.cue("import.fake.lib", library("declare `one` { missing `n` { } }"));
-    world.health_becomes("import.fake.lib", "unhealthy").await;
-    let error = world.load(&(config.to_owned() + "fake.node \"local\" { }")).await.unwrap_err();
-    assert!(error.is_adopted() && error.to_string().contains("lib.alloy:1:"), "{error}");
-    world.stage.see("run fake.node.local").await;
+    let harness = Harness::running(config).await;
+    harness.director.send_command("import.fake.lib", library("declare `one` { missing `n` { } }"));
+    harness.wait_for_health("import.fake.lib", "unhealthy").await;
+    let error = harness.load(&(config.to_owned() + "fake.node \"local\" { }")).await.unwrap_err();
+    assert!(error.is_applied() && error.to_string().contains("lib.alloy:1:"), "{error}");
+    harness.director.wait_for("run fake.node.local").await;
 
     // Content that fails to build runs partially and does not prevent a later start.
-    world.stage.cue("import.fake.lib", library(ONE));
-    world.stage.see("run lib.one.a/fake.node.n").await;
-    let kept = world.storage.path().join("import.fake.lib/definitions.json");
-    testing_until(|| kept.exists()).await;
+    harness.director.send_command("import.fake.lib", library(ONE));
+    harness.director.wait_for("run lib.one.a/fake.node.n").await;
+    let cache_file = harness.storage.path().join("import.fake.lib/definitions.json");
+    wait_until(|| cache_file.exists()).await;
     let broken = ONE.replace("{ }", "{ build_error = `out of order` }");
     assert_ne!(broken, ONE);
-    world.stage.cue("import.fake.lib", library(&broken));
-    testing_until(|| fs::read_to_string(&kept).unwrap().contains("out of order")).await;
-    let storage = world.storage.path().to_owned();
-    world.controller.shutdown(crate::support::LONG).await;
-    let again = World::with(|options| options.storage = storage);
-    let report = again.load(&(config.to_owned() + "fake.node \"local\" { }")).await.unwrap();
+    harness.director.send_command("import.fake.lib", library(&broken));
+    wait_until(|| fs::read_to_string(&cache_file).unwrap().contains("out of order")).await;
+    let storage = harness.storage.path().to_owned();
+    harness.controller.shutdown(crate::support::TEST_TIMEOUT).await;
+    let restarted = Harness::with(|options| options.storage = storage);
+    let report = restarted.load(&(config.to_owned() + "fake.node \"local\" { }")).await.unwrap();
     let warnings = report.warnings.diagnostics.to_string();
     assert!(warnings.contains("out of order"), "{warnings}");
-    again.stage.see("run fake.node.local").await;
+    restarted.director.wait_for("run fake.node.local").await;
 }
 
-async fn testing_until(is_so: impl Fn() -> bool) {
-    while !is_so() {
+async fn wait_until(condition: impl Fn() -> bool) {
+    while !condition() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
 
 #[tokio::test]
 async fn invalid_item_does_not_affect_others() {
-    let world = experimental();
+    let harness = experimental();
     let config = r#"
         fake.node "numbers" { value = [1, "many", 3] }
         foreach "f" {
@@ -356,11 +369,11 @@ async fn invalid_item_does_not_affect_others() {
             var = "number"
             template { fake.node "item" { count = number } }
         }"#;
-    world.load(config).await.unwrap();
-    world.stage.see("run foreach.f/foreach_3_1/fake.node.item").await;
-    let message = world.health_becomes("foreach.f", "unhealthy").await;
+    harness.load(config).await.unwrap();
+    harness.director.wait_for("run foreach.f/foreach_3_1/fake.node.item").await;
+    let message = harness.wait_for_health("foreach.f", "unhealthy").await;
     assert!(message.contains("foreach_many_1") && message.contains("should be number"), "{message}");
-    let error = world.load(&(config.to_owned() + "\nfake.node \"other\" { }")).await.unwrap_err();
-    assert!(error.is_adopted());
-    world.stage.see("run fake.node.other").await;
+    let error = harness.load(&(config.to_owned() + "\nfake.node \"other\" { }")).await.unwrap_err();
+    assert!(error.is_applied());
+    harness.director.wait_for("run fake.node.other").await;
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use runtime::{LoadError, Source};
 use syntax::ToValue as _;
 
-use crate::support::{Cue, World};
+use crate::support::{FakeCommand, Harness};
 
 const CHAIN: &str = r#"
     fake.node "a" { value = 1 }
@@ -13,107 +13,110 @@ const CHAIN: &str = r#"
 
 #[tokio::test]
 async fn equal_arguments_with_changed_text_cause_no_update() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.b").await;
-    world
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.b").await;
+    harness
         .reload(
             "fake.node \"b\" { value = 0 + fake.node.a.out } // moved\n fake.node \"a\" { value = 2 - 1 }",
         )
         .await
         .unwrap();
-    assert_eq!(world.stage.script(), [""; 0]);
+    assert_eq!(harness.director.events(), [""; 0]);
 }
 
 #[tokio::test]
 async fn changed_component_and_dependents_update_in_place() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.b").await;
-    world.reload(&CHAIN.replace('1', "2")).await.unwrap();
-    world.stage.see("update fake.node.b 2 0").await;
-    assert_eq!(world.stage.script(), ["update fake.node.a 2 0", "update fake.node.b 2 0"]);
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.b").await;
+    harness.reload(&CHAIN.replace('1', "2")).await.unwrap();
+    harness.director.wait_for("update fake.node.b 2 0").await;
+    assert_eq!(harness.director.events(), ["update fake.node.a 2 0", "update fake.node.b 2 0"]);
 }
 
 #[tokio::test]
 async fn new_component_starts_without_affecting_others() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.b").await;
-    world.reload(&format!("{CHAIN}\n fake.node \"c\" {{ value = fake.node.b.out }}")).await.unwrap();
-    world.stage.see("run fake.node.c").await;
-    assert_eq!(world.stage.script(), ["build fake.node.c", "run fake.node.c"]);
-    assert_eq!(world.controller.component("fake.node.c").await.unwrap().exports[0].to_string(), "out = 1\n");
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.b").await;
+    harness.reload(&format!("{CHAIN}\n fake.node \"c\" {{ value = fake.node.b.out }}")).await.unwrap();
+    harness.director.wait_for("run fake.node.c").await;
+    assert_eq!(harness.director.events(), ["build fake.node.c", "run fake.node.c"]);
+    assert_eq!(
+        harness.controller.component("fake.node.c").await.unwrap().exports[0].to_string(),
+        "out = 1\n"
+    );
 }
 
 #[tokio::test]
 async fn removed_component_is_stopped_and_unlisted() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.b").await;
-    world.reload("fake.node \"a\" { value = 1 }").await.unwrap();
-    world.stage.see("end fake.node.b").await;
-    assert_eq!(world.stage.script(), ["stop fake.node.b Removed", "end fake.node.b"]);
-    assert_eq!(world.controller.components().len(), 1);
-    assert!(world.controller.component("fake.node.b").await.is_none());
-    assert_eq!(world.controller.components()[0].referenced_by, [""; 0]);
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.b").await;
+    harness.reload("fake.node \"a\" { value = 1 }").await.unwrap();
+    harness.director.wait_for("end fake.node.b").await;
+    assert_eq!(harness.director.events(), ["stop fake.node.b Removed", "end fake.node.b"]);
+    assert_eq!(harness.controller.components().len(), 1);
+    assert!(harness.controller.component("fake.node.b").await.is_none());
+    assert_eq!(harness.controller.components()[0].referenced_by, [""; 0]);
 }
 
 #[tokio::test]
 async fn a_structural_error_keeps_the_old_graph_with_its_blocks() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.b").await;
-    let hash = world.controller.config_hash();
-    let error = world
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.b").await;
+    let hash = harness.controller.config_hash();
+    let error = harness
         .reload("fake.node \"a\" { value = 5 }\n fake.node \"b\" { value = 6 }\n nonsense { }")
         .await
         .unwrap_err();
     assert!(matches!(error, LoadError::Rejected(_)));
-    assert_eq!(world.controller.config_hash(), hash);
+    assert_eq!(harness.controller.config_hash(), hash);
     // The next evaluation uses the old block of `b`, not `value = 6`.
-    world.stage.cue("fake.node.a", Cue::Export(7_i64.to_value()));
-    world.stage.see("update fake.node.b 7 0").await;
-    assert_eq!(world.stage.script(), ["update fake.node.b 7 0"]);
+    harness.director.send_command("fake.node.a", FakeCommand::Export(7_i64.to_value()));
+    harness.director.wait_for("update fake.node.b 7 0").await;
+    assert_eq!(harness.director.events(), ["update fake.node.b 7 0"]);
 }
 
 #[tokio::test]
 async fn invalid_value_keeps_the_old_graph() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.b").await;
-    let hash = world.controller.config_hash();
-    let error = world
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.b").await;
+    let hash = harness.controller.config_hash();
+    let error = harness
         .reload("fake.node \"a\" { value = 2 }\n fake.node \"b\" { count = \"many\" }")
         .await
         .unwrap_err();
     assert!(matches!(error, LoadError::Rejected(_)), "{error}");
-    assert_eq!(world.controller.config_hash(), hash);
-    assert_eq!(world.stage.script(), [""; 0]);
-    assert!(world.controller.unhealthy().is_empty());
+    assert_eq!(harness.controller.config_hash(), hash);
+    assert_eq!(harness.director.events(), [""; 0]);
+    assert!(harness.controller.unhealthy().is_empty());
 }
 
 #[tokio::test]
 async fn evaluation_error_affects_only_that_component() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.b").await;
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.b").await;
     let broken = "fake.node \"a\" { value = 2 }\n fake.node \"b\" { inputs = [fake.node.a.out.missing] }\n fake.node \"c\" { }";
-    let error = world.reload(broken).await.unwrap_err();
+    let error = harness.reload(broken).await.unwrap_err();
     assert!(matches!(error, LoadError::Degraded(_)), "{error}");
-    assert!(error.is_adopted());
-    world.stage.see("update fake.node.a 2 0").await;
-    world.stage.see("run fake.node.c").await;
-    assert_eq!(world.stage.only(&["update", "stop"]), ["update fake.node.a 2 0"]);
-    let (state, message) = world.health("fake.node.b");
+    assert!(error.is_applied());
+    harness.director.wait_for("update fake.node.a 2 0").await;
+    harness.director.wait_for("run fake.node.c").await;
+    assert_eq!(harness.director.events_of(&["update", "stop"]), ["update fake.node.a 2 0"]);
+    let (state, message) = harness.health("fake.node.b");
     assert_eq!(state, "unhealthy");
     assert!(message.starts_with("component evaluation failed: test.alloy:2:28: "), "{message}");
-    assert_eq!(world.controller.unhealthy(), ["fake.node.b"]);
-    let detail = world.controller.component("fake.node.b").await.unwrap();
+    assert_eq!(harness.controller.unhealthy(), ["fake.node.b"]);
+    let detail = harness.controller.component("fake.node.b").await.unwrap();
     assert_eq!(detail.arguments[0].to_string(), "value = 1\n");
 
-    world.reload("fake.node \"a\" { value = 2 }\n fake.node \"b\" { value = 1 }").await.unwrap();
-    assert_eq!(world.health("fake.node.b").0, "healthy");
-    assert!(world.stage.only(&["update"]).is_empty());
+    harness.reload("fake.node \"a\" { value = 2 }\n fake.node \"b\" { value = 1 }").await.unwrap();
+    assert_eq!(harness.health("fake.node.b").0, "healthy");
+    assert!(harness.director.events_of(&["update"]).is_empty());
 }
 
 #[tokio::test]
 async fn unbuilt_component_blocks_only_its_dependents() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.b").await;
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.b").await;
     let config = |error: &str| {
         format!(
             r#"
@@ -123,100 +126,100 @@ async fn unbuilt_component_blocks_only_its_dependents() {
             fake.node "c" {{ inputs = [fake.node.new.out] }}"#
         )
     };
-    let error = world.reload(&config("not today")).await.unwrap_err();
+    let error = harness.reload(&config("not today")).await.unwrap_err();
     assert_eq!(
         error.to_string(),
         "test.alloy:2:13: Failed to build component: building component: not today"
     );
-    assert_eq!(world.stage.script(), [""; 0]);
+    assert_eq!(harness.director.events(), [""; 0]);
     for (id, state) in [("new", "unhealthy"), ("b", "unhealthy"), ("c", "unhealthy"), ("a", "healthy")] {
-        assert_eq!(world.health(&format!("fake.node.{id}")).0, state, "{id}");
+        assert_eq!(harness.health(&format!("fake.node.{id}")).0, state, "{id}");
     }
     assert_eq!(
-        world.health("fake.node.c").1,
+        harness.health("fake.node.c").1,
         "component evaluation failed: references fake.node.new, which could not be built"
     );
 
-    world.reload(&config("")).await.unwrap();
-    world.stage.see("update fake.node.b null 0").await;
-    world.stage.see("run fake.node.c").await;
-    assert_eq!(world.stage.only(&["build"]), ["build fake.node.new", "build fake.node.c"]);
+    harness.reload(&config("")).await.unwrap();
+    harness.director.wait_for("update fake.node.b null 0").await;
+    harness.director.wait_for("run fake.node.c").await;
+    assert_eq!(harness.director.events_of(&["build"]), ["build fake.node.new", "build fake.node.c"]);
 }
 
 #[tokio::test]
 async fn reload_rebuilds_an_exited_component() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.a").await;
-    world.stage.cue("fake.node.a", Cue::Return(Ok(())));
-    world.health_becomes("fake.node.a", "exited").await;
-    world.reload(CHAIN).await.unwrap();
-    world.stage.see("run fake.node.a").await;
-    assert_eq!(world.stage.script(), ["build fake.node.a", "run fake.node.a"]);
-    assert_eq!(world.health("fake.node.a").0, "healthy");
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.a").await;
+    harness.director.send_command("fake.node.a", FakeCommand::Return(Ok(())));
+    harness.wait_for_health("fake.node.a", "exited").await;
+    harness.reload(CHAIN).await.unwrap();
+    harness.director.wait_for("run fake.node.a").await;
+    assert_eq!(harness.director.events(), ["build fake.node.a", "run fake.node.a"]);
+    assert_eq!(harness.health("fake.node.a").0, "healthy");
 }
 
 #[tokio::test]
 async fn exports_from_a_replaced_instance_are_ignored() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.a").await;
-    world.stage.hold("fake.node.a");
-    world.stage.cue("fake.node.a", Cue::Haunt(99_i64.to_value()));
-    world.health_becomes("fake.node.a", "exited").await;
-    world.reload(CHAIN).await.unwrap();
-    world.stage.see("run fake.node.a").await;
-    world.stage.release("fake.node.a");
-    world.stage.see("late-export fake.node.a").await;
-    let exports = world.controller.component("fake.node.a").await.unwrap().exports;
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.a").await;
+    harness.director.hold("fake.node.a");
+    harness.director.send_command("fake.node.a", FakeCommand::ExportAfterExit(99_i64.to_value()));
+    harness.wait_for_health("fake.node.a", "exited").await;
+    harness.reload(CHAIN).await.unwrap();
+    harness.director.wait_for("run fake.node.a").await;
+    harness.director.release("fake.node.a");
+    harness.director.wait_for("late-export fake.node.a").await;
+    let exports = harness.controller.component("fake.node.a").await.unwrap().exports;
     assert_eq!(exports[0].to_string(), "out = 1\n");
 }
 
 #[tokio::test]
 async fn readded_component_starts_with_fresh_state() {
-    let world = World::running(CHAIN).await;
-    world.stage.see("run fake.node.b").await;
-    world.stage.cue("fake.node.a", Cue::Export(5_i64.to_value()));
-    world.stage.see("update fake.node.b 5 0").await;
-    world.reload("").await.unwrap();
-    world.reload(CHAIN).await.unwrap();
-    world.stage.see("run fake.node.b").await;
-    let exports = world.controller.component("fake.node.b").await.unwrap().exports;
+    let harness = Harness::running(CHAIN).await;
+    harness.director.wait_for("run fake.node.b").await;
+    harness.director.send_command("fake.node.a", FakeCommand::Export(5_i64.to_value()));
+    harness.director.wait_for("update fake.node.b 5 0").await;
+    harness.reload("").await.unwrap();
+    harness.reload(CHAIN).await.unwrap();
+    harness.director.wait_for("run fake.node.b").await;
+    let exports = harness.controller.component("fake.node.b").await.unwrap().exports;
     assert_eq!(exports[0].to_string(), "out = 1\n");
 }
 
 #[tokio::test(start_paused = true)]
 async fn two_components_of_one_id_never_run_at_once() {
-    let world = World::running("fake.node \"a\" { }").await;
-    world.stage.see("run fake.node.a").await;
-    world.stage.hold("fake.node.a");
-    world.reload("").await.unwrap();
+    let harness = Harness::running("fake.node \"a\" { }").await;
+    harness.director.wait_for("run fake.node.a").await;
+    harness.director.hold("fake.node.a");
+    harness.reload("").await.unwrap();
     // The old instance does not finish, so it is aborted for its successor.
-    world.reload("fake.node \"a\" { }").await.unwrap();
-    world.stage.see("run fake.node.a").await;
-    world.stage.release("fake.node.a");
+    harness.reload("fake.node \"a\" { }").await.unwrap();
+    harness.director.wait_for("run fake.node.a").await;
+    harness.director.release("fake.node.a");
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(world.stage.script(), ["build fake.node.a", "run fake.node.a"]);
+    assert_eq!(harness.director.events(), ["build fake.node.a", "run fake.node.a"]);
 }
 
 #[tokio::test]
 async fn reload_uses_the_last_source_even_if_it_failed() {
-    let world = World::running(CHAIN).await;
-    world.load("fake.node \"other\" { }").await.unwrap();
-    world.controller.reload().await.unwrap();
-    assert_eq!(world.controller.components().len(), 1);
-    world.load("nonsense { }").await.unwrap_err();
-    assert!(world.controller.reload().await.unwrap_err().to_string().contains("nonsense"));
+    let harness = Harness::running(CHAIN).await;
+    harness.load("fake.node \"other\" { }").await.unwrap();
+    harness.controller.reload().await.unwrap();
+    assert_eq!(harness.controller.components().len(), 1);
+    harness.load("nonsense { }").await.unwrap_err();
+    assert!(harness.controller.reload().await.unwrap_err().to_string().contains("nonsense"));
 }
 
 #[tokio::test]
 async fn every_load_updates_the_status() {
-    let world = World::new();
-    let mut loads = world.controller.loads();
+    let harness = Harness::new();
+    let mut loads = harness.controller.loads();
     assert_eq!(loads.borrow_and_update().attempts, 0);
-    world.load("").await.unwrap();
+    harness.load("").await.unwrap();
     let first = loads.borrow_and_update().clone();
     assert_eq!((first.attempts, first.error.as_deref()), (1, None));
     assert_eq!(first.running_hash, first.attempted_hash);
-    world.load("nonsense { }").await.unwrap_err();
+    harness.load("nonsense { }").await.unwrap_err();
     let second = loads.borrow_and_update().clone();
     assert_eq!(second.attempts, 2);
     assert_eq!(second.running_hash, first.running_hash);
@@ -229,16 +232,16 @@ async fn deleted_file_is_reported_and_the_old_graph_stays() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("c.alloy");
     std::fs::write(&path, CHAIN).unwrap();
-    let world = World::new();
-    world.controller.load(Source::read(&path).unwrap()).await.unwrap();
+    let harness = Harness::new();
+    harness.controller.load(Source::read(&path).unwrap()).await.unwrap();
     std::fs::remove_file(&path).unwrap();
-    let error = world.controller.reload().await.unwrap_err();
+    let error = harness.controller.reload().await.unwrap_err();
     assert!(matches!(error, LoadError::Source(_)));
-    assert!(world.controller.loads().borrow().error.as_ref().unwrap().contains("c.alloy"));
-    assert_eq!(world.controller.components().len(), 2);
+    assert!(harness.controller.loads().borrow().error.as_ref().unwrap().contains("c.alloy"));
+    assert_eq!(harness.controller.components().len(), 2);
     std::fs::write(&path, "").unwrap();
-    world.controller.reload().await.unwrap();
-    assert!(world.controller.components().is_empty());
+    harness.controller.reload().await.unwrap();
+    assert!(harness.controller.components().is_empty());
 }
 
 #[tokio::test]
@@ -246,8 +249,8 @@ async fn renamed_component_takes_over_its_port() {
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = free.local_addr().unwrap().port();
     drop(free);
-    let world = World::running(&format!("fake.node \"a\" {{ port = {port} }}")).await;
-    world.stage.see("run fake.node.a").await;
-    world.reload(&format!("fake.node \"b\" {{ port = {port} }}")).await.unwrap();
-    world.stage.see("run fake.node.b").await;
+    let harness = Harness::running(&format!("fake.node \"a\" {{ port = {port} }}")).await;
+    harness.director.wait_for("run fake.node.a").await;
+    harness.reload(&format!("fake.node \"b\" {{ port = {port} }}")).await.unwrap();
+    harness.director.wait_for("run fake.node.b").await;
 }

@@ -7,9 +7,9 @@ use std::path::Path;
 use runtime::{LoadError, Source, validate};
 use syntax::{Diagnostics, Severity, Stability};
 
-use crate::support::{FAMILIES, World};
+use crate::support::{FAMILIES, Harness};
 
-fn shown(diagnostics: &Diagnostics) -> String {
+fn render(diagnostics: &Diagnostics) -> String {
     let mut text = String::new();
     for diagnostic in diagnostics {
         let severity = if diagnostic.severity == Severity::Error { "error" } else { "warning" };
@@ -26,7 +26,7 @@ fn source(name: &str) -> Source {
     Source::text(format!("{name}.alloy"), fs::read_to_string(path).unwrap())
 }
 
-fn expect(name: &str, found: &str) {
+fn assert_golden(name: &str, found: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/broken").join(format!("{name}.txt"));
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         fs::write(&path, found).unwrap();
@@ -35,24 +35,24 @@ fn expect(name: &str, found: &str) {
     assert_eq!(found, expected, "{}", path.display());
 }
 
-async fn rejected(world: &World, source: Source) -> Diagnostics {
-    match world.controller.load(source).await {
+async fn rejected(harness: &Harness, source: Source) -> Diagnostics {
+    match harness.controller.load(source).await {
         Err(LoadError::Rejected(findings)) => findings.diagnostics,
         other => panic!("{other:?}"),
     }
 }
 
 /// Asserts that loading and validation report the same structural errors, and that loading builds nothing.
-async fn wrong_structure(name: &str) {
-    let world = World::new();
-    let found = shown(&rejected(&world, source(name)).await);
-    expect(name, &found);
-    assert_eq!(shown(&checked(&source(name))), found);
-    assert!(world.stage.script().is_empty());
-    assert!(world.controller.components().is_empty());
+async fn assert_structural_errors(name: &str) {
+    let harness = Harness::new();
+    let found = render(&rejected(&harness, source(name)).await);
+    assert_golden(name, &found);
+    assert_eq!(render(&validate_source(&source(name))), found);
+    assert!(harness.director.events().is_empty());
+    assert!(harness.controller.components().is_empty());
 }
 
-fn checked(source: &Source) -> Diagnostics {
+fn validate_source(source: &Source) -> Diagnostics {
     validate(source, FAMILIES, Stability::GenerallyAvailable, "1.2.3").diagnostics
 }
 
@@ -60,7 +60,7 @@ macro_rules! golden {
     ($($name:ident),*) => {$(
         #[tokio::test]
         async fn $name() {
-            wrong_structure(stringify!($name)).await;
+            assert_structural_errors(stringify!($name)).await;
         }
     )*};
 }
@@ -84,55 +84,59 @@ golden!(
 
 #[tokio::test]
 async fn build_errors_fail_the_load_and_nothing_runs() {
-    let world = World::new();
+    let harness = Harness::new();
     let config = r#"
         fake.node "good" { }
         fake.node "bad" { build_error = "the moon is not in the right phase" }
         fake.node "late" { count = fake.node.words.out }
         fake.node "words" { value = "many" }"#;
-    assert_eq!(shown(&checked(&Source::text("test.alloy", config))), "");
-    let found = shown(&rejected(&world, Source::text("test.alloy", config)).await);
+    assert_eq!(render(&validate_source(&Source::text("test.alloy", config))), "");
+    let found = render(&rejected(&harness, Source::text("test.alloy", config)).await);
     let expected = "error test.alloy:3:9: Failed to build component: building component: the moon is not in the right phase\n\
                     error test.alloy:4:36: fake.node.words.out should be number, got string\n";
     assert_eq!(found, expected);
     // The valid components were built, but none of them runs.
-    assert_eq!(world.stage.only(&["build", "run"]), ["build fake.node.good", "build fake.node.words"]);
-    assert!(world.controller.components().is_empty());
-    assert_eq!(world.controller.config_hash(), None);
+    assert_eq!(
+        harness.director.events_of(&["build", "run"]),
+        ["build fake.node.good", "build fake.node.words"]
+    );
+    assert!(harness.controller.components().is_empty());
+    assert_eq!(harness.controller.config_hash(), None);
 }
 
 #[test]
 fn validation_builds_nothing() {
-    let found = checked(&Source::text("test.alloy", r#"fake.node "a" { build_panic = "never built" }"#));
+    let found =
+        validate_source(&Source::text("test.alloy", r#"fake.node "a" { build_panic = "never built" }"#));
     assert!(found.is_empty(), "{found}");
 }
 
 #[test]
 fn validation_reports_deprecations_and_knows_the_version() {
     let config = "fake.node \"a\" {\n\tvalue = to_upper(\"x\")\n\tcount = constants.version\n}";
-    let found = shown(&checked(&Source::text("test.alloy", config)));
+    let found = render(&validate_source(&Source::text("test.alloy", config)));
     assert!(found.starts_with("warning test.alloy:2:10: "), "{found}");
     assert!(found.contains("error test.alloy:3:10: constants.version should be number"), "{found}");
 }
 
 #[tokio::test]
 async fn lower_stability_level_allows_experimental_components() {
-    let world = World::with(|options| options.stability = Stability::Experimental);
-    world.load(r#"fake.experimental "a" { }"#).await.unwrap();
+    let harness = Harness::with(|options| options.stability = Stability::Experimental);
+    harness.load(r#"fake.experimental "a" { }"#).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_component_that_shadows_the_library_loads_with_a_warning() {
-    let world = World::new();
+    let harness = Harness::new();
     let config = r#"
         string.fake "a" { }
         fake.node "b" {
             value  = string.to_upper("works")
             inputs = [string.fake.a]
         }"#;
-    let report = world.load(config).await.unwrap();
+    let report = harness.load(config).await.unwrap();
     assert_eq!(
-        shown(&report.warnings.diagnostics),
+        render(&report.warnings.diagnostics),
         "warning test.alloy:2:9: component string.fake.a shadows string of the standard library\n"
     );
     assert_eq!(report.components, 2);
@@ -140,8 +144,8 @@ async fn a_component_that_shadows_the_library_loads_with_a_warning() {
 
 #[tokio::test]
 async fn deprecated_names_produce_a_warning() {
-    let world = World::new();
-    let report = world.load(r#"fake.node "a" { value = to_upper("x") }"#).await.unwrap();
+    let harness = Harness::new();
+    let report = harness.load(r#"fake.node "a" { value = to_upper("x") }"#).await.unwrap();
     let messages: Vec<&str> =
         report.warnings.diagnostics.iter().map(|warning| warning.message.as_str()).collect();
     assert_eq!(messages.len(), 1, "{messages:?}");
@@ -150,12 +154,12 @@ async fn deprecated_names_produce_a_warning() {
 
 #[tokio::test]
 async fn live_debugging_follows_the_config_block() {
-    let world = World::new();
-    for (block, said) in
+    let harness = Harness::new();
+    for (block, expected) in
         [("", None), ("livedebugging { enabled = true }", Some(true)), ("livedebugging { }", Some(false))]
     {
-        world.load(&format!("{block}\nfake.node \"a\" {{ value = 1 }}")).await.unwrap();
-        assert_eq!(world.controller.live_debugging(), said, "{block}");
+        harness.load(&format!("{block}\nfake.node \"a\" {{ value = 1 }}")).await.unwrap();
+        assert_eq!(harness.controller.live_debugging(), expected, "{block}");
     }
 }
 
@@ -164,11 +168,11 @@ async fn the_files_of_a_directory_are_one_unit() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("b.alloy"), r#"fake.node "b" { value = fake.node.a.out }"#).unwrap();
     fs::write(dir.path().join("a.alloy"), r#"fake.node "a" { value = 1 }"#).unwrap();
-    let world = World::new();
-    world.controller.load(Source::read(dir.path()).unwrap()).await.unwrap();
-    assert_eq!(world.stage.only(&["build"]), ["build fake.node.a", "build fake.node.b"]);
+    let harness = Harness::new();
+    harness.controller.load(Source::read(dir.path()).unwrap()).await.unwrap();
+    assert_eq!(harness.director.events_of(&["build"]), ["build fake.node.a", "build fake.node.b"]);
     fs::write(dir.path().join("c.alloy"), r#"fake.node "a" { }"#).unwrap();
-    let error = world.controller.reload().await.unwrap_err().to_string();
+    let error = harness.controller.reload().await.unwrap_err().to_string();
     let first = dir.path().join("a.alloy").display().to_string();
     assert!(
         error.contains("c.alloy:1:1: block fake.node.a already declared at")
@@ -179,40 +183,39 @@ async fn the_files_of_a_directory_are_one_unit() {
 
 #[tokio::test]
 async fn rendered_error_includes_the_location() {
-    let world = World::new();
-    let error = world.load("fake.nod \"a\" { }\n").await.unwrap_err();
+    let harness = Harness::new();
+    let error = harness.load("fake.nod \"a\" { }\n").await.unwrap_err();
     assert!(
         error
             .render(false)
             .contains("test.alloy:1:1: cannot find the definition of component name \"fake.nod\"")
     );
-    assert!(!error.is_adopted());
+    assert!(!error.is_applied());
 }
 
 #[test]
 fn exponential_module_expansion_yields_one_error() {
-    let level = |at: usize| {
-        let uses: String = (0..10).map(|label| format!("d{} \"a{label}\" {{ }}\n", at - 1)).collect();
-        format!("declare \"d{at}\" {{\n{uses}}}\n")
+    let level = |depth: usize| {
+        let uses: String = (0..10).map(|label| format!("d{} \"a{label}\" {{ }}\n", depth - 1)).collect();
+        format!("declare \"d{depth}\" {{\n{uses}}}\n")
     };
     let text = (1..=12).map(level).collect::<String>() + "declare \"d0\" { }\nd12 \"a\" { }";
-    let found = checked(&Source::text("test.alloy", text));
-    assert!(found.len() == 1 && shown(&found).contains("more than 100000 blocks"), "{found}");
+    let found = validate_source(&Source::text("test.alloy", text));
+    assert!(found.len() == 1 && render(&found).contains("more than 100000 blocks"), "{found}");
 }
 
 #[test]
 fn import_cycles_and_pipes_are_rejected() {
-    let folder = tempfile::tempdir().unwrap();
-    let import =
-        |name: &str| format!("import.file \"{name}\" {{ filename = {:?} }}", folder.path().join(name));
-    fs::write(folder.path().join("a"), import("b")).unwrap();
-    fs::write(folder.path().join("b"), import("a")).unwrap();
-    assert!(std::process::Command::new("mkfifo").arg(folder.path().join("pipe")).status().unwrap().success());
-    for (name, wanted) in [
+    let dir = tempfile::tempdir().unwrap();
+    let import = |name: &str| format!("import.file \"{name}\" {{ filename = {:?} }}", dir.path().join(name));
+    fs::write(dir.path().join("a"), import("b")).unwrap();
+    fs::write(dir.path().join("b"), import("a")).unwrap();
+    assert!(std::process::Command::new("mkfifo").arg(dir.path().join("pipe")).status().unwrap().success());
+    for (name, expected) in [
         ("a", "import.file.a creates an import cycle (in import.file.a/import.file.b,"),
         ("pipe", "neither a file nor a directory"),
     ] {
-        let found = shown(&checked(&Source::text("test.alloy", import(name))));
-        assert!(found.contains(wanted), "{found}");
+        let found = render(&validate_source(&Source::text("test.alloy", import(name))));
+        assert!(found.contains(expected), "{found}");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use component::{BuildError, Component, Context, NoExports, Registration, RunError, Setup};
 use syntax::{Block, Stability, ToValue as _};
 
-use crate::support::{Cue, World};
+use crate::support::{FakeCommand, Harness};
 
 static DECODED: AtomicUsize = AtomicUsize::new(0);
 
@@ -40,8 +40,8 @@ impl Component for Counting {
     }
 }
 
-fn experimental() -> World {
-    World::with(|options| options.stability = Stability::Experimental)
+fn experimental() -> Harness {
+    Harness::with(|options| options.stability = Stability::Experimental)
 }
 
 /// An item for each value, with the IDs 0, 1, ….
@@ -56,22 +56,22 @@ fn items(values: &[&str], template: &str) -> String {
 #[tokio::test]
 async fn only_the_item_that_changed_is_decoded() {
     static FAMILIES: &[&[Registration]] = &[&[Registration::of::<Counting>()]];
-    let world =
-        World::with(|options| (options.stability, options.families) = (Stability::Experimental, FAMILIES));
+    let harness =
+        Harness::with(|options| (options.stability, options.families) = (Stability::Experimental, FAMILIES));
     let declare =
         "declare \"m\" {\nargument \"in\" { }\nfake.counting \"c\" { value = argument.in.value }\n}\n";
     let mut values = ["1"; 50];
     let config = |values: &[&str]| items(values, "m \"a\" { in = item.value }") + declare;
-    world.load(&config(&values)).await.unwrap();
+    harness.load(&config(&values)).await.unwrap();
     assert!(DECODED.swap(0, Ordering::Relaxed) >= 50);
     values[20] = "1000";
-    world.load(&config(&values)).await.unwrap();
+    harness.load(&config(&values)).await.unwrap();
     assert_eq!(DECODED.load(Ordering::Relaxed), 2, "checked, then evaluated");
 }
 
 #[tokio::test]
 async fn each_item_has_modules_and_references_of_its_own() {
-    let world = experimental();
+    let harness = experimental();
     let head = r#"
         fake.node "base" { value = 100 }
         declare "half" {
@@ -82,37 +82,42 @@ async fn each_item_has_modules_and_references_of_its_own() {
     let template =
         "half \"h\" { in = item.value }\nfake.node \"n\" { value = half.h.out + fake.node.base.out }";
     let config = |values: &[&str]| head.to_owned() + &items(values, template);
-    world.load(&config(&["2", "4", "7"])).await.unwrap();
-    world.stage.see("run foreach.f/foreach_2_1/fake.node.n").await;
-    world.reload(&config(&["2", "4", "7.0"])).await.unwrap();
-    world.stage.see("update foreach.f/foreach_2_1/fake.node.n 103.5 0").await;
-    world.reload(&config(&["2", "8", "7.0"])).await.unwrap();
-    world.stage.see("update foreach.f/foreach_1_1/fake.node.n 104 0").await;
-    assert_eq!(world.stage.only(&["build", "update", "stop"]).len(), 1, "{:?}", world.stage.script());
-    world.stage.cue("fake.node.base", Cue::Export(200.to_value()));
-    world.stage.see("update foreach.f/foreach_1_1/fake.node.n 204 0").await;
+    harness.load(&config(&["2", "4", "7"])).await.unwrap();
+    harness.director.wait_for("run foreach.f/foreach_2_1/fake.node.n").await;
+    harness.reload(&config(&["2", "4", "7.0"])).await.unwrap();
+    harness.director.wait_for("update foreach.f/foreach_2_1/fake.node.n 103.5 0").await;
+    harness.reload(&config(&["2", "8", "7.0"])).await.unwrap();
+    harness.director.wait_for("update foreach.f/foreach_1_1/fake.node.n 104 0").await;
+    assert_eq!(
+        harness.director.events_of(&["build", "update", "stop"]).len(),
+        1,
+        "{:?}",
+        harness.director.events()
+    );
+    harness.director.send_command("fake.node.base", FakeCommand::Export(200.to_value()));
+    harness.director.wait_for("update foreach.f/foreach_1_1/fake.node.n 204 0").await;
 }
 
 #[tokio::test]
 async fn unchanged_block_is_rechecked_and_relocated() {
-    let world = experimental();
+    let harness = experimental();
     let declare = "declare \"m\" {\nargument \"in\" { }\nfake.node \"n\" { count = argument.in.value }\n}\n";
     let config = |values: &[&str]| declare.to_owned() + &items(values, "m \"a\" { in = item.value }");
-    world.load(&config(&["1", "2"])).await.unwrap();
-    let error = world.load(&config(&["1", "\"many\""])).await.unwrap_err();
-    assert!(!error.is_adopted() && error.to_string().contains("foreach_1_1/m.a"), "{error}");
-    world.load(&format!("\n\n{}", config(&["1", "2"]))).await.unwrap();
-    let components = world.controller.components();
+    harness.load(&config(&["1", "2"])).await.unwrap();
+    let error = harness.load(&config(&["1", "\"many\""])).await.unwrap_err();
+    assert!(!error.is_applied() && error.to_string().contains("foreach_1_1/m.a"), "{error}");
+    harness.load(&format!("\n\n{}", config(&["1", "2"]))).await.unwrap();
+    let components = harness.controller.components();
     let inner = components.iter().find(|info| info.id == "foreach.f/foreach_1_1/m.a/fake.node.n");
-    assert_eq!(inner.unwrap().place, "test.alloy:5");
+    assert_eq!(inner.unwrap().location, "test.alloy:5");
 }
 
 #[tokio::test]
 async fn every_load_repeats_its_warnings() {
-    let world = experimental();
+    let harness = experimental();
     let config = items(&["concat([1])"], "fake.node \"a\" { value = sys.env(\"COLLECTOR_TEST_UNSET\") }")
         + "fake.node \"b\" { value = to_lower(\"B\") }";
     for _ in 0..2 {
-        assert_eq!(world.load(&config).await.unwrap().warnings.diagnostics.len(), 3);
+        assert_eq!(harness.load(&config).await.unwrap().warnings.diagnostics.len(), 3);
     }
 }

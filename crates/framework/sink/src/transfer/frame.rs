@@ -7,7 +7,7 @@
 //! Records have the queue's format on disk, so each signal's [`Codec`] encodes them.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use delivery::{Codec, Malformed, Payload, Records};
+use delivery::{Codec, MalformedRecord, Payload, Records};
 
 /// Encodes payloads. The receiver uses `id` to recognize a retry.
 pub(super) fn encode<'a, P: Payload>(id: u64, payloads: impl Iterator<Item = &'a P>) -> Bytes {
@@ -22,14 +22,14 @@ pub(super) fn encode<'a, P: Payload>(id: u64, payloads: impl Iterator<Item = &'a
 }
 
 /// Returns the ID and the payloads of a frame.
-pub(super) fn decode<P: Payload>(mut frame: &[u8]) -> Result<(u64, Vec<P>), Malformed> {
-    let id = frame.try_get_u64_le().map_err(|_| Malformed)?;
+pub(super) fn decode<P: Payload>(mut frame: &[u8]) -> Result<(u64, Vec<P>), MalformedRecord> {
+    let id = frame.try_get_u64_le().map_err(|_| MalformedRecord)?;
     let (mut codec, mut payloads) = (P::Codec::default(), Vec::new());
     while !frame.is_empty() {
-        let length = frame.try_get_u32_le().map_err(|_| Malformed)?;
-        let (record, rest) = frame.split_at_checked(length as usize).ok_or(Malformed)?;
+        let length = frame.try_get_u32_le().map_err(|_| MalformedRecord)?;
+        let (record, rest) = frame.split_at_checked(length as usize).ok_or(MalformedRecord)?;
         if codec.read(record)?.is_some() {
-            payloads.push(codec.unpack(record)?);
+            payloads.push(codec.decode(record)?);
         }
         frame = rest;
     }

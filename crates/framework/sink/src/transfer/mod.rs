@@ -16,10 +16,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::{Cluster, RequestError, State};
 use component::Setup;
-use delivery::{ANSWER_PATIENCE, Delivery, Drained, Endpoint, Log, Losses, Payload, Undelivered, lend};
+use delivery::{
+    Delivery, DrainResult, Endpoint, FINAL_RESPONSE_TIMEOUT, Log, Losses, Payload, Undelivered,
+    with_log_blocking,
+};
 use http::HeaderValue;
 use model::Labels;
-use model::flow::{QueueControl as _, Room};
+use model::flow::{Capacity, QueueControl as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -71,14 +74,14 @@ impl Transfer {
 
     /// Stops an endpoint because the process exits, and transfers what it has not delivered. Returns what
     /// remains on this node.
-    pub async fn exit<P: Payload>(transfer: Option<Self>, delivery: Delivery<P>) -> Drained {
+    pub async fn exit<P: Payload>(transfer: Option<Self>, delivery: Delivery<P>) -> DrainResult {
         let Some(transfer) = transfer.filter(|transfer| !transfer.nodes().is_empty()) else {
-            return delivery.shutdown(EXIT_DEADLINE - ANSWER_PATIENCE).await;
+            return delivery.shutdown(EXIT_DEADLINE - FINAL_RESPONSE_TIMEOUT).await;
         };
         let until = Instant::now() + EXIT_DEADLINE;
         let endpoint = delivery.endpoint().clone();
         let Undelivered { mut drained, log, partitions } =
-            delivery.shutdown_for_others(SENDING_DEADLINE).await;
+            delivery.shutdown_for_handover(SENDING_DEADLINE).await;
         if drained.on_disk == 0 {
             return drained;
         }
@@ -139,9 +142,9 @@ impl<'a, T: Peers> Sender<'a, T> {
     /// same storage does not send them again. Returns the number of rows.
     async fn send_log<P: Payload>(&mut self, log: Log<P>) -> u64 {
         let (mut log, mut transferred) = (Some(log), 0);
-        lend(&mut log, Log::rewind).await;
-        let read = |log: &mut Log<P>| log.read_left(FRAME_BYTES, &mut Losses::default(), |_| true);
-        while let Some(Ok(batch)) = lend(&mut log, read).await
+        with_log_blocking(&mut log, Log::rewind).await;
+        let read = |log: &mut Log<P>| log.read_remaining(FRAME_BYTES, &mut Losses::default(), |_| true);
+        while let Some(Ok(batch)) = with_log_blocking(&mut log, read).await
             && !batch.is_empty()
         {
             let frame = frame::encode(rand::random(), batch.iter().map(|(_, payload)| payload));
@@ -154,7 +157,7 @@ impl<'a, T: Peers> Sender<'a, T> {
                 log.acknowledge(&records);
                 log.save()
             };
-            if let Some(Ok(Err(error))) = lend(&mut log, acknowledge).await {
+            if let Some(Ok(Err(error))) = with_log_blocking(&mut log, acknowledge).await {
                 tracing::warn!(%error, "failed to record a queue transfer; a restart will resend the data");
             }
         }
@@ -188,7 +191,7 @@ impl<'a, T: Peers> Sender<'a, T> {
     }
 
     async fn send_to(&self, node: &str, frame: &Bytes) -> Result<(), String> {
-        let give_up = self.until.min(Instant::now() + NODE_TIMEOUT);
+        let deadline = self.until.min(Instant::now() + NODE_TIMEOUT);
         loop {
             // A request in flight may use all the time: the node may have accepted it, and sending it to
             // another node would duplicate the data.
@@ -199,7 +202,7 @@ impl<'a, T: Peers> Sender<'a, T> {
                 Ok(Err(error)) => return Err(error.to_string()),
                 Err(_) => return Err("no response before the shutdown deadline".to_owned()),
             };
-            if Instant::now() + RETRY_DELAY >= give_up {
+            if Instant::now() + RETRY_DELAY >= deadline {
                 return Err(cause);
             }
             sleep(RETRY_DELAY).await;
@@ -225,7 +228,7 @@ impl<P: Payload> Receiver<P> {
         let mut accepted = self.accepted.lock();
         if !accepted.contains(&id) {
             // Under backpressure, the frame would displace data that the queue has already accepted.
-            if queue.room() != Room::Free || queue.adopt(payloads).is_err() {
+            if queue.capacity() != Capacity::Available || queue.adopt(payloads).is_err() {
                 return Ok(Bytes::from_static(NO_CAPACITY));
             }
             if accepted.len() == MAX_FRAME_IDS {

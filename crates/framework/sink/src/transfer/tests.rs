@@ -5,7 +5,8 @@ use std::path::Path;
 
 use bytes::BufMut as _;
 use delivery::{
-    BufferConfig, Codec, Config, Head, Malformed, Opened, QueueConfig, Records, WhenFull, rows_on_disk,
+    BufferConfig, Codec, Config, MalformedRecord, OpenedDelivery, QueueConfig, RecordHeader, Records,
+    WhenFull, rows_on_disk,
 };
 
 use super::*;
@@ -18,8 +19,8 @@ struct Row(u64);
 struct RowCodec;
 
 impl Payload for Row {
-    const ROWS: &'static str = "rows";
-    type Tally = usize;
+    const ROW_NAME: &'static str = "rows";
+    type Counts = usize;
     type Codec = RowCodec;
 
     fn source(&self) -> u64 {
@@ -38,13 +39,13 @@ impl Payload for Row {
         1 << 20
     }
 
-    fn tally(&self) -> usize {
+    fn counts(&self) -> usize {
         1
     }
 }
 
-fn number(content: &[u8], at: usize) -> Result<u64, Malformed> {
-    let bytes = content.get(at..).and_then(<[u8]>::first_chunk).ok_or(Malformed)?;
+fn number(content: &[u8], at: usize) -> Result<u64, MalformedRecord> {
+    let bytes = content.get(at..).and_then(<[u8]>::first_chunk).ok_or(MalformedRecord)?;
     Ok(u64::from_le_bytes(*bytes))
 }
 
@@ -55,18 +56,18 @@ impl Codec for RowCodec {
         out.put(|bytes| [record, row.0].into_iter().for_each(|number| bytes.put_u64_le(number)));
     }
 
-    fn read(&mut self, content: &[u8]) -> Result<Option<Head>, Malformed> {
-        Ok(Some(Head { record: number(content, 0)?, source: 0, time: 0, rows: 1 }))
+    fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord> {
+        Ok(Some(RecordHeader { record: number(content, 0)?, source: 0, time: 0, rows: 1 }))
     }
 
-    fn unpack(&self, content: &[u8]) -> Result<Row, Malformed> {
+    fn decode(&self, content: &[u8]) -> Result<Row, MalformedRecord> {
         number(content, 8).map(Row)
     }
 }
 
 /// A node whose queue holds `capacity` rows.
 struct Node {
-    queue: Opened<Row>,
+    queue: OpenedDelivery<Row>,
     receiver: Receiver<Row>,
 }
 
@@ -77,11 +78,11 @@ impl Node {
             url: "http://127.0.0.1/".into(),
             queue: QueueConfig { capacity: 1, ..QueueConfig::default() },
             buffer: BufferConfig { memory_bytes: capacity << 20, disk: None },
-            when_full: WhenFull::Refuse,
+            when_full: WhenFull::Reject,
         };
         let setup = Setup::detached("test", Path::new("/nowhere"), component::Services::default());
-        let counters = crate::queue_counters(setup.metrics(), Row::ROWS).unwrap();
-        let queue = Opened::new(&config, |_| counters).unwrap();
+        let counters = crate::queue_counters(setup.metrics(), Row::ROW_NAME).unwrap();
+        let queue = OpenedDelivery::new(&config, |_| counters).unwrap();
         Self { receiver: Receiver::new(queue.endpoint()), queue }
     }
 

@@ -33,8 +33,8 @@ pub(super) struct Behavior {
 impl Behavior {
     /// Returns every behavior for the receivers of `writer`: each status with and without a text.
     pub fn all(writer: Writer) -> Vec<Self> {
-        let of = |fault, text, stores_valid_items| Self { fault, text, stores_valid_items };
-        let mut all = vec![of(Fault::Timeout, "", false), of(Fault::Reset, "", false)];
+        let behavior = |fault, text, stores_valid_items| Self { fault, text, stores_valid_items };
+        let mut all = vec![behavior(Fault::Timeout, "", false), behavior(Fault::Reset, "", false)];
         for status in [400, 401, 404, 409, 413, 429, 500, 503] {
             // Thanos responds with 409, and Amazon Managed Service for Prometheus with an empty 400, after
             // storing the valid samples.
@@ -42,7 +42,8 @@ impl Behavior {
                 writer == Writer::RemoteWrite && (status == 409 || status == 400 && text.is_empty())
             };
             all.extend(
-                ["", text(writer, status)].map(|text| of(Fault::Status(status), text, is_partial(text))),
+                ["", text(writer, status)]
+                    .map(|text| behavior(Fault::Status(status), text, is_partial(text))),
             );
         }
         let partial_write = match writer {
@@ -57,7 +58,7 @@ impl Behavior {
             }
             Writer::Pyroscope => return all,
         };
-        all.push(of(Fault::Status(400), partial_write, true));
+        all.push(behavior(Fault::Status(400), partial_write, true));
         all
     }
 

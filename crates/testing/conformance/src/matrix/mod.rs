@@ -14,7 +14,7 @@ use receiver::Receiver;
 pub use writer::Writer;
 
 use crate::Suite;
-use crate::world::World;
+use crate::harness::Harness;
 
 /// Payloads that are sent while the fault lasts. One more follows after it has ended.
 const PAYLOADS: usize = 9;
@@ -60,23 +60,23 @@ impl Suite {
     /// Runs `writer` against every behavior, and returns the failures.
     #[must_use]
     pub fn check_delivery(&self, writer: Writer) -> Vec<String> {
-        let world = World::start(self);
+        let harness = Harness::start(self);
         let cells = Behavior::all(writer).into_iter().flat_map(|behavior| {
             [Scope::Item, Scope::Tenant, Scope::Everything].map(|scope| (behavior, scope))
         });
         let cases: Vec<Case> = (cells.enumerate())
             .map(|(number, (behavior, scope))| {
-                let receiver = Receiver::start(world.handle(), writer, behavior, scope);
+                let receiver = Receiver::start(harness.handle(), writer, behavior, scope);
                 Case { label: format!("case{number}"), writer, behavior, scope, receiver }
             })
             .collect();
         let blocks: String = cases.iter().map(Case::block).collect();
-        if let Err(error) = world.load(&format!("{}{blocks}", writer::SHARED_BLOCKS)) {
+        if let Err(error) = harness.load(&format!("{}{blocks}", writer::SHARED_BLOCKS)) {
             return vec![error];
         }
         std::thread::scope(|scope| {
             let runs: Vec<_> =
-                cases.iter().map(|case| scope.spawn(|| case.run(&world, self.patience))).collect();
+                cases.iter().map(|case| scope.spawn(|| case.run(&harness, self.timeout))).collect();
             let failures = runs.into_iter().zip(&cases).filter_map(|(run, case)| {
                 let failure = run.join().unwrap_or_else(|_| Err("panicked".to_owned())).err()?;
                 Some(format!("{writer:?}, {:?}, {:?}: {failure}", case.behavior, case.scope))
@@ -93,14 +93,14 @@ impl Case {
         self.writer.block(&self.label, self.receiver.address(), timeout)
     }
 
-    fn run(&self, world: &World, patience: Duration) -> Result<(), String> {
+    fn run(&self, harness: &Harness, timeout: Duration) -> Result<(), String> {
         let id = format!("{}.{}", self.writer.component(), self.label);
-        let exports = world.exports(&id).ok_or("the component has no exports")?;
-        let wait = |what: &str, is_done: &dyn Fn() -> bool| {
+        let exports = harness.exports(&id).ok_or("the component has no exports")?;
+        let wait = |failure_message: &str, is_done: &dyn Fn() -> bool| {
             let started = Instant::now();
             while !is_done() {
-                if started.elapsed() > patience {
-                    return Err(format!("{what}; stored: {:?}", self.receiver.stored()));
+                if started.elapsed() > timeout {
+                    return Err(format!("{failure_message}; stored: {:?}", self.receiver.stored()));
                 }
                 std::thread::sleep(Duration::from_millis(25));
             }
@@ -108,7 +108,7 @@ impl Case {
         };
         let has_stored =
             |items: &BTreeSet<usize>| items.is_subset(&self.receiver.stored().into_iter().collect());
-        let sum = |name: &str| world.metric(&id, name);
+        let sum = |name: &str| harness.metric(&id, name);
         let (affected, others): (BTreeSet<_>, BTreeSet<_>) =
             (0..PAYLOADS * ITEMS_PER_PAYLOAD).partition(|item| self.scope.affects(*item));
 

@@ -151,10 +151,12 @@ impl Writer {
 
 fn feed<S: Signal>(exports: &Value, kind: S::Kind, send: impl FnOnce(&Receiver<S>)) -> Result<(), String> {
     let mut found = None;
-    crate::each_value(exports, &mut |value| found = found.take().or_else(|| value.downcast::<Receiver<S>>()));
+    crate::for_each_value(exports, &mut |value| {
+        found = found.take().or_else(|| value.downcast::<Receiver<S>>())
+    });
     let receiver = found.ok_or("the component exports no receiver")?;
     send(&receiver);
-    receiver.each(kind, |queue| queue.flush());
+    receiver.for_each_queue(kind, |queue| queue.flush());
     Ok(())
 }
 
@@ -213,6 +215,8 @@ impl Payload {
         let origin =
             Origin { headers: vec![("tenant".into(), tenant_name(self.tenant).into())], ..Origin::default() };
         let bytes = otlp::from_json(kind, json.as_bytes()).unwrap();
-        Telemetry::received(kind, bytes.into()).unwrap().with(Some(Arc::new(origin)), &Receipt::default())
+        Telemetry::validate(kind, bytes.into())
+            .unwrap()
+            .with_origin_and_receipt(Some(Arc::new(origin)), &Receipt::default())
     }
 }

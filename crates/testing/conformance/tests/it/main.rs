@@ -2,14 +2,14 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
-mod wrong;
+mod faulty;
 
 use std::time::Duration;
 
 use component::{Registration, Services};
 use conformance::Suite;
 
-static FAMILIES: &[&[Registration]] = &[wrong::COMPONENTS];
+static FAMILIES: &[&[Registration]] = &[faulty::COMPONENTS];
 
 const EXAMPLE: &str = "\
 wrong.NAME \"short\" {
@@ -26,10 +26,10 @@ wrong.NAME \"full\" {
 
 fn check(name: &str) -> Vec<String> {
     // Faults are permanent, so only the correct component needs a long timeout.
-    let patience = Duration::from_millis(if name == "nothing" { 10_000 } else { 300 });
-    let suite = Suite { families: FAMILIES, services: Services::default, patience };
+    let timeout = Duration::from_millis(if name == "nothing" { 10_000 } else { 300 });
+    let suite = Suite { families: FAMILIES, services: Services::default, timeout };
     let full_name = format!("wrong.{name}");
-    let component = wrong::COMPONENTS.iter().find(|component| component.name == full_name).unwrap();
+    let component = faulty::COMPONENTS.iter().find(|component| component.name == full_name).unwrap();
     suite.check(component, &EXAMPLE.replace("NAME", name), Some("forward_to = []\nlevel = 100"))
 }
 

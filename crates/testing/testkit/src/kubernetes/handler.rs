@@ -10,14 +10,14 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Shared;
-use super::answer::{Answer, Refusal, json_answer, list};
 use super::kinds::{group_list, resource_list};
 use super::logs;
-use super::rbac::{Wish, allows};
+use super::rbac::{AccessRequest, allows};
 use super::request::{Path, Query};
-use super::selector::fits;
+use super::response::{ApiError, ApiResponse, json_response, list};
+use super::selector::matches_selectors;
 use super::store::{Key, resource};
-use super::watch::{USUAL, Watch, error_line};
+use super::watch::{DEFAULT_WATCH_TIMEOUT, Watch, error_line};
 
 /// Returns the version response. The Python client requires all of these fields.
 fn version() -> Value {
@@ -27,28 +27,28 @@ fn version() -> Value {
     })
 }
 
-pub(super) fn answer(shared: &Arc<Shared>, parts: &Parts, body: &Bytes) -> Result<Answer, Refusal> {
-    let found = |value: &Value| Ok(json_answer(StatusCode::OK, value));
+pub(super) fn handle(shared: &Arc<Shared>, parts: &Parts, body: &Bytes) -> Result<ApiResponse, ApiError> {
+    let ok_response = |value: &Value| Ok(json_response(StatusCode::OK, value));
     match parts.uri.path().trim_end_matches('/') {
-        "/version" => return found(&version()),
-        "/api" => return found(&json!({"kind": "APIVersions", "versions": ["v1"]})),
-        "/apis" => return found(&group_list(&shared.store.lock().kinds)),
+        "/version" => return ok_response(&version()),
+        "/api" => return ok_response(&json!({"kind": "APIVersions", "versions": ["v1"]})),
+        "/apis" => return ok_response(&group_list(&shared.store.lock().kinds)),
         // The kubelet's endpoint.
-        "/pods" => return found(&pods(shared)),
+        "/pods" => return ok_response(&pods(shared)),
         path => {
             let api_version = path.trim_start_matches("/apis/").trim_start_matches("/api/");
             if let Some(resources) = resource_list(&shared.store.lock().kinds, api_version) {
-                return found(&resources);
+                return ok_response(&resources);
             }
         }
     }
     let path = Path::new(parts.uri.path(), &shared.store.lock().kinds);
     let path = path
-        .ok_or_else(|| Refusal::new(404, "NotFound", "the server could not find the requested resource"))?;
+        .ok_or_else(|| ApiError::new(404, "NotFound", "the server could not find the requested resource"))?;
     let query = Query::new(&parts.uri, &parts.headers);
     authorize(shared, parts, &path, &query)?;
     match parts.method {
-        Method::GET if path.subresource == "log" => logs::answer(shared, &path, &parts.uri),
+        Method::GET if path.subresource == "log" => logs::handle(shared, &path, &parts.uri),
         Method::GET if !path.name.is_empty() => get(shared, &path),
         Method::GET if query.is_watch => watch(shared, path, query),
         Method::GET => page(shared, &path, &query),
@@ -63,15 +63,15 @@ fn pods(shared: &Shared) -> Value {
 }
 
 /// Authenticates and authorizes a request against the stored roles. Skipped if no tokens are registered.
-fn authorize(shared: &Shared, parts: &Parts, path: &Path, query: &Query) -> Result<(), Refusal> {
+fn authorize(shared: &Shared, parts: &Parts, path: &Path, query: &Query) -> Result<(), ApiError> {
     let tokens = shared.tokens.lock();
     if tokens.is_empty() {
         return Ok(());
     }
-    let given = parts.headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let token = given.and_then(|value| value.strip_prefix("Bearer "));
+    let authorization = parts.headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+    let token = authorization.and_then(|value| value.strip_prefix("Bearer "));
     let account = token.and_then(|token| tokens.get(token));
-    let account = account.ok_or_else(|| Refusal::new(401, "Unauthorized", "Unauthorized"))?;
+    let account = account.ok_or_else(|| ApiError::new(401, "Unauthorized", "Unauthorized"))?;
     let verb = match parts.method {
         Method::GET if !path.name.is_empty() => "get",
         Method::GET if query.is_watch => "watch",
@@ -85,38 +85,43 @@ fn authorize(shared: &Shared, parts: &Parts, path: &Path, query: &Query) -> Resu
         "" => path.kind.resource.clone(),
         subresource => format!("{}/{subresource}", path.kind.resource),
     };
-    let wish =
-        Wish { verb, kind: &path.kind, resource: &resource, namespace: &path.namespace, name: &path.name };
-    if allows(&shared.store.lock(), account, &wish) {
+    let access = AccessRequest {
+        verb,
+        kind: &path.kind,
+        resource: &resource,
+        namespace: &path.namespace,
+        name: &path.name,
+    };
+    if allows(&shared.store.lock(), account, &access) {
         return Ok(());
     }
-    let place = match &*path.namespace {
+    let scope = match &*path.namespace {
         "" => "at the cluster scope".to_owned(),
         namespace => format!("in the namespace \"{namespace}\""),
     };
     let message = format!(
-        "{resource} is forbidden: User \"system:serviceaccount:{}:{}\" cannot {verb} resource \"{resource}\" in API group \"{}\" {place}",
+        "{resource} is forbidden: User \"system:serviceaccount:{}:{}\" cannot {verb} resource \"{resource}\" in API group \"{}\" {scope}",
         account.namespace, account.name, path.kind.group
     );
-    Err(Refusal::new(403, "Forbidden", message))
+    Err(ApiError::new(403, "Forbidden", message))
 }
 
 fn key(path: &Path) -> Key {
     (resource(&path.kind), path.namespace.clone(), path.name.clone())
 }
 
-fn not_found(path: &Path) -> Refusal {
-    Refusal::new(404, "NotFound", format!("{} \"{}\" not found", path.kind.resource, path.name))
+fn not_found(path: &Path) -> ApiError {
+    ApiError::new(404, "NotFound", format!("{} \"{}\" not found", path.kind.resource, path.name))
 }
 
-fn get(shared: &Shared, path: &Path) -> Result<Answer, Refusal> {
+fn get(shared: &Shared, path: &Path) -> Result<ApiResponse, ApiError> {
     let object = shared.store.lock().get(&key(path)).ok_or_else(|| not_found(path))?;
-    Ok(json_answer(StatusCode::OK, &object))
+    Ok(json_response(StatusCode::OK, &object))
 }
 
 /// Returns up to `limit` objects. The `continue` token contains the revision, namespace and name to resume
 /// at.
-fn page(shared: &Shared, path: &Path, query: &Query) -> Result<Answer, Refusal> {
+fn page(shared: &Shared, path: &Path, query: &Query) -> Result<ApiResponse, ApiError> {
     let store = shared.store.lock();
     let resource = resource(&path.kind);
     let (revision, after) = match query.next.splitn(3, '/').collect::<Vec<_>>()[..] {
@@ -127,15 +132,15 @@ fn page(shared: &Shared, path: &Path, query: &Query) -> Result<Answer, Refusal> 
         _ => (store.revision, None),
     };
     if revision < store.compacted {
-        return Err(Refusal::new(410, "Expired", "The provided continue parameter is too old"));
+        return Err(ApiError::new(410, "Expired", "The provided continue parameter is too old"));
     }
     let limit = if query.limit == 0 { usize::MAX } else { query.limit };
     let mut items = Vec::new();
     let mut next = String::new();
     let mut last = None;
     for (key, object) in store.list(&resource, &path.namespace, after.as_ref()) {
-        let is_wanted = fits(object, &query.labels, &query.fields);
-        if !is_wanted.map_err(|message| Refusal::new(400, "BadRequest", message))? {
+        let is_match = matches_selectors(object, &query.labels, &query.fields);
+        if !is_match.map_err(|message| ApiError::new(400, "BadRequest", message))? {
             continue;
         }
         if items.len() == limit {
@@ -148,25 +153,25 @@ fn page(shared: &Shared, path: &Path, query: &Query) -> Result<Answer, Refusal> 
     }
     let metadata = json!({"resourceVersion": revision.to_string(), "continue": next});
     let list = list(&path.kind.kind, &path.kind.api_version(), items, metadata, query.only_metadata);
-    Ok(json_answer(StatusCode::OK, &list))
+    Ok(json_response(StatusCode::OK, &list))
 }
 
-fn watch(shared: &Arc<Shared>, path: Path, query: Query) -> Result<Answer, Refusal> {
+fn watch(shared: &Arc<Shared>, path: Path, query: Query) -> Result<ApiResponse, ApiError> {
     let faults = shared.faults.lock().clone();
     if query.initial_events && !faults.has_watch_list {
         let message = "sendInitialEvents: Forbidden: sendInitialEvents is forbidden for watch unless the WatchList feature gate is enabled";
-        return Err(Refusal::new(422, "Invalid", message));
+        return Err(ApiError::new(422, "Invalid", message));
     }
     let store = shared.store.lock();
-    let asked: Option<u64> = query.resource_version.parse().ok().filter(|version| *version > 0);
-    let revision = asked.unwrap_or(store.revision);
-    if revision < store.compacted && faults.is_gone_a_status {
-        return Err(Refusal::new(410, "Expired", format!("too old resource version: {revision}")));
+    let requested_revision: Option<u64> = query.resource_version.parse().ok().filter(|version| *version > 0);
+    let revision = requested_revision.unwrap_or(store.revision);
+    if revision < store.compacted && faults.expired_as_http_status {
+        return Err(ApiError::new(410, "Expired", format!("too old resource version: {revision}")));
     }
-    fits(&Value::Null, &query.labels, &query.fields)
-        .map_err(|message| Refusal::new(400, "BadRequest", message))?;
+    matches_selectors(&Value::Null, &query.labels, &query.fields)
+        .map_err(|message| ApiError::new(400, "BadRequest", message))?;
     let resource = resource(&path.kind);
-    let lasts = query.timeout_seconds.map_or(USUAL, Duration::from_secs);
+    let duration = query.timeout_seconds.map_or(DEFAULT_WATCH_TIMEOUT, Duration::from_secs);
     let mut watch = Watch {
         shared: shared.clone(),
         kind: path.kind.kind.clone(),
@@ -174,43 +179,44 @@ fn watch(shared: &Arc<Shared>, path: Path, query: Query) -> Result<Answer, Refus
         resource: resource.clone(),
         namespace: path.namespace.clone(),
         revision,
-        ends_at: Instant::now() + lasts,
-        first: Vec::new(),
+        ends_at: Instant::now() + duration,
+        initial_lines: Vec::new(),
         complete_at: None,
         query,
     };
-    if watch.query.initial_events || asked.is_none() {
-        let wanted = store
-            .list(&resource, &path.namespace, None)
-            .filter(|(_, object)| fits(object, &watch.query.labels, &watch.query.fields).unwrap_or(false));
-        watch.first = wanted.flat_map(|(_, object)| watch.event("ADDED", object)).collect();
-        watch.complete_at = watch.query.initial_events.then(|| Instant::now() + faults.completes_after);
+    if watch.query.initial_events || requested_revision.is_none() {
+        let matching = store.list(&resource, &path.namespace, None).filter(|(_, object)| {
+            matches_selectors(object, &watch.query.labels, &watch.query.fields).unwrap_or(false)
+        });
+        watch.initial_lines = matching.flat_map(|(_, object)| watch.event("ADDED", object)).collect();
+        watch.complete_at =
+            watch.query.initial_events.then(|| Instant::now() + faults.initial_events_end_delay);
     } else if let Some(error) = &faults.error_event {
-        watch.first = error_line(error);
+        watch.initial_lines = error_line(error);
     }
-    Ok(watch.answer())
+    Ok(watch.into_response())
 }
 
-fn change(shared: &Shared, method: &Method, path: &Path, body: &Bytes) -> Result<Answer, Refusal> {
+fn change(shared: &Shared, method: &Method, path: &Path, body: &Bytes) -> Result<ApiResponse, ApiError> {
     let mut store = shared.store.lock();
-    let given = || {
+    let parse_body = || {
         let object = serde_json::from_slice::<Value>(body);
-        object.map_err(|error| Refusal::new(400, "BadRequest", error.to_string()))
+        object.map_err(|error| ApiError::new(400, "BadRequest", error.to_string()))
     };
-    let known = store.get(&key(path));
+    let existing = store.get(&key(path));
     let object = match *method {
         Method::DELETE => {
             let last = store.remove(&key(path)).ok_or_else(|| not_found(path))?;
             shared.changed.send_replace(store.revision);
-            return Ok(json_answer(StatusCode::OK, &last));
+            return Ok(json_response(StatusCode::OK, &last));
         }
         Method::PATCH => {
-            let mut object = (*known.ok_or_else(|| not_found(path))?).clone();
-            merge(&mut object, given()?);
+            let mut object = (*existing.ok_or_else(|| not_found(path))?).clone();
+            merge(&mut object, parse_body()?);
             object
         }
-        Method::POST | Method::PUT => given()?,
-        _ => return Err(Refusal::new(405, "MethodNotAllowed", "the server does not allow this method")),
+        Method::POST | Method::PUT => parse_body()?,
+        _ => return Err(ApiError::new(405, "MethodNotAllowed", "the server does not allow this method")),
     };
     let mut object = object;
     object["kind"] = json!(path.kind.kind);
@@ -222,7 +228,7 @@ fn change(shared: &Shared, method: &Method, path: &Path, body: &Bytes) -> Result
     if *method == Method::POST
         && store.get(&(resource(&path.kind), path.namespace.clone(), name.clone())).is_some()
     {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             409,
             "AlreadyExists",
             format!("{} \"{name}\" already exists", path.kind.resource),
@@ -231,7 +237,7 @@ fn change(shared: &Shared, method: &Method, path: &Path, body: &Bytes) -> Result
     let stored = store.put(&path.kind, object);
     shared.changed.send_replace(store.revision);
     let status = if *method == Method::POST { StatusCode::CREATED } else { StatusCode::OK };
-    Ok(json_answer(status, &stored))
+    Ok(json_response(status, &stored))
 }
 
 /// Applies a JSON merge patch (RFC 7386), which is sufficient for the clients in tests.

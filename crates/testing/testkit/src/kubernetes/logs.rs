@@ -11,8 +11,8 @@ use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
 
 use super::Shared;
-use super::answer::{Answer, Refusal};
 use super::request::Path;
+use super::response::{ApiError, ApiResponse};
 
 /// Namespace, pod and container.
 pub(super) type Container = (String, String, String);
@@ -36,7 +36,7 @@ impl Log {
     }
 }
 
-pub(super) fn answer(shared: &Arc<Shared>, path: &Path, uri: &Uri) -> Result<Answer, Refusal> {
+pub(super) fn handle(shared: &Arc<Shared>, path: &Path, uri: &Uri) -> Result<ApiResponse, ApiError> {
     let query: HashMap<String, String> =
         url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).into_owned().collect();
     let parameter = |name: &str| query.get(name).cloned().unwrap_or_default();
@@ -47,12 +47,12 @@ pub(super) fn answer(shared: &Arc<Shared>, path: &Path, uri: &Uri) -> Result<Ans
             "container {:?} in pod {:?} is waiting to start: ContainerCreating",
             container.2, container.1
         );
-        return Err(Refusal::new(400, "BadRequest", message));
+        return Err(ApiError::new(400, "BadRequest", message));
     }
     let follows = parameter("follow") == "true";
     let state = Some((shared.clone(), container, 0));
     let lines = stream::unfold(state, move |state| async move {
-        let (shared, container, mut told) = state?;
+        let (shared, container, mut sent) = state?;
         let mut changed = shared.changed.subscribe();
         loop {
             let mut text = String::new();
@@ -61,16 +61,16 @@ pub(super) fn answer(shared: &Arc<Shared>, path: &Path, uri: &Uri) -> Result<Ans
                 let logs = shared.logs.lock();
                 let log = logs.get(&container)?;
                 has_ended = log.has_ended;
-                for (time, line) in &log.lines[told..] {
+                for (time, line) in &log.lines[sent..] {
                     if since.is_none_or(|since| time.as_second() >= since.as_second()) {
                         text.push_str(&format!("{time} {line}\n"));
                     }
                 }
-                told = log.lines.len();
+                sent = log.lines.len();
             }
-            let is_over = has_ended || !follows;
-            if !text.is_empty() || is_over {
-                let state = (!is_over).then_some((shared, container, told));
+            let is_finished = has_ended || !follows;
+            if !text.is_empty() || is_finished {
+                let state = (!is_finished).then_some((shared, container, sent));
                 return Some((Ok::<_, Infallible>(Frame::data(Bytes::from(text))), state));
             }
             changed.changed().await.ok()?;

@@ -1,12 +1,12 @@
 //! A mock Kubernetes API server with in-memory objects, paginated lists, resumable watches, RBAC and fault
 //! injection. kubectl and the Python client work with it. It also serves a kubelet's `/pods` endpoint.
 
-mod answer;
 mod handler;
 mod kinds;
 mod logs;
 mod rbac;
 mod request;
+mod response;
 mod selector;
 mod store;
 mod synthetic;
@@ -28,9 +28,9 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::net::{TcpListener, TcpStream};
 
-use answer::Answer;
-pub use answer::Refusal;
 use rbac::Account;
+pub use response::ApiError;
+use response::ApiResponse;
 use store::{Store, resource};
 pub use synthetic::synthetic_pod;
 
@@ -38,36 +38,36 @@ pub use synthetic::synthetic_pod;
 #[derive(Clone, Debug)]
 pub struct Faults {
     /// Whether the server is down, which closes both new and open connections.
-    pub is_away: bool,
+    pub is_down: bool,
     /// A path suffix, and the error that matching requests receive.
-    pub refuse: Option<(String, Refusal)>,
+    pub error_for_path: Option<(String, ApiError)>,
     /// The delay before each response.
     pub delay: Duration,
     /// Whether watches can start with the existing objects (`sendInitialEvents`).
     pub has_watch_list: bool,
     /// Whether a watch from a compacted revision fails with an HTTP status instead of an error event.
-    pub is_gone_a_status: bool,
+    pub expired_as_http_status: bool,
     /// The interval between bookmarks on an idle watch.
-    pub bookmark_every: Duration,
+    pub bookmark_interval: Duration,
     /// The delay between a watch's initial events and the bookmark that ends them.
-    pub completes_after: Duration,
+    pub initial_events_end_delay: Duration,
     /// Whether that bookmark marks the end of the initial events or only carries the revision.
-    pub completes: bool,
+    pub marks_initial_events_end: bool,
     /// An error event to send to watches that resume from a revision.
-    pub error_event: Option<Refusal>,
+    pub error_event: Option<ApiError>,
 }
 
 impl Default for Faults {
     fn default() -> Self {
         Self {
-            is_away: false,
-            refuse: None,
+            is_down: false,
+            error_for_path: None,
             delay: Duration::ZERO,
             has_watch_list: true,
-            is_gone_a_status: false,
-            bookmark_every: Duration::from_secs(60),
-            completes_after: Duration::ZERO,
-            completes: true,
+            expired_as_http_status: false,
+            bookmark_interval: Duration::from_secs(60),
+            initial_events_end_delay: Duration::ZERO,
+            marks_initial_events_end: true,
             error_event: None,
         }
     }
@@ -75,7 +75,7 @@ impl Default for Faults {
 
 /// A recorded request.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct RecordedRequest {
     /// Path and query.
     pub uri: String,
     /// The request headers.
@@ -87,10 +87,10 @@ struct Shared {
     /// The current revision, which wakes waiting watches.
     changed: tokio::sync::watch::Sender<u64>,
     /// A counter that is incremented to close all connections.
-    cut: tokio::sync::watch::Sender<u64>,
+    disconnect: tokio::sync::watch::Sender<u64>,
     faults: Mutex<Faults>,
     tokens: Mutex<HashMap<String, Account>>,
-    asked: Mutex<Vec<Asked>>,
+    requests: Mutex<Vec<RecordedRequest>>,
     logs: Mutex<logs::Logs>,
 }
 
@@ -117,16 +117,16 @@ impl ApiServer {
         let shared = Arc::new(Shared {
             store: Mutex::new(Store::new()),
             changed: tokio::sync::watch::Sender::new(0),
-            cut: tokio::sync::watch::Sender::new(0),
+            disconnect: tokio::sync::watch::Sender::new(0),
             faults: Mutex::default(),
             tokens: Mutex::default(),
-            asked: Mutex::default(),
+            requests: Mutex::default(),
             logs: Mutex::default(),
         });
         let server = Self { shared: shared.clone(), address };
         tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                if !shared.faults.lock().is_away {
+                if !shared.faults.lock().is_down {
                     tokio::spawn(serve(shared.clone(), socket));
                 }
             }
@@ -182,16 +182,16 @@ impl ApiServer {
     }
 
     /// Closes all connections.
-    pub fn cut(&self) {
-        self.shared.cut.send_modify(|cuts| *cuts += 1);
+    pub fn disconnect(&self) {
+        self.shared.disconnect.send_modify(|count| *count += 1);
     }
 
     /// Changes the injected faults.
     pub fn faults(&self, change: impl FnOnce(&mut Faults)) {
         let mut faults = self.shared.faults.lock();
         change(&mut faults);
-        if faults.is_away {
-            self.cut();
+        if faults.is_down {
+            self.disconnect();
         }
     }
 
@@ -209,33 +209,33 @@ impl ApiServer {
 
     /// Returns all requests so far.
     #[must_use]
-    pub fn asked(&self) -> Vec<Asked> {
-        self.shared.asked.lock().clone()
+    pub fn requests(&self) -> Vec<RecordedRequest> {
+        self.shared.requests.lock().clone()
     }
 }
 
 async fn serve(shared: Arc<Shared>, socket: TcpStream) {
-    let mut cut = shared.cut.subscribe();
-    cut.mark_unchanged();
+    let mut disconnect = shared.disconnect.subscribe();
+    disconnect.mark_unchanged();
     let service = service_fn(move |request| respond(shared.clone(), request));
     let builder = auto::Builder::new(TokioExecutor::new());
     tokio::select! {
-        _ = cut.changed() => {}
+        _ = disconnect.changed() => {}
         // A client that disconnects is not an error.
         _ = builder.serve_connection(TokioIo::new(socket), service) => {}
     }
 }
 
-async fn respond(shared: Arc<Shared>, request: Request<Incoming>) -> Result<Answer, Infallible> {
+async fn respond(shared: Arc<Shared>, request: Request<Incoming>) -> Result<ApiResponse, Infallible> {
     let (parts, body) = request.into_parts();
-    let asked = Asked { uri: parts.uri.to_string(), headers: parts.headers.clone() };
-    shared.asked.lock().push(asked);
+    let recorded = RecordedRequest { uri: parts.uri.to_string(), headers: parts.headers.clone() };
+    shared.requests.lock().push(recorded);
     let body = body.collect().await.map(http_body_util::Collected::to_bytes).unwrap_or_default();
     let faults = shared.faults.lock().clone();
     tokio::time::sleep(faults.delay).await;
-    let refused = faults.refuse.filter(|(path, _)| parts.uri.path().ends_with(path.as_str()));
-    if let Some((_, refusal)) = refused {
-        return Ok(refusal.into());
+    let injected = faults.error_for_path.filter(|(path, _)| parts.uri.path().ends_with(path.as_str()));
+    if let Some((_, error)) = injected {
+        return Ok(error.into());
     }
-    Ok(handler::answer(&shared, &parts, &body).unwrap_or_else(Into::into))
+    Ok(handler::handle(&shared, &parts, &body).unwrap_or_else(Into::into))
 }

@@ -13,7 +13,7 @@ pub(super) struct Account {
 }
 
 /// The attributes of a request that are authorized.
-pub(super) struct Wish<'a> {
+pub(super) struct AccessRequest<'a> {
     pub verb: &'a str,
     pub kind: &'a Kind,
     /// With the subresource, if there is one: `pods/log`.
@@ -25,52 +25,52 @@ pub(super) struct Wish<'a> {
 
 const GROUP: &str = "rbac.authorization.k8s.io";
 
-pub(super) fn allows(store: &Store, account: &Account, wish: &Wish<'_>) -> bool {
+pub(super) fn allows(store: &Store, account: &Account, request: &AccessRequest<'_>) -> bool {
     let cluster = bindings(store, "clusterrolebindings", "", account);
-    if cluster.iter().any(|binding| role_allows(store, binding, "", wish)) {
+    if cluster.iter().any(|binding| role_allows(store, binding, "", request)) {
         return true;
     }
-    !wish.namespace.is_empty()
-        && bindings(store, "rolebindings", wish.namespace, account)
+    !request.namespace.is_empty()
+        && bindings(store, "rolebindings", request.namespace, account)
             .iter()
-            .any(|binding| role_allows(store, binding, wish.namespace, wish))
+            .any(|binding| role_allows(store, binding, request.namespace, request))
 }
 
 /// The bindings that name the account.
 fn bindings(store: &Store, resource: &str, namespace: &str, account: &Account) -> Vec<Value> {
     let names = |binding: &Value| {
         let subjects = binding["subjects"].as_array().map_or(&[][..], Vec::as_slice);
-        let is_it = |subject: &Value| {
-            let home = subject["namespace"].as_str().unwrap_or(namespace);
+        let is_match = |subject: &Value| {
+            let object_namespace = subject["namespace"].as_str().unwrap_or(namespace);
             subject["kind"] == "ServiceAccount"
                 && subject["name"] == *account.name
-                && home == account.namespace
+                && object_namespace == account.namespace
         };
-        subjects.iter().any(is_it)
+        subjects.iter().any(is_match)
     };
     let resource = format!("{GROUP}/{resource}");
     let found = store.list(&resource, namespace, None).map(|(_, binding)| (**binding).clone());
     found.filter(names).collect()
 }
 
-fn role_allows(store: &Store, binding: &Value, namespace: &str, wish: &Wish<'_>) -> bool {
-    let (resource, home) =
+fn role_allows(store: &Store, binding: &Value, namespace: &str, request: &AccessRequest<'_>) -> bool {
+    let (resource, object_namespace) =
         if binding["roleRef"]["kind"] == "Role" { ("roles", namespace) } else { ("clusterroles", "") };
     let name = binding["roleRef"]["name"].as_str().unwrap_or_default();
-    let role = store.get(&(format!("{GROUP}/{resource}"), home.to_owned(), name.to_owned()));
+    let role = store.get(&(format!("{GROUP}/{resource}"), object_namespace.to_owned(), name.to_owned()));
     let rules = role.and_then(|role| role["rules"].as_array().cloned()).unwrap_or_default();
-    rules.iter().any(|rule| rule_allows(rule, wish))
+    rules.iter().any(|rule| rule_allows(rule, request))
 }
 
-fn rule_allows(rule: &Value, wish: &Wish<'_>) -> bool {
-    let has = |field: &str, wanted: &str| {
+fn rule_allows(rule: &Value, request: &AccessRequest<'_>) -> bool {
+    let has = |field: &str, expected: &str| {
         let list = rule[field].as_array().map_or(&[][..], Vec::as_slice);
-        list.iter().any(|one| one == "*" || one == wanted)
+        list.iter().any(|one| one == "*" || one == expected)
     };
-    let names_fit =
-        rule["resourceNames"].as_array().is_none_or(|names| names.iter().any(|name| name == wish.name));
-    has("apiGroups", &wish.kind.group)
-        && has("resources", wish.resource)
-        && has("verbs", wish.verb)
-        && names_fit
+    let name_matches =
+        rule["resourceNames"].as_array().is_none_or(|names| names.iter().any(|name| name == request.name));
+    has("apiGroups", &request.kind.group)
+        && has("resources", request.resource)
+        && has("verbs", request.verb)
+        && name_matches
 }

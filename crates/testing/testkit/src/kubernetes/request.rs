@@ -43,7 +43,7 @@ impl Query {
     }
 
     /// Whether `lines` contains an error event, which ends the watch.
-    pub fn is_over(&self, lines: &[u8]) -> bool {
+    pub fn contains_error_event(&self, lines: &[u8]) -> bool {
         lines.windows(14).any(|text| text == b"\"type\":\"ERROR\"")
     }
 }
@@ -73,14 +73,14 @@ impl Path {
             rest => ("", rest),
         };
         let (resource, rest) = rest.split_first()?;
-        let is_it =
+        let is_match =
             |kind: &&Kind| kind.group == group && kind.version == version && kind.resource == **resource;
-        let at = |index: usize| rest.get(index).copied().unwrap_or_default().to_owned();
+        let segment = |index: usize| rest.get(index).copied().unwrap_or_default().to_owned();
         Some(Self {
-            kind: kinds.iter().find(is_it)?.clone(),
+            kind: kinds.iter().find(is_match)?.clone(),
             namespace: namespace.to_owned(),
-            name: at(0),
-            subresource: at(1),
+            name: segment(0),
+            subresource: segment(1),
         })
     }
 }

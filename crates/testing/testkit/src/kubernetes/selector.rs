@@ -4,14 +4,14 @@ use serde_json::Value;
 
 /// Whether an object matches `labelSelector` and `fieldSelector`. An invalid selector yields the API server's
 /// error message.
-pub(super) fn fits(object: &Value, labels: &str, fields: &str) -> Result<bool, String> {
+pub(super) fn matches_selectors(object: &Value, labels: &str, fields: &str) -> Result<bool, String> {
     for requirement in split(labels) {
-        if !fits_label(&object["metadata"]["labels"], requirement)? {
+        if !matches_label(&object["metadata"]["labels"], requirement)? {
             return Ok(false);
         }
     }
     for requirement in split(fields) {
-        let (path, value, wanted) = match requirement.split_once("!=") {
+        let (path, value, expected) = match requirement.split_once("!=") {
             Some((path, value)) => (path, value, false),
             None => {
                 let (path, value) = requirement
@@ -21,7 +21,7 @@ pub(super) fn fits(object: &Value, labels: &str, fields: &str) -> Result<bool, S
             }
         };
         let found = path.trim().split('.').fold(object, |value, key| &value[key]);
-        if (found.as_str().unwrap_or_default() == value.trim()) != wanted {
+        if (found.as_str().unwrap_or_default() == value.trim()) != expected {
             return Ok(false);
         }
     }
@@ -42,13 +42,13 @@ fn split(selector: &str) -> impl Iterator<Item = &str> {
     parts.map(str::trim).filter(|part| !part.is_empty())
 }
 
-fn fits_label(labels: &Value, requirement: &str) -> Result<bool, String> {
+fn matches_label(labels: &Value, requirement: &str) -> Result<bool, String> {
     let value = |key: &str| labels[key.trim()].as_str();
-    if let Some((key, wanted)) = requirement.split_once("!=") {
-        return Ok(value(key) != Some(wanted.trim()));
+    if let Some((key, expected)) = requirement.split_once("!=") {
+        return Ok(value(key) != Some(expected.trim()));
     }
-    if let Some((key, wanted)) = requirement.split_once('=') {
-        return Ok(value(key) == Some(wanted.trim_start_matches('=').trim()));
+    if let Some((key, expected)) = requirement.split_once('=') {
+        return Ok(value(key) == Some(expected.trim_start_matches('=').trim()));
     }
     let Some((left, list)) = requirement.split_once('(') else {
         return Ok(match requirement.strip_prefix('!') {
@@ -57,7 +57,7 @@ fn fits_label(labels: &Value, requirement: &str) -> Result<bool, String> {
         });
     };
     let found = |key: &str| {
-        value(key).is_some_and(|value| list.trim_end_matches(')').split(',').any(|one| one.trim() == value))
+        value(key).is_some_and(|value| list.trim_end_matches(')').split(',').any(|item| item.trim() == value))
     };
     match left.trim().rsplit_once(char::is_whitespace) {
         Some((key, "in")) => Ok(found(key)),

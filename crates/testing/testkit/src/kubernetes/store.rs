@@ -55,7 +55,7 @@ impl Store {
         self.objects
             .range(start..)
             .skip_while(move |(key, _)| Some(*key) == after)
-            .take_while(move |((of, ..), _)| of == resource)
+            .take_while(move |((key_resource, ..), _)| key_resource == resource)
             .filter(move |((_, in_namespace, _), _)| namespace.is_empty() || in_namespace == namespace)
     }
 
@@ -65,18 +65,19 @@ impl Store {
         let key = (resource(kind), text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"]));
         let before = self.objects.get(&key).cloned();
         self.revision += 1;
-        let kept = |name: &str, new: Value| match &before {
+        let existing_or = |name: &str, new: Value| match &before {
             Some(before) => before["metadata"][name].clone(),
             None => new,
         };
-        let given = &object["metadata"]["uid"];
-        let uid = if given.is_string() {
-            given.clone()
+        let provided = &object["metadata"]["uid"];
+        let uid = if provided.is_string() {
+            provided.clone()
         } else {
-            kept("uid", format!("{:08x}-0000-4000-8000-000000000000", self.revision).into())
+            existing_or("uid", format!("{:08x}-0000-4000-8000-000000000000", self.revision).into())
         };
         object["metadata"]["uid"] = uid;
-        object["metadata"]["creationTimestamp"] = kept("creationTimestamp", "2026-01-01T00:00:00Z".into());
+        object["metadata"]["creationTimestamp"] =
+            existing_or("creationTimestamp", "2026-01-01T00:00:00Z".into());
         object["metadata"]["resourceVersion"] = json!(self.revision.to_string());
         if kind.kind == "CustomResourceDefinition" {
             self.kinds.extend(Kind::defined_by(&object));

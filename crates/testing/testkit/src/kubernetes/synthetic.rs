@@ -15,7 +15,8 @@ pub fn synthetic_pod(number: usize, generation: usize) -> Value {
     let container = |name: &str, ports: &[(&str, u16)]| {
         let ports =
             ports.iter().map(|(name, port)| json!({"name": name, "containerPort": port, "protocol": "TCP"}));
-        let env = (0..12).map(|at| json!({"name": format!("SETTING_{at}"), "value": "some value or other"}));
+        let env =
+            (0..12).map(|index| json!({"name": format!("SETTING_{index}"), "value": "some value or other"}));
         json!({
             "name": name,
             "image": format!("registry.example/team/{name}:1.{template}.0"),
@@ -38,7 +39,7 @@ pub fn synthetic_pod(number: usize, generation: usize) -> Value {
     });
     let statuses: Vec<Value> = statuses.collect();
     let fields: Value =
-        (0..60).map(|at| (format!("f:setting-{at}"), json!({"f:value": {}, ".": {}}))).collect();
+        (0..60).map(|index| (format!("f:setting-{index}"), json!({"f:value": {}, ".": {}}))).collect();
     json!({
         "apiVersion": "v1",
         "kind": "Pod",

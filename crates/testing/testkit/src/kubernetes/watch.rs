@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use super::Shared;
-use super::answer::{Answer, Refusal, partial};
 use super::request::Query;
-use super::selector::fits;
+use super::response::{ApiError, ApiResponse, partial};
+use super::selector::matches_selectors;
 use super::store::Change;
 
 /// The filter and progress of a watch.
@@ -30,31 +30,31 @@ pub(super) struct Watch {
     pub revision: u64,
     pub ends_at: Instant,
     /// The data to send before any change.
-    pub first: Vec<u8>,
+    pub initial_lines: Vec<u8>,
     /// When to send the bookmark that ends the initial events, if it is still pending.
     pub complete_at: Option<Instant>,
 }
 
 impl Watch {
-    pub fn answer(self) -> Answer {
+    pub fn into_response(self) -> ApiResponse {
         let lines = stream::unfold(Some(self), |watch| async {
             let mut watch = watch?;
             let lines = watch.next().await?;
-            let is_over = watch.query.is_over(&lines);
-            Some((Ok::<_, Infallible>(Frame::data(Bytes::from(lines))), (!is_over).then_some(watch)))
+            let is_finished = watch.query.contains_error_event(&lines);
+            Some((Ok::<_, Infallible>(Frame::data(Bytes::from(lines))), (!is_finished).then_some(watch)))
         });
-        let answer = Response::builder().header(header::CONTENT_TYPE, "application/json");
-        answer.body(StreamBody::new(lines).boxed_unsync()).unwrap()
+        let builder = Response::builder().header(header::CONTENT_TYPE, "application/json");
+        builder.body(StreamBody::new(lines).boxed_unsync()).unwrap()
     }
 
     /// The next lines; `None` when the watch ends.
     async fn next(&mut self) -> Option<Vec<u8>> {
-        if !self.first.is_empty() {
-            return Some(std::mem::take(&mut self.first));
+        if !self.initial_lines.is_empty() {
+            return Some(std::mem::take(&mut self.initial_lines));
         }
         let mut changed = self.shared.changed.subscribe();
         loop {
-            let bookmarks = self.shared.faults.lock().bookmark_every;
+            let bookmarks = self.shared.faults.lock().bookmark_interval;
             let lines = self.lines();
             if !lines.is_empty() {
                 return Some(lines);
@@ -63,7 +63,7 @@ impl Watch {
             tokio::select! {
                 () = sleep_until(complete_at), if self.complete_at.is_some() => {
                     self.complete_at = None;
-                    let completes = self.shared.faults.lock().completes;
+                    let completes = self.shared.faults.lock().marks_initial_events_end;
                     return Some(self.bookmark(completes));
                 }
                 () = sleep_until(self.ends_at) => return None,
@@ -76,12 +76,12 @@ impl Watch {
     fn lines(&mut self) -> Vec<u8> {
         let store = self.shared.store.lock();
         let Some(changes) = store.since(self.revision) else {
-            let gone = Refusal::new(410, "Expired", format!("too old resource version: {}", self.revision));
+            let gone = ApiError::new(410, "Expired", format!("too old resource version: {}", self.revision));
             return error_line(&gone);
         };
-        let told: Vec<u8> = changes.flat_map(|change| self.line_of(change)).flatten().collect();
+        let events: Vec<u8> = changes.flat_map(|change| self.line_of(change)).flatten().collect();
         self.revision = store.revision;
-        told
+        events
     }
 
     /// Converts a change to an event for this watch. An object that no longer matches is reported as deleted.
@@ -89,13 +89,15 @@ impl Watch {
         if change.resource != self.resource {
             return None;
         }
-        let fitting = |object: &Option<Arc<Value>>| {
+        let matching = |object: &Option<Arc<Value>>| {
             let object = object.clone()?;
-            let is_here = self.namespace.is_empty() || object["metadata"]["namespace"] == *self.namespace;
-            (is_here && fits(&object, &self.query.labels, &self.query.fields).unwrap_or(false))
-                .then_some(object)
+            let is_in_namespace =
+                self.namespace.is_empty() || object["metadata"]["namespace"] == *self.namespace;
+            (is_in_namespace
+                && matches_selectors(&object, &self.query.labels, &self.query.fields).unwrap_or(false))
+            .then_some(object)
         };
-        match (fitting(&change.before), fitting(&change.after)) {
+        match (matching(&change.before), matching(&change.after)) {
             (None, None) => None,
             (None, Some(after)) => Some(self.event("ADDED", &after)),
             (Some(_), Some(after)) => Some(self.event("MODIFIED", &after)),
@@ -121,8 +123,8 @@ impl Watch {
 }
 
 /// The event that ends a watch.
-pub(super) fn error_line(refusal: &Refusal) -> Vec<u8> {
-    line("ERROR", &refusal.status())
+pub(super) fn error_line(error: &ApiError) -> Vec<u8> {
+    line("ERROR", &error.status())
 }
 
 fn line(event: &str, object: &Value) -> Vec<u8> {
@@ -132,4 +134,4 @@ fn line(event: &str, object: &Value) -> Vec<u8> {
 }
 
 /// The duration of a watch that specifies no timeout.
-pub(super) const USUAL: Duration = Duration::from_secs(1800);
+pub(super) const DEFAULT_WATCH_TIMEOUT: Duration = Duration::from_secs(1800);

@@ -7,11 +7,11 @@ use super::messages::{Histogram as Histogram2, Sample as Sample2, Symbols, TimeS
 use super::*;
 
 fn rejected(body: &[u8], version: Version) -> String {
-    intake().take(body, Packing::Snappy, version, NOW, &mut Refusals::default()).unwrap_err().0
+    new_decoder().decode(body, Compression::Snappy, version, NOW, &mut Rejections::default()).unwrap_err().0
 }
 
-fn plain(request: &[u8], version: Version) -> Result<Taken, Rejected> {
-    intake().take_plain(request, version, NOW, &mut Refusals::default())
+fn decode_plain(request: &[u8], version: Version) -> Result<DecodedRequest, InvalidRequest> {
+    new_decoder().decode_uncompressed(request, version, NOW, &mut Rejections::default())
 }
 
 #[test]
@@ -33,27 +33,36 @@ fn oversized_snappy_block_is_rejected_by_declared_size() {
 fn snappy_bomb_buffer_is_not_retained() {
     let bomb = snap::raw::Encoder::new().compress_vec(&vec![0; MAX_REQUEST]).unwrap();
     assert!(bomb.len() < MAX_REQUEST / 16);
-    let intake = intake();
-    assert!(intake.take(&bomb, Packing::Snappy, Version::V1, NOW, &mut Refusals::default()).is_err());
+    let decoder = new_decoder();
     assert!(
-        intake.idle.lock().iter().all(|memory| memory.unpacked.capacity() <= MAX_KEPT_BYTES),
+        decoder.decode(&bomb, Compression::Snappy, Version::V1, NOW, &mut Rejections::default()).is_err()
+    );
+    assert!(
+        decoder.idle.lock().iter().all(|memory| memory.decompressed.capacity() <= MAX_RETAINED_BYTES),
         "the oversized buffer is freed"
     );
 }
 
 #[test]
 fn zstd_output_is_bounded() {
-    let mut refusals = Refusals::default();
+    let mut rejections = Rejections::default();
     let bomb = zstd::bulk::compress(&vec![0; MAX_REQUEST + 1], 1).unwrap();
     assert!(bomb.len() < 10_000);
-    let error = intake().take(&bomb, Packing::Zstd, Version::V1, NOW, &mut refusals).unwrap_err().0;
+    let error =
+        new_decoder().decode(&bomb, Compression::Zstd, Version::V1, NOW, &mut rejections).unwrap_err().0;
     assert!(error.contains("exceeds the 33554432 bytes limit"), "{error}");
     let whole =
         zstd::bulk::compress(&request(vec![series(&[("__name__", "m")], &[(1.0, NOW)])]).encode_to_vec(), 1)
             .unwrap();
-    assert_eq!(intake().take(&whole, Packing::Zstd, Version::V1, NOW, &mut refusals).unwrap().samples, 1);
+    assert_eq!(
+        new_decoder().decode(&whole, Compression::Zstd, Version::V1, NOW, &mut rejections).unwrap().samples,
+        1
+    );
     for broken in [&whole[..whole.len() - 1], b"garbage", &[]] {
-        assert!(intake().take(broken, Packing::Zstd, Version::V1, NOW, &mut refusals).is_err(), "{broken:?}");
+        assert!(
+            new_decoder().decode(broken, Compression::Zstd, Version::V1, NOW, &mut rejections).is_err(),
+            "{broken:?}"
+        );
     }
 }
 
@@ -80,8 +89,10 @@ fn message(tag: u8, content: Vec<u8>) -> Vec<u8> {
 fn sample_count_is_bounded() {
     let name = TimeSeries { labels: vec![label("__name__", "m")], ..TimeSeries::default() }.encode_to_vec();
     let samples = |count| message(0x0a, [name.clone(), repeated(0x12, &[], count)].concat());
-    assert_eq!(plain(&samples(10_000), Version::V1).unwrap().samples, 10_000);
-    assert!(plain(&samples(parsed::MAX_ROWS + 1), Version::V1).unwrap_err().0.contains("1048576 samples"));
+    assert_eq!(decode_plain(&samples(10_000), Version::V1).unwrap().samples, 10_000);
+    assert!(
+        decode_plain(&samples(parsed::MAX_ROWS + 1), Version::V1).unwrap_err().0.contains("1048576 samples")
+    );
 }
 
 #[test]
@@ -90,58 +101,67 @@ fn total_label_count_is_bounded() {
     let labels: Vec<(&str, &str)> =
         names.iter().map(|name| (name.as_str(), "v")).chain([("__name__", "m")]).collect();
     let wide = |samples: usize| request(vec![series(&labels, &vec![(1.0, NOW); samples])]);
-    assert_eq!(take(&wide(2), Version::V1).0.unwrap().samples, 2);
-    let error = take(&wide(512), Version::V1).0.map(|taken| taken.samples).unwrap_err().0;
+    assert_eq!(decode(&wide(2), Version::V1).0.unwrap().samples, 2);
+    let error = decode(&wide(512), Version::V1).0.map(|decoded| decoded.samples).unwrap_err().0;
     assert!(error.contains("8388608 labels"), "{error}");
 }
 
 #[test]
 fn series_with_many_samples_reuses_chunks() {
-    let intake = intake();
+    let decoder = new_decoder();
     let long = series(&[("__name__", "m")], &vec![(1.0, NOW); 50_000]);
-    assert_eq!(take_by(&intake, &request(vec![long]), Version::V1).0.unwrap().samples, 50_000);
-    assert!(intake.stats().known > 40_000);
+    assert_eq!(decode_with(&decoder, &request(vec![long]), Version::V1).0.unwrap().samples, 50_000);
+    assert!(decoder.stats().cached > 40_000);
 }
 
 #[test]
 fn unnamed_series_is_decoded_only_once() {
     // Reading it once for each chunk would take minutes.
     let one = message(0x0a, repeated(0x12, &[], 1 << 20));
-    let mut refusals = Refusals::default();
-    assert!(intake().take_plain(&one, Version::V1, NOW, &mut refusals).unwrap().batches.is_empty());
-    assert_eq!(refusals.invalid_samples, 1 << 20);
+    let mut rejections = Rejections::default();
+    assert!(
+        new_decoder()
+            .decode_uncompressed(&one, Version::V1, NOW, &mut rejections)
+            .unwrap()
+            .batches
+            .is_empty()
+    );
+    assert_eq!(rejections.invalid_samples, 1 << 20);
 }
 
 #[test]
 fn histograms_and_exemplars_are_bounded_in_memory() {
     let histograms = message(0x0a, repeated(0x22, &[], 600_000));
-    assert!(plain(&histograms, Version::V1).unwrap_err().0.contains("64 MiB"));
+    assert!(decode_plain(&histograms, Version::V1).unwrap_err().0.contains("64 MiB"));
     let exemplars = message(0x0a, repeated(0x1a, &[], 2 << 20));
-    assert!(plain(&exemplars, Version::V1).unwrap_err().0.contains("64 MiB"));
+    assert!(decode_plain(&exemplars, Version::V1).unwrap_err().0.contains("64 MiB"));
     let deltas = message(0x0a, message(0x22, message(0x62, vec![0; 9 << 20])));
-    assert!(plain(&deltas, Version::V1).unwrap_err().0.contains("64 MiB"));
+    assert!(decode_plain(&deltas, Version::V1).unwrap_err().0.contains("64 MiB"));
 }
 
 #[test]
 fn symbols_and_empty_series_are_bounded() {
     assert!(
-        plain(&repeated(0x22, &[], (1 << 20) + 1), Version::V2).unwrap_err().0.contains("1048576 symbols")
+        decode_plain(&repeated(0x22, &[], (1 << 20) + 1), Version::V2)
+            .unwrap_err()
+            .0
+            .contains("1048576 symbols")
     );
     let empty = repeated(0x2a, &[], 1 << 20);
-    let mut refusals = Refusals::default();
-    intake().take_plain(&empty, Version::V2, NOW, &mut refusals).unwrap();
-    assert_eq!(refusals.count, 1 << 20);
-    assert!(refusals.text().len() < 4096);
+    let mut rejections = Rejections::default();
+    new_decoder().decode_uncompressed(&empty, Version::V2, NOW, &mut rejections).unwrap();
+    assert_eq!(rejections.count, 1 << 20);
+    assert!(rejections.text().len() < 4096);
 }
 
 #[test]
 fn series_with_too_many_labels_is_rejected() {
     let labels = repeated(0x0a, &[], 1 << 18);
     let one = message(0x0a, [labels, vec![0x12, 0]].concat());
-    let mut refusals = Refusals::default();
-    let taken = intake().take_plain(&one, Version::V1, NOW, &mut refusals).unwrap();
-    assert!(taken.batches.is_empty());
-    assert!(refusals.text().contains("more than 32767 labels"), "{}", refusals.text());
+    let mut rejections = Rejections::default();
+    let decoded = new_decoder().decode_uncompressed(&one, Version::V1, NOW, &mut rejections).unwrap();
+    assert!(decoded.batches.is_empty());
+    assert!(rejections.text().contains("more than 32767 labels"), "{}", rejections.text());
 }
 
 #[test]
@@ -153,7 +173,7 @@ fn truncated_request_fails_unless_at_series_boundary() {
     let bytes = request(vec![with_all.clone(), with_all]).encode_to_vec();
     let half = bytes.len() / 2;
     for end in 0..bytes.len() {
-        assert_eq!(plain(&bytes[..end], Version::V1).is_ok(), end == 0 || end == half, "cut at {end}");
+        assert_eq!(decode_plain(&bytes[..end], Version::V1).is_ok(), end == 0 || end == half, "cut at {end}");
     }
 }
 
@@ -161,17 +181,17 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), second in any::<bool>()) {
-        let version = if second { Version::V2 } else { Version::V1 };
-        let _ = plain(&bytes, version);
-        for packing in [Packing::Snappy, Packing::Zstd] {
-            let _ = intake().take(&bytes, packing, version, NOW, &mut Refusals::default());
+    fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), is_v2 in any::<bool>()) {
+        let version = if is_v2 { Version::V2 } else { Version::V1 };
+        let _ = decode_plain(&bytes, version);
+        for compression in [Compression::Snappy, Compression::Zstd] {
+            let _ = new_decoder().decode(&bytes, compression, version, NOW, &mut Rejections::default());
         }
     }
 
     #[test]
-    fn corrupted_requests_do_not_panic(at in any::<prop::sample::Index>(), to in any::<u8>(), second in any::<bool>()) {
-        let mut bytes = if second {
+    fn corrupted_requests_do_not_panic(index in any::<prop::sample::Index>(), to in any::<u8>(), is_v2 in any::<bool>()) {
+        let mut bytes = if is_v2 {
             let mut symbols = Symbols::default();
             let sample = Sample2 { value: 1.0, timestamp: NOW, start_timestamp: 5 };
             let native = Histogram2 { positive_deltas: vec![1, 2], ..Histogram2::default() };
@@ -180,10 +200,10 @@ proptest! {
         } else {
             request(vec![series(&[("__name__", "m"), ("instance", "i")], &[(1.0, NOW), (2.0, NOW)])]).encode_to_vec()
         };
-        let at = at.index(bytes.len());
-        bytes[at] = to;
-        if let Ok(taken) = plain(&bytes, if second { Version::V2 } else { Version::V1 }) {
-            for batch in taken.batches {
+        let index = index.index(bytes.len());
+        bytes[index] = to;
+        if let Ok(decoded) = decode_plain(&bytes, if is_v2 { Version::V2 } else { Version::V1 }) {
+            for batch in decoded.batches {
                 prop_assert_eq!(batch.layout.len(), batch.len());
             }
         }
@@ -196,15 +216,15 @@ proptest! {
             series(&[("__name__", &name), ("instance", &instance)], &[(*value, NOW + time)])
         });
         let message = request(all.collect());
-        let intake = intake();
-        let expected = sorted_lines(&take_by(&intake, &message, Version::V1).0.unwrap().batches);
+        let decoder = new_decoder();
+        let expected = sorted_lines(&decode_with(&decoder, &message, Version::V1).0.unwrap().batches);
         let mut written: Vec<String> = message.timeseries.iter().map(|series| {
             format!("{{__name__={:?}, instance={:?}}} {} {}", series.labels[0].value, series.labels[1].value, series.samples[0].value, series.samples[0].timestamp - NOW)
         }).collect();
         written.sort();
         prop_assert_eq!(&expected, &written);
         for _ in 0..2 {
-            prop_assert_eq!(&sorted_lines(&take_by(&intake, &message, Version::V1).0.unwrap().batches), &written, "cached chunks give the same result");
+            prop_assert_eq!(&sorted_lines(&decode_with(&decoder, &message, Version::V1).0.unwrap().batches), &written, "cached chunks give the same result");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Decoder tests, with requests built from generated or hand-written message types.
 
 mod bounds;
-mod known;
+mod cache;
 mod messages;
 mod v1;
 mod v2;
@@ -14,26 +14,26 @@ use super::*;
 
 const NOW: i64 = 1_763_637_480_000;
 
-fn packed(message: &impl Message) -> Vec<u8> {
+fn compress(message: &impl Message) -> Vec<u8> {
     snap::raw::Encoder::new().compress_vec(&message.encode_to_vec()).unwrap()
 }
 
-fn intake() -> RequestDecoder {
+fn new_decoder() -> RequestDecoder {
     RequestDecoder::new(Options::default())
 }
 
-fn take(message: &impl Message, version: Version) -> (Result<Taken, Rejected>, Refusals) {
-    take_by(&intake(), message, version)
+fn decode(message: &impl Message, version: Version) -> (Result<DecodedRequest, InvalidRequest>, Rejections) {
+    decode_with(&new_decoder(), message, version)
 }
 
-fn take_by(
-    intake: &RequestDecoder,
+fn decode_with(
+    decoder: &RequestDecoder,
     message: &impl Message,
     version: Version,
-) -> (Result<Taken, Rejected>, Refusals) {
-    let mut refusals = Refusals::default();
-    let taken = intake.take(&packed(message), Packing::Snappy, version, NOW, &mut refusals);
-    (taken, refusals)
+) -> (Result<DecodedRequest, InvalidRequest>, Rejections) {
+    let mut rejections = Rejections::default();
+    let decoded = decoder.decode(&compress(message), Compression::Snappy, version, NOW, &mut rejections);
+    (decoded, rejections)
 }
 
 fn label(name: &str, value: &str) -> Label {
@@ -55,13 +55,13 @@ fn request(timeseries: Vec<TimeSeries>) -> WriteRequest {
 
 /// Formats all samples as `labels value time`, in batch order.
 fn lines(batches: &[Batch]) -> Vec<String> {
-    let of = |batch: &Batch| {
+    let batch_lines = |batch: &Batch| {
         let line = |(series, timestamp, value): (model::SeriesRef<'_>, i64, f64)| {
             format!("{} {value} {}", series.to_labels(), timestamp - NOW)
         };
         batch.iter().map(line).collect::<Vec<_>>()
     };
-    batches.iter().flat_map(of).collect()
+    batches.iter().flat_map(batch_lines).collect()
 }
 
 fn sorted_lines(batches: &[Batch]) -> Vec<String> {

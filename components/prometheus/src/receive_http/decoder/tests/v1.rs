@@ -6,35 +6,35 @@ use proto::prometheus::{BucketSpan, Exemplar, Histogram, MetricMetadata, histogr
 
 use super::*;
 
-fn taken(timeseries: Vec<TimeSeries>) -> Taken {
-    let (taken, refusals) = take(&request(timeseries), Version::V1);
-    assert_eq!(refusals.count, 0, "{}", refusals.text());
-    taken.unwrap()
+fn decoded(timeseries: Vec<TimeSeries>) -> DecodedRequest {
+    let (decoded, rejections) = decode(&request(timeseries), Version::V1);
+    assert_eq!(rejections.count, 0, "{}", rejections.text());
+    decoded.unwrap()
 }
 
 #[test]
 fn samples_get_sorted_labels_and_keep_timestamps() {
-    let taken = taken(vec![
+    let decoded = decoded(vec![
         series(&[("job", "j"), ("__name__", "up"), ("empty", "")], &[(1.0, NOW)]),
         series(&[("__name__", "x"), ("job", "j")], &[(-0.5, NOW - 7), (f64::INFINITY, NOW)]),
     ]);
     assert_eq!(
-        sorted_lines(&taken.batches),
+        sorted_lines(&decoded.batches),
         [
             "{__name__=\"up\", job=\"j\"} 1 0",
             "{__name__=\"x\", job=\"j\"} -0.5 -7",
             "{__name__=\"x\", job=\"j\"} inf 0"
         ]
     );
-    assert_eq!((taken.samples, taken.histograms, taken.exemplars), (3, 0, 0));
+    assert_eq!((decoded.samples, decoded.histograms, decoded.exemplars), (3, 0, 0));
 }
 
 #[test]
 fn one_target_yields_one_batch_with_one_timestamp() {
     let target = |name: &str| series(&[("__name__", name), ("instance", "i"), ("job", "j")], &[(1.0, NOW)]);
-    let taken = taken(vec![target("a"), target("b"), target("c")]);
-    assert_eq!(taken.batches.len(), 1);
-    assert_eq!((taken.batches[0].timestamp, &taken.batches[0].timestamps), (NOW, &None));
+    let decoded = decoded(vec![target("a"), target("b"), target("c")]);
+    assert_eq!(decoded.batches.len(), 1);
+    assert_eq!((decoded.batches[0].timestamp, &decoded.batches[0].timestamps), (NOW, &None));
 }
 
 #[test]
@@ -44,24 +44,25 @@ fn series_keeps_source_and_sample_order() {
     };
     let names: Vec<String> = (0..200).map(|n| format!("i{n}")).collect();
     let rounds = (0..3).flat_map(|round| names.iter().map(move |name| one(name, f64::from(round))));
-    let taken = taken(rounds.collect());
-    assert!(taken.batches.len() > 10, "targets are spread over the sources");
+    let decoded = decoded(rounds.collect());
+    assert!(decoded.batches.len() > 10, "targets are spread over the sources");
     for name in &names {
-        let holds = |batch: &&Batch| batch.layout.iter().any(|series| series.get("instance") == Some(name));
-        let [batch] = taken.batches.iter().filter(holds).collect::<Vec<_>>()[..] else {
+        let contains =
+            |batch: &&Batch| batch.layout.iter().any(|series| series.get("instance") == Some(name));
+        let [batch] = decoded.batches.iter().filter(contains).collect::<Vec<_>>()[..] else {
             panic!("{name} is in several batches")
         };
-        let of_series =
+        let values =
             batch.iter().filter(|(series, ..)| series.get("instance") == Some(name)).map(|(.., value)| value);
-        assert_eq!(of_series.collect::<Vec<_>>(), [0.0, 1.0, 2.0]);
+        assert_eq!(values.collect::<Vec<_>>(), [0.0, 1.0, 2.0]);
     }
 }
 
 #[test]
 fn nan_bit_patterns_are_preserved() {
     let other = f64::from_bits(0x7ff8_0000_0000_0001);
-    let taken = taken(vec![series(&[("__name__", "m")], &[(STALE_NAN, NOW), (other, NOW + 1)])]);
-    let bits: Vec<u64> = taken.batches[0].values.iter().map(|value| value.to_bits()).collect();
+    let decoded = decoded(vec![series(&[("__name__", "m")], &[(STALE_NAN, NOW), (other, NOW + 1)])]);
+    let bits: Vec<u64> = decoded.batches[0].values.iter().map(|value| value.to_bits()).collect();
     assert_eq!(bits, [STALE_NAN_BITS, other.to_bits()]);
 }
 
@@ -72,20 +73,20 @@ fn series_with_invalid_labels_are_rejected_individually() {
     let mut all: Vec<TimeSeries> =
         bad.iter().map(|labels| series(labels, &[(1.0, NOW), (2.0, NOW + 1)])).collect();
     all.insert(1, series(&[("__name__", "good")], &[(3.0, NOW)]));
-    let (taken, refusals) = take(&request(all), Version::V1);
-    assert_eq!(lines(&taken.unwrap().batches), ["{__name__=\"good\"} 3 0"]);
-    assert_eq!((refusals.count, refusals.invalid_samples), (3, 6));
+    let (decoded, rejections) = decode(&request(all), Version::V1);
+    assert_eq!(lines(&decoded.unwrap().batches), ["{__name__=\"good\"} 3 0"]);
+    assert_eq!((rejections.count, rejections.invalid_samples), (3, 6));
 }
 
 #[test]
 fn non_utf8_labels_are_rejected() {
     let mut bytes = request(vec![series(&[("__name__", "m"), ("a", "ZZ")], &[(1.0, NOW)])]).encode_to_vec();
-    let at = bytes.windows(2).position(|two| two == b"ZZ").unwrap();
-    bytes[at] = 0xff;
-    let mut refusals = Refusals::default();
-    let taken = intake().take_plain(&bytes, Version::V1, NOW, &mut refusals).unwrap();
-    assert!(taken.batches.is_empty());
-    assert_eq!(refusals.invalid_samples, 1);
+    let index = bytes.windows(2).position(|two| two == b"ZZ").unwrap();
+    bytes[index] = 0xff;
+    let mut rejections = Rejections::default();
+    let decoded = new_decoder().decode_uncompressed(&bytes, Version::V1, NOW, &mut rejections).unwrap();
+    assert!(decoded.batches.is_empty());
+    assert_eq!(rejections.invalid_samples, 1);
 }
 
 #[test]
@@ -97,8 +98,9 @@ fn non_contiguous_labels_are_collected() {
     let message = [head.encode_to_vec(), middle.encode_to_vec(), tail.encode_to_vec()].concat();
     let mut bytes = vec![0x0a, message.len() as u8];
     bytes.extend(message);
-    let taken = intake().take_plain(&bytes, Version::V1, NOW, &mut Refusals::default()).unwrap();
-    assert_eq!(lines(&taken.batches), ["{__name__=\"m\", a=\"1\"} 5 0"]);
+    let decoded =
+        new_decoder().decode_uncompressed(&bytes, Version::V1, NOW, &mut Rejections::default()).unwrap();
+    assert_eq!(lines(&decoded.batches), ["{__name__=\"m\", a=\"1\"} 5 0"]);
 }
 
 #[test]
@@ -115,40 +117,41 @@ fn malformed_label_rejects_request() {
         message.extend([0x12, 0]);
         let mut bytes = vec![0x0a, message.len() as u8];
         bytes.extend(message);
-        let taken = intake().take_plain(&bytes, Version::V1, NOW, &mut Refusals::default());
-        assert!(taken.is_err(), "{broken:?}");
+        let decoded = new_decoder().decode_uncompressed(&bytes, Version::V1, NOW, &mut Rejections::default());
+        assert!(decoded.is_err(), "{broken:?}");
     }
 }
 
 #[test]
 fn future_timestamp_rejects_only_its_sample() {
     let ahead = series(&[("__name__", "m")], &[(1.0, NOW + MAX_AHEAD_MS + 1)]);
-    let (taken_in_part, refusals) =
-        take(&request(vec![series(&[("__name__", "good")], &[(1.0, NOW)]), ahead]), Version::V1);
-    assert_eq!(lines(&taken_in_part.unwrap().batches), ["{__name__=\"good\"} 1 0"]);
-    assert!(refusals.text().contains("too far in the future"));
-    taken(vec![series(&[("__name__", "m")], &[(1.0, NOW + MAX_AHEAD_MS)])]);
+    let (partial, rejections) =
+        decode(&request(vec![series(&[("__name__", "good")], &[(1.0, NOW)]), ahead]), Version::V1);
+    assert_eq!(lines(&partial.unwrap().batches), ["{__name__=\"good\"} 1 0"]);
+    assert!(rejections.text().contains("too far in the future"));
+    decoded(vec![series(&[("__name__", "m")], &[(1.0, NOW + MAX_AHEAD_MS)])]);
 }
 
 #[test]
 fn first_sample_wins_for_duplicate_timestamp() {
     let target = |name: &str, value: f64| series(&[("__name__", name), ("instance", "i")], &[(value, NOW)]);
-    let twice = || vec![target("a", 1.0), target("b", 2.0), target("a", 3.0)];
-    let intake = intake();
+    let duplicated = || vec![target("a", 1.0), target("b", 2.0), target("a", 3.0)];
+    let decoder = new_decoder();
     for _ in 0..2 {
-        let (taken, refusals) = take_by(&intake, &request(twice()), Version::V1);
-        let lines = lines(&taken.unwrap().batches);
+        let (decoded, rejections) = decode_with(&decoder, &request(duplicated()), Version::V1);
+        let lines = lines(&decoded.unwrap().batches);
         assert_eq!(lines, ["{__name__=\"a\", instance=\"i\"} 1 0", "{__name__=\"b\", instance=\"i\"} 2 0"]);
         assert!(
-            refusals.invalid_samples == 1 && refusals.text().contains("multiple values for one timestamp"),
+            rejections.invalid_samples == 1
+                && rejections.text().contains("multiple values for one timestamp"),
             "{}",
-            refusals.text()
+            rejections.text()
         );
     }
     let within = series(&[("__name__", "a")], &[(1.0, NOW), (2.0, NOW), (3.0, NOW + 1)]);
-    let (taken, refusals) = take_by(&intake, &request(vec![within]), Version::V1);
-    assert_eq!(lines(&taken.unwrap().batches), ["{__name__=\"a\"} 1 0", "{__name__=\"a\"} 3 1"]);
-    assert_eq!(refusals.invalid_samples, 1);
+    let (decoded, rejections) = decode_with(&decoder, &request(vec![within]), Version::V1);
+    assert_eq!(lines(&decoded.unwrap().batches), ["{__name__=\"a\"} 1 0", "{__name__=\"a\"} 3 1"]);
+    assert_eq!(rejections.invalid_samples, 1);
 }
 
 #[test]
@@ -161,8 +164,9 @@ fn metadata_and_unknown_fields_are_skipped() {
     };
     let mut bytes = message.encode_to_vec();
     bytes.extend([0xf8, 0x01, 7, 0x25, 1, 2, 3, 4]); // field 31, a varint, and field 4, four bytes
-    let taken = intake().take_plain(&bytes, Version::V1, NOW, &mut Refusals::default()).unwrap();
-    assert_eq!(taken.samples, 1);
+    let decoded =
+        new_decoder().decode_uncompressed(&bytes, Version::V1, NOW, &mut Rejections::default()).unwrap();
+    assert_eq!(decoded.samples, 1);
 }
 
 fn native() -> Histogram {
@@ -188,9 +192,9 @@ fn with_histogram(histogram: Histogram) -> TimeSeries {
 
 #[test]
 fn native_histograms_are_stored_in_details() {
-    let taken = taken(vec![series(&[("__name__", "h")], &[(1.0, NOW - 1)]), with_histogram(native())]);
-    assert_eq!((taken.samples, taken.histograms), (1, 1));
-    let batch = &taken.batches[0];
+    let decoded = decoded(vec![series(&[("__name__", "h")], &[(1.0, NOW - 1)]), with_histogram(native())]);
+    assert_eq!((decoded.samples, decoded.histograms), (1, 1));
+    let batch = &decoded.batches[0];
     assert_eq!(*batch.values, [1.0, 18.4]);
     let details = batch.details.as_ref().unwrap();
     assert!(details.histogram(0).is_none());
@@ -217,8 +221,8 @@ fn float_and_custom_bucket_histograms_are_decoded() {
         timestamp: NOW,
         ..Histogram::default()
     };
-    let taken = taken(vec![with_histogram(custom)]);
-    let details = taken.batches[0].details.clone().unwrap();
+    let decoded = decoded(vec![with_histogram(custom)]);
+    let details = decoded.batches[0].details.clone().unwrap();
     let read = details.histogram(0).unwrap();
     assert_eq!(*read.custom_values, [0.5]);
     assert_eq!(
@@ -229,10 +233,10 @@ fn float_and_custom_bucket_histograms_are_decoded() {
 
 #[test]
 fn stale_histogram_becomes_stale_marker() {
-    let taken =
-        taken(vec![with_histogram(Histogram { sum: STALE_NAN, timestamp: NOW, ..Histogram::default() })]);
-    assert_eq!((taken.samples, taken.histograms), (1, 0));
-    assert!(model::stale::is_stale(taken.batches[0].values[0]) && taken.batches[0].details.is_none());
+    let decoded =
+        decoded(vec![with_histogram(Histogram { sum: STALE_NAN, timestamp: NOW, ..Histogram::default() })]);
+    assert_eq!((decoded.samples, decoded.histograms), (1, 0));
+    assert!(model::stale::is_stale(decoded.batches[0].values[0]) && decoded.batches[0].details.is_none());
 }
 
 #[test]
@@ -247,8 +251,8 @@ fn schemas_above_eight_are_reduced() {
         timestamp: NOW,
         ..Histogram::default()
     };
-    let taken = taken(vec![with_histogram(fine)]);
-    let details = taken.batches[0].details.clone().unwrap();
+    let decoded = decoded(vec![with_histogram(fine)]);
+    let details = decoded.batches[0].details.clone().unwrap();
     let read = details.histogram(0).unwrap();
     assert_eq!(read.schema, 8);
     assert_eq!(*read.positive_spans, [Span { offset: 1, length: 2 }, Span { offset: 1, length: 1 }]);
@@ -292,14 +296,14 @@ fn invalid_histograms_are_rejected() {
             "need 4294967295 buckets",
         ),
     ] {
-        let (taken, refusals) = take(
+        let (decoded, rejections) = decode(
             &request(vec![with_histogram(bad), series(&[("__name__", "good")], &[(1.0, NOW)])]),
             Version::V1,
         );
-        assert_eq!(taken.unwrap().samples, 1);
-        assert!(refusals.text().contains(part), "{part}: {}", refusals.text());
+        assert_eq!(decoded.unwrap().samples, 1);
+        assert!(rejections.text().contains(part), "{part}: {}", rejections.text());
     }
-    taken(vec![with_histogram(Histogram {
+    decoded(vec![with_histogram(Histogram {
         count: Some(histogram::Count::CountInt(9)),
         sum: f64::NAN,
         ..good
@@ -319,10 +323,10 @@ fn custom_bounds_are_validated() {
     for bad in
         [custom(&[1.0, 1.0], 1), custom(&[1.0, f64::INFINITY], 1), custom(&[f64::NAN], 1), custom(&[1.0], 3)]
     {
-        let (_, refusals) = take(&request(vec![with_histogram(bad.clone())]), Version::V1);
-        assert!(refusals.text().contains("bounds must be finite"), "{bad:?}");
+        let (_, rejections) = decode(&request(vec![with_histogram(bad.clone())]), Version::V1);
+        assert!(rejections.text().contains("bounds must be finite"), "{bad:?}");
     }
-    taken(vec![with_histogram(custom(&[f64::NEG_INFINITY, 1.0], 3))]);
+    decoded(vec![with_histogram(custom(&[f64::NEG_INFINITY, 1.0], 3))]);
 }
 
 fn exemplar(trace: &str, timestamp: i64) -> Exemplar {
@@ -331,28 +335,34 @@ fn exemplar(trace: &str, timestamp: i64) -> Exemplar {
 
 #[test]
 fn exemplars_attach_to_last_sample_of_series() {
-    let mut with = series(&[("__name__", "m")], &[(1.0, NOW), (2.0, NOW + 1)]);
-    with.exemplars = vec![exemplar("abc", NOW), exemplar("def", 0)];
-    let taken = taken(vec![with]);
-    assert_eq!((taken.exemplars, taken.dropped_exemplars), (2, 0));
-    let details = taken.batches[0].details.clone().unwrap();
-    let of_row: Vec<_> =
+    let mut with_exemplars = series(&[("__name__", "m")], &[(1.0, NOW), (2.0, NOW + 1)]);
+    with_exemplars.exemplars = vec![exemplar("abc", NOW), exemplar("def", 0)];
+    let decoded = decoded(vec![with_exemplars]);
+    assert_eq!((decoded.exemplars, decoded.dropped_exemplars), (2, 0));
+    let details = decoded.batches[0].details.clone().unwrap();
+    let exemplars: Vec<_> =
         details.exemplars(1).iter().map(|(_, e)| (e.labels.get("trace_id").unwrap(), e.timestamp)).collect();
-    assert_eq!(of_row, [("abc", Some(NOW)), ("def", None)]);
+    assert_eq!(exemplars, [("abc", Some(NOW)), ("def", None)]);
 }
 
 #[test]
 fn separately_sent_exemplars_attach_to_their_sample() {
     // Prometheus sends them in a separate message with the same labels, before or after the sample.
-    let apart = |name: &str| TimeSeries {
+    let exemplar_only = |name: &str| TimeSeries {
         labels: vec![label("__name__", name)],
         exemplars: vec![exemplar(name, NOW)],
         ..TimeSeries::default()
     };
     let sample = |name: &str| series(&[("__name__", name)], &[(1.0, NOW)]);
-    let taken = taken(vec![apart("a"), sample("a"), sample("b"), apart("b"), apart("nowhere")]);
-    assert_eq!((taken.samples, taken.exemplars, taken.dropped_exemplars), (2, 3, 0));
-    for batch in &taken.batches {
+    let decoded = decoded(vec![
+        exemplar_only("a"),
+        sample("a"),
+        sample("b"),
+        exemplar_only("b"),
+        exemplar_only("nowhere"),
+    ]);
+    assert_eq!((decoded.samples, decoded.exemplars, decoded.dropped_exemplars), (2, 3, 0));
+    for batch in &decoded.batches {
         for (row, exemplar) in &batch.details.as_ref().unwrap().exemplars {
             let series = batch.layout.iter().nth(*row as usize).unwrap();
             assert_eq!(exemplar.labels.get("trace_id"), Some(series.metric_name()));
@@ -362,14 +372,14 @@ fn separately_sent_exemplars_attach_to_their_sample() {
 
 #[test]
 fn invalid_exemplars_are_dropped_and_counted() {
-    let mut with = series(&[("__name__", "m")], &[(1.0, NOW)]);
-    with.exemplars = vec![
+    let mut with_exemplars = series(&[("__name__", "m")], &[(1.0, NOW)]);
+    with_exemplars.exemplars = vec![
         exemplar(&"x".repeat(121), NOW),
         exemplar(&"x".repeat(120), NOW),
         exemplar("a", NOW + MAX_AHEAD_MS + 1),
     ];
-    let taken = taken(vec![with]);
-    assert_eq!((taken.exemplars, taken.dropped_exemplars), (1, 2));
+    let decoded = decoded(vec![with_exemplars]);
+    assert_eq!((decoded.exemplars, decoded.dropped_exemplars), (1, 2));
 }
 
 #[test]
@@ -377,27 +387,36 @@ fn details_of_rejected_series_are_dropped() {
     let mut bad = with_histogram(native());
     bad.labels.clear();
     bad.exemplars = vec![exemplar("a", NOW)];
-    let (taken, refusals) = take(&request(vec![bad, with_histogram(native())]), Version::V1);
-    let taken = taken.unwrap();
-    assert_eq!((taken.samples, taken.histograms, taken.exemplars, taken.dropped_exemplars), (0, 1, 0, 1));
-    assert_eq!(refusals.invalid_samples, 1);
+    let (decoded, rejections) = decode(&request(vec![bad, with_histogram(native())]), Version::V1);
+    let decoded = decoded.unwrap();
+    assert_eq!(
+        (decoded.samples, decoded.histograms, decoded.exemplars, decoded.dropped_exemplars),
+        (0, 1, 0, 1)
+    );
+    assert_eq!(rejections.invalid_samples, 1);
 }
 
 #[test]
 fn exemplars_without_sample_get_one_row_per_series() {
-    let alone = |labels: &[(&str, &str)], trace: &str| TimeSeries {
+    let exemplar_only = |labels: &[(&str, &str)], trace: &str| TimeSeries {
         exemplars: vec![exemplar(trace, NOW - 5)],
         ..series(labels, &[])
     };
     let (a, b) =
         ([("__name__", "m"), ("job", "j"), ("le", "1")], [("__name__", "m"), ("job", "j"), ("le", "2")]);
     let too_long = "x".repeat(200);
-    let all = vec![alone(&a, "1"), alone(&b, "2"), alone(&a, "3"), alone(&b, &too_long), alone(&a[1..], "4")];
-    let (taken, refusals) = take(&request(all), Version::V1);
-    let taken = taken.unwrap();
-    assert_eq!((taken.samples, taken.exemplars, taken.dropped_exemplars), (0, 3, 2));
-    assert!(refusals.text().contains("missing metric name"), "{}", refusals.text());
-    let [batch] = &taken.batches[..] else { panic!("{:?}", taken.batches) };
+    let all = vec![
+        exemplar_only(&a, "1"),
+        exemplar_only(&b, "2"),
+        exemplar_only(&a, "3"),
+        exemplar_only(&b, &too_long),
+        exemplar_only(&a[1..], "4"),
+    ];
+    let (decoded, rejections) = decode(&request(all), Version::V1);
+    let decoded = decoded.unwrap();
+    assert_eq!((decoded.samples, decoded.exemplars, decoded.dropped_exemplars), (0, 3, 2));
+    assert!(rejections.text().contains("missing metric name"), "{}", rejections.text());
+    let [batch] = &decoded.batches[..] else { panic!("{:?}", decoded.batches) };
     assert!(batch.is_exemplars_only() && batch.len() == 2 && batch.timestamp == NOW - 5);
     for (row, series) in (0..).zip(batch.layout.iter()) {
         let exemplars = batch.details.as_ref().unwrap().exemplars(row);

@@ -12,14 +12,14 @@ fn one(symbols: &mut Symbols, labels: &[(&str, &str)], samples: Vec<Sample>) -> 
     TimeSeries { labels_refs: symbols.labels(labels), samples, ..TimeSeries::default() }
 }
 
-fn taken_by(intake: &RequestDecoder, request: &Request) -> Taken {
-    let (taken, refusals) = take_by(intake, request, Version::V2);
-    assert_eq!(refusals.count, 0, "{}", refusals.text());
-    taken.unwrap()
+fn decode_valid_with(decoder: &RequestDecoder, request: &Request) -> DecodedRequest {
+    let (decoded, rejections) = decode_with(decoder, request, Version::V2);
+    assert_eq!(rejections.count, 0, "{}", rejections.text());
+    decoded.unwrap()
 }
 
-fn taken(request: &Request) -> Taken {
-    taken_by(&intake(), request)
+fn decoded(request: &Request) -> DecodedRequest {
+    decode_valid_with(&new_decoder(), request)
 }
 
 #[test]
@@ -31,14 +31,14 @@ fn symbols_become_labels_and_start_times_are_kept() {
         &[("__name__", "c"), ("job", "j")],
         vec![sample(2.0, NOW), Sample { value: 3.0, timestamp: NOW + 1, start_timestamp: NOW - 9 }],
     );
-    let taken = taken(&symbols.request(vec![first, second]));
+    let decoded = decoded(&symbols.request(vec![first, second]));
     let expected = [
         "{__name__=\"c\", job=\"j\"} 2 0",
         "{__name__=\"c\", job=\"j\"} 3 1",
         "{__name__=\"m\", job=\"j\"} 1 0",
     ];
-    assert_eq!(sorted_lines(&taken.batches), expected);
-    let starts: Vec<i64> = taken
+    assert_eq!(sorted_lines(&decoded.batches), expected);
+    let starts: Vec<i64> = decoded
         .batches
         .iter()
         .filter_map(|b| b.details.as_ref())
@@ -52,8 +52,8 @@ fn routing_is_the_same_in_both_versions() {
     let labels = [("__name__", "m"), ("instance", "10.0.0.7:9100"), ("job", "node")];
     let mut symbols = Symbols::default();
     let second = one(&mut symbols, &labels, vec![sample(1.0, NOW)]);
-    let second = taken(&symbols.request(vec![second]));
-    let (first, _) = take(&request(vec![series(&labels, &[(1.0, NOW)])]), Version::V1);
+    let second = decoded(&symbols.request(vec![second]));
+    let (first, _) = decode(&request(vec![series(&labels, &[(1.0, NOW)])]), Version::V1);
     assert_eq!(first.unwrap().batches[0].source, second.batches[0].source);
 }
 
@@ -65,13 +65,14 @@ fn unpacked_references_and_trailing_symbols_are_accepted() {
         0x2a, 6, 0x08, 1, 0x08, 2, 0x12, 0, // timeseries
         0x22, 0, 0x22, 8, b'_', b'_', b'n', b'a', b'm', b'e', b'_', b'_', 0x22, 1, b'm',
     ];
-    let taken = intake().take_plain(&bytes, Version::V2, NOW, &mut Refusals::default()).unwrap();
-    assert_eq!(lines(&taken.batches), [format!("{{__name__=\"m\"}} 0 {}", -NOW)]);
+    let decoded =
+        new_decoder().decode_uncompressed(&bytes, Version::V2, NOW, &mut Rejections::default()).unwrap();
+    assert_eq!(lines(&decoded.batches), [format!("{{__name__=\"m\"}} 0 {}", -NOW)]);
 }
 
-fn described(append_metadata: bool, type_and_unit_labels: bool) -> Taken {
+fn decode_with_metadata(append_metadata: bool, type_and_unit_labels: bool) -> DecodedRequest {
     let mut symbols = Symbols::default();
-    let (help_ref, unit_ref) = (symbols.of("How long."), symbols.of("seconds"));
+    let (help_ref, unit_ref) = (symbols.intern("How long."), symbols.intern("seconds"));
     let mut all = Vec::new();
     for name in ["t_seconds_bucket", "t_seconds_count"] {
         let mut series =
@@ -80,11 +81,14 @@ fn described(append_metadata: bool, type_and_unit_labels: bool) -> Taken {
         all.push(series);
     }
     all.push(one(&mut symbols, &[("__name__", "plain"), ("__type__", "kept")], vec![sample(1.0, NOW)]));
-    taken_by(&RequestDecoder::new(Options { append_metadata, type_and_unit_labels }), &symbols.request(all))
+    decode_valid_with(
+        &RequestDecoder::new(Options { append_metadata, type_and_unit_labels }),
+        &symbols.request(all),
+    )
 }
 
-fn metadata_of(taken: &Taken) -> Vec<Option<(String, MetricType, String, String)>> {
-    let series = taken.batches.iter().flat_map(|batch| batch.layout.iter());
+fn metadata_of(decoded: &DecodedRequest) -> Vec<Option<(String, MetricType, String, String)>> {
+    let series = decoded.batches.iter().flat_map(|batch| batch.layout.iter());
     let mut all: Vec<_> = series
         .map(|series| {
             (
@@ -101,36 +105,36 @@ fn metadata_of(taken: &Taken) -> Vec<Option<(String, MetricType, String, String)
 
 #[test]
 fn metadata_is_forwarded_only_when_enabled() {
-    assert_eq!(metadata_of(&described(false, false)), [None, None, None]);
+    assert_eq!(metadata_of(&decode_with_metadata(false, false)), [None, None, None]);
     let family =
         Some(("t_seconds".to_owned(), MetricType::Histogram, "How long.".to_owned(), "seconds".to_owned()));
-    assert_eq!(metadata_of(&described(true, false)), [None, family.clone(), family]);
+    assert_eq!(metadata_of(&decode_with_metadata(true, false)), [None, family.clone(), family]);
 }
 
 #[test]
 fn type_and_unit_metadata_override_labels() {
-    let taken = described(false, true);
+    let decoded = decode_with_metadata(false, true);
     assert_eq!(
-        sorted_lines(&taken.batches),
+        sorted_lines(&decoded.batches),
         [
             "{__name__=\"plain\", __type__=\"kept\"} 1 0",
             "{__name__=\"t_seconds_bucket\", __type__=\"histogram\", __unit__=\"seconds\"} 1 0",
             "{__name__=\"t_seconds_count\", __type__=\"histogram\", __unit__=\"seconds\"} 1 0",
         ]
     );
-    assert_eq!(metadata_of(&taken), [None, None, None]);
+    assert_eq!(metadata_of(&decoded), [None, None, None]);
 }
 
 #[test]
 fn changed_metadata_bypasses_cache() {
-    let intake = RequestDecoder::new(Options { append_metadata: true, type_and_unit_labels: false });
+    let decoder = RequestDecoder::new(Options { append_metadata: true, type_and_unit_labels: false });
     let with_help = |help: &str| {
         let mut symbols = Symbols::default();
-        let help_ref = symbols.of(help);
+        let help_ref = symbols.intern(help);
         let mut series = one(&mut symbols, &[("__name__", "m")], vec![sample(1.0, NOW)]);
         series.metadata = Some(Metadata { r#type: 2, help_ref, unit_ref: 0 });
-        let taken = taken_by(&intake, &symbols.request(vec![series]));
-        metadata_of(&taken)[0].clone().unwrap().2
+        let decoded = decode_valid_with(&decoder, &symbols.request(vec![series]));
+        metadata_of(&decoded)[0].clone().unwrap().2
     };
     for help in ["old", "old", "old", "new", "old"] {
         assert_eq!(with_help(help), help);
@@ -154,9 +158,9 @@ fn histograms_and_exemplars_are_decoded() {
         exemplars: vec![Exemplar { labels_refs, value: 4.0, timestamp: NOW }],
         ..TimeSeries::default()
     };
-    let taken = taken(&symbols.request(vec![series]));
-    assert_eq!((taken.samples, taken.histograms, taken.exemplars), (0, 1, 1));
-    let details = taken.batches[0].details.clone().unwrap();
+    let decoded = decoded(&symbols.request(vec![series]));
+    assert_eq!((decoded.samples, decoded.histograms, decoded.exemplars), (0, 1, 1));
+    let details = decoded.batches[0].details.clone().unwrap();
     assert!(details.histogram(0).is_some());
     assert_eq!(details.exemplars(0)[0].1.labels.get("trace_id"), Some("abc"));
 }
@@ -195,52 +199,52 @@ fn invalid_series_does_not_affect_others() {
             symbols: vec![String::new(), "__name__".into(), "good".into()],
             timeseries: vec![series.clone(), good.clone()],
         };
-        let (taken, refusals) = take(&request, Version::V2);
-        assert_eq!(lines(&taken.unwrap().batches), ["{__name__=\"good\"} 1 0"], "{part}");
-        assert!(refusals.text().contains(part), "{part}: {}", refusals.text());
+        let (decoded, rejections) = decode(&request, Version::V2);
+        assert_eq!(lines(&decoded.unwrap().batches), ["{__name__=\"good\"} 1 0"], "{part}");
+        assert!(rejections.text().contains(part), "{part}: {}", rejections.text());
     }
     let all = cases.into_iter().map(|(series, _)| series).chain(vec![good; 20]).collect();
     let request = Request { symbols: vec![String::new(), "__name__".into(), "good".into()], timeseries: all };
-    let (taken, _) = take(&request, Version::V2);
-    assert_eq!(taken.unwrap().samples, 20);
+    let (decoded, _) = decode(&request, Version::V2);
+    assert_eq!(decoded.unwrap().samples, 20);
 }
 
 #[test]
 fn an_exemplar_is_accepted_with_or_without_its_sample() {
     let mut symbols = Symbols::default();
     let labels_refs = symbols.labels(&[("trace_id", "abc")]);
-    let apart = |symbols: &mut Symbols, name: &str| TimeSeries {
+    let exemplar_only = |symbols: &mut Symbols, name: &str| TimeSeries {
         labels_refs: symbols.labels(&[("__name__", name)]),
         exemplars: vec![Exemplar { labels_refs: labels_refs.clone(), value: 4.0, timestamp: NOW }],
         ..TimeSeries::default()
     };
     let all = vec![
-        apart(&mut symbols, "a"),
+        exemplar_only(&mut symbols, "a"),
         one(&mut symbols, &[("__name__", "a")], vec![sample(1.0, NOW)]),
-        apart(&mut symbols, "b"),
+        exemplar_only(&mut symbols, "b"),
     ];
-    let (taken, refusals) = take(&symbols.request(all), Version::V2);
-    let taken = taken.unwrap();
-    assert_eq!((taken.samples, taken.exemplars, refusals.count), (1, 2, 0));
-    assert_eq!(taken.batches.iter().map(Batch::is_exemplars_only).collect::<Vec<_>>(), [false, true]);
+    let (decoded, rejections) = decode(&symbols.request(all), Version::V2);
+    let decoded = decoded.unwrap();
+    assert_eq!((decoded.samples, decoded.exemplars, rejections.count), (1, 2, 0));
+    assert_eq!(decoded.batches.iter().map(Batch::is_exemplars_only).collect::<Vec<_>>(), [false, true]);
 }
 
 #[test]
 fn response_lists_some_rejections_and_counts_the_rest() {
     let mut symbols = Symbols::default();
     let bad = (0..1000).map(|_| one(&mut symbols, &[("a", "1")], vec![sample(1.0, NOW)])).collect();
-    let (_, refusals) = take(&symbols.request(bad), Version::V2);
-    let text = refusals.text();
+    let (_, rejections) = decode(&symbols.request(bad), Version::V2);
+    let text = rejections.text();
     assert!(text.ends_with("and 990 more") && text.len() < 2000, "{text}");
-    assert_eq!((refusals.count, refusals.invalid_samples), (1000, 1000));
+    assert_eq!((rejections.count, rejections.invalid_samples), (1000, 1000));
 }
 
 #[test]
 fn v1_message_decodes_as_empty_v2_request() {
     let message = request(vec![series(&[("__name__", "m")], &[(1.0, NOW)])]);
-    let (taken, refusals) = take(&message, Version::V2);
+    let (decoded, rejections) = decode(&message, Version::V2);
     assert!(
-        taken.unwrap().batches.is_empty() && refusals.count == 0,
+        decoded.unwrap().batches.is_empty() && rejections.count == 0,
         "the versions use distinct field numbers"
     );
 }

@@ -6,13 +6,13 @@ use runtime::ComponentInfo;
 
 use super::layout::{BOX, Item, layout};
 use crate::api::rates::Rate;
-use crate::ui::Asked;
+use crate::ui::PageRequest;
 use crate::ui::html::Escaped;
 use crate::ui::page::State;
 
 /// Characters that fit into a box.
-const LABEL: usize = 18;
-const KIND: usize = 25;
+const MAX_LABEL_CHARS: usize = 18;
+const MAX_NAME_CHARS: usize = 25;
 /// The margin around the graph and inside a frame.
 const MARGIN: f64 = 12.0;
 /// The maximum number of boxes. Larger graphs are unreadable.
@@ -20,7 +20,7 @@ pub(super) const MAX_DRAWN: usize = 500;
 
 /// The inputs of a drawing, and a record of what was drawn.
 pub(super) struct Drawing<'a> {
-    pub asked: &'a Asked,
+    pub request: &'a PageRequest,
     pub rates: &'a HashMap<String, Vec<Rate>>,
     pub states: &'a HashMap<&'a str, State>,
     /// The components of each module.
@@ -29,7 +29,7 @@ pub(super) struct Drawing<'a> {
     pub drawn: Vec<&'a ComponentInfo>,
     pub edges: Vec<(&'a str, &'a str)>,
     /// The number of components omitted because of the limit.
-    pub left_out: usize,
+    pub omitted: usize,
 }
 
 /// Elements, and their width and height.
@@ -46,9 +46,9 @@ impl<'a> Drawing<'a> {
 
     fn graph(&mut self, components: &[&'a ComponentInfo]) -> Shape {
         let (components, rest) = components.split_at(components.len().min(MAX_DRAWN - self.drawn.len()));
-        self.left_out += rest.len();
+        self.omitted += rest.len();
         let numbers: HashMap<&str, usize> =
-            components.iter().enumerate().map(|(at, one)| (&*one.id, at)).collect();
+            components.iter().enumerate().map(|(index, one)| (&*one.id, index)).collect();
         let mut edges = Vec::new();
         for (from, one) in components.iter().enumerate() {
             edges.extend(one.data_flow_edges_to.iter().filter_map(|to| Some((from, *numbers.get(&**to)?))));
@@ -62,7 +62,7 @@ impl<'a> Drawing<'a> {
             layout.lines.iter().map(|(from, to)| line(&layout.items[*from], &layout.items[*to], components));
         let mut out: String = lines.collect();
         for item in layout.items.iter().filter(|item| !item.is_bend) {
-            out += &at(item.x, item.y, &shapes[item.node]);
+            out += &translate(item.x, item.y, &shapes[item.node]);
             if edges.binary_search_by_key(&item.node, |(from, _)| *from).is_ok() {
                 out += &self.rate(components[item.node], item);
             }
@@ -78,31 +78,31 @@ impl<'a> Drawing<'a> {
             return (self.node(component, "node", &page), BOX);
         }
         if !(self.is_open)(&component.id) || self.drawn.len() == MAX_DRAWN {
-            return (self.node(component, "node module", &self.asked.with("open", &component.id)), BOX);
+            return (self.node(component, "node module", &self.request.with("open", &component.id)), BOX);
         }
         let (graph, (width, height)) = self.graph(&inside);
         let (width, height) = (width + 2.0 * MARGIN, BOX.1 + MARGIN + height);
         let frame = format!("<rect class=\"frame\" width=\"{width:.0}\" height=\"{height:.0}\" rx=\"4\"/>");
         let title = self.node(component, "node title", &page);
-        (frame + &title + &at(MARGIN, BOX.1 + MARGIN, &graph), (width, height))
+        (frame + &title + &translate(MARGIN, BOX.1 + MARGIN, &graph), (width, height))
     }
 
     fn node(&self, component: &ComponentInfo, class: &str, link: &str) -> String {
         let state = self.states[&*component.id];
-        let (sign, state) = (sign(state), state.word());
+        let (symbol, state) = (symbol(state), state.name());
         let label = component.label.as_deref().unwrap_or(&component.name);
         // The instances of a `foreach` share a label, so add the item.
         let item = component.module_id.rsplit_once("/foreach_").filter(|(_, item)| !item.contains('/'));
         let label = item.map_or(label.to_owned(), |(_, item)| format!("{label} {item}"));
         format!(
             "<a href=\"{}{}\" data-id=\"{id}\" class=\"{class} {state}\"><title>{id}</title><rect width=\"{}\" height=\"{}\" rx=\"4\"/>\
-             <text class=\"label\" x=\"10\" y=\"16\"><tspan class=\"sign\">{sign}</tspan>{}</text><text x=\"10\" y=\"31\">{}</text></a>",
-            Escaped(&self.asked.base),
+             <text class=\"label\" x=\"10\" y=\"16\"><tspan class=\"sign\">{symbol}</tspan>{}</text><text x=\"10\" y=\"31\">{}</text></a>",
+            Escaped(&self.request.base),
             Escaped(link),
             BOX.0,
             BOX.1,
-            Escaped(&short(&label, LABEL)),
-            Escaped(&short(&component.name, KIND)),
+            Escaped(&truncate(&label, MAX_LABEL_CHARS)),
+            Escaped(&truncate(&component.name, MAX_NAME_CHARS)),
             id = Escaped(&component.id),
         )
     }
@@ -122,7 +122,7 @@ fn line(from: &Item, to: &Item, components: &[&ComponentInfo]) -> String {
         let id = Escaped(&components[item.node].id);
         if item.is_bend { format!("{id}@{:.0}", item.x) } else { id.to_string() }
     };
-    let (begin, turn) = (from.x + from.size.0, from.x + from.across);
+    let (begin, turn) = (from.x + from.size.0, from.x + from.layer_width);
     let middle = (turn + to.x) / 2.0;
     format!(
         "<path class=\"edge\" data-from=\"{}\" data-to=\"{}\" d=\"M{begin:.0},{y:.0}H{turn:.0}C{middle:.0},{y:.0} {middle:.0},{end:.0} {:.0},{end:.0}\"/>",
@@ -134,12 +134,12 @@ fn line(from: &Item, to: &Item, components: &[&ComponentInfo]) -> String {
     )
 }
 
-fn at(x: f64, y: f64, elements: &str) -> String {
+fn translate(x: f64, y: f64, elements: &str) -> String {
     format!("<g transform=\"translate({x:.0},{y:.0})\">{elements}</g>")
 }
 
 /// Returns a symbol for a state, so that color is not the only indicator.
-pub(super) fn sign(state: State) -> &'static str {
+pub(super) fn symbol(state: State) -> &'static str {
     match state {
         State::Unhealthy | State::Exited => "✕ ",
         State::Degraded => "▲ ",
@@ -153,10 +153,10 @@ pub(super) fn short_rate(rates: Option<&Vec<Rate>>) -> String {
     sum.map(|per_second| Rate { items: "", per_second }.short()).unwrap_or_default()
 }
 
-pub(super) fn short(text: &str, most: usize) -> String {
-    if text.chars().count() <= most {
+pub(super) fn truncate(text: &str, max_chars: usize) -> String {
+    if text.chars().count() <= max_chars {
         text.to_owned()
     } else {
-        text.chars().take(most - 1).chain(['…']).collect()
+        text.chars().take(max_chars - 1).chain(['…']).collect()
     }
 }

@@ -8,13 +8,13 @@ pub const BOX: (f64, f64) = (172.0, 38.0);
 /// The gaps between layers, and between the boxes of a layer.
 const GAP: (f64, f64) = (72.0, 14.0);
 /// The height reserved for an edge that crosses a layer.
-const BEND: f64 = 10.0;
+const BEND_HEIGHT: f64 = 10.0;
 /// The target aspect ratio of a graph with many parts, and the height up to which they stay in one column.
-const SHAPE: f64 = 1.8;
-const LOW: f64 = 600.0;
+const ASPECT_RATIO: f64 = 1.8;
+const MAX_SINGLE_COLUMN_HEIGHT: f64 = 600.0;
 /// The number of ordering passes and of positioning passes.
-const ORDERED: usize = 12;
-const MOVED: usize = 16;
+const ORDERING_PASSES: usize = 12;
+const POSITIONING_PASSES: usize = 16;
 
 /// A box, or a bend where a long edge crosses a layer.
 #[derive(Debug)]
@@ -28,10 +28,10 @@ pub struct Item {
     /// Width and height, which are zero for a bend.
     pub size: (f64, f64),
     /// The width of its layer, across which edges run straight.
-    pub across: f64,
+    pub layer_width: f64,
     layer: usize,
     /// Its index in the layer.
-    at: f64,
+    rank: f64,
     before: Vec<usize>,
     after: Vec<usize>,
 }
@@ -56,8 +56,8 @@ impl Item {
         self.y + self.height() / 2.0
     }
 
-    fn room(&self) -> f64 {
-        if self.is_bend { BEND } else { self.size.1 + GAP.1 }
+    fn reserved_height(&self) -> f64 {
+        if self.is_bend { BEND_HEIGHT } else { self.size.1 + GAP.1 }
     }
 }
 
@@ -72,14 +72,14 @@ pub fn layout(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
     }
     let (order, layers) = layers(&after, &before);
     let mut layout = Layout::default();
-    let mut places = Vec::new();
+    let mut part_origins = Vec::new();
     for part in parts(&order, &after, &before) {
-        places.push((layout.items.len(), layout.height));
-        layout.place(&part, sizes, &after, &layers);
+        part_origins.push((layout.items.len(), layout.height));
+        layout.place_part(&part, sizes, &after, &layers);
     }
     layout.width = layout.width.max(BOX.0);
     layout.height = layout.height.max(BOX.1);
-    layout.wrap(&places);
+    layout.wrap(&part_origins);
     layout
 }
 
@@ -87,15 +87,15 @@ pub fn layout(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
 /// allow, then moved as far right as their outputs allow, which shortens edges. Nodes in a cycle come last.
 fn layers(after: &[Vec<usize>], before: &[Vec<usize>]) -> (Vec<usize>, Vec<usize>) {
     let mut layers = vec![0_usize; after.len()];
-    let mut waits: Vec<usize> = before.iter().map(Vec::len).collect();
+    let mut in_degree: Vec<usize> = before.iter().map(Vec::len).collect();
     let mut order: Vec<usize> = (0..after.len()).filter(|node| before[*node].is_empty()).collect();
     let mut next = 0;
     while let Some(&node) = order.get(next) {
         next += 1;
         for &to in &after[node] {
             layers[to] = layers[to].max(layers[node] + 1);
-            waits[to] -= 1;
-            if waits[to] == 0 {
+            in_degree[to] -= 1;
+            if in_degree[to] == 0 {
                 order.push(to);
             }
         }
@@ -105,7 +105,7 @@ fn layers(after: &[Vec<usize>], before: &[Vec<usize>]) -> (Vec<usize>, Vec<usize
             layers[node] = nearest.saturating_sub(1).max(layers[node].min(nearest));
         }
     }
-    order.extend((0..after.len()).filter(|node| waits[*node] > 0));
+    order.extend((0..after.len()).filter(|node| in_degree[*node] > 0));
     (order, layers)
 }
 
@@ -114,11 +114,11 @@ fn parts(order: &[usize], after: &[Vec<usize>], before: &[Vec<usize>]) -> Vec<Ve
     let mut part_of = vec![None; after.len()];
     let mut count = 0;
     for &first in order {
-        let mut way = vec![first];
-        while let Some(node) = way.pop() {
+        let mut stack = vec![first];
+        while let Some(node) = stack.pop() {
             if part_of[node].is_none() {
                 part_of[node] = Some(count);
-                way.extend(after[node].iter().chain(&before[node]));
+                stack.extend(after[node].iter().chain(&before[node]));
             }
         }
         count += usize::from(part_of[first] == Some(count));
@@ -134,7 +134,7 @@ fn parts(order: &[usize], after: &[Vec<usize>], before: &[Vec<usize>]) -> Vec<Ve
 
 impl Layout {
     /// Places a part below the existing ones.
-    fn place(&mut self, part: &[usize], sizes: &[(f64, f64)], after: &[Vec<usize>], layers: &[usize]) {
+    fn place_part(&mut self, part: &[usize], sizes: &[(f64, f64)], after: &[Vec<usize>], layers: &[usize]) {
         let first = self.items.len();
         let items: HashMap<usize, usize> =
             part.iter().map(|node| (*node, self.add(*node, layers[*node], Some(sizes[*node])))).collect();
@@ -166,25 +166,25 @@ impl Layout {
             columns[layer].push(item);
         }
         columns.retain(|column| !column.is_empty());
-        self.spread(&columns);
+        self.assign_x(&columns);
         self.order(&mut columns);
-        self.lift(&columns);
-        self.settle(first);
+        self.align_vertically(&columns);
+        self.stack_below(first);
     }
 
-    /// Wraps a tall stack of parts into columns. `places` has the first item and the top of each part.
-    fn wrap(&mut self, places: &[(usize, f64)]) {
+    /// Wraps a tall stack of parts into columns. `part_origins` has the first item and the top of each part.
+    fn wrap(&mut self, part_origins: &[(usize, f64)]) {
         let step = self.width + GAP.0;
-        let most = (self.height * step / SHAPE).sqrt();
-        if self.height <= most.max(LOW) {
+        let max_height = (self.height * step / ASPECT_RATIO).sqrt();
+        if self.height <= max_height.max(MAX_SINGLE_COLUMN_HEIGHT) {
             return;
         }
         let (total, width) = (self.height, self.width);
         let (mut left, mut top) = (0.0, 0.0);
         self.height = 0.0;
-        for (at, (first, begin)) in places.iter().enumerate() {
-            let (end, bottom) = places.get(at + 1).copied().unwrap_or((self.items.len(), total));
-            if bottom - top > most.max(LOW) && *begin > top {
+        for (index, (first, begin)) in part_origins.iter().enumerate() {
+            let (end, bottom) = part_origins.get(index + 1).copied().unwrap_or((self.items.len(), total));
+            if bottom - top > max_height.max(MAX_SINGLE_COLUMN_HEIGHT) && *begin > top {
                 (left, top) = (left + step, *begin);
             }
             for item in &mut self.items[*first..end] {
@@ -196,13 +196,15 @@ impl Layout {
     }
 
     /// Each layer is as wide as its widest box.
-    fn spread(&mut self, columns: &[Vec<usize>]) {
+    fn assign_x(&mut self, columns: &[Vec<usize>]) {
         let mut x = 0.0;
         for column in columns {
-            let across = column.iter().map(|item| self.items[*item].size.0).fold(0.0, f64::max);
-            column.iter().for_each(|item| (self.items[*item].x, self.items[*item].across) = (x, across));
-            self.width = self.width.max(x + across);
-            x += across + GAP.0;
+            let layer_width = column.iter().map(|item| self.items[*item].size.0).fold(0.0, f64::max);
+            column
+                .iter()
+                .for_each(|item| (self.items[*item].x, self.items[*item].layer_width) = (x, layer_width));
+            self.width = self.width.max(x + layer_width);
+            x += layer_width + GAP.0;
         }
     }
 
@@ -216,9 +218,9 @@ impl Layout {
             x: 0.0,
             y: 0.0,
             size,
-            across: 0.0,
+            layer_width: 0.0,
             layer,
-            at: 0.0,
+            rank: 0.0,
             before,
             after,
         });
@@ -233,53 +235,56 @@ impl Layout {
 
     /// Orders each layer by the mean position of its items' neighbors, in alternating directions.
     fn order(&mut self, columns: &mut [Vec<usize>]) {
-        self.number(columns);
-        for round in 0..ORDERED {
-            let is_back = round % 2 == 1;
+        self.assign_ranks(columns);
+        for round in 0..ORDERING_PASSES {
+            let is_backward = round % 2 == 1;
             for step in 0..columns.len() {
-                let column = if is_back { columns.len() - 1 - step } else { step };
-                let wish = |item: &usize| {
+                let column = if is_backward { columns.len() - 1 - step } else { step };
+                let preferred = |item: &usize| {
                     let item = &self.items[*item];
-                    let near = if is_back { &item.after } else { &item.before };
-                    let sum: f64 = near.iter().map(|near| self.items[*near].at).sum();
-                    if near.is_empty() { item.at } else { sum / near.len() as f64 }
+                    let neighbors = if is_backward { &item.after } else { &item.before };
+                    let sum: f64 = neighbors.iter().map(|neighbors| self.items[*neighbors].rank).sum();
+                    if neighbors.is_empty() { item.rank } else { sum / neighbors.len() as f64 }
                 };
-                let mut wishes: Vec<(f64, usize)> =
-                    columns[column].iter().map(|item| (wish(item), *item)).collect();
-                wishes.sort_by(|a, b| a.0.total_cmp(&b.0)); // stable
-                columns[column] = wishes.into_iter().map(|(_, item)| item).collect();
-                self.number(&columns[column..=column]);
+                let mut preferences: Vec<(f64, usize)> =
+                    columns[column].iter().map(|item| (preferred(item), *item)).collect();
+                preferences.sort_by(|a, b| a.0.total_cmp(&b.0)); // stable
+                columns[column] = preferences.into_iter().map(|(_, item)| item).collect();
+                self.assign_ranks(&columns[column..=column]);
             }
         }
     }
 
-    fn number(&mut self, columns: &[Vec<usize>]) {
+    fn assign_ranks(&mut self, columns: &[Vec<usize>]) {
         for column in columns {
-            for (at, item) in column.iter().enumerate() {
-                self.items[*item].at = at as f64;
+            for (index, item) in column.iter().enumerate() {
+                self.items[*item].rank = index as f64;
             }
         }
     }
 
     /// Moves each box toward the mean height of its neighbors. Boxes that would overlap move together
     /// (isotonic regression).
-    fn lift(&mut self, columns: &[Vec<usize>]) {
+    fn align_vertically(&mut self, columns: &[Vec<usize>]) {
         for column in columns {
             let mut y = 0.0;
             for &item in column {
                 self.items[item].y = y;
-                y += self.items[item].room();
+                y += self.items[item].reserved_height();
             }
         }
-        for round in 0..MOVED {
-            let is_back = round % 2 == 1;
+        for round in 0..POSITIONING_PASSES {
+            let is_backward = round % 2 == 1;
             for step in 0..columns.len() {
-                self.lift_one(&columns[if is_back { columns.len() - 1 - step } else { step }], is_back);
+                self.align_column(
+                    &columns[if is_backward { columns.len() - 1 - step } else { step }],
+                    is_backward,
+                );
             }
         }
     }
 
-    fn lift_one(&mut self, column: &[usize], is_back: bool) {
+    fn align_column(&mut self, column: &[usize], is_backward: bool) {
         /// Boxes that move as one.
         struct Group {
             sum: f64,
@@ -288,15 +293,17 @@ impl Layout {
         }
         let mut groups: Vec<Group> = Vec::new();
         let mut offset = 0.0;
-        for &at in column {
-            let item = &self.items[at];
-            let looks_back = if is_back { !item.after.is_empty() } else { item.before.is_empty() };
-            let near = if looks_back { &item.after } else { &item.before };
-            let sum: f64 = near.iter().map(|near| self.items[*near].middle() - item.height() / 2.0).sum();
-            let wish = if near.is_empty() { item.y } else { sum / near.len() as f64 };
+        for &index in column {
+            let item = &self.items[index];
+            let looks_back = if is_backward { !item.after.is_empty() } else { item.before.is_empty() };
+            let neighbors = if looks_back { &item.after } else { &item.before };
+            let sum: f64 =
+                neighbors.iter().map(|neighbors| self.items[*neighbors].middle() - item.height() / 2.0).sum();
+            let preferred = if neighbors.is_empty() { item.y } else { sum / neighbors.len() as f64 };
             let weight = if item.is_bend { 2.0 } else { 1.0 };
-            let mut group = Group { sum: (wish - offset) * weight, weight, items: vec![(at, offset)] };
-            offset += item.room();
+            let mut group =
+                Group { sum: (preferred - offset) * weight, weight, items: vec![(index, offset)] };
+            offset += item.reserved_height();
             while let Some(above) = groups.pop_if(|above| above.sum / above.weight > group.sum / group.weight)
             {
                 let items = [above.items, group.items].concat();
@@ -310,10 +317,10 @@ impl Layout {
     }
 
     /// Moves the items from `first` on below the earlier ones.
-    fn settle(&mut self, first: usize) {
+    fn stack_below(&mut self, first: usize) {
         let new = &mut self.items[first..];
         let top = new.iter().map(|item| item.y).fold(f64::INFINITY, f64::min);
-        let bottom = new.iter().map(|item| item.y + item.room()).fold(f64::NEG_INFINITY, f64::max);
+        let bottom = new.iter().map(|item| item.y + item.reserved_height()).fold(f64::NEG_INFINITY, f64::max);
         new.iter_mut().for_each(|item| item.y += self.height - top);
         self.height += bottom - top;
     }
@@ -333,10 +340,13 @@ mod tests {
     #[test]
     fn chain_is_straight_and_separate_chains_are_stacked() {
         let layout = layout(&[BOX; 5], &[(0, 1), (1, 2), (3, 4)]);
-        let place =
+        let position =
             |node: usize| layout.items.iter().find(|item| item.node == node).map(|item| (item.x, item.y));
-        assert_eq!(place(0).map(|(_, y)| y), place(2).map(|(_, y)| y));
-        assert!(place(1).unwrap().0 > place(0).unwrap().0 && place(3).unwrap().1 > place(0).unwrap().1);
+        assert_eq!(position(0).map(|(_, y)| y), position(2).map(|(_, y)| y));
+        assert!(
+            position(1).unwrap().0 > position(0).unwrap().0
+                && position(3).unwrap().1 > position(0).unwrap().1
+        );
     }
 
     proptest! {
@@ -346,9 +356,9 @@ mod tests {
             let sizes = [BOX, BOX, (500.0, 120.0), BOX, (200.0, 300.0)].repeat(6);
             let layout = layout(&sizes, &edges);
             prop_assert_eq!(layout.items.iter().filter(|item| !item.is_bend).count(), 30);
-            for (at, one) in layout.items.iter().enumerate() {
+            for (index, one) in layout.items.iter().enumerate() {
                 prop_assert!(one.y >= -0.001 && one.y + one.height() <= layout.height + 0.001);
-                prop_assert!(!layout.items[at + 1..].iter().any(|other| overlap(one, other)));
+                prop_assert!(!layout.items[index + 1..].iter().any(|other| overlap(one, other)));
             }
         }
     }

@@ -7,37 +7,40 @@ use std::collections::{BTreeSet, HashMap};
 
 use runtime::ComponentInfo;
 
-use super::page::{self, Bit, Control, Field, Form, Line, Page, Part, State, Table, count, link, text};
-use super::{Asked, component};
+use super::page::{self, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text};
+use super::{PageRequest, component};
 use crate::Api;
 use draw::{Drawing, MAX_DRAWN, short_rate};
 
 /// With more components than this, modules are collapsed by default.
-const MOST_OPEN: usize = 60;
+const MAX_EXPANDED_COMPONENTS: usize = 60;
 
-pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
-    let made = api.controller.component(asked.get("module")).await;
-    let defined = made.and_then(|made| made.definition).as_ref().map(component::defined);
-    let (focus, module) = (asked.get("focus"), asked.get("module"));
+pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
+    let module_component = api.controller.component(request.get("module")).await;
+    let defined = module_component
+        .and_then(|module_component| module_component.definition)
+        .as_ref()
+        .map(component::definition_line);
+    let (focus, module) = (request.get("focus"), request.get("module"));
     let mut all = api.controller.components();
     all.retain(|one| module.is_empty() || is_within(&one.module_id, module));
     let mut modules: HashMap<&str, Vec<&ComponentInfo>> = HashMap::new();
     all.iter().for_each(|one| modules.entry(&one.module_id).or_default().push(one));
     let mut shown = modules.remove(module).unwrap_or_default();
-    if !asked.get("only").is_empty() {
-        keep_way(&mut shown, focus);
+    if !request.get("only").is_empty() {
+        retain_connected(&mut shown, focus);
     }
-    let open = match asked.get("open") {
-        "" if all.len() <= MOST_OPEN => "all",
+    let open = match request.get("open") {
+        "" if all.len() <= MAX_EXPANDED_COMPONENTS => "all",
         open => open,
     };
     let is_open = |id: &str| open == "all" || is_within(open, id) || (focus != id && is_within(focus, id));
-    let rates = api.rates.now();
+    let rates = api.rates.current();
     let mut drawing = Drawing {
-        asked,
+        request,
         rates: &rates,
         states: &states(&all),
-        left_out: 0,
+        omitted: 0,
         modules: &modules,
         is_open: &is_open,
         drawn: Vec::new(),
@@ -55,20 +58,20 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     };
     let mut more = vec![subject(module)];
     more.extend(defined);
-    if drawing.left_out > 0 {
-        let rest = page::number(drawing.left_out as u64);
-        let why = format!(
+    if drawing.omitted > 0 {
+        let rest = page::number(drawing.omitted as u64);
+        let note = format!(
             "{rest} more components exceed the limit of {MAX_DRAWN}. Select a component and hide \
                  unrelated ones."
         );
-        more.push(vec![Bit::Bad(why)]);
+        more.push(vec![Inline::Alert(note)]);
     }
-    more.extend((!modules.is_empty()).then(|| folding(asked, open)));
-    let answer = Part::Answer { title: count(drawing.drawn.len(), "component"), more };
+    more.extend((!modules.is_empty()).then(|| collapse_links(request, open)));
+    let summary = Part::Summary { title: count(drawing.drawn.len(), "component"), details: more };
     let choices = all.iter().filter(|one| one.module_id == module).chain(drawing.drawn);
-    let form = Part::Form(form(choices.map(|one| &*one.id).collect(), asked));
+    let form = Part::Form(form(choices.map(|one| &*one.id).collect(), request));
     let table = Part::Section("Connections", vec![Part::Table(table)]);
-    Page { title: "Graph".to_owned(), parts: vec![answer, form, graph, table] }
+    Page { title: "Graph".to_owned(), parts: vec![summary, form, graph, table] }
 }
 
 /// Whether an ID is `outer`, or that of something inside it.
@@ -77,11 +80,11 @@ fn is_within(id: &str, outer: &str) -> bool {
 }
 
 /// Keeps the components upstream and downstream of `focus`, or of the module that contains it.
-fn keep_way(shown: &mut Vec<&ComponentInfo>, focus: &str) {
+fn retain_connected(shown: &mut Vec<&ComponentInfo>, focus: &str) {
     let Some(&focus) = shown.iter().find(|one| is_within(focus, &one.id)) else { return };
     let edges = shown.iter().flat_map(|&from| from.data_flow_edges_to.iter().map(|to| (&*from.id, &**to)));
-    let on_way = way(&focus.id, &edges.collect::<Vec<_>>());
-    shown.retain(|one| on_way.contains(&*one.id));
+    let connected = connected_to(&focus.id, &edges.collect::<Vec<_>>());
+    shown.retain(|one| connected.contains(&*one.id));
 }
 
 fn subject(module: &str) -> Line {
@@ -89,19 +92,19 @@ fn subject(module: &str) -> Line {
         return text("Data flows from sources on the left to destinations on the right.");
     }
     vec![
-        Bit::Text("Components inside ".to_owned()),
+        Inline::Text("Components inside ".to_owned()),
         page::component(owner(module)),
-        Bit::Text(". ".to_owned()),
+        Inline::Text(". ".to_owned()),
         link("/graph", "Show the top-level graph"),
     ]
 }
 
-fn folding(asked: &Asked, open: &str) -> Line {
+fn collapse_links(request: &PageRequest, open: &str) -> Line {
     match open {
-        "all" => vec![link(asked.with("open", "none"), "Collapse modules")],
+        "all" => vec![link(request.with("open", "none"), "Collapse modules")],
         _ => vec![
-            Bit::Text("Modules are collapsed: click one, or ".to_owned()),
-            link(asked.with("open", "all"), "expand all"),
+            Inline::Text("Modules are collapsed: click one, or ".to_owned()),
+            link(request.with("open", "all"), "expand all"),
         ],
     }
 }
@@ -114,7 +117,7 @@ pub(super) fn owner(module: &str) -> &str {
     }
 }
 
-fn form(ids: BTreeSet<&str>, asked: &Asked) -> Form {
+fn form(ids: BTreeSet<&str>, request: &PageRequest) -> Form {
     let choices = ids.into_iter().map(|id| (id.to_owned(), id.to_owned()));
     let choices = std::iter::once((String::new(), "all components".to_owned())).chain(choices).collect();
     Form {
@@ -124,19 +127,19 @@ fn form(ids: BTreeSet<&str>, asked: &Asked) -> Form {
             Field {
                 name: "focus",
                 label: "Highlight path through",
-                value: asked.get("focus").to_owned(),
-                control: Control::Choice(choices),
+                value: request.get("focus").to_owned(),
+                control: Control::Select(choices),
             },
             Field {
                 name: "only",
                 label: "Hide unrelated",
-                value: asked.get("only").to_owned(),
-                control: Control::Check,
+                value: request.get("only").to_owned(),
+                control: Control::Checkbox,
             },
             Field {
                 name: "module",
                 label: "",
-                value: asked.get("module").to_owned(),
+                value: request.get("module").to_owned(),
                 control: Control::Hidden,
             },
         ],
@@ -144,13 +147,13 @@ fn form(ids: BTreeSet<&str>, asked: &Asked) -> Form {
 }
 
 /// Returns a component with everything upstream and downstream of it.
-fn way<'a>(id: &'a str, edges: &[(&'a str, &'a str)]) -> BTreeSet<&'a str> {
-    let follow = |is_back: bool| {
+fn connected_to<'a>(id: &'a str, edges: &[(&'a str, &'a str)]) -> BTreeSet<&'a str> {
+    let follow = |is_upstream: bool| {
         let (mut seen, mut next) = (BTreeSet::from([id]), vec![id]);
-        while let Some(at) = next.pop() {
+        while let Some(current) = next.pop() {
             for (from, to) in edges {
-                let (near, far) = if is_back { (to, from) } else { (from, to) };
-                if *near == at && seen.insert(*far) {
+                let (near, far) = if is_upstream { (to, from) } else { (from, to) };
+                if *near == current && seen.insert(*far) {
                     next.push(far);
                 }
             }
@@ -163,7 +166,7 @@ fn way<'a>(id: &'a str, edges: &[(&'a str, &'a str)]) -> BTreeSet<&'a str> {
 /// Returns the state of each component. A module is degraded if anything in it is, since it may be collapsed.
 fn states(all: &[ComponentInfo]) -> HashMap<&str, State> {
     let mut states: HashMap<_, _> = all.iter().map(|one| (&*one.id, State::from(&one.health))).collect();
-    for id in all.iter().filter(|one| one.health.is_flawed).map(|one| &one.id) {
+    for id in all.iter().filter(|one| one.health.is_degraded).map(|one| &one.id) {
         for (end, _) in id.match_indices('/') {
             states.entry(&id[..end]).and_modify(|state| *state = State::Degraded.min(*state));
         }
@@ -172,26 +175,26 @@ fn states(all: &[ComponentInfo]) -> HashMap<&str, State> {
 }
 
 /// Formats live updates for the graph: one line per component, with its ID, rate, state and symbol.
-pub(super) fn figures(api: &Api) -> String {
-    let (all, rates) = (api.controller.components(), api.rates.now());
+pub(super) fn live_updates(api: &Api) -> String {
+    let (all, rates) = (api.controller.components(), api.rates.current());
     let states = states(&all);
     let line = |ComponentInfo { id, .. }: &ComponentInfo| {
         let state = states[&**id];
-        format!("{id}\t{}\t{}\t{}", short_rate(rates.get(id)), state.word(), draw::sign(state))
+        format!("{id}\t{}\t{}\t{}", short_rate(rates.get(id)), state.name(), draw::symbol(state))
     };
     all.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{draw::short, *};
+    use super::{draw::truncate, *};
 
     #[test]
     fn path_includes_upstream_and_downstream_components() {
         let edges = [("a", "b"), ("b", "c"), ("x", "c"), ("b", "d")];
-        assert_eq!(way("b", &edges), BTreeSet::from(["a", "b", "c", "d"]));
-        assert_eq!(way("x", &edges), BTreeSet::from(["x", "c"]));
-        assert!(way("", &edges).is_empty());
-        assert_eq!((short("abc", 3), short("abcd", 3)), ("abc".to_owned(), "ab…".to_owned()));
+        assert_eq!(connected_to("b", &edges), BTreeSet::from(["a", "b", "c", "d"]));
+        assert_eq!(connected_to("x", &edges), BTreeSet::from(["x", "c"]));
+        assert!(connected_to("", &edges).is_empty());
+        assert_eq!((truncate("abc", 3), truncate("abcd", 3)), ("abc".to_owned(), "ab…".to_owned()));
     }
 }

@@ -16,7 +16,7 @@ pub const ARGUMENT: &str = "as-floor";
 /// The number of steps per interval, the same as in the collector.
 const STEPS: usize = 100;
 /// Samples per request: the default of `max_samples_per_send`.
-const REQUEST: usize = 2000;
+const SAMPLES_PER_REQUEST: usize = 2000;
 
 /// Returns this program as an agent to measure.
 pub fn agent() -> io::Result<Agent> {
@@ -42,7 +42,7 @@ pub fn run(arguments: &[String]) -> io::Result<()> {
     let step = Duration::from_millis(interval.parse().map_err(io::Error::other)?) / STEPS as u32;
     let mut targets = targets(list)?;
     let mut sink = Connection::open(write)?;
-    say_ready(port)?;
+    serve_readiness(port)?;
     let mut inflater = libdeflater::Decompressor::new();
     let (mut body, mut text) = (Vec::new(), vec![0; 64 << 20]);
     let (mut series, mut request, mut waiting) = (Vec::new(), Vec::new(), 0);
@@ -62,10 +62,10 @@ pub fn run(arguments: &[String]) -> io::Result<()> {
                     memchr::memchr_iter(b'\n', text).filter(|at| text.get(at + 1) != Some(&b'#')).count();
                 if request.is_empty() {
                     series.extend(series_of(text, target.uri.path()));
-                    request = packed(&series)?;
+                    request = compressed_request(&series)?;
                 }
-                while waiting >= REQUEST && !request.is_empty() {
-                    waiting -= REQUEST;
+                while waiting >= SAMPLES_PER_REQUEST && !request.is_empty() {
+                    waiting -= SAMPLES_PER_REQUEST;
                     sink.send(
                         "POST",
                         "content-encoding: snappy\r\ncontent-type: application/x-protobuf",
@@ -79,10 +79,10 @@ pub fn run(arguments: &[String]) -> io::Result<()> {
     }
 }
 
-fn say_ready(port: &str) -> io::Result<()> {
-    let (mut asking, _) = TcpListener::bind(format!("127.0.0.1:{port}"))?.accept()?;
-    let _asked = asking.read(&mut [0; 1024])?;
-    asking.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
+fn serve_readiness(port: &str) -> io::Result<()> {
+    let (mut client, _) = TcpListener::bind(format!("127.0.0.1:{port}"))?.accept()?;
+    let _request = client.read(&mut [0; 1024])?;
+    client.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
 }
 
 /// Opens a connection to each listed target.
@@ -114,8 +114,8 @@ fn series_of(text: &[u8], instance: &str) -> Vec<TimeSeries> {
 }
 
 /// Builds the compressed request that is sent repeatedly. It is empty until there are enough series.
-fn packed(series: &[TimeSeries]) -> io::Result<Vec<u8>> {
-    let Some(series) = series.get(..REQUEST) else { return Ok(Vec::new()) };
+fn compressed_request(series: &[TimeSeries]) -> io::Result<Vec<u8>> {
+    let Some(series) = series.get(..SAMPLES_PER_REQUEST) else { return Ok(Vec::new()) };
     let request = WriteRequest { timeseries: series.to_vec(), ..WriteRequest::default() };
     Ok(snap::raw::Encoder::new().compress_vec(&request.encode_to_vec())?)
 }

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use clap::Parser;
 use loadtest::clock::parse_duration;
-use loadtest::load::{Basis, Load};
+use loadtest::load::{Load, LoadDefaults};
 use loadtest::measure::{Agent, CompareError, CompareOptions, compare, table};
 use loadtest::process::until_interrupted;
 
 /// The default load.
-const BASIS: Basis = Basis { targets: 500, series: 1000, interval: Duration::from_secs(10) };
+const BASIS: LoadDefaults = LoadDefaults { targets: 500, series: 1000, interval: Duration::from_secs(10) };
 
 /// Runs collector, vmagent, Prometheus agent and Alloy against the same synthetic targets and sink; each
 /// agent whose path is given. Without options: 500 targets of 1000 series every 10 s.
@@ -76,7 +76,7 @@ async fn run(options: &Options) -> Result<(), CompareError> {
     let mut agents = agents(options);
     if options.floor {
         agents.push(floor::agent().map_err(|source| CompareError::System {
-            what: "failed to locate the baseline program".to_owned(),
+            operation: "failed to locate the baseline program".to_owned(),
             source,
         })?);
     }
@@ -86,7 +86,8 @@ async fn run(options: &Options) -> Result<(), CompareError> {
     match &options.json {
         Some(path) => {
             let what = || format!("failed to write {}", path.display());
-            std::fs::write(path, json).map_err(|source| CompareError::System { what: what(), source })?;
+            std::fs::write(path, json)
+                .map_err(|source| CompareError::System { operation: what(), source })?;
         }
         None => println!("{json}"),
     }

@@ -96,10 +96,10 @@ impl Run {
     fn expect(&self, violations: &[Kind], allowed: &[(Allowance, usize)]) {
         let mut history = self.0.clone();
         history.writes.sort_by_key(|write| write.arrival_ms);
-        let verdict = verify(&history);
-        let kinds: Vec<Kind> = verdict.violations.iter().map(|violation| violation.kind).collect();
-        assert_eq!(kinds, violations, "{verdict:#?}");
-        assert_eq!(verdict.allowed, allowed.iter().copied().collect(), "{verdict:#?}");
+        let verification = verify(&history);
+        let kinds: Vec<Kind> = verification.violations.iter().map(|violation| violation.kind).collect();
+        assert_eq!(kinds, violations, "{verification:#?}");
+        assert_eq!(verification.allowed, allowed.iter().copied().collect(), "{verification:#?}");
     }
 }
 
@@ -183,9 +183,9 @@ fn out_of_order_backlog_fails_unless_the_node_returned_late() {
 fn two_scrapes_in_one_slot_fail_even_after_a_kill() {
     for offset in [0, 3, 500] {
         let run = Run::new().scrape("a", 0..10).scrape_at("b", at(9) + offset, at(9) + 900);
-        let verdict = verify(&run.kill("a", 10, false).scrape("b", 10..SLOTS).0);
-        let kinds: Vec<Kind> = verdict.violations.iter().map(|violation| violation.kind).collect();
-        assert!(kinds.contains(&Kind::Duplicate), "{offset}: {verdict:#?}");
+        let verification = verify(&run.kill("a", 10, false).scrape("b", 10..SLOTS).0);
+        let kinds: Vec<Kind> = verification.violations.iter().map(|violation| violation.kind).collect();
+        assert!(kinds.contains(&Kind::Duplicate), "{offset}: {verification:#?}");
     }
 }
 

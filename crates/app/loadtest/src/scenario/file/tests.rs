@@ -63,17 +63,20 @@ fn parses_every_key() {
         (scenario.load.failure_rate.unwrap().0, scenario.load.mix.as_ref().unwrap().0.len()),
         (0.01, 2)
     );
-    assert_eq!((scenario.most_targets(), scenario.cuts(), scenario.detection), (50, true, Some(S(4))));
+    assert_eq!(
+        (scenario.max_targets(), scenario.has_partitions(), scenario.detection),
+        (50, true, Some(S(4)))
+    );
     let actions: Vec<Action> = scenario.steps.iter().map(|s| s.action.clone()).collect();
-    let picked = |node, count, apart| Picked { node, count, apart: S(apart) };
+    let picked = |node, count, apart| NodeSelection { node, count, apart: S(apart) };
     let expected = [
         Action::Join(4),
-        Action::Leave(picked(Choice::Newest, 2, 5)),
-        Action::Kill(picked(Choice::Node(2), 1, 0)),
-        Action::Pause(picked(Choice::Any, 1, 0), S(4)),
-        Action::Cut(picked(Choice::Oldest, 2, 0), S(20), CutMode::Reset),
+        Action::Leave(picked(NodeSelector::Newest, 2, 5)),
+        Action::Kill(picked(NodeSelector::Node(2), 1, 0)),
+        Action::Pause(picked(NodeSelector::Any, 1, 0), S(4)),
+        Action::Cut(picked(NodeSelector::Oldest, 2, 0), S(20), PartitionMode::Reset),
         Action::Restart(None, S(3)),
-        Action::Restart(Some(Choice::Node(1)), S(0)),
+        Action::Restart(Some(NodeSelector::Node(1)), S(0)),
         Action::Receiver(ReceiverFault::Down, S(60)),
         Action::Receiver(ReceiverFault::Fails(429), S(10)),
         Action::Receiver(ReceiverFault::Slow(S(2)), S(10)),
@@ -96,7 +99,7 @@ fn parses_every_key() {
 fn minimal_file_uses_defaults() {
     let scenario = parse("x.yaml", "steps: []\n").unwrap();
     assert_eq!(
-        (scenario.nodes(), scenario.interval(), scenario.length(), scenario.most_targets()),
+        (scenario.nodes(), scenario.interval(), scenario.length(), scenario.max_targets()),
         (3, S(2), S(60), 60)
     );
     let one = parse("x.yaml", "steps:\n- {at: 10s, join: 1}\n").unwrap();
@@ -104,7 +107,7 @@ fn minimal_file_uses_defaults() {
 }
 
 /// Returns the error message for a file, with one line per problem.
-fn refused(text: &str) -> String {
+fn error_of(text: &str) -> String {
     parse("x.yaml", text).unwrap_err().to_string()
 }
 
@@ -139,14 +142,14 @@ fn parse_errors_have_line_cause_and_remedy() {
         ("steps:\n- at: 5s\n  pause: {node: any}\n", "x.yaml:3: `for` is missing"),
         ("", "x.yaml:1: unexpected end of file; a scenario needs at least `steps`"),
     ] {
-        assert_eq!(refused(text), expected);
+        assert_eq!(error_of(text), expected);
     }
-    assert!(refused("steps: [\n").starts_with("x.yaml:"), "{}", refused("steps: [\n"));
+    assert!(error_of("steps: [\n").starts_with("x.yaml:"), "{}", error_of("steps: [\n"));
 }
 
 #[test]
 fn validation_reports_all_problems() {
-    let steps = |steps: &str| refused(&format!("for: 5m\nsteps:\n{steps}"));
+    let steps = |steps: &str| error_of(&format!("for: 5m\nsteps:\n{steps}"));
     for (text, expected) in [
         ("- join: 1\n", "the step has no `at`"),
         ("- at: 5s\n", "the step has no action: add one of join, leave"),
@@ -183,7 +186,7 @@ fn validation_reports_all_problems() {
     ] {
         assert!(steps(text).contains(expected), "{}\n{expected}", steps(text));
     }
-    let all = refused(
+    let all = error_of(
         "cluster: {nodes: 0}\ntargets: {interval: 10ms}\nfor: 5m\nsteps:\n- {at: 5s, join: 0}\n- {at: 6s, targets: {add: 0}}\n",
     );
     assert_eq!(all.lines().count(), 4, "{all}");
@@ -222,13 +225,13 @@ fn read_reports_missing_files_and_resolves_relative_paths() {
 
 #[test]
 fn default_scenario_is_valid_unless_too_short() {
-    let story = |nodes, length| check(&Scenario::story(nodes, Some(S(length))));
-    assert_eq!(story(3, 60), []);
+    let check_default = |nodes, length| check(&Scenario::join_leave_kill(nodes, Some(S(length))));
+    assert_eq!(check_default(3, 60), []);
     assert!(
-        story(3, 20)[0].text.starts_with("--for must be at least 36s with this interval"),
+        check_default(3, 20)[0].text.starts_with("--for must be at least 36s with this interval"),
         "{:?}",
-        story(3, 20)
+        check_default(3, 20)
     );
-    assert_eq!(story(3, 36), []);
-    assert!(story(1, 60)[0].text.contains("one must remain"));
+    assert_eq!(check_default(3, 36), []);
+    assert!(check_default(1, 60)[0].text.contains("one must remain"));
 }

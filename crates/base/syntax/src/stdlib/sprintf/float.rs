@@ -46,27 +46,33 @@ fn general(number: f64, precision: Option<usize>, letter: char) -> String {
     };
     let (mantissa, power) = scientific.split_once('e').unwrap_or((&scientific, "0"));
     let power: isize = power.parse().unwrap_or(0);
-    let shown = mantissa.trim_end_matches('0').bytes().filter(u8::is_ascii_digit).count();
+    let digit_count = mantissa.trim_end_matches('0').bytes().filter(u8::is_ascii_digit).count();
     let before_point = usize::try_from(power + 1).unwrap_or(0);
     let limit = match significant {
         None => SHORTEST_LIMIT,
-        Some(significant) if significant > shown && shown >= before_point => shown,
+        Some(significant) if significant > digit_count && digit_count >= before_point => digit_count,
         Some(significant) => significant,
     };
     if power < -4 || power >= isize::try_from(limit).unwrap_or(isize::MAX) {
-        return trimmed(&exponent(number, significant.map(|significant| significant - 1), letter), letter);
+        return trim_trailing_zeros(
+            &exponent(number, significant.map(|significant| significant - 1), letter),
+            letter,
+        );
     }
     match significant {
         Some(significant) => {
             let after = isize::try_from(significant).unwrap_or(isize::MAX) - 1 - power;
-            trimmed(&format!("{number:.after$}", after = usize::try_from(after).unwrap_or(0)), letter)
+            trim_trailing_zeros(
+                &format!("{number:.after$}", after = usize::try_from(after).unwrap_or(0)),
+                letter,
+            )
         }
         None => format!("{number}"),
     }
 }
 
 /// Removes trailing zeros from the fraction.
-fn trimmed(text: &str, letter: char) -> String {
+fn trim_trailing_zeros(text: &str, letter: char) -> String {
     let (mantissa, exponent) = text.find(letter).map_or((text, ""), |at| text.split_at(at));
     if !mantissa.contains('.') {
         return text.to_owned();
@@ -79,9 +85,9 @@ fn with_point(text: &str, significant: usize) -> String {
     let (mantissa, exponent) = text.find(['e', 'E']).map_or((text, ""), |at| text.split_at(at));
     let digits = mantissa.bytes().filter(u8::is_ascii_digit);
     // A zero before the point is significant only if it is the only digit.
-    let shown = if mantissa == "0" { 1 } else { digits.skip_while(|digit| *digit == b'0').count() };
+    let digit_count = if mantissa == "0" { 1 } else { digits.skip_while(|digit| *digit == b'0').count() };
     let point = if mantissa.contains('.') { "" } else { "." };
-    let zeros = "0".repeat(significant.saturating_sub(shown));
+    let zeros = "0".repeat(significant.saturating_sub(digit_count));
     format!("{mantissa}{point}{zeros}{exponent}")
 }
 

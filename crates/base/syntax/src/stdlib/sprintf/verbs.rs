@@ -51,7 +51,7 @@ impl<'a> Printer<'a> {
     pub fn argument(&mut self, value: &Value) {
         match (self.verb, value) {
             ('T', Value::Null) => self.padded("<nil>"),
-            ('T', _) => self.padded(&self.cut(go_type(value))),
+            ('T', _) => self.padded(&self.truncate(go_type(value))),
             ('v', Value::Null) => self.padded("<nil>"),
             _ => self.value(value, 0),
         }
@@ -151,14 +151,14 @@ impl<'a> Printer<'a> {
             return self.padded_with("", ' ');
         }
         let sign = self.sign(negative, self.plus);
-        let digits = self.filled(digits, sign);
-        let shown =
+        let digits = self.zero_pad(digits, sign);
+        let has_prefix =
             matches!(self.verb, 'O' | 'v') || self.sharp && !(prefix == "0" && digits.starts_with('0'));
-        self.padded_with(&format!("{sign}{}{digits}", if shown { prefix } else { "" }), ' ');
+        self.padded_with(&format!("{sign}{}{digits}", if has_prefix { prefix } else { "" }), ' ');
     }
 
     /// Pads the digits with zeros to the precision, or else to the width if the `0` flag is set.
-    fn filled(&self, digits: String, sign: &str) -> String {
+    fn zero_pad(&self, digits: String, sign: &str) -> String {
         let wanted = match (self.directive.precision, self.directive.width) {
             (Some(precision), _) => precision,
             (None, Some(width)) if self.fills_with_zeros() => width.saturating_sub(sign.len()),
@@ -203,7 +203,7 @@ impl<'a> Printer<'a> {
     }
 
     /// Truncates a string to the precision, in characters.
-    fn cut(&self, text: &str) -> String {
+    fn truncate(&self, text: &str) -> String {
         match self.directive.precision {
             Some(precision) => text.chars().take(precision).collect(),
             None => text.to_owned(),
@@ -211,18 +211,18 @@ impl<'a> Printer<'a> {
     }
 
     fn text(&mut self, value: &Value, text: &str) {
-        let cut = self.cut(text);
+        let truncated = self.truncate(text);
         match self.verb {
-            'v' if self.is_go_syntax() => self.padded(&go_quoted(&cut, false)),
-            'v' | 's' => self.padded(&cut),
+            'v' if self.is_go_syntax() => self.padded(&go_quoted(&truncated, false)),
+            'v' | 's' => self.padded(&truncated),
             'q' if self.sharp
-                && !cut.contains(|character: char| {
+                && !truncated.contains(|character: char| {
                     character == '`' || character.is_control() && character != '\t'
                 }) =>
             {
-                self.padded(&format!("`{cut}`"))
+                self.padded(&format!("`{truncated}`"))
             }
-            'q' => self.padded(&go_quoted(&cut, self.plus)),
+            'q' => self.padded(&go_quoted(&truncated, self.plus)),
             'x' => self.padded(&hexadecimal(text, self.directive, |byte| format!("{byte:02x}"), "0x")),
             'X' => self.padded(&hexadecimal(text, self.directive, |byte| format!("{byte:02X}"), "0X")),
             _ => self.bad_verb(value),

@@ -44,7 +44,7 @@ pub fn error(expression: &str) -> String {
 /// Returns the warnings from evaluating an expression.
 pub fn warnings(expression: &str) -> Diagnostics {
     let warnings = Warnings::new();
-    let scope = scope().collecting(&warnings);
+    let scope = scope().with_warnings(&warnings);
     evaluate_in(expression, &scope).unwrap_or_else(|errors| panic!("{expression}: {errors}"));
     warnings.take()
 }

@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::instance::Instance;
+use super::instance::MetadataClient;
 use super::profile::{Profile, Profiles};
 use super::sts::{Role, Sts};
-use super::{Keys, WHO};
+use super::{ERROR_PREFIX, Keys};
 use crate::auth::credentials::without_line_end;
-use crate::auth::token::failed;
+use crate::auth::token::credentials_error;
 use crate::client::ClientOptions;
 use crate::client::lease::Lease;
 use crate::config::{RoleSession, SigV4Config};
@@ -26,7 +26,7 @@ use crate::error::{ConfigError, StepError};
 use crate::file;
 
 /// How often keys from a file are reread, since they have no expiry.
-const FILE_CHECKED: Duration = Duration::from_secs(60);
+const FILE_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum length of a chain of profiles.
 const MAX_PROFILES: usize = 5;
 
@@ -35,7 +35,7 @@ pub(super) struct Chain {
     config: SigV4Config,
     environment: Environment,
     profiles: Profiles,
-    instance: Instance,
+    instance: MetadataClient,
     sts: Sts,
     region: OnceLock<String>,
     /// The session options for the configured role.
@@ -48,7 +48,7 @@ impl Chain {
             config: config.clone(),
             environment: options.environment.clone(),
             profiles: Profiles::new(&options.environment),
-            instance: Instance::new(options)?,
+            instance: MetadataClient::new(options)?,
             sts: Sts::new(config.use_fips_sts_endpoint, options)?,
             region: OnceLock::new(),
             session: RoleSession::default(),
@@ -60,68 +60,75 @@ impl Chain {
         if let Some(region) = self.region.get() {
             return Ok(region.clone());
         }
-        let given = Some(self.config.region.clone()).filter(|region| !region.is_empty());
-        let region = match given.or_else(|| self.environment.first(&["AWS_REGION", "AWS_DEFAULT_REGION"])) {
-            Some(region) => region,
-            None => {
-                let profile = self.profile(&self.profile_name())?.unwrap_or_default();
-                let missing =
-                    || failed(WHO, "region not configured in sigv4 or in default credentials chain");
-                profile.get("region").map(str::to_owned).ok_or_else(missing)?
-            }
-        };
+        let configured = Some(self.config.region.clone()).filter(|region| !region.is_empty());
+        let region =
+            match configured.or_else(|| self.environment.first(&["AWS_REGION", "AWS_DEFAULT_REGION"])) {
+                Some(region) => region,
+                None => {
+                    let profile = self.profile(&self.profile_name())?.unwrap_or_default();
+                    let missing = || {
+                        credentials_error(
+                            ERROR_PREFIX,
+                            "region not configured in sigv4 or in default credentials chain",
+                        )
+                    };
+                    profile.get("region").map(str::to_owned).ok_or_else(missing)?
+                }
+            };
         Ok(self.region.get_or_init(|| region).clone())
     }
 
     /// Returns this machine's region from the EC2 instance metadata.
-    pub(super) async fn own_region(&self) -> Result<String, StepError> {
-        self.instance.of_path("latest/meta-data/placement/region").await
+    pub(super) async fn instance_region(&self) -> Result<String, StepError> {
+        self.instance.fetch_path("latest/meta-data/placement/region").await
     }
 
     /// Returns the current signing keys, assuming the configured role if there is one.
     pub(super) async fn keys(&self) -> Result<Lease<Keys>, StepError> {
-        let found = self.find().await?;
+        let base = self.find().await?;
         if self.config.role_arn.is_empty() {
-            return Ok(found);
+            return Ok(base);
         }
         let external_id = Some(self.config.external_id.as_str()).filter(|id| !id.is_empty());
         let session = Some(self.session.name.as_str()).filter(|name| !name.is_empty());
         let role = Role { arn: &self.config.role_arn, external_id, session, seconds: None };
         let region =
             if self.session.region.is_empty() { self.region()? } else { self.session.region.clone() };
-        self.sts.assume(&found.value, &role, &region).await
+        self.sts.assume(&base.value, &role, &region).await
     }
 
     async fn find(&self) -> Result<Lease<Keys>, StepError> {
         let SigV4Config { access_key, secret_key, profile, .. } = &self.config;
         if !access_key.is_empty() {
-            return Ok(for_ever(Keys {
+            return Ok(permanent_lease(Keys {
                 id: access_key.trim().to_owned(),
                 secret: without_line_end(secret_key),
                 session_token: None,
             }));
         }
         if !profile.is_empty() {
-            return self.of_profile(profile.clone(), 1).await;
+            return self.resolve_profile(profile.clone(), 1).await;
         }
-        if let Some(keys) = self.of_environment() {
-            return Ok(for_ever(keys));
+        if let Some(keys) = self.environment_keys() {
+            return Ok(permanent_lease(keys));
         }
         if let Some(file) = self.environment.get("AWS_WEB_IDENTITY_TOKEN_FILE") {
-            let missing = || failed(WHO, "AWS_WEB_IDENTITY_TOKEN_FILE is set but AWS_ROLE_ARN is not");
+            let missing = || {
+                credentials_error(ERROR_PREFIX, "AWS_WEB_IDENTITY_TOKEN_FILE is set but AWS_ROLE_ARN is not")
+            };
             let arn = self.environment.get("AWS_ROLE_ARN").ok_or_else(missing)?;
             let session = self.environment.get("AWS_ROLE_SESSION_NAME");
             return self
-                .of_token(
+                .assume_with_token_file(
                     &file,
                     &Role { arn: &arn, external_id: None, session: session.as_deref(), seconds: None },
                 )
                 .await;
         }
-        self.of_profile(self.profile_name(), 1).await
+        self.resolve_profile(self.profile_name(), 1).await
     }
 
-    fn of_environment(&self) -> Option<Keys> {
+    fn environment_keys(&self) -> Option<Keys> {
         let id = self.environment.first(&["AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY"])?;
         let secret = self.environment.first(&["AWS_SECRET_ACCESS_KEY", "AWS_SECRET_KEY"])?;
         let session_token = self.environment.get("AWS_SESSION_TOKEN").map(|token| token.as_str().into());
@@ -129,55 +136,62 @@ impl Chain {
     }
 
     fn profile_name(&self) -> String {
-        let given = Some(self.config.profile.clone()).filter(|name| !name.is_empty());
-        given
+        let configured = Some(self.config.profile.clone()).filter(|name| !name.is_empty());
+        configured
             .or_else(|| self.environment.first(&["AWS_PROFILE", "AWS_DEFAULT_PROFILE"]))
             .unwrap_or_else(|| "default".to_owned())
     }
 
     fn profile(&self, name: &str) -> Result<Option<Profile>, StepError> {
-        self.profiles.read(name).map_err(|error| failed(WHO, error))
+        self.profiles.read(name).map_err(|error| credentials_error(ERROR_PREFIX, error))
     }
 
     /// Resolves the credentials of a profile. Only the default profile may be missing. The future is boxed
     /// because `source_profile` makes this recursive.
-    fn of_profile(
+    fn resolve_profile(
         &self,
         name: String,
         depth: usize,
     ) -> Pin<Box<dyn Future<Output = Result<Lease<Keys>, StepError>> + Send + '_>> {
         Box::pin(async move {
-            let missing = || failed(WHO, format!("profile {name:?} not found in {}", self.profiles.shown()));
+            let missing = || {
+                credentials_error(
+                    ERROR_PREFIX,
+                    format!("profile {name:?} not found in {}", self.profiles.display_paths()),
+                )
+            };
             let profile = match self.profile(&name)? {
                 None if name == "default" => Profile::default(),
                 found => found.ok_or_else(missing)?,
             };
-            let Some(arn) = profile.get("role_arn") else { return self.of_settings(&name, &profile).await };
+            let Some(arn) = profile.get("role_arn") else {
+                return self.resolve_profile_keys(&name, &profile).await;
+            };
             let session = profile.get("role_session_name");
             let seconds = profile.get("duration_seconds").and_then(|seconds| seconds.parse().ok());
             let role = Role { arn, external_id: profile.get("external_id"), session, seconds };
             if let Some(file) =
                 profile.get("web_identity_token_file").filter(|_| profile.get("source_profile").is_none())
             {
-                return self.of_token(file, &role).await;
+                return self.assume_with_token_file(file, &role).await;
             }
             if profile.get("mfa_serial").is_some() {
-                return Err(failed(
-                    WHO,
+                return Err(credentials_error(
+                    ERROR_PREFIX,
                     format!("profile {name:?} requires interactive MFA (mfa_serial), which is not supported"),
                 ));
             }
             let base = match profile.get("source_profile") {
                 Some(_) if depth >= MAX_PROFILES => {
-                    return Err(failed(
-                        WHO,
+                    return Err(credentials_error(
+                        ERROR_PREFIX,
                         format!(
                             "the source_profile chain is longer than {MAX_PROFILES} profiles at {name:?}"
                         ),
                     ));
                 }
-                Some(source) if source != name => self.of_profile(source.to_owned(), depth + 1).await?,
-                _ => self.of_settings(&name, &profile).await?,
+                Some(source) if source != name => self.resolve_profile(source.to_owned(), depth + 1).await?,
+                _ => self.resolve_profile_keys(&name, &profile).await?,
             };
             self.sts.assume(&base.value, &role, &self.region()?).await
         })
@@ -185,78 +199,78 @@ impl Chain {
 
     /// Resolves a profile's credentials without assuming a role. Falls back to the container credentials and
     /// then to the instance metadata.
-    async fn of_settings(&self, name: &str, profile: &Profile) -> Result<Lease<Keys>, StepError> {
+    async fn resolve_profile_keys(&self, name: &str, profile: &Profile) -> Result<Lease<Keys>, StepError> {
         if let Some(keys) = profile.keys() {
             return Ok(Lease {
                 value: keys,
-                renew_at: Some(Instant::now() + FILE_CHECKED),
+                renew_at: Some(Instant::now() + FILE_REFRESH_INTERVAL),
                 expires_at: None,
             });
         }
         match profile.get("credential_source") {
             Some("Environment") => {
                 let missing = || {
-                    failed(
-                        WHO,
+                    credentials_error(
+                        ERROR_PREFIX,
                         format!(
                             "profile {name:?} requires keys from environment variables, but they are not set"
                         ),
                     )
                 };
-                return self.of_environment().map(for_ever).ok_or_else(missing);
+                return self.environment_keys().map(permanent_lease).ok_or_else(missing);
             }
             Some("EcsContainer") => {
                 let missing = || {
-                    failed(
-                        WHO,
+                    credentials_error(
+                        ERROR_PREFIX,
                         format!(
                             "profile {name:?} requires container credentials, but no environment variable \
                              specifies their URL"
                         ),
                     )
                 };
-                return self.instance.of_container().await?.ok_or_else(missing);
+                return self.instance.container_credentials().await?.ok_or_else(missing);
             }
-            Some("Ec2InstanceMetadata") => return self.instance.of_metadata().await,
+            Some("Ec2InstanceMetadata") => return self.instance.instance_credentials().await,
             Some(other) => {
-                let known = "Environment, EcsContainer or Ec2InstanceMetadata";
-                return Err(failed(
-                    WHO,
-                    format!("credential_source {other:?} of profile {name:?} must be {known}"),
+                let supported = "Environment, EcsContainer or Ec2InstanceMetadata";
+                return Err(credentials_error(
+                    ERROR_PREFIX,
+                    format!("credential_source {other:?} of profile {name:?} must be {supported}"),
                 ));
             }
             None => {}
         }
         for unsupported in ["sso_session", "sso_start_url", "credential_process", "login_session"] {
             if profile.get(unsupported).is_some() {
-                return Err(failed(
-                    WHO,
+                return Err(credentials_error(
+                    ERROR_PREFIX,
                     format!(
                         "{unsupported} of profile {name:?} is not supported; use keys, a role or a web identity"
                     ),
                 ));
             }
         }
-        if let Some(lease) = self.instance.of_container().await? {
+        if let Some(lease) = self.instance.container_credentials().await? {
             return Ok(lease);
         }
-        self.instance.of_metadata().await.map_err(|error| {
-            let places = format!(
+        self.instance.instance_credentials().await.map_err(|error| {
+            let sources = format!(
                 "environment variables, {}, the container or instance metadata",
-                self.profiles.shown()
+                self.profiles.display_paths()
             );
             let cause = error.cause.strip_prefix("sigv4: ").unwrap_or(&error.cause).to_owned();
-            failed(WHO, format!("no credentials in {places}; last error: {cause}"))
+            credentials_error(ERROR_PREFIX, format!("no credentials in {sources}; last error: {cause}"))
         })
     }
 
-    async fn of_token(&self, path: &str, role: &Role<'_>) -> Result<Lease<Keys>, StepError> {
+    async fn assume_with_token_file(&self, path: &str, role: &Role<'_>) -> Result<Lease<Keys>, StepError> {
         let (_, token) = file::read_secret(Path::new(path))
-            .map_err(|error| failed(WHO, format!("web identity token: {error}")))?;
+            .map_err(|error| credentials_error(ERROR_PREFIX, format!("web identity token: {error}")))?;
         self.sts.assume_with_token(token.expose(), role, &self.region()?).await
     }
 }
 
-fn for_ever(keys: Keys) -> Lease<Keys> {
+fn permanent_lease(keys: Keys) -> Lease<Keys> {
     Lease::new(keys, None, Duration::ZERO)
 }

@@ -11,8 +11,8 @@ use serde_json::Value;
 use syntax::Secret;
 use url::{Host, Url};
 
-use super::{Keys, WHO};
-use crate::auth::token::{Answer, ask, failed};
+use super::{ERROR_PREFIX, Keys};
+use crate::auth::token::{TokenResponse, credentials_error, send_request};
 use crate::client::headers::sensitive;
 use crate::client::lease::Lease;
 use crate::client::{Client, ClientOptions};
@@ -41,15 +41,15 @@ const MAX_AGE: Duration = Duration::from_secs(3600);
 
 const TOKEN: HeaderName = HeaderName::from_static("x-aws-ec2-metadata-token");
 /// The remedy for token failures in a container.
-const HOP_LIMIT: &str = "in a container, raise the instance's hop limit (aws ec2 modify-instance-metadata-options --http-put-response-hop-limit 2)";
+const HOP_LIMIT_HINT: &str = "in a container, raise the instance's hop limit (aws ec2 modify-instance-metadata-options --http-put-response-hop-limit 2)";
 
 /// A client for the container agent and the instance metadata service.
-pub(crate) struct Instance {
+pub(crate) struct MetadataClient {
     client: Client,
     environment: Environment,
 }
 
-impl Instance {
+impl MetadataClient {
     pub(crate) fn new(options: &ClientOptions) -> Result<Self, ConfigError> {
         // Link-local addresses are never reached through a proxy.
         let http = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
@@ -63,7 +63,7 @@ impl Instance {
     }
 
     /// Fetches the container credentials, if an environment variable specifies their URL.
-    pub(super) async fn of_container(&self) -> Result<Option<Lease<Keys>>, StepError> {
+    pub(super) async fn container_credentials(&self) -> Result<Option<Lease<Keys>>, StepError> {
         let relative = self
             .environment
             .get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
@@ -72,21 +72,29 @@ impl Instance {
         else {
             return Ok(None);
         };
-        let url = Url::parse(&url)
-            .map_err(|error| failed(WHO, format!("invalid container credentials URL: {error}")))?;
-        if url.scheme() == "http" && !is_near(&url) {
+        let url = Url::parse(&url).map_err(|error| {
+            credentials_error(ERROR_PREFIX, format!("invalid container credentials URL: {error}"))
+        })?;
+        if url.scheme() == "http" && !is_local_host(&url) {
             let cause = "the container credentials URL must use https unless its host is loopback or the ECS or \
                  EKS agent";
-            return Err(failed(WHO, cause));
+            return Err(credentials_error(ERROR_PREFIX, cause));
         }
         let mut request = request(Method::GET, url.as_str())?;
         if let Some(token) = self.container_token()? {
             let value = sensitive(token.expose()).ok_or_else(|| {
-                failed(WHO, "the container token contains characters that are invalid in an HTTP header")
+                credentials_error(
+                    ERROR_PREFIX,
+                    "the container token contains characters that are invalid in an HTTP header",
+                )
             })?;
             request.headers_mut().insert(header::AUTHORIZATION, value);
         }
-        keys(&text(&expected(url.as_str(), ask(&self.client, WHO, request).await?)?)?).map(Some)
+        parse_credentials(&text(&require_ok(
+            url.as_str(),
+            send_request(&self.client, ERROR_PREFIX, request).await?,
+        )?)?)
+        .map(Some)
     }
 
     fn container_token(&self) -> Result<Option<Secret>, StepError> {
@@ -97,18 +105,18 @@ impl Instance {
                 .map(|token| Secret::new(token.trim())));
         };
         let read = file::read_secret(Path::new(&path))
-            .map_err(|error| failed(WHO, format!("container token: {error}")))?;
+            .map_err(|error| credentials_error(ERROR_PREFIX, format!("container token: {error}")))?;
         Ok(Some(read.1))
     }
 
     /// Fetches the credentials of the instance role.
-    pub(super) async fn of_metadata(&self) -> Result<Lease<Keys>, StepError> {
+    pub(super) async fn instance_credentials(&self) -> Result<Lease<Keys>, StepError> {
         let (base, token) = self.service().await?;
-        self.of_role(&format!("{base}/{ROLES}"), token.as_ref()).await
+        self.role_credentials(&format!("{base}/{ROLES}"), token.as_ref()).await
     }
 
     /// Fetches the instance metadata value at `path`.
-    pub(super) async fn of_path(&self, path: &str) -> Result<String, StepError> {
+    pub(super) async fn fetch_path(&self, path: &str) -> Result<String, StepError> {
         let (base, token) = self.service().await?;
         self.metadata(&format!("{base}/{path}"), token.as_ref()).await
     }
@@ -120,14 +128,17 @@ impl Instance {
             .get("AWS_EC2_METADATA_DISABLED")
             .is_some_and(|value| value.eq_ignore_ascii_case("true"))
         {
-            return Err(failed(WHO, "instance metadata is disabled by AWS_EC2_METADATA_DISABLED"));
+            return Err(credentials_error(
+                ERROR_PREFIX,
+                "instance metadata is disabled by AWS_EC2_METADATA_DISABLED",
+            ));
         }
         let is_v6 = self
             .environment
             .get("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE")
             .is_some_and(|mode| mode.eq_ignore_ascii_case("ipv6"));
-        let given = self.environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT");
-        let base = given.unwrap_or_else(|| if is_v6 { METADATA_V6 } else { METADATA }.to_owned());
+        let configured = self.environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+        let base = configured.unwrap_or_else(|| if is_v6 { METADATA_V6 } else { METADATA }.to_owned());
         let base = base.trim_end_matches('/').to_owned();
         let token = self.token(&format!("{base}/latest/api/token")).await?;
         Ok((base, token))
@@ -136,19 +147,22 @@ impl Instance {
     /// Fetches an IMDSv2 session token. As in the AWS SDKs, returns `None` if no token is available and the
     /// fallback to IMDSv1 is allowed.
     pub(crate) async fn token(&self, url: &str) -> Result<Option<HeaderValue>, StepError> {
-        let mut wanted = request(Method::PUT, url)?;
-        wanted.headers_mut().insert("x-aws-ec2-metadata-token-ttl-seconds", TOKEN_SECONDS);
-        let answer = tokio::time::timeout(TOKEN_TIMEOUT, ask(&self.client, WHO, wanted)).await;
-        let cause = match answer.unwrap_or_else(|_| Err(failed(WHO, "no response"))) {
-            Ok(answer) if answer.status == StatusCode::OK => {
-                let token = sensitive(&text(&answer)?)
-                    .ok_or_else(|| failed(WHO, "the instance metadata token is invalid"))?;
+        let mut token_request = request(Method::PUT, url)?;
+        token_request.headers_mut().insert("x-aws-ec2-metadata-token-ttl-seconds", TOKEN_SECONDS);
+        let response =
+            tokio::time::timeout(TOKEN_TIMEOUT, send_request(&self.client, ERROR_PREFIX, token_request))
+                .await;
+        let cause = match response.unwrap_or_else(|_| Err(credentials_error(ERROR_PREFIX, "no response"))) {
+            Ok(response) if response.status == StatusCode::OK => {
+                let token = sensitive(&text(&response)?).ok_or_else(|| {
+                    credentials_error(ERROR_PREFIX, "the instance metadata token is invalid")
+                })?;
                 return Ok(Some(token));
             }
-            Ok(answer) if answer.status == StatusCode::BAD_REQUEST => {
-                return Err(failed(WHO, "failed to get an instance metadata token: 400"));
+            Ok(response) if response.status == StatusCode::BAD_REQUEST => {
+                return Err(credentials_error(ERROR_PREFIX, "failed to get an instance metadata token: 400"));
             }
-            Ok(answer) => answer.status.to_string(),
+            Ok(response) => response.status.to_string(),
             Err(error) => error.cause,
         };
         if self
@@ -156,10 +170,10 @@ impl Instance {
             .get("AWS_EC2_METADATA_V1_DISABLED")
             .is_some_and(|value| value.eq_ignore_ascii_case("true"))
         {
-            let forbidden = "AWS_EC2_METADATA_V1_DISABLED forbids the fallback to IMDSv1";
-            return Err(failed(
-                WHO,
-                format!("failed to get an instance metadata token, and {forbidden}: {cause}; {HOP_LIMIT}"),
+            let reason = "AWS_EC2_METADATA_V1_DISABLED forbids the fallback to IMDSv1";
+            return Err(credentials_error(
+                ERROR_PREFIX,
+                format!("failed to get an instance metadata token, and {reason}: {cause}; {HOP_LIMIT_HINT}"),
             ));
         }
         tracing::debug!(cause, "querying instance metadata without a token");
@@ -167,7 +181,7 @@ impl Instance {
     }
 
     /// Fetches the credentials of the instance role that is listed under `url`.
-    pub(crate) async fn of_role(
+    pub(crate) async fn role_credentials(
         &self,
         url: &str,
         token: Option<&HeaderValue>,
@@ -175,8 +189,8 @@ impl Instance {
         let url = url.trim_end_matches('/');
         let roles = self.metadata(&format!("{url}/"), token).await?;
         let role = roles.lines().map(str::trim).find(|role| !role.is_empty());
-        let role = role.ok_or_else(|| failed(WHO, "the instance has no role"))?;
-        let mut lease = keys(&self.metadata(&format!("{url}/{role}"), token).await?)?;
+        let role = role.ok_or_else(|| credentials_error(ERROR_PREFIX, "the instance has no role"))?;
+        let mut lease = parse_credentials(&self.metadata(&format!("{url}/{role}"), token).await?)?;
         let latest = tokio::time::Instant::now() + MAX_AGE;
         lease.renew_at = lease.renew_at.map(|at| at.min(latest));
         Ok(lease)
@@ -186,31 +200,31 @@ impl Instance {
     pub(crate) async fn metadata(&self, url: &str, token: Option<&HeaderValue>) -> Result<String, StepError> {
         let mut request = request(Method::GET, url)?;
         request.headers_mut().extend(token.map(|token| (TOKEN, token.clone())));
-        let answer = ask(&self.client, WHO, request).await?;
-        if answer.status == StatusCode::UNAUTHORIZED && token.is_none() {
-            return Err(failed(
-                WHO,
-                format!("instance metadata requires a token, but none was issued: {HOP_LIMIT}"),
+        let response = send_request(&self.client, ERROR_PREFIX, request).await?;
+        if response.status == StatusCode::UNAUTHORIZED && token.is_none() {
+            return Err(credentials_error(
+                ERROR_PREFIX,
+                format!("instance metadata requires a token, but none was issued: {HOP_LIMIT_HINT}"),
             ));
         }
-        text(&expected(url, answer)?)
+        text(&require_ok(url, response)?)
     }
 }
 
 /// Returns the response if its status is 200.
-fn expected(url: &str, answer: Answer) -> Result<Answer, StepError> {
-    match answer.status {
-        StatusCode::OK => Ok(answer),
+fn require_ok(url: &str, response: TokenResponse) -> Result<TokenResponse, StepError> {
+    match response.status {
+        StatusCode::OK => Ok(response),
         status => {
             let path = Url::parse(url).map(|url| url.path().to_owned()).unwrap_or_default();
-            Err(failed(WHO, format!("{path} returned {status}")))
+            Err(credentials_error(ERROR_PREFIX, format!("{path} returned {status}")))
         }
     }
 }
 
 /// Whether the host is a loopback or agent address. Names other than `localhost` are rejected because they
 /// can resolve to any address.
-fn is_near(url: &Url) -> bool {
+fn is_local_host(url: &Url) -> bool {
     let is_agent = |address: IpAddr| AGENTS.iter().any(|agent| agent.parse() == Ok(address));
     match url.host() {
         Some(Host::Ipv4(address)) => address.is_loopback() || is_agent(address.into()),
@@ -221,35 +235,39 @@ fn is_near(url: &Url) -> bool {
 }
 
 fn request(method: Method, url: &str) -> Result<Request<Full<Bytes>>, StepError> {
-    Request::builder().method(method).uri(url).body(Full::default()).map_err(|error| failed(WHO, error))
+    Request::builder()
+        .method(method)
+        .uri(url)
+        .body(Full::default())
+        .map_err(|error| credentials_error(ERROR_PREFIX, error))
 }
 
-fn text(answer: &Answer) -> Result<String, StepError> {
-    let text = String::from_utf8(answer.body.to_vec())
-        .map_err(|_| failed(WHO, "the instance metadata is not valid UTF-8"))?;
+fn text(response: &TokenResponse) -> Result<String, StepError> {
+    let text = String::from_utf8(response.body.to_vec())
+        .map_err(|_| credentials_error(ERROR_PREFIX, "the instance metadata is not valid UTF-8"))?;
     Ok(text.trim().to_owned())
 }
 
 /// Parses the credentials JSON, which has the same format for containers and instances.
-fn keys(answer: &str) -> Result<Lease<Keys>, StepError> {
-    let answer: Value = serde_json::from_str(answer).unwrap_or_default();
-    if let Some(code) = answer["Code"].as_str().filter(|code| !code.eq_ignore_ascii_case("Success")) {
-        return Err(failed(
-            WHO,
+fn parse_credentials(response: &str) -> Result<Lease<Keys>, StepError> {
+    let response: Value = serde_json::from_str(response).unwrap_or_default();
+    if let Some(code) = response["Code"].as_str().filter(|code| !code.eq_ignore_ascii_case("Success")) {
+        return Err(credentials_error(
+            ERROR_PREFIX,
             format!("failed to get instance credentials: {}", code.chars().take(100).collect::<String>()),
         ));
     }
-    let part = |name: &str| {
-        let text = answer[name].as_str().filter(|text| !text.is_empty());
-        text.ok_or_else(|| failed(WHO, format!("the credentials response has no {name}")))
+    let required_field = |name: &str| {
+        let text = response[name].as_str().filter(|text| !text.is_empty());
+        text.ok_or_else(|| credentials_error(ERROR_PREFIX, format!("the credentials response has no {name}")))
     };
-    let session_token = answer["Token"].as_str().filter(|text| !text.is_empty()).map(Secret::new);
+    let session_token = response["Token"].as_str().filter(|text| !text.is_empty()).map(Secret::new);
     let keys = Keys {
-        id: part("AccessKeyId")?.to_owned(),
-        secret: Secret::new(part("SecretAccessKey")?),
+        id: required_field("AccessKeyId")?.to_owned(),
+        secret: Secret::new(required_field("SecretAccessKey")?),
         session_token,
     };
-    keys.until(answer.get("Expiration").and_then(Value::as_str))
+    keys.into_lease(response.get("Expiration").and_then(Value::as_str))
 }
 
 #[cfg(test)]
@@ -258,7 +276,7 @@ mod tests {
 
     #[test]
     fn only_local_hosts_are_allowed_without_tls() {
-        for (url, near) in [
+        for (url, is_local) in [
             ("http://127.0.0.1:99/x", true),
             ("http://[::1]/", true),
             ("http://localhost/", true),
@@ -267,7 +285,7 @@ mod tests {
             ("http://169.254.169.254/", false),
             ("http://evil.example/", false),
         ] {
-            assert_eq!(is_near(&Url::parse(url).unwrap()), near, "{url}");
+            assert_eq!(is_local_host(&Url::parse(url).unwrap()), is_local, "{url}");
         }
     }
 }

@@ -55,30 +55,30 @@ impl Profiles {
     /// # Errors
     /// Fails if a file exists but cannot be read.
     pub(super) fn read(&self, name: &str) -> Result<Option<Profile>, String> {
-        let mut found: Option<Profile> = None;
+        let mut profile: Option<Profile> = None;
         // The credentials file names a section after its profile. The config file uses `profile NAME`, except
         // for the default profile.
         for (path, has_prefix) in [(&self.config, true), (&self.credentials, false)] {
             if path.exists() {
                 let (_, text) = file::read(path)?;
                 for (key, value) in section(&text, name, has_prefix) {
-                    found.get_or_insert_default().0.insert(key, value);
+                    profile.get_or_insert_default().0.insert(key, value);
                 }
             }
         }
-        Ok(found)
+        Ok(profile)
     }
 
     /// Formats both paths for error messages.
-    pub(super) fn shown(&self) -> String {
+    pub(super) fn display_paths(&self) -> String {
         format!("{} or {}", self.credentials.display(), self.config.display())
     }
 }
 
 /// Returns the settings of a section. An entry with an empty name marks that the section exists, even if it
 /// is empty.
-fn section(text: &str, wanted: &str, has_prefix: bool) -> Vec<(String, String)> {
-    let mut found = Vec::new();
+fn section(text: &str, profile_name: &str, has_prefix: bool) -> Vec<(String, String)> {
+    let mut settings = Vec::new();
     let mut is_inside = false;
     for line in text.lines() {
         let trimmed = line.trim();
@@ -86,35 +86,35 @@ fn section(text: &str, wanted: &str, has_prefix: bool) -> Vec<(String, String)> 
             continue;
         }
         if let Some(name) = trimmed.strip_prefix('[').and_then(|rest| rest.split(']').next()) {
-            is_inside = is_profile(name.trim(), wanted, has_prefix);
+            is_inside = is_profile(name.trim(), profile_name, has_prefix);
             if is_inside {
-                found.push((String::new(), String::new()));
+                settings.push((String::new(), String::new()));
             }
         } else if is_inside
             && !line.starts_with([' ', '\t']) // indented lines are nested settings, as under `s3 =`
             && let Some((key, value)) = trimmed.split_once('=')
         {
-            found.push((key.trim().to_lowercase(), without_comment(value).trim().to_owned()));
+            settings.push((key.trim().to_lowercase(), without_comment(value).trim().to_owned()));
         }
     }
-    found
+    settings
 }
 
-fn is_profile(section: &str, wanted: &str, has_prefix: bool) -> bool {
+fn is_profile(section: &str, profile_name: &str, has_prefix: bool) -> bool {
     let prefixed =
         section.strip_prefix("profile").filter(|rest| rest.starts_with([' ', '\t'])).map(str::trim);
-    match (has_prefix, wanted) {
+    match (has_prefix, profile_name) {
         (true, "default") => section == "default" || prefixed == Some("default"),
-        (true, _) => prefixed == Some(wanted),
-        (false, _) => section == wanted,
+        (true, _) => prefixed == Some(profile_name),
+        (false, _) => section == profile_name,
     }
 }
 
 /// Strips a trailing comment. A comment must follow whitespace, because keys may contain `#`.
 fn without_comment(value: &str) -> &str {
-    let begins = |at: &usize| value[..*at].ends_with([' ', '\t']);
-    let at = value.match_indices(['#', ';']).map(|(at, _)| at).find(begins);
-    at.map_or(value, |at| &value[..at])
+    let starts_comment = |offset: &usize| value[..*offset].ends_with([' ', '\t']);
+    let offset = value.match_indices(['#', ';']).map(|(offset, _)| offset).find(starts_comment);
+    offset.map_or(value, |offset| &value[..offset])
 }
 
 #[cfg(test)]
@@ -126,7 +126,7 @@ mod tests {
         std::fs::create_dir(home.path().join(".aws")).unwrap();
         std::fs::write(home.path().join(".aws/config"), config).unwrap();
         std::fs::write(home.path().join(".aws/credentials"), credentials).unwrap();
-        Profiles::new(&Environment::of([("HOME", home.path().to_str().unwrap())])).read(name).unwrap()
+        Profiles::new(&Environment::from_pairs([("HOME", home.path().to_str().unwrap())])).read(name).unwrap()
     }
 
     const CREDENTIALS: &str = "[default]\naws_access_key_id = A\naws_secret_access_key = S#1 # note\n\n[other]\nAWS_ACCESS_KEY_ID=B\n\
@@ -156,14 +156,16 @@ mod tests {
 
     #[test]
     fn files_can_be_relocated_or_missing() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("keys");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keys");
         std::fs::write(&path, CREDENTIALS).unwrap();
-        let environment =
-            Environment::of([("HOME", "/nowhere"), ("AWS_SHARED_CREDENTIALS_FILE", path.to_str().unwrap())]);
+        let environment = Environment::from_pairs([
+            ("HOME", "/nowhere"),
+            ("AWS_SHARED_CREDENTIALS_FILE", path.to_str().unwrap()),
+        ]);
         assert!(Profiles::new(&environment).read("other").unwrap().is_some());
-        let profiles = Profiles::new(&Environment::of([("HOME", "/nowhere")]));
+        let profiles = Profiles::new(&Environment::from_pairs([("HOME", "/nowhere")]));
         assert!(profiles.read("other").unwrap().is_none());
-        assert_eq!(profiles.shown(), "/nowhere/.aws/credentials or /nowhere/.aws/config");
+        assert_eq!(profiles.display_paths(), "/nowhere/.aws/credentials or /nowhere/.aws/config");
     }
 }

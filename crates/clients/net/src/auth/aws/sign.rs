@@ -38,7 +38,7 @@ const UNSIGNED: [&str; 9] = [
 pub(crate) struct Scope<'a> {
     pub(crate) region: &'a str,
     pub(crate) service: &'a str,
-    pub(crate) at: Timestamp,
+    pub(crate) time: Timestamp,
 }
 
 /// Adds `X-Amz-Date`, the signature and, for temporary keys, `X-Amz-Security-Token`.
@@ -50,39 +50,40 @@ pub(crate) fn sign(request: &mut Parts, body: &[u8], keys: &Keys, scope: &Scope<
     if !is_s3 {
         request.uri = clean(&request.uri)?;
     }
-    let time = scope.at.to_zoned(TimeZone::UTC).strftime("%Y%m%dT%H%M%SZ").to_string();
-    let unusable = || "the keys contain characters that are invalid in an HTTP header".to_owned();
-    request.headers.insert("x-amz-date", HeaderValue::try_from(&time).map_err(|_| unusable())?);
+    let time = scope.time.to_zoned(TimeZone::UTC).strftime("%Y%m%dT%H%M%SZ").to_string();
+    let invalid_keys = || "the keys contain characters that are invalid in an HTTP header".to_owned();
+    request.headers.insert("x-amz-date", HeaderValue::try_from(&time).map_err(|_| invalid_keys())?);
     request.headers.remove("x-amz-security-token");
     if let Some(token) = &keys.session_token {
-        request.headers.insert("x-amz-security-token", sensitive(token.expose()).ok_or_else(unusable)?);
+        request.headers.insert("x-amz-security-token", sensitive(token.expose()).ok_or_else(invalid_keys)?);
     }
     if is_s3 {
         let hash = HeaderValue::try_from(hex(&Sha256::digest(body)));
-        request.headers.insert("x-amz-content-sha256", hash.map_err(|_| unusable())?);
+        request.headers.insert("x-amz-content-sha256", hash.map_err(|_| invalid_keys())?);
     }
     let (canonical, signed_headers) = canonical(request, body, is_s3);
     let day = &time[..8];
-    let place = format!("{day}/{}/{}/aws4_request", scope.region, scope.service);
-    let text = format!("{ALGORITHM}\n{time}\n{place}\n{}", hex(&Sha256::digest(canonical.as_bytes())));
+    let credential_scope = format!("{day}/{}/{}/aws4_request", scope.region, scope.service);
+    let text =
+        format!("{ALGORITHM}\n{time}\n{credential_scope}\n{}", hex(&Sha256::digest(canonical.as_bytes())));
     let first = format!("AWS4{}", keys.secret.expose()).into_bytes();
     let key = [day, scope.region, scope.service, "aws4_request"]
         .into_iter()
         .fold(first, |key, part| mac(&key, part));
     let signature = hex(&mac(&key, &text));
     let header = format!(
-        "{ALGORITHM} Credential={}/{place}, SignedHeaders={signed_headers}, Signature={signature}",
+        "{ALGORITHM} Credential={}/{credential_scope}, SignedHeaders={signed_headers}, Signature={signature}",
         keys.id
     );
-    request.headers.insert(AUTHORIZATION, sensitive(&header).ok_or_else(unusable)?);
+    request.headers.insert(AUTHORIZATION, sensitive(&header).ok_or_else(invalid_keys)?);
     Ok(())
 }
 
 /// Returns the canonical request and the names of the signed headers.
 fn canonical(request: &Parts, body: &[u8], is_s3: bool) -> (String, String) {
     let mut headers: Vec<(&str, String)> = Vec::with_capacity(request.headers.len() + 1);
-    let named = request.headers.get(HOST).and_then(|host| host.to_str().ok());
-    headers.push((HOST.as_str(), named.map_or_else(|| host(&request.uri), str::to_owned)));
+    let host_header = request.headers.get(HOST).and_then(|host| host.to_str().ok());
+    headers.push((HOST.as_str(), host_header.map_or_else(|| host(&request.uri), str::to_owned)));
     for name in request
         .headers
         .keys()

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use syntax::Secret;
 
 use super::sign::{Scope, sign};
-use super::{Keys, WHO, bytes_of};
-use crate::auth::token::{Answer, ask, failed, form};
+use super::{ERROR_PREFIX, Keys, bytes_of};
+use crate::auth::token::{TokenResponse, credentials_error, form, send_request};
 use crate::client::lease::Lease;
 use crate::client::{Client, ClientOptions};
 use crate::config::{HttpClientConfig, ProxyConfig};
@@ -19,7 +19,7 @@ const API_VERSION: &str = "2011-06-15";
 /// SDK for Go.
 const ROLE_SECONDS: u32 = 900;
 /// The maximum number of characters of an STS error that are included in messages.
-const MAX_SHOWN: usize = 300;
+const MAX_ERROR_CHARS: usize = 300;
 
 /// An STS client.
 pub(super) struct Sts {
@@ -40,7 +40,7 @@ pub(super) struct Role<'a> {
 
 impl Sts {
     pub(super) fn new(use_fips: bool, options: &ClientOptions) -> Result<Self, ConfigError> {
-        let http = HttpClientConfig { proxy: ProxyConfig::of_environment(), ..HttpClientConfig::default() };
+        let http = HttpClientConfig { proxy: ProxyConfig::from_environment(), ..HttpClientConfig::default() };
         let options = ClientOptions { round_robin_dns: false, timeout: None, ..options.clone() };
         Ok(Self { environment: options.environment.clone(), client: Client::new(&http, options)?, use_fips })
     }
@@ -62,10 +62,14 @@ impl Sts {
         ];
         fields.push(("DurationSeconds", &seconds));
         fields.extend(role.external_id.map(|id| ("ExternalId", id)));
-        let (mut parts, body) = form(WHO, &self.endpoint(region), &fields)?.into_parts();
-        let scope = Scope { region, service: "sts", at: Timestamp::now() };
-        sign(&mut parts, &bytes_of(&body).await, keys, &scope).map_err(|cause| failed(WHO, cause))?;
-        answered(role.arn, &ask(&self.client, WHO, http::Request::from_parts(parts, body)).await?)
+        let (mut parts, body) = form(ERROR_PREFIX, &self.endpoint(region), &fields)?.into_parts();
+        let scope = Scope { region, service: "sts", time: Timestamp::now() };
+        sign(&mut parts, &bytes_of(&body).await, keys, &scope)
+            .map_err(|cause| credentials_error(ERROR_PREFIX, cause))?;
+        parse_response(
+            role.arn,
+            &send_request(&self.client, ERROR_PREFIX, http::Request::from_parts(parts, body)).await?,
+        )
     }
 
     /// Assumes a role with a web identity token. The request is not signed.
@@ -81,7 +85,11 @@ impl Sts {
             vec![("Action", "AssumeRoleWithWebIdentity"), ("Version", API_VERSION), ("RoleArn", role.arn)];
         fields.extend([("RoleSessionName", session.as_str()), ("WebIdentityToken", token)]);
         fields.extend(seconds.as_deref().map(|seconds| ("DurationSeconds", seconds)));
-        answered(role.arn, &ask(&self.client, WHO, form(WHO, &self.endpoint(region), &fields)?).await?)
+        parse_response(
+            role.arn,
+            &send_request(&self.client, ERROR_PREFIX, form(ERROR_PREFIX, &self.endpoint(region), &fields)?)
+                .await?,
+        )
     }
 
     fn endpoint(&self, region: &str) -> String {
@@ -89,9 +97,9 @@ impl Sts {
             .environment
             .get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
             .is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        let given =
+        let configured =
             self.environment.first(&["AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"]).filter(|_| !is_ignored);
-        given.unwrap_or_else(|| endpoint(region, self.use_fips))
+        configured.unwrap_or_else(|| endpoint(region, self.use_fips))
     }
 }
 
@@ -118,27 +126,32 @@ fn session_name(role: &Role<'_>) -> String {
     role.session.map_or_else(|| format!("collector-{}", Timestamp::now().as_millisecond()), str::to_owned)
 }
 
-fn answered(arn: &str, answer: &Answer) -> Result<Lease<Keys>, StepError> {
-    let text = String::from_utf8_lossy(&answer.body);
-    if answer.status != StatusCode::OK {
+fn parse_response(arn: &str, response: &TokenResponse) -> Result<Lease<Keys>, StepError> {
+    let text = String::from_utf8_lossy(&response.body);
+    if response.status != StatusCode::OK {
         let code = element(&text, "Code").unwrap_or_else(|| "no reason given".to_owned());
         // The messages of other errors can echo parts of the request, including the session token.
         let message = element(&text, "Message")
             .filter(|_| code == "AccessDenied")
             .map(|message| format!(": {message}"));
         let cause: String =
-            format!("{code}{}", message.unwrap_or_default()).chars().take(MAX_SHOWN).collect();
-        return Err(failed(WHO, format!("cannot assume role {arn}: {}: {cause}", answer.status)));
+            format!("{code}{}", message.unwrap_or_default()).chars().take(MAX_ERROR_CHARS).collect();
+        return Err(credentials_error(
+            ERROR_PREFIX,
+            format!("cannot assume role {arn}: {}: {cause}", response.status),
+        ));
     }
-    let part = |name: &str| {
-        element(&text, name).ok_or_else(|| failed(WHO, format!("the response for role {arn} has no {name}")))
+    let required_element = |name: &str| {
+        element(&text, name).ok_or_else(|| {
+            credentials_error(ERROR_PREFIX, format!("the response for role {arn} has no {name}"))
+        })
     };
     let keys = Keys {
-        id: part("AccessKeyId")?,
-        secret: Secret::new(part("SecretAccessKey")?),
-        session_token: Some(Secret::new(part("SessionToken")?)),
+        id: required_element("AccessKeyId")?,
+        secret: Secret::new(required_element("SecretAccessKey")?),
+        session_token: Some(Secret::new(required_element("SessionToken")?)),
     };
-    keys.until(Some(&part("Expiration")?))
+    keys.into_lease(Some(&required_element("Expiration")?))
 }
 
 /// Returns the text of the first element with this name. A full XML parser is not needed, because these

@@ -5,8 +5,8 @@ use http::{HeaderMap, Request};
 use http_body_util::Full;
 use url::Url;
 
-use super::{MACHINE_CONNECT_TIMEOUT, WHO};
-use crate::auth::token::{Token, ask, failed};
+use super::{ERROR_PREFIX, MACHINE_CONNECT_TIMEOUT};
+use crate::auth::token::{Token, credentials_error, send_request};
 use crate::client::headers::sensitive;
 use crate::client::{Client, ClientOptions};
 use crate::config::HttpClientConfig;
@@ -19,12 +19,12 @@ const METADATA_VERSION: &str = "2018-02-01";
 const APP_SERVICE_VERSION: &str = "2019-08-01";
 
 /// A client for the local managed identity service.
-pub(super) struct MachineIdentity {
+pub(super) struct ManagedIdentityClient {
     client: Client,
     environment: Environment,
 }
 
-impl MachineIdentity {
+impl ManagedIdentityClient {
     pub(super) fn new(options: ClientOptions) -> Result<Self, ConfigError> {
         // Link-local addresses are never reached through a proxy.
         let http = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
@@ -42,19 +42,24 @@ impl MachineIdentity {
         if let Some(id) = client_id {
             url.query_pairs_mut().append_pair("client_id", id);
         }
-        let mut request: Request<Full<Bytes>> =
-            Request::get(url.as_str()).body(Full::default()).map_err(|error| failed(WHO, error))?;
+        let mut request: Request<Full<Bytes>> = Request::get(url.as_str())
+            .body(Full::default())
+            .map_err(|error| credentials_error(ERROR_PREFIX, error))?;
         request.headers_mut().extend(headers);
-        ask(&self.client, WHO, request).await?.token()
+        send_request(&self.client, ERROR_PREFIX, request).await?.token()
     }
 
     /// Returns the service's URL, headers and API version. Environment variables identify the hosting
     /// platform.
     fn service(&self) -> Result<(Url, HeaderMap, &'static str), StepError> {
         let parse = |url: &str| {
-            Url::parse(url).map_err(|error| failed(WHO, format!("invalid managed identity URL: {error}")))
+            Url::parse(url).map_err(|error| {
+                credentials_error(ERROR_PREFIX, format!("invalid managed identity URL: {error}"))
+            })
         };
-        let unsupported = |what: &str| failed(WHO, format!("managed identities of {what} are not supported"));
+        let unsupported = |platform: &str| {
+            credentials_error(ERROR_PREFIX, format!("managed identities of {platform} are not supported"))
+        };
         if let Some(endpoint) = self.environment.get("IDENTITY_ENDPOINT") {
             let Some(secret) = self.environment.get("IDENTITY_HEADER") else {
                 return Err(unsupported("Azure Arc"));
@@ -63,7 +68,10 @@ impl MachineIdentity {
                 return Err(unsupported("Service Fabric"));
             }
             let value = sensitive(&secret).ok_or_else(|| {
-                failed(WHO, "IDENTITY_HEADER contains characters that are invalid in an HTTP header")
+                credentials_error(
+                    ERROR_PREFIX,
+                    "IDENTITY_HEADER contains characters that are invalid in an HTTP header",
+                )
             })?;
             let headers = HeaderMap::from_iter([(http::HeaderName::from_static("x-identity-header"), value)]);
             return Ok((parse(&endpoint)?, headers, APP_SERVICE_VERSION));

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use super::*;
 use crate::error::Step;
-use crate::support::{Answer, Asked, Server, ok, status};
+use crate::support::{MockResponse, RecordedRequest, Server, ok, status};
 
 const CLIENT: &str = "00000000-0000-0000-0000-0000000000aa";
 const TENANT: &str = "00000000-0000-0000-0000-0000000000bb";
 
-fn granted(_: &Asked) -> Answer {
+fn grant_token(_: &RecordedRequest) -> MockResponse {
     ok(r#"{"token_type":"Bearer","expires_in":3600,"access_token":"granted"}"#)
 }
 
@@ -24,8 +24,8 @@ fn tokens(block: &str, authority: Option<&Server>, environment: Environment) -> 
     tokens
 }
 
-fn form(asked: &Asked) -> Vec<(String, String)> {
-    url::form_urlencoded::parse(&asked.body)
+fn form(request: &RecordedRequest) -> Vec<(String, String)> {
+    url::form_urlencoded::parse(&request.body)
         .map(|(name, value)| (name.into_owned(), value.into_owned()))
         .collect()
 }
@@ -36,47 +36,47 @@ fn pairs(expected: &[(&str, &str)]) -> Vec<(String, String)> {
 
 #[tokio::test]
 async fn oauth_sends_client_secret() {
-    let server = Server::plain(granted).await;
+    let server = Server::plain(grant_token).await;
     let block = format!(
         "oauth {{\n client_id = \"{CLIENT}\"\n client_secret = \"hunter2&\"\n tenant_id = \"my.tenant\"\n}}"
     );
-    let tokens = tokens(&block, Some(&server), Environment::of([]));
+    let tokens = tokens(&block, Some(&server), Environment::from_pairs([]));
     for _ in 0..3 {
         assert_eq!(tokens.header().await.unwrap(), "Bearer granted");
     }
     assert_eq!(server.count(), 1);
-    let asked = server.last();
-    assert_eq!((asked.method.as_str(), asked.uri.path()), ("POST", "/my.tenant/oauth2/v2.0/token"));
+    let request = server.last();
+    assert_eq!((request.method.as_str(), request.uri.path()), ("POST", "/my.tenant/oauth2/v2.0/token"));
     let expected =
         [("grant_type", "client_credentials"), ("client_id", CLIENT), ("scope", scope(AzureCloud::Public))];
-    assert_eq!(form(&asked), pairs(&[&expected[..], &[("client_secret", "hunter2&")]].concat()));
+    assert_eq!(form(&request), pairs(&[&expected[..], &[("client_secret", "hunter2&")]].concat()));
 }
 
 #[tokio::test]
 async fn token_is_renewed_at_half_its_lifetime() {
-    let server = Server::plain(granted).await;
-    let environment = Environment::of([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &server.url(""))]);
+    let server = Server::plain(grant_token).await;
+    let environment = Environment::from_pairs([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &server.url(""))]);
     let tokens = tokens(&format!("managed_identity {{\n client_id = \"{CLIENT}\"\n}}"), None, environment);
-    for (seconds, asked) in [(0, 1), (1700, 1), (110, 2)] {
+    for (seconds, request) in [(0, 1), (1700, 1), (110, 2)] {
         tokio::time::pause();
         tokio::time::advance(Duration::from_secs(seconds)).await;
         tokio::time::resume();
         tokens.header().await.unwrap();
-        assert_eq!(server.count(), asked, "{seconds} s later");
+        assert_eq!(server.count(), request, "{seconds} s later");
     }
 }
 
 #[tokio::test]
 async fn workload_identity_rereads_rotated_token_file() {
-    let server = Server::plain(granted).await;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("token");
+    let server = Server::plain(grant_token).await;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("token");
     let block = format!(
         "scope = \"https://x.example/.default\"\nworkload_identity {{\n client_id = \"{CLIENT}\"\n tenant_id = \"{TENANT}\"\n \
          token_file_path = \"{}\"\n}}",
         file.display()
     );
-    let tokens = tokens(&block, Some(&server), Environment::of([]));
+    let tokens = tokens(&block, Some(&server), Environment::from_pairs([]));
     let error = tokens.fetch().await.unwrap_err();
     assert!(
         error.step == Step::Credentials && error.cause.starts_with("azuread: token_file_path: cannot read"),
@@ -85,41 +85,43 @@ async fn workload_identity_rereads_rotated_token_file() {
     for token in ["first", "second"] {
         std::fs::write(&file, format!("{token}\n")).unwrap();
         assert_eq!(tokens.fetch().await.unwrap().lifetime, Some(Duration::from_secs(3600)));
-        let asked = server.last();
-        assert_eq!(asked.uri.path(), format!("/{TENANT}/oauth2/v2.0/token"));
-        let shown = [("client_assertion_type", ASSERTION_TYPE), ("client_assertion", token)];
+        let request = server.last();
+        assert_eq!(request.uri.path(), format!("/{TENANT}/oauth2/v2.0/token"));
+        let assertion_fields = [("client_assertion_type", ASSERTION_TYPE), ("client_assertion", token)];
         assert_eq!(
-            form(&asked)[2..],
-            pairs(&[&[("scope", "https://x.example/.default")][..], &shown].concat())
+            form(&request)[2..],
+            pairs(&[&[("scope", "https://x.example/.default")][..], &assertion_fields].concat())
         );
     }
 }
 
 #[tokio::test]
 async fn managed_identity_queries_metadata_service() {
-    let server = Server::plain(granted).await;
-    let environment = Environment::of([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &server.url("/"))]);
+    let server = Server::plain(grant_token).await;
+    let environment = Environment::from_pairs([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &server.url("/"))]);
     let block = format!("cloud = \"AzureChina\"\nmanaged_identity {{\n client_id = \"{CLIENT}\"\n}}");
     assert_eq!(tokens(&block, None, environment).header().await.unwrap(), "Bearer granted");
-    let asked = server.last();
-    assert_eq!((asked.method.as_str(), asked.uri.path()), ("GET", METADATA_PATH));
+    let request = server.last();
+    assert_eq!((request.method.as_str(), request.uri.path()), ("GET", METADATA_PATH));
     let query =
         format!("api-version=2018-02-01&resource=https%3A%2F%2Fmonitor.azure.cn%2F&client_id={CLIENT}");
-    assert_eq!((asked.uri.query(), asked.header("metadata")), (Some(query.as_str()), Some("true")));
+    assert_eq!((request.uri.query(), request.header("metadata")), (Some(query.as_str()), Some("true")));
 }
 
 const METADATA_PATH: &str = "/metadata/identity/oauth2/token";
 
 #[tokio::test]
 async fn app_service_uses_endpoint_from_environment() {
-    let server = Server::plain(granted).await;
-    let environment =
-        Environment::of([("IDENTITY_ENDPOINT", &server.url("/msi/token")), ("IDENTITY_HEADER", "hunter2")]);
+    let server = Server::plain(grant_token).await;
+    let environment = Environment::from_pairs([
+        ("IDENTITY_ENDPOINT", &server.url("/msi/token")),
+        ("IDENTITY_HEADER", "hunter2"),
+    ]);
     let block = format!("managed_identity {{\n client_id = \"{CLIENT}\"\n}}");
     assert_eq!(tokens(&block, None, environment).header().await.unwrap(), "Bearer granted");
-    let asked = server.last();
-    assert_eq!((asked.uri.path(), asked.header("x-identity-header")), ("/msi/token", Some("hunter2")));
-    assert!(asked.uri.query().unwrap().starts_with("api-version=2019-08-01&resource="));
+    let request = server.last();
+    assert_eq!((request.uri.path(), request.header("x-identity-header")), ("/msi/token", Some("hunter2")));
+    assert!(request.uri.query().unwrap().starts_with("api-version=2019-08-01&resource="));
     for (variables, kind) in [
         (vec![("IDENTITY_ENDPOINT", "http://x")], "Azure Arc"),
         (
@@ -140,19 +142,19 @@ async fn app_service_uses_endpoint_from_environment() {
 fn environment_of(variables: &[(&str, &str)]) -> Environment {
     let mut all = [("", ""); 4];
     all[..variables.len()].copy_from_slice(variables);
-    Environment::of(all)
+    Environment::from_pairs(all)
 }
 
 #[tokio::test]
 async fn sdk_block_uses_first_available_credential() {
-    let (authority, machine) = (Server::plain(granted).await, Server::plain(granted).await);
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("token");
+    let (authority, machine) = (Server::plain(grant_token).await, Server::plain(grant_token).await);
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("token");
     std::fs::write(&file, "jwt").unwrap();
     let host = machine.url("");
     let file = file.to_str().unwrap().to_owned();
     let machine_host = ("AZURE_POD_IDENTITY_AUTHORITY_HOST", host.as_str());
-    for (variables, of_authority, part) in [
+    for (variables, uses_authority, part) in [
         (
             vec![
                 ("AZURE_CLIENT_ID", CLIENT),
@@ -174,17 +176,26 @@ async fn sdk_block_uses_first_available_credential() {
         let before = authority.count();
         let tokens = tokens("sdk {\n tenant_id = \"t2\"\n}", Some(&authority), environment_of(&variables));
         assert_eq!(tokens.header().await.unwrap(), "Bearer granted");
-        assert_eq!(authority.count() - before, usize::from(of_authority), "{variables:?}");
-        if of_authority {
+        assert_eq!(authority.count() - before, usize::from(uses_authority), "{variables:?}");
+        if uses_authority {
             assert!(String::from_utf8_lossy(&authority.last().body).contains(part));
         }
     }
     assert_eq!(
-        authority.asked.lock().iter().map(|asked| asked.uri.path()[..4].to_owned()).collect::<Vec<_>>(),
+        authority
+            .requests
+            .lock()
+            .iter()
+            .map(|request| request.uri.path()[..4].to_owned())
+            .collect::<Vec<_>>(),
         ["/t1/", "/t2/"]
     );
-    let with_id: Vec<bool> =
-        machine.asked.lock().iter().map(|asked| asked.uri.query().unwrap().contains("client_id")).collect();
+    let with_id: Vec<bool> = machine
+        .requests
+        .lock()
+        .iter()
+        .map(|request| request.uri.query().unwrap().contains("client_id"))
+        .collect();
     assert_eq!(with_id, [true, false]);
 }
 
@@ -197,13 +208,13 @@ async fn errors_do_not_leak_secrets() {
     .await;
     let block =
         format!("oauth {{\n client_id = \"{CLIENT}\"\n client_secret = \"hunter2\"\n tenant_id = \"t\"\n}}");
-    let error = tokens(&block, Some(&server), Environment::of([])).header().await.unwrap_err();
+    let error = tokens(&block, Some(&server), Environment::from_pairs([])).header().await.unwrap_err();
     assert_eq!(error.cause, "azuread: cannot fetch token: 401 Unauthorized: invalid_client");
-    let silent = Server::plain(|_| ok(r#"{"access_token":"t"}"#)).await;
-    let error = tokens(&block, Some(&silent), Environment::of([])).header().await.unwrap_err();
+    let no_expiry = Server::plain(|_| ok(r#"{"access_token":"t"}"#)).await;
+    let error = tokens(&block, Some(&no_expiry), Environment::from_pairs([])).header().await.unwrap_err();
     assert!(error.cause.contains("has no expiration time"), "{error}");
     let machine = Server::plain(|_| status(503)).await;
-    let environment = Environment::of([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &machine.url(""))]);
+    let environment = Environment::from_pairs([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &machine.url(""))]);
     let error = tokens("sdk {\n tenant_id = \"\"\n}", None, environment).header().await.unwrap_err();
     assert!(error.cause.contains("AZURE_CLIENT_SECRET") && error.cause.contains("503"), "{error}");
 }
@@ -215,7 +226,7 @@ fn every_cloud_has_authority_and_scope() {
         assert!(!name.ends_with('/') && scope(*cloud).ends_with("//.default"), "{name}");
     }
     let government =
-        tokens("cloud = \"AzureGovernment\"\nsdk {\n tenant_id = \"\"\n}", None, Environment::of([]));
+        tokens("cloud = \"AzureGovernment\"\nsdk {\n tenant_id = \"\"\n}", None, Environment::from_pairs([]));
     assert_eq!(
         (government.authority.as_str(), government.scope.as_str()),
         ("https://login.microsoftonline.us", "https://monitor.azure.us//.default")

@@ -12,10 +12,10 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use syntax::Secret;
 
-use super::{Fault, GoogleTokens, PLATFORM_SCOPE, WHO, field, needed};
+use super::{ERROR_PREFIX, GoogleTokens, PLATFORM_SCOPE, TokenError, field, required_field};
 use crate::auth::aws::{Keys, Scope, host, sign};
 use crate::auth::credentials::basic;
-use crate::auth::token::{Token, ask, failed, form};
+use crate::auth::token::{Token, credentials_error, form, send_request};
 use crate::error::StepError;
 use crate::file;
 
@@ -23,11 +23,16 @@ const TOKEN_URL: &str = "https://sts.googleapis.com/v1/token";
 /// The response to this request identifies its signer. Google sends the request to verify the identity.
 const AWS_URL: &str = "https://sts.{region}.amazonaws.com?Action=GetCallerIdentity&Version=2011-06-15";
 /// The lifetime of a service account token if the file specifies none.
-const SECONDS: u64 = 3600;
+const DEFAULT_LIFETIME_SECONDS: u64 = 3600;
 
 impl GoogleTokens {
-    pub(super) async fn of_external(&self, file: &Value, scope: &str) -> Result<Token, Fault> {
-        let (audience, kind) = (needed(file, "audience")?, needed(file, "subject_token_type")?);
+    pub(super) async fn external_account_token(
+        &self,
+        file: &Value,
+        scope: &str,
+    ) -> Result<Token, TokenError> {
+        let (audience, kind) =
+            (required_field(file, "audience")?, required_field(file, "subject_token_type")?);
         let account = field(file, "service_account_impersonation_url");
         let subject = self.subject(&file["credential_source"], audience).await?;
         let mut fields = vec![
@@ -43,31 +48,33 @@ impl GoogleTokens {
         let options =
             project.filter(|_| client.is_none()).map(|project| json!({ "userProject": project }).to_string());
         fields.extend(options.as_deref().map(|options| ("options", options)));
-        let mut request = form(WHO, field(file, "token_url").unwrap_or(TOKEN_URL), &fields)?;
+        let mut request = form(ERROR_PREFIX, field(file, "token_url").unwrap_or(TOKEN_URL), &fields)?;
         if let Some(client) = client {
             request
                 .headers_mut()
                 .insert(AUTHORIZATION, basic(client, field(file, "client_secret").unwrap_or_default()));
         }
-        let token = ask(&self.client, WHO, request).await?.token()?;
+        let token = send_request(&self.client, ERROR_PREFIX, request).await?.token()?;
         let Some(url) = account else { return Ok(token) };
         let seconds = file["service_account_impersonation"]["token_lifetime_seconds"]
             .as_u64()
             .filter(|seconds| *seconds > 0);
-        Ok(self.impersonate(url, token.header, &Value::Null, seconds.unwrap_or(SECONDS), scope).await?)
+        Ok(self
+            .impersonate(url, token.header, &Value::Null, seconds.unwrap_or(DEFAULT_LIFETIME_SECONDS), scope)
+            .await?)
     }
 
     /// Obtains the subject token from the external provider.
-    async fn subject(&self, source: &Value, audience: &str) -> Result<Secret, Fault> {
+    async fn subject(&self, source: &Value, audience: &str) -> Result<Secret, TokenError> {
         if field(source, "environment_id").is_some_and(|id| id.starts_with("aws")) {
-            return Ok(self.signed_for_aws(source, audience).await?);
+            return Ok(self.aws_subject_token(source, audience).await?);
         }
         let text = if let Some(path) = field(source, "file") {
             let (_, text) =
                 file::read(Path::new(path)).map_err(|error| format!("credential_source: {error}"))?;
             text
         } else if let Some(url) = field(source, "url") {
-            self.at_url(url, &source["headers"]).await?
+            self.fetch_subject_token(url, &source["headers"]).await?
         } else {
             return Err(
                 "credential_source must have a file, a url or an AWS environment_id; running programs \
@@ -80,10 +87,10 @@ impl GoogleTokens {
         match field(format, "type") {
             None | Some("text") => Ok(Secret::new(text.trim())),
             Some("json") => {
-                let name = needed(format, "subject_token_field_name")?;
-                let found: Value = serde_json::from_str(&text).unwrap_or_default();
+                let name = required_field(format, "subject_token_field_name")?;
+                let parsed: Value = serde_json::from_str(&text).unwrap_or_default();
                 Ok(Secret::new(
-                    field(&found, name)
+                    field(&parsed, name)
                         .ok_or_else(|| format!("the content of credential_source has no field {name}"))?,
                 ))
             }
@@ -91,27 +98,30 @@ impl GoogleTokens {
         }
     }
 
-    async fn at_url(&self, url: &str, headers: &Value) -> Result<String, StepError> {
+    async fn fetch_subject_token(&self, url: &str, headers: &Value) -> Result<String, StepError> {
         let mut request = Request::get(url);
         for (name, value) in headers.as_object().into_iter().flatten() {
             request = request.header(name, value.as_str().unwrap_or_default());
         }
         let request = request
             .body(Full::default())
-            .map_err(|error| failed(WHO, format!("credential_source: {error}")))?;
-        let answer = ask(&self.client, WHO, request).await?;
-        match answer.status.is_success() {
-            true => Ok(String::from_utf8_lossy(&answer.body).into_owned()),
-            false => Err(failed(WHO, format!("the credential_source URL returned {}", answer.status))),
+            .map_err(|error| credentials_error(ERROR_PREFIX, format!("credential_source: {error}")))?;
+        let response = send_request(&self.client, ERROR_PREFIX, request).await?;
+        match response.status.is_success() {
+            true => Ok(String::from_utf8_lossy(&response.body).into_owned()),
+            false => Err(credentials_error(
+                ERROR_PREFIX,
+                format!("the credential_source URL returned {}", response.status),
+            )),
         }
     }
 
     /// Builds a signed AWS request in the format that Google expects ("Obtain short-lived tokens", AWS):
     /// URL-encoded JSON with the URL, method and headers.
-    async fn signed_for_aws(&self, source: &Value, audience: &str) -> Result<Secret, StepError> {
-        let (keys, region) = self.of_aws(source).await.map_err(|error| {
+    async fn aws_subject_token(&self, source: &Value, audience: &str) -> Result<Secret, StepError> {
+        let (keys, region) = self.aws_credentials(source).await.map_err(|error| {
             let cause = error.cause.strip_prefix("sigv4: ").unwrap_or(&error.cause).to_owned();
-            failed(WHO, format!("credential_source: {cause}"))
+            credentials_error(ERROR_PREFIX, format!("credential_source: {cause}"))
         })?;
         let url =
             field(source, "regional_cred_verification_url").unwrap_or(AWS_URL).replace("{region}", &region);
@@ -121,10 +131,11 @@ impl GoogleTokens {
             .header("x-goog-cloud-target-resource", audience);
         let (mut request, ()) = request
             .body(())
-            .map_err(|error| failed(WHO, format!("credential_source: {error}")))?
+            .map_err(|error| credentials_error(ERROR_PREFIX, format!("credential_source: {error}")))?
             .into_parts();
-        let scope = Scope { region: &region, service: "sts", at: Timestamp::now() };
-        sign(&mut request, &Bytes::new(), &keys, &scope).map_err(|cause| failed(WHO, cause))?;
+        let scope = Scope { region: &region, service: "sts", time: Timestamp::now() };
+        sign(&mut request, &Bytes::new(), &keys, &scope)
+            .map_err(|cause| credentials_error(ERROR_PREFIX, cause))?;
         let mut headers = vec![json!({ "key": "host", "value": host(&request.uri) })];
         headers.extend(
             request.headers.iter().map(|(name, value)| json!({ "key": name.as_str(), "value": String::from_utf8_lossy(value.as_bytes()) })),
@@ -134,7 +145,7 @@ impl GoogleTokens {
     }
 
     /// Returns the AWS keys and region from the environment, or else from the metadata URLs in the file.
-    async fn of_aws(&self, source: &Value) -> Result<(Keys, String), StepError> {
+    async fn aws_credentials(&self, source: &Value) -> Result<(Keys, String), StepError> {
         let variable = |name| self.environment.get(name);
         let region = self.environment.first(&["AWS_REGION", "AWS_DEFAULT_REGION"]);
         let keys =
@@ -148,13 +159,19 @@ impl GoogleTokens {
             _ => None,
         };
         let missing = |what: &str, name: &str| {
-            failed(WHO, format!("no AWS {what} in the environment, and no {name} in the credentials file"))
+            credentials_error(
+                ERROR_PREFIX,
+                format!("no AWS {what} in the environment, and no {name} in the credentials file"),
+            )
         };
         let keys = match keys {
             Some(keys) => keys,
             None => {
                 self.aws
-                    .of_role(field(source, "url").ok_or_else(|| missing("keys", "url"))?, token.as_ref())
+                    .role_credentials(
+                        field(source, "url").ok_or_else(|| missing("keys", "url"))?,
+                        token.as_ref(),
+                    )
                     .await?
                     .value
             }

@@ -9,24 +9,26 @@ use http_body_util::Full;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Fault, GoogleTokens, PLATFORM_SCOPE, WHO, needed};
-use crate::auth::token::{Token, ask, failed};
+use super::{ERROR_PREFIX, GoogleTokens, PLATFORM_SCOPE, TokenError, required_field};
+use crate::auth::token::{Token, credentials_error, send_request};
 use crate::client::headers::sensitive;
 use crate::error::StepError;
 
 /// The default token lifetime, which is the maximum without a change to the organization policy.
-const SECONDS: u64 = 3600;
+const DEFAULT_LIFETIME_SECONDS: u64 = 3600;
 
 impl GoogleTokens {
     /// Fetches a token for a file that contains source credentials and an impersonation URL.
-    pub(super) async fn of_impersonated(&self, file: &Value, scope: &str) -> Result<Token, Fault> {
-        let url = needed(file, "service_account_impersonation_url")?;
+    pub(super) async fn impersonated_token(&self, file: &Value, scope: &str) -> Result<Token, TokenError> {
+        let url = required_field(file, "service_account_impersonation_url")?;
         let source =
-            self.of_file(&file["source_credentials"], PLATFORM_SCOPE).await.map_err(|fault| match fault {
-                Fault::File(cause) => Fault::File(format!("source_credentials: {cause}")),
-                step => step,
+            self.token_from_file(&file["source_credentials"], PLATFORM_SCOPE).await.map_err(|error| {
+                match error {
+                    TokenError::File(cause) => TokenError::File(format!("source_credentials: {cause}")),
+                    step => step,
+                }
             })?;
-        Ok(self.impersonate(url, source.header, &file["delegates"], SECONDS, scope).await?)
+        Ok(self.impersonate(url, source.header, &file["delegates"], DEFAULT_LIFETIME_SECONDS, scope).await?)
     }
 
     /// Exchanges the token of an authorized principal for a token of the service account at `url`.
@@ -38,23 +40,24 @@ impl GoogleTokens {
         seconds: u64,
         scope: &str,
     ) -> Result<Token, StepError> {
-        let mut wanted = json!({ "scope": [scope], "lifetime": format!("{seconds}s") });
+        let mut body = json!({ "scope": [scope], "lifetime": format!("{seconds}s") });
         if delegates.is_array() {
-            wanted["delegates"] = delegates.clone();
+            body["delegates"] = delegates.clone();
         }
         let request =
             Request::post(url).header(CONTENT_TYPE, "application/json").header(AUTHORIZATION, source);
-        let request =
-            request.body(Full::new(Bytes::from(wanted.to_string()))).map_err(|error| failed(WHO, error))?;
-        let answer = ask(&self.client, WHO, request).await?;
-        let (status, answer) = (answer.status, answer.json());
+        let request = request
+            .body(Full::new(Bytes::from(body.to_string())))
+            .map_err(|error| credentials_error(ERROR_PREFIX, error))?;
+        let response = send_request(&self.client, ERROR_PREFIX, request).await?;
+        let (status, response) = (response.status, response.json());
         if !status.is_success() {
             // The status is a code such as PERMISSION_DENIED, and the message names the missing permission.
             let error = |name: &str| {
-                answer["error"][name].as_str().unwrap_or_default().chars().take(300).collect::<String>()
+                response["error"][name].as_str().unwrap_or_default().chars().take(300).collect::<String>()
             };
-            return Err(failed(
-                WHO,
+            return Err(credentials_error(
+                ERROR_PREFIX,
                 format!(
                     "cannot impersonate the service account: {status}: {} {}",
                     error("status"),
@@ -62,10 +65,13 @@ impl GoogleTokens {
                 ),
             ));
         }
-        let token = answer["accessToken"].as_str().and_then(|token| sensitive(&format!("Bearer {token}")));
-        let header = token.ok_or_else(|| failed(WHO, "the impersonation response has no accessToken"))?;
-        let expiry = answer["expireTime"].as_str().and_then(|at| at.parse::<Timestamp>().ok());
-        let expiry = expiry.ok_or_else(|| failed(WHO, "the impersonation response has no expireTime"))?;
+        let token = response["accessToken"].as_str().and_then(|token| sensitive(&format!("Bearer {token}")));
+        let header = token.ok_or_else(|| {
+            credentials_error(ERROR_PREFIX, "the impersonation response has no accessToken")
+        })?;
+        let expiry = response["expireTime"].as_str().and_then(|at| at.parse::<Timestamp>().ok());
+        let expiry = expiry
+            .ok_or_else(|| credentials_error(ERROR_PREFIX, "the impersonation response has no expireTime"))?;
         let lifetime = SystemTime::from(expiry).duration_since(SystemTime::now()).unwrap_or(Duration::ZERO);
         Ok(Token { header, lifetime: Some(lifetime) })
     }

@@ -7,7 +7,7 @@ use serde_json::json;
 /// The lifetime of an assertion in seconds, which is the maximum that Google accepts.
 const LIFETIME: u64 = 3600;
 /// Assertions are backdated by this many seconds to tolerate clock skew, as in Go's library.
-const BACKDATED: u64 = 10;
+const CLOCK_SKEW_SECONDS: u64 = 10;
 
 /// A service account from a credentials file.
 pub(super) struct Account<'a> {
@@ -23,8 +23,10 @@ impl Account<'_> {
     /// # Errors
     /// Fails if the key is unusable. The message does not contain the key.
     pub(super) fn assertion(&self, audience: &str, scope: &str, now: SystemTime) -> Result<String, String> {
-        let issued =
-            now.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()).saturating_sub(BACKDATED);
+        let issued = now
+            .duration_since(UNIX_EPOCH)
+            .map_or(0, |since| since.as_secs())
+            .saturating_sub(CLOCK_SKEW_SECONDS);
         let claims = json!({ "iss": self.email, "scope": scope, "aud": audience, "iat": issued, "exp": issued + LIFETIME });
         crate::auth::jwt::signed(self.key, self.key_id, &claims)
     }

@@ -10,12 +10,12 @@ use serde_json::json;
 
 use super::*;
 use crate::client::GOOGLE_SCOPE as SCOPE;
-use crate::support::{Answer, Asked, Server, ok, status};
+use crate::support::{MockResponse, RecordedRequest, Server, ok, status};
 
 /// A key that was generated for these tests and grants no access.
 const KEY: &str = include_str!("test_key.pem");
 
-fn granted(_: &Asked) -> Answer {
+fn grant_token(_: &RecordedRequest) -> MockResponse {
     ok(r#"{"access_token":"granted","expires_in":3600,"token_type":"Bearer"}"#)
 }
 
@@ -25,8 +25,8 @@ fn tokens(credentials_file: &str, environment: Environment) -> GoogleTokens {
 }
 
 /// Writes credentials to a file in the temporary directory.
-fn file(folder: &tempfile::TempDir, credentials: &Value) -> String {
-    let path = folder.path().join("credentials.json");
+fn file(dir: &tempfile::TempDir, credentials: &Value) -> String {
+    let path = dir.path().join("credentials.json");
     std::fs::write(&path, credentials.to_string()).unwrap();
     path.to_str().unwrap().to_owned()
 }
@@ -42,17 +42,17 @@ async fn authorized(tokens: &GoogleTokens) -> Result<Parts, String> {
     Ok(parts)
 }
 
-fn form(asked: &Asked) -> Vec<(String, String)> {
-    url::form_urlencoded::parse(&asked.body)
+fn form(request: &RecordedRequest) -> Vec<(String, String)> {
+    url::form_urlencoded::parse(&request.body)
         .map(|(name, value)| (name.into_owned(), value.into_owned()))
         .collect()
 }
 
 #[tokio::test]
 async fn service_account_signs_verifiable_assertion() {
-    let server = Server::plain(granted).await;
-    let folder = tempfile::tempdir().unwrap();
-    let tokens = tokens(&file(&folder, &service_account(&server)), Environment::of([]));
+    let server = Server::plain(grant_token).await;
+    let dir = tempfile::tempdir().unwrap();
+    let tokens = tokens(&file(&dir, &service_account(&server)), Environment::from_pairs([]));
     for _ in 0..3 {
         assert_eq!(authorized(&tokens).await.unwrap().headers["authorization"], "Bearer granted");
     }
@@ -78,24 +78,27 @@ async fn service_account_signs_verifiable_assertion() {
 
 #[tokio::test]
 async fn default_credentials_use_file_then_gcloud_then_metadata() {
-    let server = Server::plain(granted).await;
+    let server = Server::plain(grant_token).await;
     let user = json!({ "type": "authorized_user", "client_id": "c", "client_secret": "s", "refresh_token": "r",
         "quota_project_id": "of-file", "token_uri": server.url("/user") });
     let home = tempfile::tempdir().unwrap();
     let host = server.address.to_string();
-    let at = |named: &str| {
-        Environment::of([
+    let at = |credentials_path: &str| {
+        Environment::from_pairs([
             ("HOME", home.path().to_str().unwrap()),
             ("GCE_METADATA_HOST", host.as_str()),
-            ("GOOGLE_APPLICATION_CREDENTIALS", named),
+            ("GOOGLE_APPLICATION_CREDENTIALS", credentials_path),
         ])
     };
     let parts = authorized(&tokens("", at(""))).await.unwrap();
     assert_eq!(parts.headers["authorization"], "Bearer granted");
-    let asked = server.last();
-    assert_eq!(asked.uri.path(), "/computeMetadata/v1/instance/service-accounts/default/token");
-    assert_eq!(asked.uri.query(), Some("scopes=https%3A%2F%2Fwww.googleapis.com%2Fauth%2Fmonitoring.write"));
-    assert_eq!(asked.header("metadata-flavor"), Some("Google"));
+    let request = server.last();
+    assert_eq!(request.uri.path(), "/computeMetadata/v1/instance/service-accounts/default/token");
+    assert_eq!(
+        request.uri.query(),
+        Some("scopes=https%3A%2F%2Fwww.googleapis.com%2Fauth%2Fmonitoring.write")
+    );
+    assert_eq!(request.header("metadata-flavor"), Some("Google"));
     assert!(!parts.headers.contains_key(QUOTA_PROJECT));
 
     let gcloud = home.path().join(".config/gcloud");
@@ -103,32 +106,33 @@ async fn default_credentials_use_file_then_gcloud_then_metadata() {
     std::fs::write(gcloud.join("application_default_credentials.json"), user.to_string()).unwrap();
     let parts = authorized(&tokens("", at(""))).await.unwrap();
     assert_eq!(parts.headers[QUOTA_PROJECT], "of-file");
-    let asked = server.last();
+    let request = server.last();
     assert_eq!(
-        (asked.uri.path(), &asked.body[..]),
+        (request.uri.path(), &request.body[..]),
         ("/user", &b"grant_type=refresh_token&client_id=c&client_secret=s&refresh_token=r"[..])
     );
 
-    let folder = tempfile::tempdir().unwrap();
-    authorized(&tokens("", at(&file(&folder, &service_account(&server))))).await.unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    authorized(&tokens("", at(&file(&dir, &service_account(&server))))).await.unwrap();
     assert_eq!(server.last().uri.path(), "/token");
 }
 
 #[tokio::test]
 async fn environment_sets_quota_project() {
-    let server = Server::plain(granted).await;
+    let server = Server::plain(grant_token).await;
     let variables = [
         ("GCE_METADATA_HOST", server.address.to_string()),
         ("GOOGLE_CLOUD_QUOTA_PROJECT", "mine".to_owned()),
     ];
-    let environment = Environment::of([(variables[0].0, &variables[0].1), (variables[1].0, &variables[1].1)]);
+    let environment =
+        Environment::from_pairs([(variables[0].0, &variables[0].1), (variables[1].0, &variables[1].1)]);
     assert_eq!(authorized(&tokens("", environment)).await.unwrap().headers[QUOTA_PROJECT], "mine");
 }
 
 #[tokio::test]
 async fn invalid_file_errors_do_not_leak_keys() {
     let server = Server::plain(|_| status(400)).await;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     for (change, error) in [
         (
             json!({ "type": "gdch_service_account" }),
@@ -159,37 +163,39 @@ async fn invalid_file_errors_do_not_leak_keys() {
         let mut credentials = service_account(&server);
         credentials.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
         let message =
-            authorized(&tokens(&file(&folder, &credentials), Environment::of([]))).await.unwrap_err();
+            authorized(&tokens(&file(&dir, &credentials), Environment::from_pairs([]))).await.unwrap_err();
         assert!(message.starts_with("google_iam: ") && message.contains(error), "{message}");
         assert!(!message.contains("hunter2") && !message.contains("aHVu"), "{message}");
     }
-    let message = authorized(&tokens("/nowhere/key.json", Environment::of([]))).await.unwrap_err();
+    let message = authorized(&tokens("/nowhere/key.json", Environment::from_pairs([]))).await.unwrap_err();
     assert!(message.starts_with("google_iam: credentials_file: cannot read /nowhere/key.json"), "{message}");
-    let path = folder.path().join("text");
+    let path = dir.path().join("text");
     std::fs::write(&path, "hunter2").unwrap();
-    let message = authorized(&tokens(path.to_str().unwrap(), Environment::of([]))).await.unwrap_err();
+    let message = authorized(&tokens(path.to_str().unwrap(), Environment::from_pairs([]))).await.unwrap_err();
     assert!(message.contains("invalid JSON") && !message.contains("hunter2"), "{message}");
 }
 
 /// Mocks Google's services and an AWS metadata service.
-fn federated(asked: &Asked) -> Answer {
-    match (asked.method.as_str(), asked.uri.path()) {
+fn federated(request: &RecordedRequest) -> MockResponse {
+    match (request.method.as_str(), request.uri.path()) {
         ("POST", "/impersonate") => ok(r#"{"accessToken":"of-account","expireTime":"2099-01-01T00:00:00Z"}"#),
         ("POST", "/refused") => {
-            let refusal =
+            let rejection =
                 r#"{"error":{"code":403,"status":"PERMISSION_DENIED","message":"Permission 'x' denied"}}"#;
-            http::Response::builder().status(403).body(refusal.into()).unwrap()
+            http::Response::builder().status(403).body(rejection.into()).unwrap()
         }
-        ("GET", "/identity") if asked.header("metadata") == Some("True") => {
+        ("GET", "/identity") if request.header("metadata") == Some("True") => {
             ok(r#"{"access_token":"of-url"}"#)
         }
         ("PUT", "/aws/token") => ok("imds"),
-        ("GET", "/aws/zone") if asked.header("x-aws-ec2-metadata-token") == Some("imds") => ok("eu-west-1c"),
+        ("GET", "/aws/zone") if request.header("x-aws-ec2-metadata-token") == Some("imds") => {
+            ok("eu-west-1c")
+        }
         ("GET", "/aws/roles/") => ok("role"),
         ("GET", "/aws/roles/role") => {
             ok(r#"{"AccessKeyId":"AKID","SecretAccessKey":"hunter2","Token":"session"}"#)
         }
-        _ => granted(asked),
+        _ => grant_token(request),
     }
 }
 
@@ -200,17 +206,17 @@ fn external(server: &Server, source: &Value) -> Value {
     })
 }
 
-fn of(form: &[(String, String)], name: &str) -> Option<String> {
+fn form_field(form: &[(String, String)], name: &str) -> Option<String> {
     form.iter().find(|(field, _)| field == name).map(|(_, value)| value.clone())
 }
 
 #[tokio::test]
 async fn exchanges_external_subject_token() {
     let server = Server::plain(federated).await;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let at = |name: &str, text: &str| {
-        std::fs::write(folder.path().join(name), text).unwrap();
-        folder.path().join(name).to_str().unwrap().to_owned()
+        std::fs::write(dir.path().join(name), text).unwrap();
+        dir.path().join(name).to_str().unwrap().to_owned()
     };
     let json = |field: &str| json!({ "type": "json", "subject_token_field_name": field });
     for (source, subject) in [
@@ -223,15 +229,15 @@ async fn exchanges_external_subject_token() {
     ] {
         let tokens = tokens(
             "",
-            Environment::of([(
+            Environment::from_pairs([(
                 "GOOGLE_APPLICATION_CREDENTIALS",
-                &file(&folder, &external(&server, &source)),
+                &file(&dir, &external(&server, &source)),
             )]),
         );
         assert_eq!(authorized(&tokens).await.unwrap().headers["authorization"], "Bearer granted");
-        let asked = server.last();
+        let request = server.last();
         let form = form(&server.last());
-        assert_eq!((asked.uri.path(), asked.header("authorization")), ("/v1/token", None));
+        assert_eq!((request.uri.path(), request.header("authorization")), ("/v1/token", None));
         for (name, value) in [
             ("grant_type", "urn:ietf:params:oauth:grant-type:token-exchange"),
             ("audience", "//iam.googleapis.com/p"),
@@ -239,11 +245,11 @@ async fn exchanges_external_subject_token() {
             ("subject_token_type", "urn:ietf:params:oauth:token-type:jwt"),
             ("subject_token", subject),
         ] {
-            assert_eq!(of(&form, name).as_deref(), Some(value), "{name}");
+            assert_eq!(form_field(&form, name).as_deref(), Some(value), "{name}");
         }
     }
     let source = json!({ "file": "/nowhere/token" });
-    let error = authorized(&tokens(&file(&folder, &external(&server, &source)), Environment::of([])))
+    let error = authorized(&tokens(&file(&dir, &external(&server, &source)), Environment::from_pairs([])))
         .await
         .unwrap_err();
     assert!(error.contains("credential_source: cannot read /nowhere/token"), "{error}");
@@ -252,19 +258,19 @@ async fn exchanges_external_subject_token() {
 #[tokio::test]
 async fn aws_subject_token_is_signed_request() {
     let server = Server::plain(federated).await;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let source = json!({
         "environment_id": "aws1", "url": server.url("/aws/roles"), "region_url": server.url("/aws/zone"),
         "imdsv2_session_token_url": server.url("/aws/token"),
         "regional_cred_verification_url": "https://sts.{region}.amazonaws.com?Action=GetCallerIdentity&Version=2011-06-15",
     });
-    let path = file(&folder, &external(&server, &source));
+    let path = file(&dir, &external(&server, &source));
     let keys = [("AWS_ACCESS_KEY_ID", "ENV"), ("AWS_SECRET_ACCESS_KEY", "s"), ("AWS_REGION", "r-1")];
     for (environment, key, region) in
-        [(Environment::of([]), "AKID", "eu-west-1"), (Environment::of(keys), "ENV", "r-1")]
+        [(Environment::from_pairs([]), "AKID", "eu-west-1"), (Environment::from_pairs(keys), "ENV", "r-1")]
     {
         authorized(&tokens(&path, environment)).await.unwrap();
-        let subject = of(&form(&server.last()), "subject_token").unwrap();
+        let subject = form_field(&form(&server.last()), "subject_token").unwrap();
         let (text, _) = url::form_urlencoded::parse(subject.as_bytes()).next().unwrap();
         let signed: Value = serde_json::from_str(&text).unwrap();
         let header = |name: &str| {
@@ -298,7 +304,7 @@ async fn aws_subject_token_is_signed_request() {
 #[tokio::test]
 async fn user_or_external_identity_impersonates_service_account() {
     let server = Server::plain(federated).await;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let user = json!({ "type": "authorized_user", "client_id": "c", "client_secret": "s", "refresh_token": "r", "token_uri": server.url("/user") });
     let by_user = json!({
         "type": "impersonated_service_account", "service_account_impersonation_url": server.url("/impersonate"),
@@ -310,22 +316,28 @@ async fn user_or_external_identity_impersonates_service_account() {
     for (credentials, lifetime, delegates) in
         [(&by_user, "3600s", json!(["d"])), (&foreign, "600s", Value::Null)]
     {
-        let parts = authorized(&tokens(&file(&folder, credentials), Environment::of([]))).await.unwrap();
+        let parts = authorized(&tokens(&file(&dir, credentials), Environment::from_pairs([]))).await.unwrap();
         assert_eq!(parts.headers["authorization"], "Bearer of-account");
-        let asked = server.last();
-        assert_eq!(asked.header("authorization"), Some("Bearer granted"));
-        let wanted: Value = serde_json::from_slice(&asked.body).unwrap();
+        let request = server.last();
+        assert_eq!(request.header("authorization"), Some("Bearer granted"));
+        let body: Value = serde_json::from_slice(&request.body).unwrap();
         assert_eq!(
-            (&wanted["scope"][0], &wanted["lifetime"], &wanted["delegates"]),
+            (&body["scope"][0], &body["lifetime"], &body["delegates"]),
             (&SCOPE.into(), &lifetime.into(), &delegates)
         );
     }
-    let exchange =
-        server.asked.lock().iter().rev().find(|asked| asked.uri.path() == "/v1/token").cloned().unwrap();
-    assert_eq!(of(&form(&exchange), "scope").as_deref(), Some(PLATFORM_SCOPE));
-    let mut refused = by_user;
-    refused["service_account_impersonation_url"] = server.url("/refused").into();
-    let error = authorized(&tokens(&file(&folder, &refused), Environment::of([]))).await.unwrap_err();
+    let exchange = server
+        .requests
+        .lock()
+        .iter()
+        .rev()
+        .find(|request| request.uri.path() == "/v1/token")
+        .cloned()
+        .unwrap();
+    assert_eq!(form_field(&form(&exchange), "scope").as_deref(), Some(PLATFORM_SCOPE));
+    let mut rejected = by_user;
+    rejected["service_account_impersonation_url"] = server.url("/refused").into();
+    let error = authorized(&tokens(&file(&dir, &rejected), Environment::from_pairs([]))).await.unwrap_err();
     assert!(
         error.contains(
             "cannot impersonate the service account: 403 Forbidden: PERMISSION_DENIED Permission 'x' denied"

@@ -19,7 +19,7 @@ enum Rule {
     /// A suffix such as `.example.org`, and whether `example.org` itself matches.
     Domain {
         suffix: String,
-        itself: bool,
+        matches_apex: bool,
         port: Option<u16>,
     },
 }
@@ -35,7 +35,7 @@ impl NoProxy {
 
     /// Whether `host`, given without brackets, bypasses the proxy. `localhost` and loopback addresses always
     /// do.
-    pub(super) fn spares(&self, host: &str, port: u16) -> bool {
+    pub(super) fn bypasses(&self, host: &str, port: u16) -> bool {
         let host = ascii(&host.to_lowercase());
         let address = host.parse::<IpAddr>().ok().map(|address| address.to_canonical());
         if host == "localhost" || address.is_some_and(|address| address.is_loopback()) {
@@ -64,20 +64,22 @@ impl Rule {
             return Some(Self::Address(address.to_canonical(), port));
         }
         let host = if host.starts_with("*.") { &host[1..] } else { host };
-        let itself = !host.starts_with('.');
+        let matches_apex = !host.starts_with('.');
         let name = ascii(host.trim_start_matches('.'));
-        Some(Self::Domain { suffix: format!(".{name}"), itself, port })
+        Some(Self::Domain { suffix: format!(".{name}"), matches_apex, port })
     }
 
     fn matches(&self, host: &str, address: Option<IpAddr>, port: u16) -> bool {
-        let is_port = |wanted: &Option<u16>| wanted.is_none_or(|wanted| wanted == port);
+        let is_port = |expected: &Option<u16>| expected.is_none_or(|expected| expected == port);
         match self {
             Self::All => true,
-            Self::Network(network, bits) => address.is_some_and(|address| is_in(address, *network, *bits)),
-            Self::Address(wanted, wanted_port) => address == Some(*wanted) && is_port(wanted_port),
-            Self::Domain { suffix, itself, port } => {
+            Self::Network(network, bits) => {
+                address.is_some_and(|address| is_in_network(address, *network, *bits))
+            }
+            Self::Address(expected, expected_port) => address == Some(*expected) && is_port(expected_port),
+            Self::Domain { suffix, matches_apex, port } => {
                 address.is_none()
-                    && (host.ends_with(suffix) || *itself && host == &suffix[1..])
+                    && (host.ends_with(suffix) || *matches_apex && host == &suffix[1..])
                     && is_port(port)
             }
         }
@@ -95,7 +97,7 @@ fn split_port(entry: &str) -> (&str, Option<u16>) {
     }
 }
 
-fn is_in(address: IpAddr, network: IpAddr, bits: u8) -> bool {
+fn is_in_network(address: IpAddr, network: IpAddr, bits: u8) -> bool {
     // A prefix length of 0 shifts by the full width, which must yield 0.
     match (address, network) {
         (IpAddr::V4(a), IpAddr::V4(n)) => {
@@ -123,16 +125,16 @@ fn ascii(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn check(list: &str, spared: &[&str], proxied: &[&str]) {
+    fn check(list: &str, bypassed: &[&str], proxied: &[&str]) {
         let rules = NoProxy::parse(list);
         let split = |host: &str| -> (String, u16) {
             let (name, port) = split_port(host);
             (name.to_owned(), port.unwrap_or(80))
         };
-        for (hosts, expected) in [(spared, true), (proxied, false)] {
+        for (hosts, expected) in [(bypassed, true), (proxied, false)] {
             for host in hosts {
                 let (name, port) = split(host);
-                assert_eq!(rules.spares(&name, port), expected, "{list:?}: {host}");
+                assert_eq!(rules.bypasses(&name, port), expected, "{list:?}: {host}");
             }
         }
     }

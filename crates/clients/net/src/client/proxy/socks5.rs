@@ -34,7 +34,7 @@ where
         if login.is_some() { &[NO_AUTHENTICATION, USER_AND_PASSWORD] } else { &[NO_AUTHENTICATION] };
     send(io, &[&[VERSION, methods.len() as u8], methods].concat()).await?;
     let [version, method] = read(io).await?;
-    is_version(version)?;
+    check_version(version)?;
     match (method, login) {
         (NO_AUTHENTICATION, _) => {}
         (USER_AND_PASSWORD, Some(login)) => authenticate(io, login).await?,
@@ -46,13 +46,13 @@ where
         }
     }
     let mut request = vec![VERSION, CONNECT, 0];
-    address(&mut request, host)?;
+    write_address(&mut request, host)?;
     request.extend_from_slice(&port.to_be_bytes());
     send(io, &request).await?;
     let [version, reply, _, kind] = read(io).await?;
-    is_version(version)?;
+    check_version(version)?;
     if reply != 0 {
-        return Err(format!("the SOCKS proxy rejected the request: {}", meaning(reply)));
+        return Err(format!("the SOCKS proxy rejected the request: {}", describe_reply(reply)));
     }
     // Skip the bound address, which is not needed.
     match kind {
@@ -61,7 +61,7 @@ where
         NAME => {
             let [len] = read(io).await?;
             let mut rest = vec![0; usize::from(len) + 2];
-            io.read_exact(&mut rest).await.map_err(broken)?;
+            io.read_exact(&mut rest).await.map_err(io_error)?;
         }
         other => return Err(format!("the SOCKS proxy returned unknown address type {other}")),
     }
@@ -86,15 +86,15 @@ async fn authenticate<I: AsyncRead + AsyncWrite + Unpin>(io: &mut I, login: &Log
     }
 }
 
-fn address(request: &mut Vec<u8>, host: &str) -> Result<(), String> {
+fn write_address(request: &mut Vec<u8>, host: &str) -> Result<(), String> {
     match host.parse() {
-        Ok(IpAddr::V4(address)) => {
+        Ok(IpAddr::V4(write_address)) => {
             request.push(IP_V4);
-            request.extend_from_slice(&address.octets());
+            request.extend_from_slice(&write_address.octets());
         }
-        Ok(IpAddr::V6(address)) => {
+        Ok(IpAddr::V6(write_address)) => {
             request.push(IP_V6);
-            request.extend_from_slice(&address.octets());
+            request.extend_from_slice(&write_address.octets());
         }
         Err(_) => {
             let len =
@@ -106,7 +106,7 @@ fn address(request: &mut Vec<u8>, host: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn is_version(version: u8) -> Result<(), String> {
+fn check_version(version: u8) -> Result<(), String> {
     if version == VERSION {
         Ok(())
     } else {
@@ -115,8 +115,8 @@ fn is_version(version: u8) -> Result<(), String> {
 }
 
 /// Describes a reply code (RFC 1928 §6).
-fn meaning(reply: u8) -> String {
-    let known = match reply {
+fn describe_reply(reply: u8) -> String {
+    let description = match reply {
         1 => "general failure",
         2 => "connection not allowed by ruleset",
         3 => "network unreachable",
@@ -127,21 +127,21 @@ fn meaning(reply: u8) -> String {
         8 => "address type not supported",
         other => return format!("unknown code {other}"),
     };
-    known.to_owned()
+    description.to_owned()
 }
 
 async fn send<I: AsyncWrite + Unpin>(io: &mut I, data: &[u8]) -> Result<(), String> {
-    io.write_all(data).await.map_err(broken)?;
-    io.flush().await.map_err(broken)
+    io.write_all(data).await.map_err(io_error)?;
+    io.flush().await.map_err(io_error)
 }
 
 async fn read<I: AsyncRead + Unpin, const N: usize>(io: &mut I) -> Result<[u8; N], String> {
     let mut data = [0; N];
-    io.read_exact(&mut data).await.map_err(broken)?;
+    io.read_exact(&mut data).await.map_err(io_error)?;
     Ok(data)
 }
 
-fn broken(error: std::io::Error) -> String {
+fn io_error(error: std::io::Error) -> String {
     format!("failed to communicate with the SOCKS proxy: {error}")
 }
 
@@ -149,57 +149,62 @@ fn broken(error: std::io::Error) -> String {
 mod tests {
     use super::*;
 
-    /// Connects through a mock proxy that sends `answer`. Returns the result and the data that the proxy
+    /// Connects through a mock proxy that sends `response`. Returns the result and the data that the proxy
     /// received.
-    async fn asked(answer: &[u8], login: Option<(&str, &str)>, host: &str) -> (Result<(), String>, Vec<u8>) {
+    async fn connect_via_mock(
+        response: &[u8],
+        login: Option<(&str, &str)>,
+        host: &str,
+    ) -> (Result<(), String>, Vec<u8>) {
         let (mut io, mut proxy) = tokio::io::duplex(64 << 10);
-        proxy.write_all(answer).await.unwrap();
+        proxy.write_all(response).await.unwrap();
         proxy.shutdown().await.unwrap();
         let login =
             login.map(|(user, password)| Login { user: user.to_owned(), password: Secret::new(password) });
         let result = connect(&mut io, login.as_ref(), host, 0x1234).await;
         drop(io);
-        let mut seen = Vec::new();
-        proxy.read_to_end(&mut seen).await.unwrap();
-        (result, seen)
+        let mut received = Vec::new();
+        proxy.read_to_end(&mut received).await.unwrap();
+        (result, received)
     }
 
     const GRANTED: [u8; 10] = [5, 0, 0, IP_V4, 0, 0, 0, 0, 0, 0];
 
     #[tokio::test]
     async fn encodes_host_as_name_or_address() {
-        for (host, named) in [
+        for (host, encoded) in [
             ("a.example", [&[NAME, 9][..], b"a.example"].concat()),
             ("10.0.0.1", vec![IP_V4, 10, 0, 0, 1]),
             ("fd00::1", [&[IP_V6, 0xfd][..], &[0; 14], &[1]].concat()),
         ] {
-            let (result, seen) = asked(&[&[5, 0][..], &GRANTED].concat(), None, host).await;
+            let (result, received) = connect_via_mock(&[&[5, 0][..], &GRANTED].concat(), None, host).await;
             assert_eq!(result, Ok(()));
-            assert_eq!(seen, [&[5, 1, 0, 5, 1, 0][..], &named, &[0x12, 0x34]].concat(), "{host}");
+            assert_eq!(received, [&[5, 1, 0, 5, 1, 0][..], &encoded, &[0x12, 0x34]].concat(), "{host}");
         }
-        assert!(asked(&[5, 0], None, &"x".repeat(256)).await.0.unwrap_err().contains("255"));
+        assert!(connect_via_mock(&[5, 0], None, &"x".repeat(256)).await.0.unwrap_err().contains("255"));
     }
 
     #[tokio::test]
     async fn sends_credentials_only_when_requested() {
-        let (result, seen) =
-            asked(&[&[5, 2, 1, 0][..], &GRANTED].concat(), Some(("me", "hunter2")), "h").await;
+        let (result, received) =
+            connect_via_mock(&[&[5, 2, 1, 0][..], &GRANTED].concat(), Some(("me", "hunter2")), "h").await;
         assert_eq!(result, Ok(()));
-        assert_eq!(seen[..4], [5, 2, 0, 2]);
-        assert_eq!(&seen[4..16], b"\x01\x02me\x07hunter2");
-        let (result, seen) = asked(&[&[5, 0][..], &GRANTED].concat(), Some(("me", "hunter2")), "h").await;
+        assert_eq!(received[..4], [5, 2, 0, 2]);
+        assert_eq!(&received[4..16], b"\x01\x02me\x07hunter2");
+        let (result, received) =
+            connect_via_mock(&[&[5, 0][..], &GRANTED].concat(), Some(("me", "hunter2")), "h").await;
         assert_eq!(result, Ok(()));
-        assert!(!seen.windows(7).any(|part| part == b"hunter2"));
+        assert!(!received.windows(7).any(|part| part == b"hunter2"));
     }
 
     #[tokio::test]
     async fn skips_every_bound_address_type() {
         for bound in [&[IP_V6][..], &[NAME, 3, b'a', b'b', b'c']] {
             let rest = if bound[0] == IP_V6 { 18 } else { 2 };
-            let answer = [&[5, 0, 5, 0, 0][..], bound, &vec![0; rest]].concat();
-            assert_eq!(asked(&answer, None, "h").await.0, Ok(()));
+            let response = [&[5, 0, 5, 0, 0][..], bound, &vec![0; rest]].concat();
+            assert_eq!(connect_via_mock(&response, None, "h").await.0, Ok(()));
             assert!(
-                asked(&answer[..answer.len() - 1], None, "h")
+                connect_via_mock(&response[..response.len() - 1], None, "h")
                     .await
                     .0
                     .unwrap_err()
@@ -210,7 +215,7 @@ mod tests {
 
     #[tokio::test]
     async fn errors_do_not_leak_secrets() {
-        for (answer, part) in [
+        for (response, part) in [
             (&[5, 0xff][..], "none of the offered authentication methods"),
             (&[5, 1], "authentication method 1"),
             (&[5, 2, 1, 1], "rejected the username and password"),
@@ -220,10 +225,10 @@ mod tests {
             (&[5, 0, 5, 0, 0, 9], "unknown address type 9"),
             (b"HTTP/1.1 400", "does not support SOCKS 5"),
         ] {
-            let error = asked(answer, Some(("me", "hunter2")), "h").await.0.unwrap_err();
+            let error = connect_via_mock(response, Some(("me", "hunter2")), "h").await.0.unwrap_err();
             assert!(error.contains(part) && !error.contains("hunter2"), "{error}");
         }
-        assert!(asked(&[5, 2], Some(("me", "")), "h").await.0.unwrap_err().contains("empty"));
-        assert!(asked(&[5, 2], None, "h").await.0.unwrap_err().contains("method 2"));
+        assert!(connect_via_mock(&[5, 2], Some(("me", "")), "h").await.0.unwrap_err().contains("empty"));
+        assert!(connect_via_mock(&[5, 2], None, "h").await.0.unwrap_err().contains("method 2"));
     }
 }

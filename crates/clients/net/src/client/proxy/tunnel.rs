@@ -10,7 +10,7 @@ use crate::client::USER_AGENT as OWN_NAME;
 /// The maximum size of the response head for a CONNECT request.
 const MAX_HEAD: usize = 8 << 10;
 
-/// Opens a tunnel to the host over `io`, which is connected to the proxy. `given` contains the additional
+/// Opens a tunnel to the host over `io`, which is connected to the proxy. `extra_headers` contains the additional
 /// headers from the configuration.
 ///
 /// # Errors
@@ -18,7 +18,7 @@ const MAX_HEAD: usize = 8 << 10;
 pub(crate) async fn connect<I>(
     io: &mut I,
     route: &Route,
-    given: &HeaderMap,
+    extra_headers: &HeaderMap,
     host: &str,
     port: u16,
 ) -> Result<(), String>
@@ -27,7 +27,7 @@ where
 {
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     let mut request = format!("CONNECT {host}:{port} HTTP/1.1\r\nHost: {host}:{port}\r\n").into_bytes();
-    let mut headers = given.clone();
+    let mut headers = extra_headers.clone();
     if let Some(value) = &route.authorization {
         headers.insert(PROXY_AUTHORIZATION, value.clone());
     }
@@ -70,42 +70,57 @@ mod tests {
     use super::*;
     use crate::client::proxy::Route;
 
-    /// Connects through a mock proxy that sends `answer`. Returns the result and the data that the proxy
+    /// Connects through a mock proxy that sends `response`. Returns the result and the data that the proxy
     /// received.
-    async fn asked(answer: &[u8], url: &str, given: &HeaderMap) -> (Result<(), String>, String) {
+    async fn connect_via_mock(
+        response: &[u8],
+        url: &str,
+        extra_headers: &HeaderMap,
+    ) -> (Result<(), String>, String) {
         let (mut io, mut proxy) = tokio::io::duplex(64 << 10);
         let route = Route::parse(&url.parse().unwrap()).unwrap();
-        proxy.write_all(answer).await.unwrap();
-        let result = connect(&mut io, &route, given, "fd00::1", 443).await;
+        proxy.write_all(response).await.unwrap();
+        let result = connect(&mut io, &route, extra_headers, "fd00::1", 443).await;
         drop(io);
-        let mut seen = String::new();
-        proxy.read_to_string(&mut seen).await.unwrap();
-        (result, seen)
+        let mut received = String::new();
+        proxy.read_to_string(&mut received).await.unwrap();
+        (result, received)
     }
 
     #[tokio::test]
     async fn url_credentials_override_configured_header() {
-        let given = HeaderMap::from_iter([
+        let extra_headers = HeaderMap::from_iter([
             (PROXY_AUTHORIZATION, "given".parse().unwrap()),
             (USER_AGENT, "me".parse().unwrap()),
         ]);
         let ok = b"HTTP/1.0 200 Connection established\r\nVia: x\r\n\r\n";
         for terse in [&b"HTTP/1.1 200\r\n\r\n"[..], b"HTTP/1.1 200\nVia: x\n\n"] {
-            assert_eq!(asked(terse, "http://proxy", &given).await.0, Ok(()));
+            assert_eq!(connect_via_mock(terse, "http://proxy", &extra_headers).await.0, Ok(()));
         }
-        let (result, seen) = asked(ok, "http://u:p@proxy", &given).await;
+        let (result, received) = connect_via_mock(ok, "http://u:p@proxy", &extra_headers).await;
         assert_eq!(result, Ok(()));
-        assert!(seen.starts_with("CONNECT [fd00::1]:443 HTTP/1.1\r\nHost: [fd00::1]:443\r\n"), "{seen}");
-        assert!(seen.contains("proxy-authorization: Basic dTpw\r\n") && !seen.contains("given"), "{seen}");
-        assert!(seen.contains("user-agent: me\r\n") && seen.ends_with("\r\n\r\n"), "{seen}");
-        let (_, seen) = asked(ok, "http://proxy", &given).await;
-        assert!(seen.contains("proxy-authorization: given\r\n"), "{seen}");
-        assert!(asked(ok, "http://proxy", &HeaderMap::new()).await.1.contains("user-agent: collector/"));
+        assert!(
+            received.starts_with("CONNECT [fd00::1]:443 HTTP/1.1\r\nHost: [fd00::1]:443\r\n"),
+            "{received}"
+        );
+        assert!(
+            received.contains("proxy-authorization: Basic dTpw\r\n") && !received.contains("given"),
+            "{received}"
+        );
+        assert!(received.contains("user-agent: me\r\n") && received.ends_with("\r\n\r\n"), "{received}");
+        let (_, received) = connect_via_mock(ok, "http://proxy", &extra_headers).await;
+        assert!(received.contains("proxy-authorization: given\r\n"), "{received}");
+        assert!(
+            connect_via_mock(ok, "http://proxy", &HeaderMap::new())
+                .await
+                .1
+                .contains("user-agent: collector/")
+        );
     }
 
     #[tokio::test]
     async fn reports_rejections_and_invalid_responses() {
-        for (answer, error) in [
+        for (response, error) in [
             (
                 &b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n"[..],
                 "CONNECT request failed: HTTP/1.1 407 Proxy Authentication Required",
@@ -114,7 +129,7 @@ mod tests {
             (&b"x".repeat(MAX_HEAD + 1), "the proxy response head is longer than 8192 bytes"),
         ] {
             assert_eq!(
-                asked(answer, "http://u:hunter2@proxy", &HeaderMap::new()).await.0,
+                connect_via_mock(response, "http://u:hunter2@proxy", &HeaderMap::new()).await.0,
                 Err(error.to_owned())
             );
         }

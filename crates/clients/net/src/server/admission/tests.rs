@@ -78,16 +78,16 @@ async fn new_connection_waits_without_data_loss_if_none_is_idle() {
 
 #[tokio::test]
 async fn idle_connections_do_not_block_http_sender() {
-    use crate::server::accept::{Accepting, Settings};
+    use crate::server::accept::{AcceptLoop, Settings};
     use crate::server::running::Phase;
-    use crate::server::{Answer, Reply, RequestBody, ServerConfig, ServerMetrics};
+    use crate::server::{Handler, Reply, RequestBody, ServerConfig, ServerMetrics};
 
     struct Empty;
-    impl Answer for Empty {
+    impl Handler for Empty {
         fn route(&self, _: &str) -> &'static str {
             "other"
         }
-        fn answer(
+        fn handle(
             self: Arc<Self>,
             _: http::Request<RequestBody>,
         ) -> futures_util::future::BoxFuture<'static, Reply> {
@@ -105,14 +105,14 @@ async fn idle_connections_do_not_block_http_sender() {
     let source = "http {\nserver_read_timeout = \"1h\"\n}";
     let config: ServerConfig = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
     let (_phase, phases) = tokio::sync::watch::channel(Phase::Open(0));
-    let accepting = Accepting {
-        answer: Arc::new(Empty),
+    let accept_loop = AcceptLoop {
+        handler: Arc::new(Empty),
         metrics: ServerMetrics::register("test", &prometheus::Registry::new()).unwrap(),
         settings: Arc::new(arc_swap::ArcSwap::from_pointee(Settings::new(&config.http).unwrap())),
         phases,
         release: tokio::sync::oneshot::channel().0,
     };
-    tokio::spawn(accepting.run(acceptor));
+    tokio::spawn(accept_loop.run(acceptor));
     sender.write_all(b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n").await.unwrap();
     let mut response = String::new();
     sender.read_to_string(&mut response).await.unwrap();

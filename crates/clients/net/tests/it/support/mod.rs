@@ -20,7 +20,7 @@ use tokio_rustls::TlsAcceptor;
 
 /// A recorded request.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct RecordedRequest {
     pub method: String,
     pub uri: Uri,
     pub version: Version,
@@ -28,70 +28,70 @@ pub struct Asked {
     pub body: Bytes,
 }
 
-impl Asked {
+impl RecordedRequest {
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().unwrap())
     }
 }
 
-pub type Answer = Response<Full<Bytes>>;
+pub type MockResponse = Response<Full<Bytes>>;
 
 /// A running server; it ends with the test's runtime.
 #[derive(Clone)]
 pub struct Server {
     pub address: SocketAddr,
-    pub asked: Arc<Mutex<Vec<Asked>>>,
+    pub requests: Arc<Mutex<Vec<RecordedRequest>>>,
     pub connections: Arc<AtomicUsize>,
     scheme: &'static str,
 }
 
 impl Server {
-    pub async fn plain(answer: impl Fn(&Asked) -> Answer + Send + Sync + 'static) -> Self {
-        Self::start(None, answer).await
+    pub async fn plain(handler: impl Fn(&RecordedRequest) -> MockResponse + Send + Sync + 'static) -> Self {
+        Self::start(None, handler).await
     }
 
     pub async fn tls(
         acceptor: TlsAcceptor,
-        answer: impl Fn(&Asked) -> Answer + Send + Sync + 'static,
+        handler: impl Fn(&RecordedRequest) -> MockResponse + Send + Sync + 'static,
     ) -> Self {
-        Self::start(Some(acceptor), answer).await
+        Self::start(Some(acceptor), handler).await
     }
 
     async fn start(
         tls: Option<TlsAcceptor>,
-        answer: impl Fn(&Asked) -> Answer + Send + Sync + 'static,
+        handler: impl Fn(&RecordedRequest) -> MockResponse + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let scheme = if tls.is_some() { "https" } else { "http" };
         let server = Self {
             address: listener.local_addr().unwrap(),
-            asked: Arc::default(),
+            requests: Arc::default(),
             connections: Arc::default(),
             scheme,
         };
         let this = server.clone();
-        let answer = Arc::new(answer);
+        let handler = Arc::new(handler);
         tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
                 this.connections.fetch_add(1, Ordering::SeqCst);
                 let this = this.clone();
-                let answer = answer.clone();
+                let handler = handler.clone();
                 let tls = tls.clone();
                 tokio::spawn(async move {
                     let service = service_fn(move |request: Request<Incoming>| {
                         let this = this.clone();
-                        let answer = answer.clone();
+                        let handler = handler.clone();
                         async move {
                             let (parts, body) = request.into_parts();
-                            let asked = Asked {
+                            let requests = RecordedRequest {
                                 method: parts.method.to_string(),
                                 uri: parts.uri,
                                 version: parts.version,
                                 headers: parts.headers,
                                 body: body.collect().await.unwrap().to_bytes(),
                             };
-                            this.asked.lock().push(asked.clone());
-                            Ok::<_, Infallible>(answer(&asked))
+                            this.requests.lock().push(requests.clone());
+                            Ok::<_, Infallible>(handler(&requests))
                         }
                     });
                     let builder = auto::Builder::new(TokioExecutor::new());
@@ -113,24 +113,24 @@ impl Server {
         format!("{}://{}{path}", self.scheme, self.address)
     }
 
-    pub fn last(&self) -> Asked {
-        self.asked.lock().last().unwrap().clone()
+    pub fn last(&self) -> RecordedRequest {
+        self.requests.lock().last().unwrap().clone()
     }
 
     pub fn count(&self) -> usize {
-        self.asked.lock().len()
+        self.requests.lock().len()
     }
 }
 
-pub fn ok(body: &str) -> Answer {
+pub fn ok(body: &str) -> MockResponse {
     Response::new(Full::new(Bytes::copy_from_slice(body.as_bytes())))
 }
 
-pub fn status(status: u16) -> Answer {
+pub fn status(status: u16) -> MockResponse {
     Response::builder().status(status).body(Full::default()).unwrap()
 }
 
-pub fn redirect(to: &str) -> Answer {
+pub fn redirect(to: &str) -> MockResponse {
     Response::builder().status(302).header("location", to).body(Full::default()).unwrap()
 }
 
@@ -164,7 +164,7 @@ pub struct Authority {
     issuer: rcgen::Issuer<'static, rcgen::KeyPair>,
 }
 
-pub struct Signed {
+pub struct CertAndKey {
     pub cert: String,
     pub key: String,
 }
@@ -183,18 +183,18 @@ impl Authority {
         Self { pem, issuer: rcgen::Issuer::new(params, key) }
     }
 
-    pub fn sign(&self, name: &str) -> Signed {
+    pub fn sign(&self, name: &str) -> CertAndKey {
         let key = rcgen::KeyPair::generate().unwrap();
         let params = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
-        Signed { cert: params.signed_by(&key, &self.issuer).unwrap().pem(), key: key.serialize_pem() }
+        CertAndKey { cert: params.signed_by(&key, &self.issuer).unwrap().pem(), key: key.serialize_pem() }
     }
 
     /// Signs a certificate that expires at the start of `last_year`.
-    pub fn sign_until(&self, name: &str, last_year: i32) -> Signed {
+    pub fn sign_until(&self, name: &str, last_year: i32) -> CertAndKey {
         let key = rcgen::KeyPair::generate().unwrap();
         let mut params = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(last_year, 1, 1);
-        Signed { cert: params.signed_by(&key, &self.issuer).unwrap().pem(), key: key.serialize_pem() }
+        CertAndKey { cert: params.signed_by(&key, &self.issuer).unwrap().pem(), key: key.serialize_pem() }
     }
 
     /// Creates a TLS acceptor for `name`. If `clients` is given, client certificates from that CA are
@@ -204,9 +204,9 @@ impl Authority {
     }
 }
 
-impl Signed {
+impl CertAndKey {
     /// Creates a self-signed certificate that is marked as a CA, like those from `openssl req -x509`.
-    pub fn by_itself(name: &str, last_year: i32) -> Self {
+    pub fn self_signed(name: &str, last_year: i32) -> Self {
         let key = rcgen::KeyPair::generate().unwrap();
         let mut params = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);

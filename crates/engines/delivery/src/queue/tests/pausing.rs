@@ -3,16 +3,16 @@
 use super::*;
 
 /// A queue that indexes its log. Only explicit pauses hold its sources.
-fn indexed(front_batches: usize, now: Instant) -> Queue<Rows> {
+fn indexed_queue(front_batches: usize, now: Instant) -> Queue<Rows> {
     let mut queue = Queue::new(limits(front_batches, 100, true), 1, 100);
-    queue.coordinate(Coordination::Reports);
-    queue.settle(false, now);
+    queue.set_coordination(Coordination::Reports);
+    queue.finish_write(false, now);
     queue
 }
 
 #[test]
 fn held_source_does_not_block_other_sources() {
-    let mut queue = memory(10);
+    let mut queue = in_memory_queue(10);
     let source = Source::new(1);
     let now = Instant::now();
     queue.pause(7);
@@ -31,13 +31,13 @@ fn held_source_does_not_block_other_sources() {
 
 #[test]
 fn held_data_counts_against_memory_limit() {
-    let mut queue = memory(2);
+    let mut queue = in_memory_queue(2);
     let source = Source::new(10);
     let now = Instant::now();
     queue.pause(7);
     assert!(queue.enqueue(source.batch(7, 1), now).is_ok());
     assert!(queue.enqueue(source.batch(7, 2), now).is_ok());
-    assert_eq!(queue.enqueue(source.batch(8, 3), now), Err(Refused::Full));
+    assert_eq!(queue.enqueue(source.batch(8, 3), now), Err(EnqueueError::Full));
 }
 
 #[test]
@@ -51,11 +51,11 @@ fn held_data_spills_to_disk_and_keeps_order() {
     }
     assert_eq!(queue.usage().held_rows, 20, "two batches are held and two are in the back");
     let mut record = 0;
-    assert_eq!(stamps(&write(&mut queue, now, &mut record)), [1, 2, 3, 4]);
-    queue.settle(true, now);
-    assert!(queue.room() > 0, "held data does not block disk reads");
+    assert_eq!(timestamps(&write(&mut queue, now, &mut record)), [1, 2, 3, 4]);
+    queue.finish_write(true, now);
+    assert!(queue.read_capacity() > 0, "held data does not block disk reads");
     queue.feed(vec![(3, source.batch(7, 3)), (4, source.batch(7, 4))], now);
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     assert!(lane(&mut queue, 0).is_empty());
     assert!(queue.resume(7).all_lanes);
     assert_eq!(lane(&mut queue, 0), [1, 2, 3, 4]);
@@ -75,11 +75,11 @@ fn batch_released_during_write_keeps_its_record() {
     queue.enqueue(source.batch(8, 2), now).unwrap();
     let items = queue.begin_write(now + SPILL, false, usize::MAX);
     queue.resume(7);
-    queue.written(items.into_iter().map(|item| {
+    queue.mark_written(items.into_iter().map(|item| {
         let record = 10 + item.payload.time as u64;
         (item, record)
     }));
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     assert!(queue.take_acknowledged().is_empty(), "no batch has been acknowledged yet");
     assert_eq!(lane(&mut queue, 0), [2, 1]);
     queue.peek(0, 1);
@@ -90,28 +90,28 @@ fn batch_released_during_write_keeps_its_record() {
 #[test]
 fn backlog_of_one_source_does_not_affect_another() {
     let now = Instant::now();
-    let mut queue = indexed(1, now);
+    let mut queue = indexed_queue(1, now);
     let source = Source::new(10);
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
     write(&mut queue, now, &mut 0);
-    queue.settle(true, now);
+    queue.finish_write(true, now);
     assert!(!queue.is_acknowledged(1) && queue.is_acknowledged(2));
-    let mut inheriting = Queue::<Rows>::new(limits(1, 100, true), 1, 100);
-    assert!(!inheriting.is_acknowledged(2), "the existing log has not been indexed");
-    inheriting.settle(false, now);
-    assert!(inheriting.is_acknowledged(2));
+    let mut restarted = Queue::<Rows>::new(limits(1, 100, true), 1, 100);
+    assert!(!restarted.is_acknowledged(2), "the existing log has not been indexed");
+    restarted.finish_write(false, now);
+    assert!(restarted.is_acknowledged(2));
 }
 
 #[test]
 fn pause_expires_after_one_minute_without_failures() {
-    let mut queue = memory(10);
+    let mut queue = in_memory_queue(10);
     let source = Source::new(1);
     let now = Instant::now();
     queue.pause(7);
     queue.enqueue(source.batch(7, 1), now).unwrap();
-    queue.note_failing();
+    queue.mark_failing();
     assert_eq!(queue.age_pauses(10 * MAX_PAUSE).0, 0, "pauses do not age while requests fail");
     queue.enqueue(source.batch(8, 2), now).unwrap();
     queue.peek(0, 0);
@@ -124,20 +124,20 @@ fn pause_expires_after_one_minute_without_failures() {
 #[test]
 fn data_queued_before_pause_is_not_held() {
     let now = Instant::now();
-    let mut queue = indexed(1, now);
+    let mut queue = indexed_queue(1, now);
     let source = Source::new(10);
     for at in 1..=3 {
         queue.enqueue(source.batch(7, at), now).unwrap();
     }
     let mut record = 0;
     write(&mut queue, now, &mut record);
-    queue.settle(true, now);
+    queue.finish_write(true, now);
     queue.pause(7);
     queue.enqueue(source.batch(7, 4), now).unwrap();
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
     queue.feed(vec![(2, source.batch(7, 2)), (3, source.batch(7, 3))], now);
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     assert_eq!(lane(&mut queue, 0), [2, 3], "the other node waits for these batches");
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now);
@@ -151,7 +151,7 @@ fn data_queued_before_pause_is_not_held() {
 
 #[test]
 fn adopted_batches_precede_held_batches_in_time_order() {
-    let mut queue = memory(10);
+    let mut queue = in_memory_queue(10);
     let source = Source::new(1);
     let now = Instant::now();
     queue.enqueue(source.batch(7, 1), now).unwrap();
@@ -181,17 +181,17 @@ fn held_data_waits_for_adopted_data_on_disk() {
     queue.adopt(vec![source.batch(7, 1), source.batch(7, 2)], now).unwrap();
     queue.enqueue(source.batch(7, 11), now).unwrap();
     let mut record = 0;
-    assert_eq!(stamps(&write(&mut queue, now, &mut record)), [0, 10, 1, 2, 11]);
-    queue.settle(true, now);
+    assert_eq!(timestamps(&write(&mut queue, now, &mut record)), [0, 10, 1, 2, 11]);
+    queue.finish_write(true, now);
     assert!(!queue.is_acknowledged(7), "some batches are still on disk");
     queue.resume(7);
     assert_eq!(lane(&mut queue, 0), [0], "the remaining batches wait for older data on disk");
     assert!(!queue.is_acknowledged(7));
     queue.feed(vec![(3, source.batch(7, 1))], now);
-    queue.settle(true, now);
+    queue.finish_write(true, now);
     assert_eq!(lane(&mut queue, 0), [0, 1]);
     queue.feed(vec![(4, source.batch(7, 2)), (5, source.batch(7, 11))], now);
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     assert_eq!(lane(&mut queue, 0), [0, 1, 2, 10, 11]);
     queue.peek(0, 4);
     queue.complete(0, 5, 0, now);
@@ -208,26 +208,26 @@ fn lost_adopted_records_do_not_block_held_data() {
     queue.enqueue(source.batch(7, 10), now).unwrap();
     queue.adopt(vec![source.batch(7, 1)], now).unwrap();
     write(&mut queue, now, &mut 0);
-    queue.settle(true, now);
+    queue.finish_write(true, now);
     queue.resume(7);
     assert!(lane(&mut queue, 0).is_empty());
-    queue.settle(false, now);
+    queue.finish_write(false, now);
     assert_eq!(lane(&mut queue, 0), [10]);
 }
 
 #[test]
 fn adoption_is_atomic_and_fails_after_close() {
-    let mut queue = memory(3);
+    let mut queue = in_memory_queue(3);
     let source = Source::new(10);
     let now = Instant::now();
     queue.enqueue(source.batch(1, 1), now).unwrap();
-    let three = || (2..5).map(|at| source.batch(7, at)).collect();
-    assert_eq!(queue.adopt(three(), now), Err(Refused::Full));
+    let three_batches = || (2..5).map(|at| source.batch(7, at)).collect();
+    assert_eq!(queue.adopt(three_batches(), now), Err(EnqueueError::Full));
     assert_eq!(lane(&mut queue, 0), [1]);
     queue.complete(0, 1, 0, now);
-    assert!(queue.adopt(three(), now).is_ok());
+    assert!(queue.adopt(three_batches(), now).is_ok());
     queue.close();
-    assert_eq!(queue.adopt(three(), now), Err(Refused::Closed));
+    assert_eq!(queue.adopt(three_batches(), now), Err(EnqueueError::Closed));
 }
 
 #[test]
@@ -243,7 +243,7 @@ fn close_holding_keeps_held_data_and_drains_the_rest() {
     queue.peek(0, 0);
     assert!(queue.complete(0, 1, 0, now).idle);
     assert_eq!(
-        stamps(&queue.begin_write(now, true, usize::MAX)),
+        timestamps(&queue.begin_write(now, true, usize::MAX)),
         [1],
         "held data is written to disk for the successor"
     );
@@ -251,17 +251,17 @@ fn close_holding_keeps_held_data_and_drains_the_rest() {
     assert_eq!(lane(&mut queue, 0), [1]);
 }
 
-fn clustered(total_batches: usize, now: Instant) -> Queue<Rows> {
+fn clustered_queue(total_batches: usize, now: Instant) -> Queue<Rows> {
     let mut queue = Queue::new(limits(1, total_batches, true), 1, 100);
-    queue.coordinate(Coordination::Holds);
-    queue.settle(false, now);
+    queue.set_coordination(Coordination::Holds);
+    queue.finish_write(false, now);
     queue
 }
 
 #[test]
 fn report_that_predates_hold_releases_nothing() {
     let now = Instant::now();
-    let mut queue = clustered(100, now);
+    let mut queue = clustered_queue(100, now);
     queue.pause(7);
     let (earlier, _) = queue.awaiting_peers(10);
     queue.pause(7);
@@ -279,13 +279,13 @@ fn report_that_predates_hold_releases_nothing() {
 #[test]
 fn held_payloads_are_released_when_they_fill_memory() {
     let now = Instant::now();
-    let (mut queue, source) = (clustered(4, now), Source::new(10));
+    let (mut queue, source) = (clustered_queue(4, now), Source::new(10));
     let mut index = DiskIndex::default();
     (0..).zip([10, 11, 12, 1]).for_each(|(record, time)| index.push(7, record, time));
-    queue.inherit(index);
+    queue.load_index(index);
     queue.feed((0..3).map(|record| (record, source.batch(7, 10 + record as i64))).collect(), now);
-    queue.settle(true, now);
-    assert_eq!((queue.room(), lane(&mut queue, 0)), (0, vec![]));
+    queue.finish_write(true, now);
+    assert_eq!((queue.read_capacity(), lane(&mut queue, 0)), (0, vec![]));
     queue.permit(queue.epoch, [(7, i64::MAX)]);
     assert_eq!((lane(&mut queue, 0), queue.take_overtaken()), (vec![10, 11, 12], 1));
 }

@@ -10,8 +10,9 @@ use tempfile::TempDir;
 use tokio::runtime::Handle;
 
 use crate::{
-    BufferConfig, Built, Codec, Config, Counters, Delivery, DiskConfig, Drained, Endpoint, Head, Malformed,
-    Opened, Order, Payload, Protocol, QueueConfig, Records, Response, Status, WhenFull, classify,
+    BufferConfig, BuiltRequest, Codec, Config, Counters, Delivery, DiskConfig, DrainResult, Endpoint,
+    MalformedRecord, OpenedDelivery, OrderRequirement, Payload, Protocol, QueueConfig, RecordHeader, Records,
+    Response, Status, WhenFull, classify,
 };
 
 /// Rows of one tenant. It serves as payload and as request.
@@ -19,18 +20,18 @@ use crate::{
 pub struct Items {
     pub tenant: String,
     pub ids: Vec<u32>,
-    pub order: Order,
+    pub order: OrderRequirement,
 }
 
 impl Items {
     pub fn new(tenant: &str, ids: Range<u32>) -> Self {
-        Self { tenant: tenant.to_owned(), ids: ids.collect(), order: Order::Preferred }
+        Self { tenant: tenant.to_owned(), ids: ids.collect(), order: OrderRequirement::Preferred }
     }
 }
 
 impl Payload for Items {
-    const ROWS: &'static str = "items";
-    type Tally = usize;
+    const ROW_NAME: &'static str = "items";
+    type Counts = usize;
     type Codec = ItemCodec;
 
     fn source(&self) -> u64 {
@@ -45,7 +46,7 @@ impl Payload for Items {
         Some(self.partition()).filter(|tenant| !tenant.is_empty())
     }
 
-    fn order(&self) -> Order {
+    fn order(&self) -> OrderRequirement {
         self.order
     }
 
@@ -61,7 +62,7 @@ impl Payload for Items {
         64 + 4 * self.ids.len()
     }
 
-    fn tally(&self) -> usize {
+    fn counts(&self) -> usize {
         self.rows()
     }
 }
@@ -76,22 +77,22 @@ impl Codec for ItemCodec {
     fn write(&mut self, record: u64, items: &Items, out: &mut Records) {
         out.put(|out| {
             out.extend(record.to_le_bytes());
-            out.extend([u8::from(items.order == Order::ByPayload), items.tenant.len() as u8]);
+            out.extend([u8::from(items.order == OrderRequirement::ByPayload), items.tenant.len() as u8]);
             out.extend(items.tenant.bytes().chain(items.ids.iter().flat_map(|id| id.to_le_bytes())));
         });
     }
 
-    fn read(&mut self, content: &[u8]) -> Result<Option<Head>, Malformed> {
-        let (record, items) = (u64::from_le_bytes(content[..8].try_into().unwrap()), self.unpack(content)?);
-        Ok(Some(Head { record, source: 0, time: items.time(), rows: items.rows() as u32 }))
+    fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord> {
+        let (record, items) = (u64::from_le_bytes(content[..8].try_into().unwrap()), self.decode(content)?);
+        Ok(Some(RecordHeader { record, source: 0, time: items.time(), rows: items.rows() as u32 }))
     }
 
-    fn unpack(&self, content: &[u8]) -> Result<Items, Malformed> {
+    fn decode(&self, content: &[u8]) -> Result<Items, MalformedRecord> {
         let (tenant, ids) = content[10..].split_at(content[9].into());
         Ok(Items {
             tenant: String::from_utf8_lossy(tenant).into_owned(),
             ids: ids.as_chunks().0.iter().copied().map(u32::from_le_bytes).collect(),
-            order: if content[8] == 1 { Order::ByPayload } else { Order::Preferred },
+            order: if content[8] == 1 { OrderRequirement::ByPayload } else { OrderRequirement::Preferred },
         })
     }
 }
@@ -104,20 +105,20 @@ pub fn respond(status: u16) -> Response {
 
 type Script = Box<dyn FnMut(&Items) -> Response + Send>;
 
-struct Mock {
+struct MockProtocol {
     max_rows: usize,
     script: Mutex<Script>,
-    seen: Mutex<Seen>,
+    recorded: Mutex<Recorded>,
 }
 
 #[derive(Default)]
-struct Seen {
+struct Recorded {
     requests: usize,
     stored: Vec<u32>,
     dropped: Vec<u32>,
 }
 
-impl Protocol for Mock {
+impl Protocol for MockProtocol {
     type Payload = Items;
     type Request = Items;
     type Shard = ();
@@ -127,7 +128,7 @@ impl Protocol for Mock {
         payloads: &mut dyn Iterator<Item = (Items, usize)>,
         _: usize,
         (): &mut (),
-    ) -> Built<Items> {
+    ) -> BuiltRequest<Items> {
         let mut request = Items::new("", 0..0);
         while request.ids.len() < self.max_rows
             && let Some((items, from)) = payloads.next()
@@ -137,7 +138,7 @@ impl Protocol for Mock {
             request.tenant = items.tenant;
         }
         let rows = request.ids.len();
-        Built { request, rows, kept: rows, is_empty: false, bytes: 4 * rows }
+        BuiltRequest { request, rows, kept_rows: rows, is_empty: false, bytes: 4 * rows }
     }
 
     fn slice(&self, items: &Items, rows: Range<usize>) -> Items {
@@ -146,10 +147,10 @@ impl Protocol for Mock {
 
     async fn send(&self, request: &Items, _: u32) -> Response {
         let response = self.script.lock()(request);
-        let mut seen = self.seen.lock();
-        seen.requests += 1;
+        let mut recorded = self.recorded.lock();
+        recorded.requests += 1;
         if response.status == 200 {
-            seen.stored.extend(&request.ids);
+            recorded.stored.extend(&request.ids);
         }
         response
     }
@@ -157,19 +158,19 @@ impl Protocol for Mock {
     fn count_retry(&self, _: &Items) {}
 
     fn count_drop(&self, request: &Items, _: &Response) {
-        self.seen.lock().dropped.extend(&request.ids);
+        self.recorded.lock().dropped.extend(&request.ids);
     }
 }
 
 /// A running endpoint with a disk queue.
-pub struct Rig {
+pub struct Harness {
     delivery: Delivery<Items>,
-    mock: Arc<Mock>,
+    mock: Arc<MockProtocol>,
     config: Config,
     directory: TempDir,
 }
 
-impl Rig {
+impl Harness {
     pub fn start(
         change: impl FnOnce(&mut Config),
         script: impl FnMut(&Items) -> Response + Send + 'static,
@@ -193,23 +194,27 @@ impl Rig {
 
     fn open(config: Config, directory: TempDir, script: Script) -> Self {
         let max_rows = config.queue.max_samples_per_send;
-        let mock = Arc::new(Mock { max_rows, script: Mutex::new(script), seen: Mutex::default() });
-        let opened = Opened::new(&config, |_| Counters::unregistered()).unwrap();
+        let mock =
+            Arc::new(MockProtocol { max_rows, script: Mutex::new(script), recorded: Mutex::default() });
+        let opened = OpenedDelivery::new(&config, |_| Counters::unregistered()).unwrap();
         Self { delivery: opened.start(mock.clone(), &Handle::current()), mock, config, directory }
     }
 
     /// Stops the endpoint at once, and starts another on its directory.
-    pub async fn restart(self, script: impl FnMut(&Items) -> Response + Send + 'static) -> (Drained, Self) {
+    pub async fn restart(
+        self,
+        script: impl FnMut(&Items) -> Response + Send + 'static,
+    ) -> (DrainResult, Self) {
         let drained = self.delivery.shutdown(Duration::ZERO).await;
         (drained, Self::open(self.config, self.directory, Box::new(script)))
     }
 
-    pub fn receive_with(&self, script: impl FnMut(&Items) -> Response + Send + 'static) {
+    pub fn set_script(&self, script: impl FnMut(&Items) -> Response + Send + 'static) {
         *self.mock.script.lock() = Box::new(script);
     }
 
     pub fn send(&self, items: Items) {
-        assert!(self.endpoint().take(items));
+        assert!(self.endpoint().enqueue(items));
     }
 
     pub fn endpoint(&self) -> &Endpoint<Items> {
@@ -229,12 +234,12 @@ impl Rig {
     }
 
     pub fn requests(&self) -> usize {
-        self.mock.seen.lock().requests
+        self.mock.recorded.lock().requests
     }
 
     /// Returns the stored rows in order of arrival.
     pub fn stored(&self) -> Vec<u32> {
-        self.mock.seen.lock().stored.clone()
+        self.mock.recorded.lock().stored.clone()
     }
 
     pub fn sorted(&self) -> Vec<u32> {
@@ -244,6 +249,6 @@ impl Rig {
     }
 
     pub fn dropped(&self) -> Vec<u32> {
-        self.mock.seen.lock().dropped.clone()
+        self.mock.recorded.lock().dropped.clone()
     }
 }

@@ -11,7 +11,7 @@ use crate::payload::Payload;
 use crate::spool::checkpoint::Checkpoint;
 use crate::spool::damage::{Damage, DamageCause, LostRows};
 use crate::spool::files;
-use crate::spool::segment::{Found, Reader};
+use crate::spool::segment::{Reader, SegmentEntry};
 
 impl Losses {
     /// Adds damage that cost `rows` known rows, and merges it with an earlier report for the same file.
@@ -42,9 +42,9 @@ impl<P: Payload> Log<P> {
         let (mut intact_end, mut before) = (last.first, reader.corruption());
         loop {
             match reader.next(last).map_err(with_path)? {
-                Found::End => break,
-                Found::Corrupt => {}
-                Found::Payload(head, _) => {
+                SegmentEntry::End => break,
+                SegmentEntry::Corrupt => {}
+                SegmentEntry::Payload(head, _) => {
                     (intact_end, before) = (head.record + 1, reader.corruption());
                     if head.record >= end.next {
                         last.rows_are_known &= head.record == end.next;
@@ -64,32 +64,32 @@ impl<P: Payload> Log<P> {
         Ok(())
     }
 
-    /// Scans segment `at`, reports all of its corruption and missing records at once, and marks those records
+    /// Scans segment `index`, reports all of its corruption and missing records at once, and marks those records
     /// as done. The lost rows are the difference between the rows written and the rows found.
-    pub(super) fn audit(&mut self, at: usize, losses: &mut Losses) -> io::Result<()> {
+    pub(super) fn audit(&mut self, index: usize, losses: &mut Losses) -> io::Result<()> {
         // Reading starts again, because the reader's buffer can differ from what the scan finds.
         self.reader = None;
-        let (end, end_rows) = self.end_of(at);
-        let segment = &self.segments[at];
+        let (end, end_rows) = self.end_of(index);
+        let segment = &self.segments[index];
         let mut reader = Reader::open(segment)?;
         let (mut expected, mut found_rows, mut gaps) = (self.cursor, 0, Vec::new());
         while expected < end {
             match reader.next(segment)? {
-                Found::End => break,
-                Found::Payload(head, _) if head.record >= end => break,
-                Found::Payload(head, _) if head.record >= expected => {
+                SegmentEntry::End => break,
+                SegmentEntry::Payload(head, _) if head.record >= end => break,
+                SegmentEntry::Payload(head, _) if head.record >= expected => {
                     gaps.extend((head.record > expected).then_some(expected..head.record));
                     (expected, found_rows) = (head.record + 1, found_rows + u64::from(head.rows));
                 }
-                Found::Payload(..) | Found::Corrupt => {}
+                SegmentEntry::Payload(..) | SegmentEntry::Corrupt => {}
             }
         }
         gaps.push(expected..end);
         let rows = end_rows.saturating_sub(self.cursor_samples + found_rows);
-        let (records, lost) = self.write_off(at, &gaps, rows);
+        let (records, lost) = self.mark_lost(index, &gaps, rows);
         self.cursor_samples += rows;
 
-        let segment = &mut self.segments[at];
+        let segment = &mut self.segments[index];
         let corruption = reader.corruption().since(segment.reported);
         (segment.audited_bytes, segment.reported) = (Some(segment.bytes), reader.corruption());
         if records > 0 || corruption.records > 0 {
@@ -100,16 +100,16 @@ impl<P: Payload> Log<P> {
         Ok(())
     }
 
-    /// Marks lost records of segment `at`, which had `rows` rows, as done. Returns how many of the records
+    /// Marks lost records of segment `index`, which had `rows` rows, as done. Returns how many of the records
     /// were undelivered, and the rows that this cost.
-    fn write_off(&mut self, at: usize, gaps: &[Range<u64>], rows: u64) -> (u64, LostRows) {
+    fn mark_lost(&mut self, index: usize, gaps: &[Range<u64>], rows: u64) -> (u64, LostRows) {
         let records: u64 = gaps.iter().map(|gap| gap.end.saturating_sub(gap.start)).sum();
-        let pending: u64 = gaps.iter().map(|gap| self.acknowledged.missing(gap.start, gap.end)).sum();
+        let pending: u64 = gaps.iter().map(|gap| self.acknowledged.count_missing(gap.start, gap.end)).sum();
         gaps.iter().for_each(|gap| self.acknowledged.insert(gap.start, gap.end));
         self.unsaved = true;
         let lost = match pending {
             0 => LostRows::Exactly(0),
-            _ if rows == 0 || !self.segments[at].rows_are_known => LostRows::Unknown,
+            _ if rows == 0 || !self.segments[index].rows_are_known => LostRows::Unknown,
             _ if pending < records => LostRows::AtMost(rows),
             _ => LostRows::Exactly(rows),
         };
@@ -130,15 +130,15 @@ impl<P: Payload> Log<P> {
         let sizes = self.segments.iter().map(|segment| files::size(&segment.path));
         let sizes: Vec<Option<u64>> = sizes.collect::<io::Result<_>>()?;
         let mut changed = false;
-        for (at, size) in sizes.into_iter().enumerate() {
+        for (index, size) in sizes.into_iter().enumerate() {
             match size {
-                _ if self.segments[at].is_deleted => continue,
-                Some(size) if size >= self.segments[at].bytes => continue,
-                Some(size) => self.segments[at].bytes = size, // reading reports the missing records
-                None => self.forget_deleted(at, losses),
+                _ if self.segments[index].is_deleted => continue,
+                Some(size) if size >= self.segments[index].bytes => continue,
+                Some(size) => self.segments[index].bytes = size, // reading reports the missing records
+                None => self.handle_deleted_segment(index, losses),
             }
             changed = true;
-            if at + 1 == self.segments.len() {
+            if index + 1 == self.segments.len() {
                 self.writer = None;
             }
         }
@@ -151,19 +151,19 @@ impl<P: Payload> Log<P> {
     }
 
     /// Counts the unread rows of a deleted segment as lost. The rows before the cursor are in memory or done.
-    fn forget_deleted(&mut self, at: usize, losses: &mut Losses) {
-        let (end, end_rows) = self.end_of(at);
-        let segment = &mut self.segments[at];
+    fn handle_deleted_segment(&mut self, index: usize, losses: &mut Losses) {
+        let (end, end_rows) = self.end_of(index);
+        let segment = &mut self.segments[index];
         let (first, file, bytes) = (segment.first, segment.path.clone(), std::mem::take(&mut segment.bytes));
         segment.is_deleted = true;
         let rows_before = if self.cursor >= first { self.cursor_samples } else { segment.rows_before };
         let rows = end_rows.saturating_sub(rows_before);
         let unread = self.cursor.max(first)..end;
-        let (_, lost) = self.write_off(at, &[unread], rows);
+        let (_, lost) = self.mark_lost(index, &[unread], rows);
         losses.add(Damage { file, cause: DamageCause::Deleted, bytes, lost }, rows);
         self.acknowledged.insert(first, end);
         if (first..end).contains(&self.cursor) {
-            self.pass(end, end_rows);
+            self.skip_to(end, end_rows);
         }
     }
 

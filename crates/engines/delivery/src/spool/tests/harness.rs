@@ -29,7 +29,7 @@ pub const ROWS: u64 = 10;
 pub const FRONT: u64 = 4;
 
 /// The log lines of the current thread.
-pub struct Logged {
+pub struct CapturedLogs {
     lines: Lines,
     _default: DefaultGuard,
     /// With a single dispatcher, `tracing` lets other test threads disable a call site for this one.
@@ -39,7 +39,7 @@ pub struct Logged {
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<String>>>);
 
-impl Logged {
+impl CapturedLogs {
     pub fn capture() -> Self {
         let (lines, second) = (Lines::default(), Dispatch::new(Lines::default()));
         Self { _default: tracing::subscriber::set_default(lines.clone()), lines, _second: second }
@@ -99,7 +99,7 @@ impl Process {
             url: "http://localhost".into(),
             queue: QueueConfig::default(),
             buffer: BufferConfig::default(),
-            when_full: WhenFull::Refuse,
+            when_full: WhenFull::Reject,
         };
         let front = FRONT as usize * (OVERHEAD + 8 * ROWS as usize);
         let limits = Limits {
@@ -120,14 +120,14 @@ impl Process {
     /// Enqueues one payload for each of `times`.
     pub fn accept(&self, times: impl IntoIterator<Item = i64>) {
         for time in times {
-            assert!(self.endpoint.take(Rows { source: 1, time, rows: ROWS as usize }));
+            assert!(self.endpoint.enqueue(Rows { source: 1, time, rows: ROWS as usize }));
         }
     }
 
     /// Delivers the next payload, if one is in memory.
     pub fn deliver(&self) -> Option<i64> {
-        let (payload, _) = self.endpoint.with(|queue| queue.peek(0, 0))?;
-        self.endpoint.change(|queue| queue.complete(0, 1, 0, Instant::now()));
+        let (payload, _) = self.endpoint.with_queue(|queue| queue.peek(0, 0))?;
+        self.endpoint.update_queue(|queue| queue.complete(0, 1, 0, Instant::now()));
         Some(payload.time)
     }
 
@@ -136,7 +136,7 @@ impl Process {
         let mut delivered = BTreeSet::new();
         for _ in 0..1000 {
             delivered.extend(std::iter::from_fn(|| self.deliver()));
-            if self.endpoint.with(|queue| queue.is_empty()) {
+            if self.endpoint.with_queue(|queue| queue.is_empty()) {
                 return delivered;
             }
             sleep(Duration::from_millis(100)).await;
@@ -149,7 +149,8 @@ impl Process {
         self.finish.send(()).unwrap();
         let log = self.spool.await.unwrap();
         let first = log.as_ref().map_or(u64::MAX, Log::first_record);
-        let (rows, unwritten) = self.endpoint.with(|queue| (queue.usage().rows, queue.missing_rows(first)));
+        let (rows, unwritten) =
+            self.endpoint.with_queue(|queue| (queue.usage().rows, queue.missing_rows(first)));
         Outcome {
             damaged: self.endpoint.counters.corrupt.get(),
             evicted: self.endpoint.counters.disk_full.get(),

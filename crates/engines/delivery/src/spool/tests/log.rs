@@ -144,14 +144,17 @@ fn deleted_segment_loses_only_its_own_rows() {
     for (segment, verify) in (0..3_i64).flat_map(|segment| [(segment, false), (segment, true)]) {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
         let mut log = filled(&disk, 30);
-        let (file, gone) = (disk.segments().remove(segment as usize), 10 * segment..10 * segment + 10);
+        let (file, deleted) = (disk.segments().remove(segment as usize), 10 * segment..10 * segment + 10);
         fs::remove_file(&file).unwrap();
         if verify {
             assert!(log.verify(&mut losses).unwrap());
-            assert_eq!(log.unread_samples(), rows(0..30) - rows(gone.clone()));
+            assert_eq!(log.unread_samples(), rows(0..30) - rows(deleted.clone()));
         }
-        assert_eq!(read(&mut log, &mut losses), Vec::from_iter((0..30).filter(|time| !gone.contains(time))));
-        let (cause, lost) = (DamageCause::Deleted, LostRows::Exactly(rows(gone)));
+        assert_eq!(
+            read(&mut log, &mut losses),
+            Vec::from_iter((0..30).filter(|time| !deleted.contains(time)))
+        );
+        let (cause, lost) = (DamageCause::Deleted, LostRows::Exactly(rows(deleted)));
         assert_eq!(losses.damage, [Damage { file, cause, bytes: 10 * RECORD as u64, lost }]);
         assert_eq!((log.is_behind(), log.quota().used()), (false, 20 * RECORD as u64));
     }
@@ -176,7 +179,7 @@ fn partial_write_does_not_hide_later_records() {
 fn write_exceeding_quota_is_split_instead_of_dropped() {
     let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
     let mut log = open(&disk);
-    assert_eq!(log.append_some(&[(&payload(1), false); 100], &mut losses).unwrap(), (0, 50));
+    assert_eq!(log.append_prefix(&[(&payload(1), false); 100], &mut losses).unwrap(), (0, 50));
     assert_eq!((read(&mut log, &mut losses).len(), losses), (50, Losses::default()));
 }
 

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use model::flow::{QueueControl as _, Room};
+use model::flow::{Capacity, QueueControl as _};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use rustix::io::Errno;
 use tokio::time::sleep;
 
 use super::faults::{Fault, FaultyDisk};
-use super::harness::{FRONT, Logged, Outcome, Process, ROWS};
+use super::harness::{CapturedLogs, FRONT, Outcome, Process, ROWS};
 use crate::budget::Quota;
 use crate::spool::VERIFY_INTERVAL;
 
@@ -86,7 +86,7 @@ async fn shutdown_retries_failed_write() {
 
 #[tokio::test(start_paused = true)]
 async fn truncated_queue_is_logged_counted_and_reported_in_status() {
-    let logged = Logged::capture();
+    let logged = CapturedLogs::capture();
     let (disk, quota) = with_backlog().await;
     let file = disk.segments().remove(0);
     fs::write(&file, &fs::read(&file).unwrap()[..15 * 44 + 7]).unwrap();
@@ -102,7 +102,7 @@ async fn truncated_queue_is_logged_counted_and_reported_in_status() {
 async fn deleted_storage_is_recreated_and_rewritten_from_memory() {
     // The deletion is detected by the next write, by the periodic check, or by the shutdown.
     for (more, wait) in [(3, SECOND), (0, VERIFY_INTERVAL + SECOND), (0, Duration::ZERO)] {
-        let logged = Logged::capture();
+        let logged = CapturedLogs::capture();
         let (disk, quota) = disk(0, LARGE);
         let process = Process::start(&disk, &quota);
         process.accept(0..20);
@@ -125,7 +125,7 @@ async fn idle_spool_frees_space_for_another_log_of_its_quota() {
     let ((first, quota), second) = (disk(0, 256 << 10), FaultyDisk::new(0));
     let (idle, busy) = (Process::start(&first, &quota), Process::start(&second, &quota));
     let mut accepted = 0;
-    while idle.endpoint.room() == Room::Free {
+    while idle.endpoint.capacity() == Capacity::Available {
         idle.accept(accepted..accepted + 20);
         accepted += 20;
         sleep(SECOND / 100).await;
@@ -144,7 +144,7 @@ async fn idle_spool_frees_space_for_another_log_of_its_quota() {
 
 /// What a history contains in addition to I/O errors, short writes and restarts.
 #[derive(Clone, Copy, Default)]
-struct Mix {
+struct FaultMix {
     crashes: bool,
     damage: bool,
     small_quota: bool,
@@ -170,8 +170,8 @@ fn lost_in(line: &str) -> Option<u64> {
 }
 
 /// Runs one history and checks the invariant. Returns the number of rows that were not delivered.
-async fn history(seed: u64, mix: Mix) -> u64 {
-    let logged = Logged::capture();
+async fn history(seed: u64, mix: FaultMix) -> u64 {
+    let logged = CapturedLogs::capture();
     let mut rng = StdRng::seed_from_u64(seed);
     let (disk, quota) = disk(seed, if mix.small_quota { 1 << 10 } else { 32 << 10 });
     let mut process = Process::start(&disk, &quota);
@@ -234,7 +234,7 @@ async fn history(seed: u64, mix: Mix) -> u64 {
     missing
 }
 
-async fn histories(mix: Mix) -> u64 {
+async fn histories(mix: FaultMix) -> u64 {
     let seeds: u64 = std::env::var("FAULT_SEEDS").map_or(16, |seeds| seeds.parse().unwrap());
     let mut missing = 0;
     for seed in 0..seeds {
@@ -245,21 +245,21 @@ async fn histories(mix: Mix) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn io_errors_and_short_writes_lose_nothing() {
-    assert_eq!(histories(Mix::default()).await, 0);
+    assert_eq!(histories(FaultMix::default()).await, 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn crashes_lose_only_unwritten_rows() {
-    assert!(histories(Mix { crashes: true, ..Mix::default() }).await > 0);
+    assert!(histories(FaultMix { crashes: true, ..FaultMix::default() }).await > 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn every_row_lost_to_damage_is_counted_and_logged() {
-    assert!(histories(Mix { damage: true, ..Mix::default() }).await > 0);
-    assert!(histories(Mix { damage: true, crashes: true, ..Mix::default() }).await > 0);
+    assert!(histories(FaultMix { damage: true, ..FaultMix::default() }).await > 0);
+    assert!(histories(FaultMix { damage: true, crashes: true, ..FaultMix::default() }).await > 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn every_row_dropped_from_a_full_queue_is_counted_and_logged() {
-    assert!(histories(Mix { small_quota: true, crashes: true, ..Mix::default() }).await > 0);
+    assert!(histories(FaultMix { small_quota: true, crashes: true, ..FaultMix::default() }).await > 0);
 }

@@ -28,11 +28,11 @@ impl<'a> Matcher<'a> {
     /// Returns the hash slot of the four symbols at `at`. Returns `None` at the end of the text, if they
     /// include a hole, or if `at` is inside a number.
     fn slot(&self, at: usize) -> Option<usize> {
-        let four: &[Symbol; MIN_MATCH] = self.text.get(at..)?.first_chunk()?;
-        if four.contains(&Symbol::HOLE) || four[0].number_byte().is_some_and(|(_, byte)| byte > 0) {
+        let window: &[Symbol; MIN_MATCH] = self.text.get(at..)?.first_chunk()?;
+        if window.contains(&Symbol::HOLE) || window[0].number_byte().is_some_and(|(_, byte)| byte > 0) {
             return None;
         }
-        let key = four.iter().fold(0_u64, |key, symbol| {
+        let key = window.iter().fold(0_u64, |key, symbol| {
             key.wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(u64::from(symbol.0))
         });
         Some((key.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - HASH_BITS)) as usize) // Fibonacci hashing
@@ -51,25 +51,27 @@ impl<'a> Matcher<'a> {
         let mut next = self.heads[self.slot(at)?];
         let mut best = Match { offset: WINDOW, len: 0 };
         for _ in 0..MAX_STEPS {
-            let Some(place) = (next as usize).checked_sub(1).filter(|place| at - place <= WINDOW) else {
+            let Some(position) = (next as usize).checked_sub(1).filter(|position| at - position <= WINDOW)
+            else {
                 break;
             };
-            let found = Match { offset: at - place, len: self.common(place, at, best.len) };
-            if found.len > 0 && found.gain() > best.gain() {
-                best = found;
+            let candidate =
+                Match { offset: at - position, len: self.common_prefix_len(position, at, best.len) };
+            if candidate.len > 0 && candidate.gain() > best.gain() {
+                best = candidate;
             }
             if best.len >= GOOD_MATCH {
                 break;
             }
-            next = self.chain[place];
+            next = self.chain[position];
         }
         (best.len >= MIN_MATCH && best.gain() >= MIN_GAIN).then_some(best)
     }
 
     /// Returns the length of the common prefix at both positions. It stops at the first hole and never splits
-    /// a number. Returns zero early if the length cannot exceed `beat`.
-    fn common(&self, earlier: usize, later: usize, beat: usize) -> usize {
-        if self.text.get(later + beat) != self.text.get(earlier + beat) {
+    /// a number. Returns zero early if the length cannot exceed `best_len`.
+    fn common_prefix_len(&self, earlier: usize, later: usize, best_len: usize) -> usize {
+        if self.text.get(later + best_len) != self.text.get(earlier + best_len) {
             return 0;
         }
         let pairs = self.text[earlier..].iter().zip(&self.text[later..]);

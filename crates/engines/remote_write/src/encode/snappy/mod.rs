@@ -15,7 +15,7 @@ mod splice;
 mod tests;
 
 use matcher::Matcher;
-pub(super) use splice::{Opened, open};
+pub(super) use splice::{OpenedRange, open};
 
 /// The maximum offset of a copy with a two-byte offset. Larger offsets cost five bytes and gain nothing here.
 const WINDOW: usize = 65_535;
@@ -50,10 +50,10 @@ impl Symbol {
         Self(STAMP | u32::from(index))
     }
 
-    /// Returns the two bytes of a number that is filled in at send time. Equal values of `of` denote the same
+    /// Returns the two bytes of a number that is filled in at send time. Equal values of `id` denote the same
     /// number.
-    pub fn number(of: u16) -> [Self; NUMBER_BYTES] {
-        [0, 1].map(|byte| Self(NUMBER | u32::from(of) << 1 | byte))
+    pub fn number(id: u16) -> [Self; NUMBER_BYTES] {
+        [0, 1].map(|byte| Self(NUMBER | u32::from(id) << 1 | byte))
     }
 
     fn kind(self) -> u32 {
@@ -88,15 +88,15 @@ pub(super) fn compress(text: &[Symbol]) -> Block {
     let mut matcher = Matcher::new(text);
     let (mut at, mut literal) = (0, 0);
     while at < text.len() {
-        let Some(found) = matcher.find(at) else {
+        let Some(matched) = matcher.find(at) else {
             matcher.insert(at);
             at += 1;
             continue;
         };
         block.put_literal(&text[literal..at]);
-        block.put_copy(found);
-        (at..at + found.len).for_each(|inside| matcher.insert(inside));
-        at += found.len;
+        block.put_copy(matched);
+        (at..at + matched.len).for_each(|inside| matcher.insert(inside));
+        at += matched.len;
         literal = at;
     }
     block.put_literal(&text[literal..]);
@@ -143,7 +143,7 @@ impl Block {
             let at = self.elements.len();
             match (symbol.kind(), symbol.number_byte()) {
                 (STAMP, _) => self.stamps.push((at, symbol.0 as u8)),
-                (_, Some((of, 0))) => self.numbers.push((at, of)),
+                (_, Some((id, 0))) => self.numbers.push((at, id)),
                 _ if symbol == Symbol::HOLE => match self.holes.last_mut() {
                     Some((_, len)) if in_hole => *len += 1,
                     _ => self.holes.push((at, 1)),
@@ -155,18 +155,18 @@ impl Block {
         }
     }
 
-    fn put_copy(&mut self, found: Match) {
-        let mut left = found.len;
-        while left > 0 {
-            let len = left.min(MAX_COPY);
-            if is_short(found.offset, len) {
-                self.elements.push((((found.offset >> 8) as u8) << 5) | (((len - 4) as u8) << 2) | 1);
-                self.elements.push(found.offset as u8);
+    fn put_copy(&mut self, matched: Match) {
+        let mut remaining = matched.len;
+        while remaining > 0 {
+            let len = remaining.min(MAX_COPY);
+            if is_short(matched.offset, len) {
+                self.elements.push((((matched.offset >> 8) as u8) << 5) | (((len - 4) as u8) << 2) | 1);
+                self.elements.push(matched.offset as u8);
             } else {
                 self.elements.push((((len - 1) as u8) << 2) | 2);
-                self.elements.extend_from_slice(&(found.offset as u16).to_le_bytes());
+                self.elements.extend_from_slice(&(matched.offset as u16).to_le_bytes());
             }
-            left -= len;
+            remaining -= len;
         }
     }
 }

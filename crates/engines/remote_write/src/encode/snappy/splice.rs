@@ -8,7 +8,7 @@ use super::{Block, Match, NUMBER_BYTES, Symbol};
 
 /// Bytes of the text that become a hole.
 #[derive(Clone, Debug)]
-pub(in crate::encode) struct Opened {
+pub(in crate::encode) struct OpenedRange {
     /// The position of the bytes in the text.
     pub range: Range<usize>,
     /// The previous contents, from the start of the range.
@@ -17,20 +17,20 @@ pub(in crate::encode) struct Opened {
 
 /// Returns `block` with holes at `opened`. The ranges must be sorted and disjoint, and must not cover stamps
 /// or numbers.
-pub(in crate::encode) fn open(block: &Block, opened: &[Opened]) -> Block {
+pub(in crate::encode) fn open(block: &Block, opened: &[OpenedRange]) -> Block {
     let mut splicer = Splicer::new(block, opened);
     let (mut from, mut at) = (0, 0);
     while let Some(element) = Element::read(&block.elements, from) {
         let text = at..at + element.len();
         (from, at) = (element.bytes.end, text.end);
-        splicer.take(element, text);
+        splicer.process_element(element, text);
     }
     splicer.finish()
 }
 
 /// The opened ranges, with a coarse index that quickly rules out most positions.
 struct Openings<'a> {
-    opened: &'a [Opened],
+    opened: &'a [OpenedRange],
     /// For each cell of [`CELL`] bytes, whether it overlaps an opened range.
     cells: Vec<bool>,
 }
@@ -39,15 +39,17 @@ struct Openings<'a> {
 const CELL: usize = 64;
 
 impl<'a> Openings<'a> {
-    fn new(opened: &'a [Opened]) -> Self {
+    fn new(opened: &'a [OpenedRange]) -> Self {
         let mut cells = vec![false; opened.last().map_or(0, |last| last.range.end.div_ceil(CELL))];
-        opened.iter().for_each(|one| cells[one.range.start / CELL..one.range.end.div_ceil(CELL)].fill(true));
+        opened.iter().for_each(|opening| {
+            cells[opening.range.start / CELL..opening.range.end.div_ceil(CELL)].fill(true)
+        });
         Self { opened, cells }
     }
 
     /// Returns the opened ranges that overlap `range`, which must not be empty.
     #[inline]
-    fn near(&self, range: Range<usize>) -> &'a [Opened] {
+    fn overlapping(&self, range: Range<usize>) -> &'a [OpenedRange] {
         let is_near = |cell: usize| self.cells.get(cell).is_some_and(|near| *near);
         let first = range.start / CELL;
         let last = (range.end - 1) / CELL;
@@ -58,9 +60,9 @@ impl<'a> Openings<'a> {
         }
     }
 
-    fn search(&self, range: Range<usize>) -> &'a [Opened] {
-        let first = self.opened.partition_point(|one| one.range.end <= range.start);
-        let count = self.opened[first..].iter().take_while(|one| one.range.start < range.end).count();
+    fn search(&self, range: Range<usize>) -> &'a [OpenedRange] {
+        let first = self.opened.partition_point(|opening| opening.range.end <= range.start);
+        let count = self.opened[first..].iter().take_while(|opening| opening.range.start < range.end).count();
         &self.opened[first..first + count]
     }
 }
@@ -86,18 +88,18 @@ impl Element {
         let extra = |count: usize| {
             rest.iter().take(count).rev().fold(0, |number, &byte| number << 8 | usize::from(byte))
         };
-        let packed = usize::from(tag >> 2);
+        let tag_value = usize::from(tag >> 2);
         let copy = |header: usize, copy| Some(Self { bytes: from..from + header, kind: Kind::Copy(copy) });
         let (header, len) = match tag & 3 {
-            0 if packed < 60 => (1, packed + 1),
-            0 => (packed - 58, extra(packed - 59) + 1),
+            0 if tag_value < 60 => (1, tag_value + 1),
+            0 => (tag_value - 58, extra(tag_value - 59) + 1),
             1 => {
                 return copy(
                     2,
-                    Match { offset: usize::from(tag >> 5) << 8 | extra(1), len: (packed & 7) + 4 },
+                    Match { offset: usize::from(tag >> 5) << 8 | extra(1), len: (tag_value & 7) + 4 },
                 );
             }
-            _ => return copy(3, Match { offset: extra(2), len: packed + 1 }),
+            _ => return copy(3, Match { offset: extra(2), len: tag_value + 1 }),
         };
         let end = (from + header + len).min(elements.len());
         Some(Self { bytes: from..end, kind: Kind::Literal(from + header..end) })
@@ -119,7 +121,7 @@ struct Splicer<'a> {
     opened: Openings<'a>,
     new: Block,
     /// Unchanged elements that have not been copied yet. Empty during an edit.
-    kept: Range<usize>,
+    unchanged: Range<usize>,
     /// The start and content of the last kept element, if it is a literal.
     last_literal: Option<(usize, Range<usize>)>,
     editing: bool,
@@ -131,7 +133,7 @@ struct Splicer<'a> {
 }
 
 impl<'a> Splicer<'a> {
-    fn new(old: &'a Block, opened: &'a [Opened]) -> Self {
+    fn new(old: &'a Block, opened: &'a [OpenedRange]) -> Self {
         let mut new = Block::default();
         new.elements.reserve(old.elements.len() + 16 * opened.len());
         let opened = Openings::new(opened);
@@ -139,7 +141,7 @@ impl<'a> Splicer<'a> {
             old,
             opened,
             new,
-            kept: 0..0,
+            unchanged: 0..0,
             last_literal: None,
             editing: false,
             literal: Vec::new(),
@@ -149,48 +151,51 @@ impl<'a> Splicer<'a> {
     }
 
     /// Processes an element that decodes to this range of the text.
-    fn take(&mut self, element: Element, text: Range<usize>) {
-        let here = self.opened.near(text.clone());
+    fn process_element(&mut self, element: Element, text: Range<usize>) {
+        let overlapping = self.opened.overlapping(text.clone());
         match element.kind {
-            Kind::Literal(content) if self.editing || !here.is_empty() => {
+            Kind::Literal(content) if self.editing || !overlapping.is_empty() => {
                 self.begin_edit(element.bytes.start);
                 self.end_copy();
                 let from = self.literal.len();
-                self.lift(content);
-                for one in here {
-                    let inside = one.range.start.max(text.start)..one.range.end.min(text.end);
+                self.absorb_literal(content);
+                for opening in overlapping {
+                    let inside = opening.range.start.max(text.start)..opening.range.end.min(text.end);
                     self.literal[from + inside.start - text.start..from + inside.end - text.start]
                         .fill(Symbol::HOLE);
                 }
             }
             Kind::Copy(copy)
-                if !here.is_empty()
-                    || !self.opened.near(text.start - copy.offset..text.end - copy.offset).is_empty() =>
+                if !overlapping.is_empty()
+                    || !self
+                        .opened
+                        .overlapping(text.start - copy.offset..text.end - copy.offset)
+                        .is_empty() =>
             {
                 self.begin_edit(element.bytes.start);
-                text.for_each(|place| self.take_copied(place, copy.offset));
+                text.for_each(|position| self.process_copied_byte(position, copy.offset));
             }
             Kind::Literal(content) => {
                 self.last_literal = Some((element.bytes.start, content));
-                self.kept.end = element.bytes.end;
+                self.unchanged.end = element.bytes.end;
             }
             Kind::Copy(_) => {
                 if self.editing {
                     self.end_edit();
-                    self.kept = element.bytes.clone();
+                    self.unchanged = element.bytes.clone();
                 }
                 self.last_literal = None;
-                self.kept.end = element.bytes.end;
+                self.unchanged.end = element.bytes.end;
             }
         }
     }
 
     /// Processes one byte of a copy.
-    fn take_copied(&mut self, place: usize, offset: usize) {
-        let is_open = |place: usize| self.opened.near(place..place + 1).first();
-        let symbol = match (is_open(place), is_open(place - offset)) {
+    fn process_copied_byte(&mut self, position: usize, offset: usize) {
+        let is_open = |position: usize| self.opened.overlapping(position..position + 1).first();
+        let symbol = match (is_open(position), is_open(position - offset)) {
             (Some(_), _) => Symbol::HOLE,
-            (None, Some(source)) => Symbol::byte(source.bytes[place - offset - source.range.start]),
+            (None, Some(source)) => Symbol::byte(source.bytes[position - offset - source.range.start]),
             (None, None) => return self.extend_copy(offset),
         };
         self.end_copy();
@@ -221,11 +226,11 @@ impl<'a> Splicer<'a> {
             return;
         }
         let literal = self.last_literal.take();
-        self.kept.end = literal.as_ref().map_or(at, |(start, _)| *start);
-        self.keep();
+        self.unchanged.end = literal.as_ref().map_or(at, |(start, _)| *start);
+        self.flush_unchanged();
         self.editing = true;
         if let Some((_, content)) = literal {
-            self.lift(content);
+            self.absorb_literal(content);
         }
     }
 
@@ -237,37 +242,39 @@ impl<'a> Splicer<'a> {
     }
 
     /// Copies the unchanged elements to the new block.
-    fn keep(&mut self) {
+    fn flush_unchanged(&mut self) {
         let (Range { start, end }, Block { elements, holes, stamps, numbers }) =
-            (self.kept.clone(), self.old);
+            (self.unchanged.clone(), self.old);
         let to = self.new.elements.len();
-        let place = |at: usize| at - start + to;
-        let (of_holes, of_stamps, of_numbers) = self.marks_before(end);
-        self.new.holes.extend(holes[of_holes].iter().map(|&(at, len)| (place(at), len)));
-        self.new.stamps.extend(stamps[of_stamps].iter().map(|&(at, index)| (place(at), index)));
-        self.new.numbers.extend(numbers[of_numbers].iter().map(|&(at, of)| (place(at), of)));
+        let position = |at: usize| at - start + to;
+        let (hole_range, stamp_range, number_range) = self.marks_before(end);
+        self.new.holes.extend(holes[hole_range].iter().map(|&(at, len)| (position(at), len)));
+        self.new.stamps.extend(stamps[stamp_range].iter().map(|&(at, index)| (position(at), index)));
+        self.new.numbers.extend(numbers[number_range].iter().map(|&(at, id)| (position(at), id)));
         self.new.elements.extend_from_slice(&elements[start..end]);
-        self.kept = end..end;
+        self.unchanged = end..end;
     }
 
     /// Appends the content of an old literal to the edit.
-    fn lift(&mut self, content: Range<usize>) {
+    fn absorb_literal(&mut self, content: Range<usize>) {
         let from = self.literal.len();
-        let place = |at: usize| at - content.start + from;
-        let (of_holes, of_stamps, of_numbers) = self.marks_before(content.end);
+        let position = |at: usize| at - content.start + from;
+        let (hole_range, stamp_range, number_range) = self.marks_before(content.end);
         let Block { elements, holes, stamps, numbers } = self.old;
         self.literal.extend(elements[content.clone()].iter().map(|&byte| Symbol::byte(byte)));
-        holes[of_holes].iter().for_each(|&(at, len)| self.literal[place(at)..][..len].fill(Symbol::HOLE));
-        stamps[of_stamps].iter().for_each(|&(at, index)| self.literal[place(at)] = Symbol::stamp(index));
-        numbers[of_numbers].iter().for_each(|&(at, of)| {
-            self.literal[place(at)..][..NUMBER_BYTES].copy_from_slice(&Symbol::number(of))
+        holes[hole_range]
+            .iter()
+            .for_each(|&(at, len)| self.literal[position(at)..][..len].fill(Symbol::HOLE));
+        stamps[stamp_range].iter().for_each(|&(at, index)| self.literal[position(at)] = Symbol::stamp(index));
+        numbers[number_range].iter().for_each(|&(at, id)| {
+            self.literal[position(at)..][..NUMBER_BYTES].copy_from_slice(&Symbol::number(id))
         });
     }
 
     /// Consumes the remaining holes, stamps and numbers before `end`, and returns their index ranges.
     fn marks_before(&mut self, end: usize) -> (Range<usize>, Range<usize>, Range<usize>) {
         let (holes, stamps, numbers) = self.marks;
-        let count = |places: &mut dyn Iterator<Item = usize>| places.take_while(|&at| at < end).count();
+        let count = |positions: &mut dyn Iterator<Item = usize>| positions.take_while(|&at| at < end).count();
         self.marks.0 += count(&mut self.old.holes[holes..].iter().map(|(at, _)| *at));
         self.marks.1 += count(&mut self.old.stamps[stamps..].iter().map(|(at, _)| *at));
         self.marks.2 += count(&mut self.old.numbers[numbers..].iter().map(|(at, _)| *at));
@@ -278,7 +285,7 @@ impl<'a> Splicer<'a> {
         if self.editing {
             self.end_edit();
         } else {
-            self.keep();
+            self.flush_unchanged();
         }
         self.new
     }

@@ -9,7 +9,7 @@ fn filled(text: &[Symbol], at: usize) -> u8 {
     let symbol = text[at];
     match (symbol.kind(), symbol.number_byte()) {
         (STAMP, _) => stamp(symbol.0 as u8),
-        (_, Some((of, byte))) => number(of)[usize::from(byte)],
+        (_, Some((id, byte))) => number(id)[usize::from(byte)],
         _ if symbol == Symbol::HOLE => hole(at),
         _ => symbol.0 as u8,
     }
@@ -23,8 +23,8 @@ fn stamp(index: u8) -> u8 {
     index.wrapping_mul(3)
 }
 
-fn number(of: u16) -> [u8; 2] {
-    of.wrapping_mul(7919).to_le_bytes()
+fn number(id: u16) -> [u8; 2] {
+    id.wrapping_mul(7919).to_le_bytes()
 }
 
 /// (start, length) of the runs of holes in `text`.
@@ -48,7 +48,7 @@ fn check_block(text: &[Symbol], mut block: Block) -> usize {
         (0..len).for_each(|i| block.elements[start + i] = hole(from + i));
     }
     block.stamps.iter().for_each(|&(at, index)| block.elements[at] = stamp(index));
-    block.numbers.iter().for_each(|&(at, of)| block.elements[at..at + 2].copy_from_slice(&number(of)));
+    block.numbers.iter().for_each(|&(at, id)| block.elements[at..at + 2].copy_from_slice(&number(id)));
     let mut whole = Vec::new();
     super::super::wire::put_varint(&mut whole, text.len() as u64);
     whole.extend_from_slice(&block.elements);
@@ -111,7 +111,7 @@ fn numbers_are_copied_whole_and_only_when_equal() {
     let text: Vec<Symbol> = (0..200).flat_map(|i| series(100 + i / 2)).collect();
     assert!(check(&text) < text.len());
     let block = compress(&text);
-    assert!(block.numbers.iter().filter(|(_, of)| *of == 7).count() < 10, "{:?}", block.numbers);
+    assert!(block.numbers.iter().filter(|(_, id)| *id == 7).count() < 10, "{:?}", block.numbers);
 }
 
 /// Generates template-like texts with runs of every kind of symbol.
@@ -133,14 +133,14 @@ fn any_text() -> impl Strategy<Value = Vec<Symbol>> {
     })
 }
 
-/// Returns the argument for `open` that opens disjoint `places` of `text`, and the expected text.
-fn opened(text: &[Symbol], places: &[(usize, usize)]) -> (Vec<Opened>, Vec<Symbol>) {
-    let mut all = Vec::new();
+/// Returns the argument for `open` that opens disjoint `ranges` of `text`, and the expected text.
+fn opened(text: &[Symbol], ranges: &[(usize, usize)]) -> (Vec<OpenedRange>, Vec<Symbol>) {
+    let mut openings = Vec::new();
     let mut after = text.to_vec();
     let mut free_from = 0;
-    let mut places = places.to_vec();
-    places.sort_unstable();
-    for (start, len) in places {
+    let mut ranges = ranges.to_vec();
+    ranges.sort_unstable();
+    for (start, len) in ranges {
         let range = start..start + len;
         let plain =
             text.get(range.clone()).is_some_and(|symbols| symbols.iter().all(|symbol| symbol.kind() == 0));
@@ -149,19 +149,19 @@ fn opened(text: &[Symbol], places: &[(usize, usize)]) -> (Vec<Opened>, Vec<Symbo
             text[range.clone()].iter().zip(&mut bytes).for_each(|(symbol, byte)| *byte = symbol.0 as u8);
             after[range.clone()].fill(Symbol::HOLE);
             free_from = range.end;
-            all.push(Opened { range, bytes });
+            openings.push(OpenedRange { range, bytes });
         }
     }
-    (all, after)
+    (openings, after)
 }
 
 #[test]
 fn opened_bytes_are_excluded_from_copies() {
     let text = symbols(&"value 12345678 stamp ".repeat(30));
     for row in [0, 1, 17, 29] {
-        let (all, after) = opened(&text, &[(21 * row + 6, 8)]);
-        assert_eq!(all.len(), 1);
-        let size = check_block(&after, open(&compress(&text), &all));
+        let (openings, after) = opened(&text, &[(21 * row + 6, 8)]);
+        assert_eq!(openings.len(), 1);
+        let size = check_block(&after, open(&compress(&text), &openings));
         assert!(size < 120, "row {row}: {size} bytes");
     }
 }
@@ -184,10 +184,10 @@ proptest! {
         first in prop::collection::vec((0_usize..4000, 1_usize..9), 0..12),
         second in prop::collection::vec((0_usize..4000, 1_usize..9), 0..12),
     ) {
-        let (all, once) = opened(&text, &first);
-        let block = open(&compress(&text), &all);
+        let (openings, once) = opened(&text, &first);
+        let block = open(&compress(&text), &openings);
         check_block(&once, block.clone());
-        let (all, twice) = opened(&once, &second);
-        check_block(&twice, open(&block, &all));
+        let (openings, twice) = opened(&once, &second);
+        check_block(&twice, open(&block, &openings));
     }
 }

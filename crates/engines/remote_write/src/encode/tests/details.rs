@@ -11,14 +11,14 @@ const ALL: Content = Content { exemplars: true, native_histograms: true };
 /// The decoded contents of requests by series name: samples, and the timestamps and values of histogram sums
 /// and exemplars.
 #[derive(Debug, Default, PartialEq)]
-struct All {
-    samples: Vec<Seen>,
+struct Decoded {
+    samples: Vec<DecodedSample>,
     histograms: Vec<(String, i64, u64)>,
     exemplars: Vec<(String, i64, u64)>,
 }
 
-fn decode_all(message: Message, requests: Vec<Request>) -> All {
-    let mut all = All::default();
+fn decode_all(message: Message, requests: Vec<Request>) -> Decoded {
+    let mut all = Decoded::default();
     for body in finish(requests) {
         for series in read(message, &body).timeseries {
             let name = name_of(&series);
@@ -42,13 +42,13 @@ fn name_of(series: &message::TimeSeries) -> String {
 
 /// Returns the expected contents for a batch with all kinds enabled. Version 2 sends no exemplar without its
 /// sample.
-fn all_of(message: Message, batch: &Batch, oldest: i64) -> All {
+fn expected_contents(message: Message, batch: &Batch, oldest: i64) -> Decoded {
     let details = batch.details.as_deref().cloned().unwrap_or_default();
     let name = |row: usize| {
         let pairs = batch.layout.iter().nth(row).unwrap();
         pairs.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
     };
-    let mut all = All { samples: expected(batch, &Labels::empty(), None, oldest), ..All::default() };
+    let mut all = Decoded { samples: expected(batch, &Labels::empty(), None, oldest), ..Decoded::default() };
     for (row, histogram) in &details.histograms {
         let (row, timestamp) = (*row as usize, batch.timestamp_of(*row as usize));
         let labels: Vec<(String, String)> = batch
@@ -66,8 +66,8 @@ fn all_of(message: Message, batch: &Batch, oldest: i64) -> All {
     }
     for (row, exemplar) in &details.exemplars {
         let timestamp = exemplar.timestamp.unwrap_or(batch.timestamp_of(*row as usize));
-        let alone = batch.timestamp_of(*row as usize) < oldest;
-        if timestamp >= oldest && !(alone && message == Message::V2) {
+        let lacks_sample = batch.timestamp_of(*row as usize) < oldest;
+        if timestamp >= oldest && !(lacks_sample && message == Message::V2) {
             all.exemplars.push((name(*row as usize), timestamp, exemplar.value.to_bits()));
         }
     }
@@ -98,10 +98,10 @@ fn histograms_and_exemplars_are_sent_with_templated_samples() {
         let details = details(&[3, 511, 512], &[0, 0, 4, 5, 599]);
         let batch = Batch::new(1, layout.clone(), NOW + scrape * 15_000, values).with_details(details);
         let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
-        assert_eq!(requests[0].counted.sent, Tally { samples: 597, histograms: 3, exemplars: 5 });
+        assert_eq!(requests[0].counts.sent, Tally { samples: 597, histograms: 3, exemplars: 5 });
         assert_eq!(
             decode_all(Message::V1, requests),
-            all_of(Message::V1, &batch, i64::MIN),
+            expected_contents(Message::V1, &batch, i64::MIN),
             "scrape {scrape}"
         );
         assert_eq!(encoder.template_usage().built, if scrape == 0 { 0 } else { 2 });
@@ -122,11 +122,11 @@ fn histogram_row_is_never_sent_as_a_sample() {
         let batch = Batch::new(1, layout.clone(), NOW + scrape, values(&layout, 1.0))
             .with_details(details(&[3], &[3, 4]));
         let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
-        assert_eq!(requests[0].counted.sent, Tally { samples: 19, ..Tally::default() });
-        assert_eq!(requests[0].counted.dropped, Tally::default());
-        let arrived = decode_all(Message::V1, requests);
-        assert_eq!(arrived.samples, all_of(Message::V1, &batch, i64::MIN).samples);
-        assert!(arrived.histograms.is_empty() && arrived.exemplars.is_empty());
+        assert_eq!(requests[0].counts.sent, Tally { samples: 19, ..Tally::default() });
+        assert_eq!(requests[0].counts.dropped, Tally::default());
+        let received = decode_all(Message::V1, requests);
+        assert_eq!(received.samples, expected_contents(Message::V1, &batch, i64::MIN).samples);
+        assert!(received.histograms.is_empty() && received.exemplars.is_empty());
     }
 }
 
@@ -138,8 +138,8 @@ fn custom_bucket_histograms_are_counted_and_not_sent() {
     details.histograms[0].1.schema = CUSTOM_BUCKETS_SCHEMA;
     let batch = Batch::new(1, layout.clone(), NOW, values(&layout, 1.0)).with_details(details);
     let request = encode(&encoder, &[batch], i64::MIN).pop().unwrap();
-    assert_eq!(request.counted.sent, Tally { samples: 18, histograms: 1, exemplars: 0 });
-    assert_eq!((request.counted.unsupported, request.counted.dropped.exemplars), (1, 1));
+    assert_eq!(request.counts.sent, Tally { samples: 18, histograms: 1, exemplars: 0 });
+    assert_eq!((request.counts.unsupported, request.counts.dropped.exemplars), (1, 1));
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn series_can_switch_between_sample_and_histogram() {
         let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
         assert_eq!(
             decode_all(Message::V1, requests),
-            all_of(Message::V1, &batch, i64::MIN),
+            expected_contents(Message::V1, &batch, i64::MIN),
             "scrape {scrape}"
         );
     }
@@ -170,12 +170,12 @@ fn old_and_dropped_details_are_counted_by_kind() {
             .with_details(details(&[1, 2], &[2, 3, 9]));
         let request = encode(&encoder, std::slice::from_ref(&batch), NOW).pop().unwrap();
         // Rows 1 and 9 have the mode m1; the exemplar of row 2 is seven milliseconds too old.
-        assert_eq!(request.counted.dropped, Tally { samples: 1, histograms: 1, exemplars: 1 });
-        assert_eq!(request.counted.too_old, Tally { exemplars: 1, ..Tally::default() });
-        assert_eq!(request.counted.sent, Tally { samples: 13, histograms: 1, exemplars: 1 });
+        assert_eq!(request.counts.dropped, Tally { samples: 1, histograms: 1, exemplars: 1 });
+        assert_eq!(request.counts.too_old, Tally { exemplars: 1, ..Tally::default() });
+        assert_eq!(request.counts.sent, Tally { samples: 13, histograms: 1, exemplars: 1 });
         let request = encode(&encoder, &[batch], NOW + 10).pop().unwrap();
-        assert_eq!(request.counted.too_old, Tally { samples: 13, histograms: 1, exemplars: 2 });
-        assert_eq!(request.counted.sent, Tally::default());
+        assert_eq!(request.counts.too_old, Tally { samples: 13, histograms: 1, exemplars: 2 });
+        assert_eq!(request.counts.sent, Tally::default());
     }
 }
 
@@ -191,8 +191,8 @@ fn details_count_toward_request_size() {
         let batches = [batch(scrape), batch(scrape + 100)];
         let requests = encode(&encoder, &batches, i64::MIN);
         assert_eq!(requests.len(), 2);
-        let arrived = decode_all(Message::V1, requests);
-        assert_eq!((arrived.samples.len(), arrived.exemplars.len()), (200, 200));
+        let received = decode_all(Message::V1, requests);
+        assert_eq!((received.samples.len(), received.exemplars.len()), (200, 200));
     }
 }
 
@@ -200,7 +200,7 @@ fn details_count_toward_request_size() {
 fn oversized_details_are_split_across_requests() {
     let layout = node_like(30);
     let encoder =
-        Encoder { max_plain: 16 << 10, ..Encoder::new(Labels::empty(), None, ALL, Message::V1, 2000) };
+        Encoder { max_uncompressed: 16 << 10, ..Encoder::new(Labels::empty(), None, ALL, Message::V1, 2000) };
     let large = |row: u32| Histogram {
         counts: Counts::Float {
             count: 1.0,
@@ -216,7 +216,7 @@ fn oversized_details_are_split_across_requests() {
         let batch = Batch::new(1, layout.clone(), NOW + scrape, values(&layout, 1.0)).with_details(details);
         let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
         assert_eq!(requests.len(), 3, "32 KB of histograms");
-        assert_eq!(decode_all(Message::V1, requests), all_of(Message::V1, &batch, i64::MIN));
+        assert_eq!(decode_all(Message::V1, requests), expected_contents(Message::V1, &batch, i64::MIN));
     }
 }
 
@@ -238,12 +238,12 @@ proptest! {
             let batch = Batch::new(1, layout.clone(), NOW + 15_000 * scrape, values(&layout, seed as f64)).with_details(details(&histograms, &exemplars));
             let requests = encode(&encoder, std::slice::from_ref(&batch), oldest);
             let sent = requests.iter().fold(Tally::default(), |mut all, request| {
-                all += request.counted.sent;
+                all += request.counts.sent;
                 all
             });
-            let arrived = decode_all(message, requests);
-            prop_assert_eq!(sent, Tally { samples: arrived.samples.len(), histograms: arrived.histograms.len(), exemplars: arrived.exemplars.len() });
-            prop_assert_eq!(arrived, all_of(message, &batch, oldest));
+            let received = decode_all(message, requests);
+            prop_assert_eq!(sent, Tally { samples: received.samples.len(), histograms: received.histograms.len(), exemplars: received.exemplars.len() });
+            prop_assert_eq!(received, expected_contents(message, &batch, oldest));
         }
     }
 }
@@ -254,13 +254,13 @@ fn exemplar_only_batch_is_sent_without_samples() {
     let exemplars = (0..3).map(|row| (row, exemplar(f64::from(row), None))).collect();
     let batch = Batch::exemplars_only(1, layout, NOW, exemplars);
     let expected = Tally { exemplars: 3, ..Tally::default() };
-    assert_eq!(Tally::of(&batch), expected);
+    assert_eq!(Tally::from_batch(&batch), expected);
     for message in [Message::V1, Message::V2] {
         let encoder = Encoder::new(Labels::empty(), None, ALL, message, 2000);
         // A layout that repeats would otherwise get a template, which contains samples.
         for _ in 0..3 {
             let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
-            assert_eq!(requests[0].counted.sent, expected);
+            assert_eq!(requests[0].counts.sent, expected);
             let plain = snap::raw::Decoder::new().decompress_vec(&finish(requests)[0]).unwrap();
             let counts: Vec<_> = if message == Message::V1 {
                 let series = WriteRequest::decode(&plain[..]).unwrap().timeseries;

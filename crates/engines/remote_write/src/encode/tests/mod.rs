@@ -12,13 +12,13 @@ mod details;
 mod v2;
 
 /// A sample as it is compared: labels, timestamp, bits of the value.
-type Seen = (Vec<(String, String)>, i64, u64);
+type DecodedSample = (Vec<(String, String)>, i64, u64);
 
-fn decode(body: &[u8]) -> Vec<Seen> {
+fn decode(body: &[u8]) -> Vec<DecodedSample> {
     samples_of(read(Message::V1, body))
 }
 
-fn samples_of(request: WriteRequest) -> Vec<Seen> {
+fn samples_of(request: WriteRequest) -> Vec<DecodedSample> {
     let series = request.timeseries.into_iter().map(|series| {
         assert_eq!(series.samples.len(), 1);
         let labels = series.labels.into_iter().map(|label| (label.name, label.value)).collect();
@@ -46,7 +46,7 @@ fn any_message() -> impl Strategy<Value = Message> {
 }
 
 /// Returns the samples expected for a batch.
-fn expected(batch: &Batch, external: &Labels, relabel: Option<&Relabel>, oldest: i64) -> Vec<Seen> {
+fn expected(batch: &Batch, external: &Labels, relabel: Option<&Relabel>, oldest: i64) -> Vec<DecodedSample> {
     let mut all = Vec::new();
     for (series, timestamp, value) in batch.iter() {
         let mut labels: LabelsBuilder = external.to_builder();
@@ -65,14 +65,14 @@ fn expected(batch: &Batch, external: &Labels, relabel: Option<&Relabel>, oldest:
 /// Encodes `batches` one after another into as many requests as it takes.
 fn encode(encoder: &Encoder, batches: &[Batch], oldest: i64) -> Vec<Request> {
     let mut scratch = Scratch::default();
-    let mut requests = vec![encoder.request(0, &mut scratch)];
+    let mut requests = vec![encoder.new_request(0, &mut scratch)];
     for batch in batches {
         let mut row = 0;
         while row < batch.len() {
             let request = requests.last_mut().unwrap();
             row = encoder.add(request, batch, row, oldest, &mut scratch);
             if row < batch.len() {
-                requests.push(encoder.request(0, &mut scratch));
+                requests.push(encoder.new_request(0, &mut scratch));
             }
         }
     }
@@ -129,7 +129,7 @@ fn repeated_scrape_encodes_identically_with_template() {
         let batch = Batch::new(1, layout.clone(), NOW + scrape * 15_000, values);
         let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
         assert_eq!(requests.len(), 1);
-        assert_eq!((requests[0].counted.sent.samples, requests[0].counted.latest), (1000, batch.timestamp));
+        assert_eq!((requests[0].counts.sent.samples, requests[0].counts.latest), (1000, batch.timestamp));
         assert_eq!(
             decode(&requests.into_iter().next().unwrap().finish(&mut Scratch::default())),
             expected(&batch, &Labels::empty(), None, i64::MIN)
@@ -170,14 +170,14 @@ fn requests_split_between_fragments_without_loss_or_duplicates() {
                 Batch::new(1, layout.clone(), NOW + 1, values(&layout, 4.0)),
             ];
             let requests = encode(&encoder, &batches, i64::MIN);
-            assert!(requests.iter().all(|request| request.counted.sent.samples <= max_samples));
-            let arrived: Vec<Seen> = requests
+            assert!(requests.iter().all(|request| request.counts.sent.samples <= max_samples));
+            let received: Vec<DecodedSample> = requests
                 .into_iter()
                 .flat_map(|request| decode(&request.finish(&mut Scratch::default())))
                 .collect();
-            let all: Vec<Seen> =
+            let all: Vec<DecodedSample> =
                 batches.iter().flat_map(|batch| expected(batch, &Labels::empty(), None, i64::MIN)).collect();
-            assert_eq!(arrived, all, "at most {max_samples}");
+            assert_eq!(received, all, "at most {max_samples}");
         }
     }
 }
@@ -191,13 +191,13 @@ fn dropped_series_and_old_samples_are_counted_separately() {
         let batch = Batch::new(1, layout.clone(), NOW, values(&layout, 1.0));
         let request = encode(&encoder, &[batch], NOW).pop().unwrap();
         assert_eq!(
-            (request.counted.sent.samples, request.counted.dropped.samples, request.counted.too_old.samples),
+            (request.counts.sent.samples, request.counts.dropped.samples, request.counts.too_old.samples),
             (75, 525, 0)
         );
         let batch = Batch::new(1, layout.clone(), NOW, values(&layout, 1.0));
         let request = encode(&encoder, &[batch], NOW + 1).pop().unwrap();
         assert_eq!(
-            (request.counted.sent.samples, request.counted.dropped.samples, request.counted.too_old.samples),
+            (request.counts.sent.samples, request.counts.dropped.samples, request.counts.too_old.samples),
             (0, 525, 75)
         );
         assert!(decode(&request.finish(&mut Scratch::default())).is_empty());
@@ -230,7 +230,7 @@ fn half_constant(layout: &Layout, scrape: usize) -> Vec<f64> {
         .collect()
 }
 
-fn bytes_of(encoder: &Encoder, layout: &Arc<Layout>, values: Vec<f64>) -> usize {
+fn encoded_len(encoder: &Encoder, layout: &Arc<Layout>, values: Vec<f64>) -> usize {
     encode(encoder, &[Batch::new(1, layout.clone(), NOW, values)], i64::MIN)
         .pop()
         .unwrap()
@@ -243,12 +243,12 @@ fn constant_values_take_no_space() {
     let layout = node_like(500);
     let (constant, changing) = (plain(2000), plain(2000));
     for scrape in 0..3 {
-        bytes_of(&constant, &layout, half_constant(&layout, scrape));
-        bytes_of(&changing, &layout, values(&layout, 1.1 + scrape as f64));
+        encoded_len(&constant, &layout, half_constant(&layout, scrape));
+        encoded_len(&changing, &layout, values(&layout, 1.1 + scrape as f64));
     }
     let (few, many) = (
-        bytes_of(&constant, &layout, half_constant(&layout, 3)),
-        bytes_of(&changing, &layout, values(&layout, 4.1)),
+        encoded_len(&constant, &layout, half_constant(&layout, 3)),
+        encoded_len(&changing, &layout, values(&layout, 4.1)),
     );
     assert!(few + 3 * 500 < many, "{few} and {many} bytes");
 }
@@ -305,10 +305,10 @@ fn unchanged_values_become_constant_again_after_review() {
     let encoder = plain(2000);
     let usage = send(&encoder, &layout, (0..80).map(|scrape| half_constant(&layout, scrape.min(20))));
     assert_eq!((usage[30].built, usage[79].built), (1, 2));
-    let now = bytes_of(&encoder, &layout, half_constant(&layout, 20));
+    let now = encoded_len(&encoder, &layout, half_constant(&layout, 20));
     let other = plain(2000);
     send(&other, &layout, (0..5).map(|scrape| half_constant(&layout, scrape)));
-    let before = bytes_of(&other, &layout, half_constant(&layout, 20));
+    let before = encoded_len(&other, &layout, half_constant(&layout, 20));
     assert!(now + 4 * 150 <= before, "{now} and {before} bytes");
 }
 
@@ -319,16 +319,16 @@ fn oversized_chunk_is_split_across_requests() {
         .map(|i| vec![("__name__".to_owned(), format!("m{i}")), ("long".to_owned(), long(i))])
         .collect();
     let layout = layout(&series);
-    let encoder = Encoder { max_plain: 16 << 10, ..plain(2000) };
+    let encoder = Encoder { max_uncompressed: 16 << 10, ..plain(2000) };
     for scrape in 0..3 {
         let batch = Batch::new(1, layout.clone(), NOW + scrape, values(&layout, 1.0));
         let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
         if scrape == 0 {
             assert_eq!(requests.len(), 2);
-            assert!(requests.iter().all(|request| request.plain_len() < (16 << 10) + (2 << 10)));
+            assert!(requests.iter().all(|request| request.uncompressed_len() < (16 << 10) + (2 << 10)));
         }
-        let arrived: Vec<Seen> = finish(requests).iter().flat_map(|body| decode(body)).collect();
-        assert_eq!(arrived, expected(&batch, &Labels::empty(), None, i64::MIN));
+        let received: Vec<DecodedSample> = finish(requests).iter().flat_map(|body| decode(body)).collect();
+        assert_eq!(received, expected(&batch, &Labels::empty(), None, i64::MIN));
     }
 }
 
@@ -411,8 +411,8 @@ fn edit(labels: &mut LabelsBuilder) -> bool {
 }
 
 /// Returns the value of a series in the next scrape.
-fn next_value(before: f64, habit: u8) -> f64 {
-    match habit % 16 {
+fn next_value(before: f64, change_kind: u8) -> f64 {
+    match change_kind % 16 {
         0 => before + 1.0,
         1 => before * 1.7 - 3.0,
         2 => stale::STALE_NAN,
@@ -436,13 +436,13 @@ proptest! {
         let layout = node_like(rows);
         let encoder = Encoder::new(Labels::empty(), None, Content::default(), message, max_samples);
         let mut values = first[..rows].to_vec();
-        for (scrape, (own, habits)) in scrapes.into_iter().enumerate() {
+        for (scrape, (own, change_kinds)) in scrapes.into_iter().enumerate() {
             let mut batch = Batch::new(1, layout.clone(), NOW + scrape as i64 * 15_000, values.clone());
             batch.timestamps = own.then(|| (0..rows as i64).map(|row| NOW - row).collect());
             let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
-            let arrived: Vec<Seen> = finish(requests).iter().flat_map(|body| samples_of(read(message, body))).collect();
-            prop_assert_eq!(arrived, expected(&batch, &Labels::empty(), None, i64::MIN));
-            values.iter_mut().zip(habits).for_each(|(value, habit)| *value = next_value(*value, habit));
+            let received: Vec<DecodedSample> = finish(requests).iter().flat_map(|body| samples_of(read(message, body))).collect();
+            prop_assert_eq!(received, expected(&batch, &Labels::empty(), None, i64::MIN));
+            values.iter_mut().zip(change_kinds).for_each(|(value, change_kind)| *value = next_value(*value, change_kind));
         }
     }
 
@@ -465,9 +465,9 @@ proptest! {
             batch.timestamps = timestamps.map(|all| all[..layout.len()].into());
             let requests = encode(&encoder, std::slice::from_ref(&batch), oldest);
             let wanted = expected(&batch, &external, relabel.as_ref(), oldest);
-            prop_assert_eq!(requests.iter().map(|request| request.counted.sent.samples).sum::<usize>(), wanted.len());
-            let arrived: Vec<Seen> = finish(requests).iter().flat_map(|body| samples_of(read(message, body))).collect();
-            prop_assert_eq!(arrived, wanted);
+            prop_assert_eq!(requests.iter().map(|request| request.counts.sent.samples).sum::<usize>(), wanted.len());
+            let received: Vec<DecodedSample> = finish(requests).iter().flat_map(|body| samples_of(read(message, body))).collect();
+            prop_assert_eq!(received, wanted);
         }
     }
 }

@@ -103,7 +103,10 @@ fn with_metadata() -> Arc<Layout> {
         for series in 0..20 {
             let (name, path) = (format!("m{at}"), format!("/{series}"));
             builder
-                .push_with([("__name__", name.as_str()), ("path", &path)].into_iter(), family.as_ref())
+                .push_with_metadata(
+                    [("__name__", name.as_str()), ("path", &path)].into_iter(),
+                    family.as_ref(),
+                )
                 .unwrap();
         }
     }
@@ -118,7 +121,7 @@ fn metadata_is_sent_with_every_series() {
         let batch = Batch::new(1, layout.clone(), NOW + scrape, values(&layout, 1.5 + scrape as f64));
         let request = send_v2(&encoder, &batch).pop().unwrap();
         let text = |at: u32| request.symbols[at as usize].as_str();
-        let told: Vec<_> = request
+        let sent_metadata: Vec<_> = request
             .timeseries
             .iter()
             .map(|series| {
@@ -128,14 +131,14 @@ fn metadata_is_sent_with_every_series() {
             })
             .collect();
         assert_eq!(
-            told[..20],
+            sent_metadata[..20],
             [Some((message::metadata::MetricType::Counter as i32, "Requests that came.", "")); 20]
         );
         assert_eq!(
-            told[20..40],
+            sent_metadata[20..40],
             [Some((message::metadata::MetricType::Gauge as i32, "How long\nit took.", "seconds")); 20]
         );
-        assert_eq!(told[40..], [None; 20]);
+        assert_eq!(sent_metadata[40..], [None; 20]);
         assert_eq!(encoder.template_usage().built, u64::from(scrape > 0));
     }
 }
@@ -233,7 +236,7 @@ fn chunks_and_targets_share_the_symbol_table() {
         let request = decode_v2(&snap::raw::Decoder::new().decompress_vec(&body).unwrap());
         // "", four names, one instance, three families, 125 processors, eight modes.
         assert_eq!(request.symbols.len(), 1 + 4 + 1 + 3 + 125 + 8);
-        let expected: Vec<Seen> =
+        let expected: Vec<DecodedSample> =
             batches.iter().flat_map(|batch| expected(batch, &Labels::empty(), None, i64::MIN)).collect();
         assert_eq!(samples_of(super::read(Message::V2, &body)), expected);
     }
@@ -267,11 +270,11 @@ fn symbol_overflow_splits_requests_or_skips_template() {
             targets.each_ref().map(|layout| Batch::new(1, layout.clone(), NOW + scrape, values(layout, 1.0)));
         let requests = encode(&encoder, &batches, i64::MIN);
         assert_eq!(requests.len(), if scrape == 0 { 1 } else { 2 });
-        let arrived: Vec<Seen> =
+        let received: Vec<DecodedSample> =
             finish(requests).iter().flat_map(|body| samples_of(super::read(Message::V2, body))).collect();
-        let expected: Vec<Seen> =
+        let expected: Vec<DecodedSample> =
             batches.iter().flat_map(|batch| expected(batch, &Labels::empty(), None, i64::MIN)).collect();
-        assert_eq!(arrived, expected);
+        assert_eq!(received, expected);
     }
     assert_eq!(encoder.template_usage().built, 2);
 }
@@ -279,15 +282,15 @@ fn symbol_overflow_splits_requests_or_skips_template() {
 #[test]
 fn v2_template_uses_little_memory_and_fewer_bytes_than_v1() {
     let layout = node_like(1000);
-    let one = plain(2000);
-    let two = v2(2000);
+    let v1_encoder = plain(2000);
+    let v2_encoder = v2(2000);
     let mut sizes = [0; 2];
     for scrape in 0..3 {
         let batch = Batch::new(1, layout.clone(), NOW, values(&layout, 1.5 + scrape as f64));
-        sizes = [&one, &two]
+        sizes = [&v1_encoder, &v2_encoder]
             .map(|encoder| finish(encode(encoder, std::slice::from_ref(&batch), i64::MIN))[0].len());
     }
     assert!(sizes[1] < sizes[0], "{sizes:?}");
-    let per_series = two.template_usage().bytes / layout.len();
+    let per_series = v2_encoder.template_usage().bytes / layout.len();
     assert!(per_series <= 35, "{per_series} bytes per series");
 }

@@ -33,17 +33,17 @@ pub(super) const TIMESTAMP: u8 = 0x10;
 pub(super) const SAMPLE_FIXED: usize = 2 + size_of::<f64>();
 
 /// The size of a timestamp in a template.
-pub(super) const STAMP: usize = 6;
+pub(super) const TIMESTAMP_LEN: usize = 6;
 /// The timestamps that encode as six-byte varints: 1971 to 2109. Others are encoded without a template.
-pub(super) const STAMP_RANGE: std::ops::Range<i64> = (1 << 35)..(1 << 42);
+pub(super) const TIMESTAMP_RANGE: std::ops::Range<i64> = (1 << 35)..(1 << 42);
 
-/// The varint of a timestamp within [`STAMP_RANGE`].
-pub(super) fn stamp(timestamp: i64) -> [u8; STAMP] {
-    let spread =
-        (0..STAMP).fold(0, |spread, byte| spread | (timestamp as u64 >> (7 * byte) & 0x7f) << (8 * byte));
+/// The varint of a timestamp within [`TIMESTAMP_RANGE`].
+pub(super) fn timestamp_varint(timestamp: i64) -> [u8; TIMESTAMP_LEN] {
+    let spread = (0..TIMESTAMP_LEN)
+        .fold(0, |spread, byte| spread | (timestamp as u64 >> (7 * byte) & 0x7f) << (8 * byte));
     let more_follow = 0x80_8080_8080; // all but the last
-    let [stamp @ .., _, _] = (spread | more_follow).to_le_bytes();
-    stamp
+    let [timestamp_varint @ .., _, _] = (spread | more_follow).to_le_bytes();
+    timestamp_varint
 }
 
 /// Appends `value` as a varint.
@@ -172,13 +172,15 @@ mod tests {
 
     #[test]
     fn fixed_width_timestamp_equals_its_varint() {
-        for timestamp in [STAMP_RANGE.start, STAMP_RANGE.start + 1, 1_763_637_480_123, STAMP_RANGE.end - 1] {
+        for timestamp in
+            [TIMESTAMP_RANGE.start, TIMESTAMP_RANGE.start + 1, 1_763_637_480_123, TIMESTAMP_RANGE.end - 1]
+        {
             let mut varint = Vec::new();
             put_varint(&mut varint, timestamp as u64);
-            assert_eq!(varint, stamp(timestamp));
+            assert_eq!(varint, timestamp_varint(timestamp));
         }
-        assert_eq!(varint_len(STAMP_RANGE.end as u64), STAMP + 1);
-        assert_eq!(varint_len(STAMP_RANGE.start as u64 - 1), STAMP - 1);
+        assert_eq!(varint_len(TIMESTAMP_RANGE.end as u64), TIMESTAMP_LEN + 1);
+        assert_eq!(varint_len(TIMESTAMP_RANGE.start as u64 - 1), TIMESTAMP_LEN - 1);
     }
 
     #[test]

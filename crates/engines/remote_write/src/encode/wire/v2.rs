@@ -106,9 +106,9 @@ pub(in crate::encode) fn put_exemplar_field(
 fn put_metadata(out: &mut Vec<u8>, metadata: MetadataRefs) {
     put_message(out, METADATA, |out| {
         put_tagged(out, TYPE.into(), type_number(metadata.kind).into());
-        for (key, place) in [(HELP, metadata.help), (UNIT, metadata.unit)] {
-            if place > 0 {
-                put_tagged(out, key.into(), place.into());
+        for (key, index) in [(HELP, metadata.help), (UNIT, metadata.unit)] {
+            if index > 0 {
+                put_tagged(out, key.into(), index.into());
             }
         }
     });

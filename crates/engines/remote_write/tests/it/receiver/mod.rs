@@ -15,7 +15,7 @@ use proto::prometheus::{Exemplar, Histogram, Label, TimeSeries, WriteRequest};
 use proto::write_v2;
 use remote_write::{
     BufferConfig, Config, Content, Delivery, DiskConfig, Encoding, Metrics, Post, PostError, QueueConfig,
-    Response, Tally, Written,
+    Response, Tally, WrittenCounts,
 };
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -25,44 +25,44 @@ pub const NOW: i64 = 1_763_637_480_123;
 
 /// A scripted response.
 #[derive(Clone, Debug)]
-pub enum Answer {
+pub enum MockResponse {
     Status(u16),
     RetryAfter(u16, &'static str),
     Text(u16, &'static str),
     /// 200 after a delay.
     Slow(Duration),
     /// 503 after this much wall-clock time.
-    Later(Duration),
+    UnavailableAfter(Duration),
     /// 200, with headers that report everything as written.
-    Taken,
+    AllWritten,
     /// This status, with headers that report these written samples, histograms and exemplars.
     Written(u16, [usize; 3]),
     /// 415 to a message of 2.0, else 204.
     OnlyV1,
-    /// 415 to zstd, else as `Taken`.
+    /// 415 to zstd, else as `AllWritten`.
     OnlySnappy,
     /// 413 to more bytes than this, else 200.
-    AtMost(usize),
+    SizeLimit(usize),
     /// 400 if a series with this text is in it, as Prometheus does it, else 200.
-    AllBut(&'static str),
+    RejectSeries(&'static str),
     /// 400 to a message of 2.0, else 200.
-    Malformed2,
+    RejectV2AsMalformed,
     /// The connection breaks.
-    Broken,
+    ConnectionReset,
     /// No response.
-    Silence,
+    NoResponse,
 }
 
 /// A received request.
 #[derive(Clone, Debug)]
-pub struct Got {
+pub struct ReceivedRequest {
     pub at: Instant,
     pub headers: HeaderMap,
     pub body: Bytes,
     pub status: u16,
 }
 
-impl Got {
+impl ReceivedRequest {
     pub fn header(&self, name: &str) -> &str {
         self.headers.get(name).map_or("", |value| value.to_str().unwrap())
     }
@@ -72,7 +72,7 @@ impl Got {
     }
 
     /// Returns the decompressed body.
-    pub fn plain(&self) -> Vec<u8> {
+    pub fn decompressed(&self) -> Vec<u8> {
         match self.header("content-encoding") {
             "zstd" => zstd::bulk::decompress(&self.body, 64 << 20).expect("valid zstd frame"),
             encoding => {
@@ -84,11 +84,11 @@ impl Got {
 
     /// Decodes the request, and converts version 2 to the equivalent version 1 request.
     pub fn message(&self) -> WriteRequest {
-        let plain = self.plain();
+        let decompressed = self.decompressed();
         if self.is_v2() {
-            as_v1(write_v2::Request::decode(&plain[..]).unwrap())
+            as_v1(write_v2::Request::decode(&decompressed[..]).unwrap())
         } else {
-            WriteRequest::decode(&plain[..]).unwrap()
+            WriteRequest::decode(&decompressed[..]).unwrap()
         }
     }
 
@@ -138,13 +138,13 @@ pub type Sample = (String, i64, f64);
 
 #[derive(Default)]
 struct State {
-    script: VecDeque<Answer>,
-    otherwise: Option<Answer>,
-    got: Vec<Got>,
+    script: VecDeque<MockResponse>,
+    default_response: Option<MockResponse>,
+    received: Vec<ReceivedRequest>,
     /// The number of samples in requests that got status 200.
-    taken: usize,
-    under_way: usize,
-    most_under_way: usize,
+    accepted: usize,
+    in_flight: usize,
+    max_in_flight: usize,
 }
 
 #[derive(Clone, Default)]
@@ -155,33 +155,37 @@ pub struct Receiver {
 
 impl Receiver {
     /// Creates a receiver that follows `script`, and then responds with 200.
-    pub fn answering(script: impl IntoIterator<Item = Answer>) -> Self {
+    pub fn with_script(script: impl IntoIterator<Item = MockResponse>) -> Self {
         let receiver = Self::default();
         receiver.state.lock().script.extend(script);
         receiver
     }
 
     /// Appends responses to the script.
-    pub fn next(&self, script: impl IntoIterator<Item = Answer>) {
+    pub fn extend_script(&self, script: impl IntoIterator<Item = MockResponse>) {
         self.state.lock().script.extend(script);
     }
 
     /// Sets the response to use after the script ends.
-    pub fn otherwise(&self, answer: Answer) {
-        self.state.lock().otherwise = Some(answer);
+    pub fn set_default_response(&self, response: MockResponse) {
+        self.state.lock().default_response = Some(response);
     }
 
-    pub fn got(&self) -> Vec<Got> {
-        self.state.lock().got.clone()
+    pub fn received(&self) -> Vec<ReceivedRequest> {
+        self.state.lock().received.clone()
     }
 
-    pub fn most_under_way(&self) -> usize {
-        self.state.lock().most_under_way
+    pub fn max_in_flight(&self) -> usize {
+        self.state.lock().max_in_flight
     }
 
     /// Returns the samples of requests that got status 200, in order of arrival.
     pub fn samples(&self) -> Vec<Sample> {
-        self.got().iter().filter(|got| got.status == 200).flat_map(|got| samples_of(got.message())).collect()
+        self.received()
+            .iter()
+            .filter(|received| received.status == 200)
+            .flat_map(|received| samples_of(received.message()))
+            .collect()
     }
 
     /// Returns the accepted timestamps of each series, in order of arrival.
@@ -194,25 +198,25 @@ impl Receiver {
     }
 
     /// Waits until `count` requests have arrived.
-    pub async fn requests(&self, count: usize) -> Vec<Got> {
-        self.until(|state| state.got.len() >= count).await;
-        self.got()
+    pub async fn wait_for_requests(&self, count: usize) -> Vec<ReceivedRequest> {
+        self.wait_until(|state| state.received.len() >= count).await;
+        self.received()
     }
 
     /// Waits until `count` samples have been accepted.
-    pub async fn taken(&self, count: usize) -> Vec<Sample> {
-        self.until(|state| state.taken >= count).await;
+    pub async fn wait_for_samples(&self, count: usize) -> Vec<Sample> {
+        self.wait_until(|state| state.accepted >= count).await;
         self.samples()
     }
 
-    fn keep(&self, got: Got) {
-        let samples = if got.status == 200 { samples_of(got.message()).len() } else { 0 };
+    fn record(&self, received: ReceivedRequest) {
+        let samples = if received.status == 200 { samples_of(received.message()).len() } else { 0 };
         let mut state = self.state.lock();
-        state.taken += samples;
-        state.got.push(got);
+        state.accepted += samples;
+        state.received.push(received);
     }
 
-    async fn until(&self, done: impl Fn(&State) -> bool) {
+    async fn wait_until(&self, done: impl Fn(&State) -> bool) {
         let waiting = async {
             loop {
                 let changed = self.changed.notified();
@@ -231,49 +235,57 @@ impl Receiver {
 impl Post for Receiver {
     async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Response, PostError> {
         let at = Instant::now();
-        let answer = {
+        let response = {
             let mut state = self.state.lock();
-            state.under_way += 1;
-            state.most_under_way = state.most_under_way.max(state.under_way);
-            state.script.pop_front().or_else(|| state.otherwise.clone()).unwrap_or(Answer::Status(200))
+            state.in_flight += 1;
+            state.max_in_flight = state.max_in_flight.max(state.in_flight);
+            state
+                .script
+                .pop_front()
+                .or_else(|| state.default_response.clone())
+                .unwrap_or(MockResponse::Status(200))
         };
-        let under_way = UnderWay(self.state.clone());
-        let got = Got { at, headers, body, status: 0 };
-        let mut written = Written::default();
-        let (status, retry_after, text) = match answer {
-            Answer::OnlyV1 if got.is_v2() => (415, None, "unsupported media type"),
-            Answer::OnlyV1 => (200, None, ""),
-            Answer::AtMost(bytes) => (if got.body.len() > bytes { 413 } else { 200 }, None, ""),
-            Answer::AllBut(bad) => {
-                let is_bad = samples_of(got.message()).iter().any(|(series, ..)| series.contains(bad));
+        let in_flight = InFlightGuard(self.state.clone());
+        let received = ReceivedRequest { at, headers, body, status: 0 };
+        let mut written = WrittenCounts::default();
+        let (status, retry_after, text) = match response {
+            MockResponse::OnlyV1 if received.is_v2() => (415, None, "unsupported media type"),
+            MockResponse::OnlyV1 => (200, None, ""),
+            MockResponse::SizeLimit(bytes) => (if received.body.len() > bytes { 413 } else { 200 }, None, ""),
+            MockResponse::RejectSeries(bad) => {
+                let is_bad = samples_of(received.message()).iter().any(|(series, ..)| series.contains(bad));
                 (if is_bad { 400 } else { 200 }, None, "out of bounds\n")
             }
-            Answer::Malformed2 => (if got.is_v2() { 400 } else { 200 }, None, "proto: wrong wireType"),
-            Answer::OnlySnappy if got.header("content-encoding") == "zstd" => (415, None, "unknown encoding"),
-            Answer::Taken | Answer::OnlySnappy => {
-                written = got.tally().into();
+            MockResponse::RejectV2AsMalformed => {
+                (if received.is_v2() { 400 } else { 200 }, None, "proto: wrong wireType")
+            }
+            MockResponse::OnlySnappy if received.header("content-encoding") == "zstd" => {
+                (415, None, "unknown encoding")
+            }
+            MockResponse::AllWritten | MockResponse::OnlySnappy => {
+                written = received.tally().into();
                 (200, None, "")
             }
-            Answer::Written(status, [samples, histograms, exemplars]) => {
+            MockResponse::Written(status, [samples, histograms, exemplars]) => {
                 written = Tally { samples, histograms, exemplars }.into();
                 (status, None, "out of order")
             }
-            Answer::Status(status) => (status, None, ""),
-            Answer::RetryAfter(status, after) => (status, Some(after.into()), ""),
-            Answer::Text(status, text) => (status, None, text),
-            Answer::Later(time) => {
+            MockResponse::Status(status) => (status, None, ""),
+            MockResponse::RetryAfter(status, after) => (status, Some(after.into()), ""),
+            MockResponse::Text(status, text) => (status, None, text),
+            MockResponse::UnavailableAfter(time) => {
                 std::thread::sleep(time); // simulated time does not move the wall clock
                 (503, None, "")
             }
-            Answer::Broken => (0, None, ""),
-            Answer::Silence => (1, None, ""),
-            Answer::Slow(time) => {
+            MockResponse::ConnectionReset => (0, None, ""),
+            MockResponse::NoResponse => (1, None, ""),
+            MockResponse::Slow(time) => {
                 sleep(time).await;
                 (200, None, "")
             }
         };
-        drop(under_way);
-        self.keep(Got { status, ..got });
+        drop(in_flight);
+        self.record(ReceivedRequest { status, ..received });
         self.changed.notify_waiters();
         match status {
             0 => Err(PostError("connection reset".into())),
@@ -283,11 +295,11 @@ impl Post for Receiver {
     }
 }
 
-struct UnderWay(Arc<Mutex<State>>);
+struct InFlightGuard(Arc<Mutex<State>>);
 
-impl Drop for UnderWay {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        self.0.lock().under_way -= 1;
+        self.0.lock().in_flight -= 1;
     }
 }
 
@@ -368,7 +380,7 @@ pub fn config(change: impl FnOnce(&mut Config)) -> Config {
         external_labels: Labels::empty(),
         relabel: None,
         content: Content::default(),
-        dialect: Encoding::default(),
+        encoding: Encoding::default(),
         metadata: None,
         remote_timeout: Duration::from_secs(30),
         queue: QueueConfig::default(),
@@ -392,7 +404,7 @@ pub fn metric(registry: &Registry, name: &str, label: &str) -> f64 {
     let families = registry.gather();
     let family =
         families.iter().find(|family| family.name() == name).unwrap_or_else(|| panic!("no metric {name}"));
-    let has = |metric: &&prometheus::proto::Metric| {
+    let has_label = |metric: &&prometheus::proto::Metric| {
         label.is_empty()
             || metric.get_label().iter().any(|pair| format!("{}={}", pair.name(), pair.value()) == label)
     };
@@ -401,5 +413,5 @@ pub fn metric(registry: &Registry, name: &str, label: &str) -> f64 {
             + metric.get_gauge().get_value()
             + metric.get_histogram().get_sample_count() as f64
     };
-    family.get_metric().iter().filter(has).map(value).sum()
+    family.get_metric().iter().filter(has_label).map(value).sum()
 }

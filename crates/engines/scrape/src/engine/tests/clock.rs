@@ -6,14 +6,16 @@ use super::*;
 #[tokio::test(start_paused = true)]
 async fn timestamps_follow_backward_clock_jump() {
     for duration in [0, 4] {
-        let bench = Bench::new(config(), move |_| Act::After(Duration::from_secs(duration), "a 1\n".into()));
-        bench.clock.offset.store(3_600_000, Ordering::Relaxed);
-        bench.engine.set_targets(vec![target("t")]);
-        bench.until(5.0).await;
-        bench.clock.offset.store(0, Ordering::Relaxed);
-        bench.until(29.0).await;
+        let harness = Harness::new(config(), move |_| {
+            MockResponse::Delayed(Duration::from_secs(duration), "a 1\n".into())
+        });
+        harness.clock.offset.store(3_600_000, Ordering::Relaxed);
+        harness.engine.set_targets(vec![target("t")]);
+        harness.advance_to(5.0).await;
+        harness.clock.offset.store(0, Ordering::Relaxed);
+        harness.advance_to(29.0).await;
         assert_eq!(
-            bench.take(),
+            harness.take(),
             ["a @3602.5 1", "up @3602.5 1", "a @12.5 1", "up @12.5 1", "a @22.5 1", "up @22.5 1"]
         );
     }
@@ -21,14 +23,14 @@ async fn timestamps_follow_backward_clock_jump() {
 
 #[tokio::test(start_paused = true)]
 async fn previous_owner_with_wrong_clock_does_not_block_target() {
-    let before = assigned(|_| answer("a 1\n"));
+    let before = assigned(|_| respond("a 1\n"));
     before.clock.offset.store(3_600_000, Ordering::Relaxed);
     before.engine.own(key("t"), slot(3600), None);
-    before.until(5.0).await;
+    before.advance_to(5.0).await;
     let state = before.engine.release(key("t"), 1 << 20).await.state;
 
-    let after = assigned(|_| answer("a 1\n"));
+    let after = assigned(|_| respond("a 1\n"));
     after.engine.own(key("t"), slot(10), state);
-    after.until(13.0).await;
+    after.advance_to(13.0).await;
     assert_eq!(after.take(), ["a @12.5 1", "up @12.5 1"]);
 }

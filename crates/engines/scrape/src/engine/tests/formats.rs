@@ -12,18 +12,18 @@ const PROTOBUF: &str =
     "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=delimited";
 
 /// Responds like a client library, in the most preferred format of the request.
-fn library(request: &Request<Incoming>) -> Act {
+fn client_library(request: &Request<Incoming>) -> MockResponse {
     let accept = request.headers()[header::ACCEPT].to_str().unwrap();
     let first = accept.split(',').next().unwrap();
     if first.contains("protobuf") {
-        Act::Typed(PROTOBUF, histogram())
+        MockResponse::Typed(PROTOBUF, histogram())
     } else if first.contains("openmetrics") {
-        Act::Typed(
+        MockResponse::Typed(
             OPEN_METRICS,
             b"# TYPE h histogram\nh_bucket{le=\"+Inf\"} 2\nh_sum 3\nh_count 2\n# EOF\n".to_vec(),
         )
     } else {
-        answer("# TYPE h histogram\nh_bucket{le=\"+Inf\"} 2\nh_sum 3\nh_count 2\n")
+        respond("# TYPE h histogram\nh_bucket{le=\"+Inf\"} 2\nh_sum 3\nh_count 2\n")
     }
 }
 
@@ -47,23 +47,25 @@ fn histogram() -> Vec<u8> {
 
 /// Returns the metric names in a job's first batch, and its number of native histograms.
 async fn first_batch(config: Config, labels: &[(&str, &str)]) -> (String, usize) {
-    let bench = Bench::new(config, library);
-    bench
+    let harness = Harness::new(config, client_library);
+    harness
         .engine
         .set_targets(vec![[("__address__", "t")].into_iter().chain(labels.iter().copied()).collect()]);
-    bench.until(3.0).await;
-    let batch = bench.sink.batches()[0].clone();
+    harness.advance_to(3.0).await;
+    let batch = harness.sink.batches()[0].clone();
     let names: Vec<String> = batch.layout.iter().map(|series| series.metric_name().to_owned()).collect();
     (names.join(" "), batch.details.map_or(0, |details| details.histograms.len()))
 }
 
 #[tokio::test(start_paused = true)]
 async fn target_responds_in_preferred_format() {
-    let asked = |protocols: &[ScrapeProtocol]| Config { scrape_protocols: protocols.to_vec(), ..config() };
+    let with_protocols =
+        |protocols: &[ScrapeProtocol]| Config { scrape_protocols: protocols.to_vec(), ..config() };
     let classic = ("h_bucket h_sum h_count".to_owned(), 0);
     assert_eq!(first_batch(config(), &[]).await, classic);
-    assert_eq!(first_batch(asked(&[ScrapeProtocol::PrometheusText0_0_4]), &[]).await, classic);
-    let mut proto_first = asked(&[ScrapeProtocol::PrometheusProto, ScrapeProtocol::PrometheusText0_0_4]);
+    assert_eq!(first_batch(with_protocols(&[ScrapeProtocol::PrometheusText0_0_4]), &[]).await, classic);
+    let mut proto_first =
+        with_protocols(&[ScrapeProtocol::PrometheusProto, ScrapeProtocol::PrometheusText0_0_4]);
     assert_eq!(first_batch(proto_first.clone(), &[]).await, ("h_count h_sum h_bucket".to_owned(), 0));
     proto_first.rules.histograms.native = true;
     assert_eq!(first_batch(proto_first, &[]).await, ("h".to_owned(), 1));
@@ -89,14 +91,14 @@ async fn target_overrides_job_histogram_settings() {
 
 #[tokio::test(start_paused = true)]
 async fn changing_histogram_form_marks_old_series_stale() {
-    let bench = Bench::new(config(), library);
-    bench.engine.set_targets(vec![target("t")]);
-    bench.until(3.0).await;
-    bench.take();
+    let harness = Harness::new(config(), client_library);
+    harness.engine.set_targets(vec![target("t")]);
+    harness.advance_to(3.0).await;
+    harness.take();
     let labels = [("__address__", "t"), ("__convert_classic_histograms_to_nhcb__", "true")];
-    bench.engine.set_targets(vec![labels.into_iter().collect()]);
-    bench.until(13.0).await;
-    let lines = bench.take();
+    harness.engine.set_targets(vec![labels.into_iter().collect()]);
+    harness.advance_to(13.0).await;
+    let lines = harness.take();
     assert!(lines.contains(&"h @12.5 3".to_owned()), "{lines:?}");
     assert!(lines.contains(&"up @12.5 1".to_owned()), "{lines:?}");
     assert_eq!(
@@ -111,38 +113,38 @@ async fn bucket_limits_are_counted() {
     let histograms = HistogramForms { convert_classic: true, ..HistogramForms::default() };
     let rules = Rules { histograms, bucket_limit: 1, ..Rules::default() };
     let body = "# TYPE h histogram\nh_bucket{le=\"1\"} 1\nh_bucket{le=\"+Inf\"} 2\n";
-    let bench = Bench::new(Config { rules, ..config() }, move |_| answer(body));
-    bench.engine.set_targets(vec![target("t")]);
-    bench.until(3.0).await;
-    assert_eq!(bench.parts.metrics.exceeded_bucket_limit.get(), 1);
+    let harness = Harness::new(Config { rules, ..config() }, move |_| respond(body));
+    harness.engine.set_targets(vec![target("t")]);
+    harness.advance_to(3.0).await;
+    assert_eq!(harness.deps.metrics.exceeded_bucket_limit.get(), 1);
     assert!(
-        bench.status().last_error.starts_with("native_histogram_bucket_limit exceeded"),
+        harness.status().last_error.starts_with("native_histogram_bucket_limit exceeded"),
         "{}",
-        bench.status().last_error
+        harness.status().last_error
     );
 }
 
 #[tokio::test(start_paused = true)]
 async fn report_series_have_metadata_with_honor_metadata() {
-    let told = async |honor_metadata| {
+    let metadata_count = async |honor_metadata| {
         let rules = Rules { honor_metadata, ..Rules::default() };
-        let bench = Bench::new(Config { rules, ..config() }, |_| answer("# TYPE a gauge\na 1\n"));
-        bench.engine.set_targets(vec![target("t")]);
-        bench.until(3.0).await;
-        let batches = bench.sink.batches();
+        let harness = Harness::new(Config { rules, ..config() }, |_| respond("# TYPE a gauge\na 1\n"));
+        harness.engine.set_targets(vec![target("t")]);
+        harness.advance_to(3.0).await;
+        let batches = harness.sink.batches();
         batches
             .iter()
             .flat_map(|batch| batch.layout.iter())
             .filter(|series| series.metadata().is_some())
             .count()
     };
-    assert_eq!((told(true).await, told(false).await), (6, 0));
+    assert_eq!((metadata_count(true).await, metadata_count(false).await), (6, 0));
 }
 
 #[tokio::test]
 async fn failed_scrapes_are_written_to_failure_log() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("failures.log");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("failures.log");
     // The timeout is generous enough for any machine. The first slot begins after a quarter of it.
     let config = Config {
         scrape_interval: Duration::from_secs(2),
@@ -150,8 +152,8 @@ async fn failed_scrapes_are_written_to_failure_log() {
         failure_log: Some(path.clone()),
         ..config()
     };
-    let bench = Bench::new(config.clone(), |_| Act::Status(503));
-    bench.engine.set_targets(vec![target("t")]);
+    let harness = Harness::new(config.clone(), |_| MockResponse::Status(503));
+    harness.engine.set_targets(vec![target("t")]);
     let line = loop {
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         if let Some((line, _)) = text.split_once('\n') {
@@ -163,7 +165,7 @@ async fn failed_scrapes_are_written_to_failure_log() {
         (&line["msg"], &line["target"]),
         (&"server returned HTTP status 503 Service Unavailable".into(), &"http://t/metrics".into())
     );
-    let nowhere = Config { failure_log: Some(folder.path().join("none/failures.log")), ..config };
-    let error = bench.engine.reload(nowhere, None).unwrap_err().to_string();
+    let missing_dir = Config { failure_log: Some(dir.path().join("none/failures.log")), ..config };
+    let error = harness.engine.reload(missing_dir, None).unwrap_err().to_string();
     assert!(error.starts_with("scrape_failure_log_file") && error.contains("none/failures.log"), "{error}");
 }

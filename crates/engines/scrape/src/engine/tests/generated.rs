@@ -9,9 +9,9 @@ const ALL_GENERATED: &str = "up 0\nscrape_duration_seconds 77\nscrape_samples_sc
     scrape_sample_limit 77\nscrape_body_size_bytes 77\n";
 
 /// Returns all forwarded values, and asserts that no series has two of them at one timestamp.
-fn unique_values(bench: &Bench) -> Vec<f64> {
+fn unique_values(harness: &Harness) -> Vec<f64> {
     let (mut seen, mut values) = (HashSet::new(), Vec::new());
-    for batch in bench.sink.batches() {
+    for batch in harness.sink.batches() {
         for (series, timestamp, value) in batch.iter() {
             let labels = series.to_labels().to_string();
             assert!(seen.insert((labels.clone(), timestamp)), "{labels} has two values at {timestamp}");
@@ -26,30 +26,31 @@ async fn generated_series_take_precedence_over_exposed_ones() {
     // The last three series are generated only with `extra_metrics`.
     for (extra_metrics, forwarded) in [(false, 3), (true, 0)] {
         let mut bodies = [ALL_GENERATED, "a 1\n"].into_iter().cycle();
-        let bench = Bench::new(Config { extra_metrics, ..config() }, move |_| answer(bodies.next().unwrap()));
-        bench.engine.set_targets(vec![target("t")]);
-        bench.until(3.0).await;
-        let status = bench.status();
+        let harness =
+            Harness::new(Config { extra_metrics, ..config() }, move |_| respond(bodies.next().unwrap()));
+        harness.engine.set_targets(vec![target("t")]);
+        harness.advance_to(3.0).await;
+        let status = harness.status();
         assert!(status.warning.contains("the scrape generates"), "{}", status.warning);
         // The exposed series disappear, which must not produce staleness markers for the generated ones.
-        bench.until(13.0).await;
-        assert_eq!(unique_values(&bench).iter().filter(|value| **value == 77.0).count(), forwarded);
+        harness.advance_to(13.0).await;
+        assert_eq!(unique_values(&harness).iter().filter(|value| **value == 77.0).count(), forwarded);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_exposed_up_series_with_other_labels_is_forwarded() {
-    let bench = Bench::with_target("up{backend=\"b\"} 77\nup{job=\"other\"} 77\n");
-    bench.until(3.0).await;
-    assert_eq!(unique_values(&bench).iter().filter(|value| **value == 77.0).count(), 2);
-    assert_eq!(&*bench.status().warning, "");
+    let harness = Harness::with_target("up{backend=\"b\"} 77\nup{job=\"other\"} 77\n");
+    harness.advance_to(3.0).await;
+    assert_eq!(unique_values(&harness).iter().filter(|value| **value == 77.0).count(), 2);
+    assert_eq!(&*harness.status().warning, "");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_series_that_becomes_generated_gets_no_staleness_marker() {
-    let bench = Bench::with_target("scrape_timeout_seconds 77\n");
-    bench.until(5.0).await;
-    bench.engine.reload(Config { extra_metrics: true, ..config() }, None).unwrap();
-    bench.until(13.0).await;
-    assert!(!unique_values(&bench).into_iter().any(is_stale));
+    let harness = Harness::with_target("scrape_timeout_seconds 77\n");
+    harness.advance_to(5.0).await;
+    harness.engine.reload(Config { extra_metrics: true, ..config() }, None).unwrap();
+    harness.advance_to(13.0).await;
+    assert!(!unique_values(&harness).into_iter().any(is_stale));
 }

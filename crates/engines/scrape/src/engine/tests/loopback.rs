@@ -2,38 +2,38 @@
 //! is late.
 
 use super::*;
-use crate::slots::Solo;
+use crate::slots::StandaloneSlots;
 use crate::testing::Server;
 
 /// The scrape interval and timeout, far longer than a scrape takes on any machine.
 const INTERVAL: Duration = Duration::from_secs(60);
 
 /// A manually advanced wall clock.
-struct Turned(AtomicI64);
+struct ManualClock(AtomicI64);
 
-impl Clock for Turned {
+impl Clock for ManualClock {
     fn now_ms(&self) -> i64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
 /// A job of one target over the real client.
-struct Real {
+struct LoopbackJob {
     engine: Engine,
-    sink: Arc<Collected>,
-    clock: Arc<Turned>,
+    sink: Arc<MockQueue>,
+    clock: Arc<ManualClock>,
     target: Labels,
 }
 
-impl Real {
+impl LoopbackJob {
     fn start(server: &Server) -> Self {
-        let (sink, clock) = (Arc::new(Collected::default()), Arc::new(Turned(AtomicI64::new(EPOCH))));
-        let parts = Parts {
+        let (sink, clock) = (Arc::new(MockQueue::default()), Arc::new(ManualClock(AtomicI64::new(EPOCH))));
+        let parts = Dependencies {
             sink: sink.clone(),
             transport: Arc::new(
                 net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap(),
             ),
-            slots: Arc::new(Solo),
+            slots: Arc::new(StandaloneSlots),
             clock: clock.clone(),
             metrics: Metrics::register(&Registry::new()).unwrap(),
         };
@@ -47,9 +47,9 @@ impl Real {
     }
 
     /// Advances through slots until `found` returns a value for the batches.
-    async fn until<T>(&self, found: impl Fn(&Self, &[Batch]) -> Option<T>) -> T {
+    async fn advance_until<T>(&self, found: impl Fn(&Self, &[Batch]) -> Option<T>) -> T {
         loop {
-            let news = self.sink.news();
+            let notified = self.sink.next_batch();
             let batches = self.sink.batches();
             if let Some(found) = found(self, &batches) {
                 return found;
@@ -58,7 +58,7 @@ impl Real {
             // Wake the engine, so that it reads the clock.
             self.engine.set_targets(vec![self.target.clone()]);
             // A slot that passes during a running scrape produces no batch.
-            drop(tokio::time::timeout(Duration::from_millis(50), news).await);
+            drop(tokio::time::timeout(Duration::from_millis(50), notified).await);
         }
     }
 
@@ -66,7 +66,7 @@ impl Real {
     async fn batches(&self, count: usize) -> Vec<Batch> {
         let is_report =
             |batch: &Batch| batch.layout.iter().next().is_some_and(|series| series.metric_name() == "up");
-        self.until(|_, batches| {
+        self.advance_until(|_, batches| {
             let found: Vec<Batch> = batches.iter().filter(|batch| !is_report(batch)).cloned().collect();
             (found.len() >= count).then_some(found)
         })
@@ -76,18 +76,18 @@ impl Real {
 
 #[tokio::test]
 async fn reordered_series_share_one_layout() {
-    let turn = AtomicUsize::new(1);
+    let request_count = AtomicUsize::new(1);
     let server = Server::start(move |_| {
-        let turn = turn.fetch_add(1, Ordering::Relaxed);
+        let request_count = request_count.fetch_add(1, Ordering::Relaxed);
         let mut lines: Vec<String> = (0..1500).map(|n| format!("m{n} {n}\n")).collect();
-        lines.rotate_left(turn * 7 % 1500);
-        if turn.is_multiple_of(2) {
+        lines.rotate_left(request_count * 7 % 1500);
+        if request_count.is_multiple_of(2) {
             lines.reverse();
         }
         text(lines.concat())
     })
     .await;
-    let job = Real::start(&server);
+    let job = LoopbackJob::start(&server);
     let found = job.batches(4).await;
     for batch in &found[1..4] {
         assert!(
@@ -100,20 +100,20 @@ async fn reordered_series_share_one_layout() {
         );
         assert_eq!(batch.len(), 1500);
     }
-    job.engine.stop(Ending::Continued).await;
+    job.engine.stop(StopReason::Continued).await;
 }
 
 #[tokio::test]
 async fn adding_or_removing_series_replaces_one_chunk() {
-    let turn = AtomicUsize::new(0);
+    let request_count = AtomicUsize::new(0);
     let server = Server::start(move |_| {
-        let extra = turn.fetch_add(1, Ordering::Relaxed) == 1;
+        let extra = request_count.fetch_add(1, Ordering::Relaxed) == 1;
         let lines = (0..1500)
             .map(|n| if n == 700 && extra { format!("more 1\nm{n} {n}\n") } else { format!("m{n} {n}\n") });
         text(lines.collect::<String>())
     })
     .await;
-    let job = Real::start(&server);
+    let job = LoopbackJob::start(&server);
     // The third scrape also has the staleness marker for the extra series.
     let found = job.batches(4).await;
     let lens: Vec<usize> = found[..4].iter().map(Batch::len).collect();
@@ -132,19 +132,21 @@ async fn adding_or_removing_series_replaces_one_chunk() {
         4,
         "four of five chunks are shared; the extra series had its own chunk"
     );
-    job.engine.stop(Ending::Continued).await;
+    job.engine.stop(StopReason::Continued).await;
 }
 
 #[tokio::test]
 async fn unreachable_target_is_down_and_series_go_stale() {
     let server = Server::start(|_| text("a 1\n")).await;
-    let job = Real::start(&server);
+    let job = LoopbackJob::start(&server);
     job.batches(1).await;
     server.stop().await;
-    let last = job.until(|_, batches| batches.iter().find(|batch| is_stale(batch.values[0])).cloned()).await;
+    let last =
+        job.advance_until(|_, batches| batches.iter().find(|batch| is_stale(batch.values[0])).cloned()).await;
     assert_eq!(last.layout.iter().next().unwrap().metric_name(), "a");
-    let error =
-        job.until(|job, _| job.engine.overview().error.filter(|_| job.engine.overview().down > 0)).await;
+    let error = job
+        .advance_until(|job, _| job.engine.overview().error.filter(|_| job.engine.overview().down > 0))
+        .await;
     assert!(error.contains("refused"), "{error}");
-    job.engine.stop(Ending::Removed).await;
+    job.engine.stop(StopReason::Removed).await;
 }

@@ -5,17 +5,19 @@ use super::*;
 use crate::Handover;
 
 /// A response with one counter per exemplar. Timestamps are in seconds after the epoch.
-fn with_exemplars(exemplars: &[(&str, Option<i64>)]) -> Act {
+fn with_exemplars(exemplars: &[(&str, Option<i64>)]) -> MockResponse {
     let mut body = String::new();
-    for (index, (trace, at)) in exemplars.iter().enumerate() {
-        let at = at.map_or_else(String::new, |at| format!(" {}", EPOCH / 1000 + at));
-        body += &format!("# TYPE c{index} counter\nc{index}_total 1 # {{trace_id=\"{trace}\"}} 1{at}\n");
+    for (index, (trace, timestamp)) in exemplars.iter().enumerate() {
+        let timestamp =
+            timestamp.map_or_else(String::new, |timestamp| format!(" {}", EPOCH / 1000 + timestamp));
+        body +=
+            &format!("# TYPE c{index} counter\nc{index}_total 1 # {{trace_id=\"{trace}\"}} 1{timestamp}\n");
     }
-    Act::Typed("application/openmetrics-text; version=1.0.0", (body + "# EOF\n").into_bytes())
+    MockResponse::Typed("application/openmetrics-text; version=1.0.0", (body + "# EOF\n").into_bytes())
 }
 
-fn take_traces(bench: &Bench) -> Vec<String> {
-    let batches = bench.sink.take();
+fn take_traces(harness: &Harness) -> Vec<String> {
+    let batches = harness.sink.take();
     let exemplars =
         batches.iter().filter_map(|batch| batch.details.as_ref()).flat_map(|all| &all.exemplars[..]);
     exemplars.map(|(_, exemplar)| exemplar.labels.get("trace_id").unwrap().to_owned()).collect()
@@ -24,7 +26,7 @@ fn take_traces(bench: &Bench) -> Vec<String> {
 async fn state_after_scrape(exemplars: &'static [(&str, Option<i64>)]) -> Option<Bytes> {
     let before = assigned(move |_| with_exemplars(exemplars));
     before.engine.own(key("t"), slot(0), None);
-    before.until(5.0).await;
+    before.advance_to(5.0).await;
     assert_eq!(take_traces(&before).len(), exemplars.len());
     before.engine.release(key("t"), 1 << 20).await.state
 }
@@ -33,14 +35,14 @@ async fn state_after_scrape(exemplars: &'static [(&str, Option<i64>)]) -> Option
 async fn exemplars_are_not_sent_again_after_a_move() {
     let state = state_after_scrape(&[("old", Some(-9)), ("untimed", None), ("replaced", Some(-9))]).await;
     // A node that passes the key on without a scrape keeps the exemplars in the state.
-    let between = assigned(|_| Act::Status(500));
-    between.engine.own(key("t"), slot(0) + 1, state);
-    between.until(13.0).await;
-    let state = between.engine.release(key("t"), 1 << 20).await.state;
+    let intermediate = assigned(|_| MockResponse::Status(500));
+    intermediate.engine.own(key("t"), slot(0) + 1, state);
+    intermediate.advance_to(13.0).await;
+    let state = intermediate.engine.release(key("t"), 1 << 20).await.state;
 
     let after = assigned(|_| with_exemplars(&[("old", Some(-9)), ("untimed", None), ("new", Some(-8))]));
     after.engine.own(key("t"), slot(20), state);
-    after.until(40.0).await;
+    after.advance_to(40.0).await;
     assert_eq!(take_traces(&after), ["new"]);
 }
 
@@ -50,18 +52,18 @@ async fn a_state_without_exemplars_suppresses_those_before_its_last_scrape() {
     state[0].exemplars.clear();
     let after = assigned(|_| with_exemplars(&[("old", Some(-9)), ("new", Some(7))]));
     after.engine.own(key("t"), slot(10), Handover::encode(&state, 1 << 20));
-    after.until(30.0).await;
+    after.advance_to(30.0).await;
     assert_eq!(take_traces(&after), ["new"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_scrape_that_the_shutdown_cancels_is_reported_as_interrupted() {
-    let bench = assigned(|_| Act::Hang);
-    assert_eq!(bench.engine.longest_timeout(), config().scrape_timeout);
-    bench.engine.own(key("t"), slot(0), None);
-    bench.until(3.0).await;
-    let released = bench.engine.release(key("t"), 1 << 20);
-    bench.engine.stop(Ending::Continued).await;
+    let harness = assigned(|_| MockResponse::Hang);
+    assert_eq!(harness.engine.longest_timeout(), config().scrape_timeout);
+    harness.engine.own(key("t"), slot(0), None);
+    harness.advance_to(3.0).await;
+    let released = harness.engine.release(key("t"), 1 << 20);
+    harness.engine.stop(StopReason::Continued).await;
     let released = released.await;
     assert!(released.is_interrupted && released.state.is_some());
 }
@@ -69,10 +71,10 @@ async fn a_scrape_that_the_shutdown_cancels_is_reported_as_interrupted() {
 #[tokio::test(start_paused = true)]
 async fn a_repeated_slot_skips_targets_that_have_completed_it() {
     let state = state_after_scrape(&[]).await;
-    let after = assigned(|_| answer("a 1\n"));
-    after.until(6.0).await;
+    let after = assigned(|_| respond("a 1\n"));
+    after.advance_to(6.0).await;
     after.engine.own(key("t"), slot(0), state);
-    after.until(13.0).await;
+    after.advance_to(13.0).await;
     assert_eq!(after.take(), ["a @12.5 1", "up @12.5 1"]);
 }
 
@@ -83,18 +85,18 @@ async fn the_load_of_a_target_moves_with_it() {
     // In the last case, the series do not fit into the state.
     for (body, samples, max_state) in [(&many, 500, 1 << 20), (&timestamped, 2, 1 << 20), (&many, 500, 200)] {
         let body = body.clone();
-        let before = assigned(move |_| Act::After(Duration::from_secs(4), body.clone()));
+        let before = assigned(move |_| MockResponse::Delayed(Duration::from_secs(4), body.clone()));
         before.engine.own(key("t"), slot(0), None);
-        before.until(13.0).await;
+        before.advance_to(13.0).await;
         let releasing = before.engine.release(key("t"), max_state);
-        before.until(14.0).await;
+        before.advance_to(14.0).await;
         assert_eq!(before.status().load_samples(), samples, "while the last scrape runs");
         let state = releasing.await.state;
         assert_eq!(before.status().load_samples(), 0);
 
-        let after = assigned(|_| Act::Status(500));
+        let after = assigned(|_| MockResponse::Status(500));
         after.engine.own(key("t"), slot(0) + 2, state);
-        after.until(1.0).await;
+        after.advance_to(1.0).await;
         assert_eq!(after.status().load_samples(), samples, "before the first scrape");
     }
 }

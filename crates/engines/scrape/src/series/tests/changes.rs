@@ -9,9 +9,9 @@ fn vanished_series_gets_one_stale_marker() {
     let scraped = target.scrape("a 1\nc 3\n");
     assert_eq!(lines(&scraped.batches), ["a @2000 1", "c @2000 3", "b @2000 stale"]);
     assert_eq!(lines(&target.scrape("a 1\nc 3\n").batches), ["a @3000 1", "c @3000 3"]);
-    let back = target.scrape("a 1\nb 4\nc 3\n");
-    assert_eq!(lines(&back.batches), ["a @4000 1", "b @4000 4", "c @4000 3"]);
-    assert_eq!(back.counts.added, 1);
+    let restored = target.scrape("a 1\nb 4\nc 3\n");
+    assert_eq!(lines(&restored.batches), ["a @4000 1", "b @4000 4", "c @4000 3"]);
+    assert_eq!(restored.counts.added, 1);
 }
 
 #[test]
@@ -102,11 +102,11 @@ fn appended_series_do_not_replace_full_chunks() {
     let mut target = Target::new(Rules::default());
     let body = plain("m", 1024);
     let full = target.scrape(&body.concat()).batches.remove(0);
-    let more = target.scrape(&(body.concat() + "new_1 1\n")).batches.remove(0);
-    assert_eq!(shared(&full, &more), [true, true], "full chunks are reused");
-    let most = target.scrape(&(body.concat() + "new_1 1\nnew_2 2\n")).batches.remove(0);
-    assert_eq!(shared(&more, &most), [true, true, false]);
-    assert_eq!(most.layout.chunks().len(), 3);
+    let one_more = target.scrape(&(body.concat() + "new_1 1\n")).batches.remove(0);
+    assert_eq!(shared(&full, &one_more), [true, true], "full chunks are reused");
+    let two_more = target.scrape(&(body.concat() + "new_1 1\nnew_2 2\n")).batches.remove(0);
+    assert_eq!(shared(&one_more, &two_more), [true, true, false]);
+    assert_eq!(two_more.layout.chunks().len(), 3);
 }
 
 #[test]

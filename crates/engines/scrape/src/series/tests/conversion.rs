@@ -14,7 +14,7 @@ fn body(le_1: u32, count: u32) -> String {
     )
 }
 
-fn names(scraped: &Scraped) -> String {
+fn names(scraped: &ScrapeOutput) -> String {
     let series = scraped.batches.iter().flat_map(|batch| batch.layout.iter());
     series.map(|series| series.metric_name().to_owned()).collect::<Vec<_>>().join(" ")
 }
@@ -53,9 +53,9 @@ fn converted_series_has_family_metadata() {
     target.series.set_rules(Arc::new(Rules { honor_metadata: true, ..Rules::clone(target.series.rules()) }));
     for _ in 0..3 {
         target.scrape(&body(3, 5));
-        let said: Vec<_> =
+        let families: Vec<_> =
             target.series.layout().iter().map(|series| Some(series.metadata()?.family.to_string())).collect();
-        assert_eq!(said, [None, Some("h".to_owned()), Some("b".to_owned())]);
+        assert_eq!(families, [None, Some("h".to_owned()), Some("b".to_owned())]);
     }
 }
 

@@ -4,7 +4,7 @@ use exposition::Visitor;
 use model::{Details, Exemplar, Histogram, ResetHint, Span};
 
 use super::super::appender::Appender;
-use super::super::details::emptied;
+use super::super::details::empty_like;
 use super::*;
 
 fn histogram(count: u64) -> Histogram {
@@ -32,22 +32,26 @@ fn exemplar(trace: &str, timestamp: Option<i64>) -> Exemplar {
 impl Target {
     /// Runs a scrape in which a closure makes the visitor calls. It receives the rows of the series in `body`,
     /// in order. The samples in `body` are ignored.
-    fn tell(&mut self, body: &str, tell: impl FnOnce(&mut Teller<'_, '_>, &[u32])) -> Scraped {
+    fn scrape_with(
+        &mut self,
+        body: &str,
+        scrape_with: impl FnOnce(&mut Emitter<'_, '_>, &[u32]),
+    ) -> ScrapeOutput {
         self.now += 1000;
         let mut session = self.series.begin(self.now, Format::PrometheusText, &mut self.scratch);
-        let mut rows = Rows { visit: session.visit(), rows: Vec::new() };
+        let mut rows = RowCollector { appender: session.appender(), rows: Vec::new() };
         let mut parser = exposition::Parser::default();
         parser.feed(body.as_bytes(), &mut rows).unwrap();
         let rows = rows.rows;
-        tell(&mut Teller(session.visit()), &rows);
+        scrape_with(&mut Emitter(session.appender()), &rows);
         session.finish().unwrap()
     }
 }
 
 /// Passes data to an appender that the plain text format cannot express.
-struct Teller<'a, 'b>(&'a mut Appender<'b>);
+struct Emitter<'a, 'b>(&'a mut Appender<'b>);
 
-impl Teller<'_, '_> {
+impl Emitter<'_, '_> {
     fn sample(&mut self, row: u32, value: f64, timestamp: Option<i64>) {
         self.0.sample(row, value, timestamp).unwrap();
     }
@@ -66,20 +70,20 @@ impl Teller<'_, '_> {
 }
 
 /// Learns the series of a body and keeps their rows.
-struct Rows<'a, V> {
-    visit: &'a mut V,
+struct RowCollector<'a, V> {
+    appender: &'a mut V,
     rows: Vec<u32>,
 }
 
-impl<V: Visitor> Visitor for Rows<'_, V> {
+impl<V: Visitor> Visitor for RowCollector<'_, V> {
     type Error = V::Error;
 
     fn find(&mut self, text: &[u8]) -> Option<u32> {
-        self.visit.find(text)
+        self.appender.find(text)
     }
 
     fn learn(&mut self, series: exposition::Series<'_>) -> Result<u32, V::Error> {
-        self.visit.learn(series)
+        self.appender.learn(series)
     }
 
     fn sample(&mut self, row: u32, _: f64, _: Option<i64>) -> Result<(), V::Error> {
@@ -104,22 +108,22 @@ fn traces(batch: &Batch) -> Vec<(u32, String)> {
 #[test]
 fn histogram_is_stored_at_its_series_row() {
     let mut target = Target::new(Rules::default());
-    let scraped = target.tell("a 0\nh 0\nb 0\n", |visit, rows| {
-        visit.sample(rows[0], 1.0, None);
-        visit.histogram(rows[1], histogram(7), None);
-        visit.sample(rows[2], 2.0, None);
+    let scraped = target.scrape_with("a 0\nh 0\nb 0\n", |appender, rows| {
+        appender.sample(rows[0], 1.0, None);
+        appender.histogram(rows[1], histogram(7), None);
+        appender.sample(rows[2], 2.0, None);
     });
     assert_eq!(scraped.batches.len(), 1);
     let batch = &scraped.batches[0];
     assert_eq!((details(batch).histogram(1), details(batch).histograms.len()), (Some(&histogram(7)), 1));
     assert_eq!(batch.values[..], [1.0, 7.0, 2.0]);
-    assert_eq!((scraped.counts.scraped, scraped.counts.taken), (3, 3));
+    assert_eq!((scraped.counts.scraped, scraped.counts.accepted), (3, 3));
 }
 
 #[test]
 fn histogram_goes_stale_with_float_marker() {
     let mut target = Target::new(Rules::default());
-    target.tell("h 0\n", |visit, rows| visit.histogram(rows[0], histogram(7), None));
+    target.scrape_with("h 0\n", |appender, rows| appender.histogram(rows[0], histogram(7), None));
     let scraped = target.scrape("a 1\n");
     assert_eq!(lines(&scraped.batches), ["a @2000 1", "h @2000 stale"]);
     assert!(scraped.batches[1].details.is_none());
@@ -130,8 +134,9 @@ fn nan_sum_is_not_a_stale_marker() {
     let mut target = Target::new(Rules::default());
     for bits in [model::stale::STALE_NAN_BITS, 0x7ff8_dead_dead_dead] {
         let sum = f64::from_bits(bits);
-        let scraped = target
-            .tell("h 0\n", |visit, rows| visit.histogram(rows[0], Histogram { sum, ..histogram(7) }, None));
+        let scraped = target.scrape_with("h 0\n", |appender, rows| {
+            appender.histogram(rows[0], Histogram { sum, ..histogram(7) }, None)
+        });
         let batch = &scraped.batches[0];
         let sums = [batch.values[0], details(batch).histogram(0).unwrap().sum];
         assert_eq!(sums.map(f64::to_bits), [model::stale::NORMAL_NAN_BITS; 2]);
@@ -142,12 +147,12 @@ fn nan_sum_is_not_a_stale_marker() {
 fn details_follow_reordered_series() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1\nb 1\nd 1\n");
-    let scraped = target.tell("c 0\nb 0\nd 0\n", |visit, rows| {
-        rows.iter().for_each(|row| visit.sample(*row, 1.0, None));
-        visit.histogram(3 + 1, histogram(9), None); // a row beyond the layout
+    let scraped = target.scrape_with("c 0\nb 0\nd 0\n", |appender, rows| {
+        rows.iter().for_each(|row| appender.sample(*row, 1.0, None));
+        appender.histogram(3 + 1, histogram(9), None); // a row beyond the layout
         for (row, trace) in rows.iter().zip(["c", "b", "d"]) {
-            visit.exemplar(*row, exemplar(trace, Some(5)));
-            visit.created(*row, 10 + i64::from(*row));
+            appender.exemplar(*row, exemplar(trace, Some(5)));
+            appender.created(*row, 10 + i64::from(*row));
         }
     });
     let batch = &scraped.batches[0];
@@ -160,11 +165,11 @@ fn details_follow_reordered_series() {
 #[test]
 fn rejected_samples_drop_their_details() {
     let mut target = Target::new(Rules::default());
-    let scraped = target.tell("a 0\nb 0\nc 0\n", |visit, rows| {
+    let scraped = target.scrape_with("a 0\nb 0\nc 0\n", |appender, rows| {
         for row in rows {
-            visit.histogram(*row, histogram(u64::from(*row)), (*row == 1).then_some(10_000_000));
-            visit.exemplar(*row, exemplar(&row.to_string(), Some(1)));
-            visit.created(*row, 1);
+            appender.histogram(*row, histogram(u64::from(*row)), (*row == 1).then_some(10_000_000));
+            appender.exemplar(*row, exemplar(&row.to_string(), Some(1)));
+            appender.created(*row, 1);
         }
     });
     let batch = &scraped.batches[0];
@@ -178,11 +183,11 @@ fn rejected_samples_drop_their_details() {
 fn exemplars_are_forwarded_once() {
     let mut target = Target::new(Rules::default());
     let mut scrape = |body: &str, timestamp: i64| {
-        let tell = |visit: &mut Teller<'_, '_>, rows: &[u32]| {
-            rows.iter().for_each(|row| visit.sample(*row, 1.0, None));
-            visit.exemplar(*rows.last().unwrap(), exemplar("x", Some(timestamp)));
+        let emit = |appender: &mut Emitter<'_, '_>, rows: &[u32]| {
+            rows.iter().for_each(|row| appender.sample(*row, 1.0, None));
+            appender.exemplar(*rows.last().unwrap(), exemplar("x", Some(timestamp)));
         };
-        let scraped = target.tell(body, tell);
+        let scraped = target.scrape_with(body, emit);
         (
             scraped.batches[0].details.clone().map(|details| details.exemplars.len()),
             scraped.dropped.exemplars_out_of_order,
@@ -198,13 +203,13 @@ fn exemplars_are_forwarded_once() {
 #[test]
 fn untimed_histogram_exemplars_and_long_ones_are_dropped() {
     let mut target = Target::new(Rules::default());
-    let scraped = target.tell("a 0\nh 0\n", |visit, rows| {
-        visit.sample(rows[0], 1.0, None);
-        visit.exemplar(rows[0], exemplar("of a float", None));
-        visit.exemplar(rows[0], exemplar(&"x".repeat(200), None));
-        visit.histogram(rows[1], histogram(7), None);
-        visit.exemplar(rows[1], exemplar("of a histogram", None));
-        visit.exemplar(rows[1], exemplar("of a time", Some(5)));
+    let scraped = target.scrape_with("a 0\nh 0\n", |appender, rows| {
+        appender.sample(rows[0], 1.0, None);
+        appender.exemplar(rows[0], exemplar("of a float", None));
+        appender.exemplar(rows[0], exemplar(&"x".repeat(200), None));
+        appender.histogram(rows[1], histogram(7), None);
+        appender.exemplar(rows[1], exemplar("of a histogram", None));
+        appender.exemplar(rows[1], exemplar("of a time", Some(5)));
     });
     assert_eq!(traces(&scraped.batches[0]), [(0, "of a float".to_owned()), (1, "of a time".to_owned())]);
 }
@@ -217,12 +222,12 @@ fn failed_scrape_does_not_record_exemplar() {
         target.now += 1000;
         let mut session = target.series.begin(target.now, Format::PrometheusText, &mut target.scratch);
         session.feed(b"a 1\n").unwrap();
-        Teller(session.visit()).exemplar(0, exemplar("x", Some(5)));
+        Emitter(session.appender()).exemplar(0, exemplar("x", Some(5)));
         session.feed(b"!\n").unwrap_err();
     }
-    let scraped = target.tell("a 0\n", |visit, rows| {
-        visit.sample(rows[0], 1.0, None);
-        visit.exemplar(rows[0], exemplar("x", Some(5)));
+    let scraped = target.scrape_with("a 0\n", |appender, rows| {
+        appender.sample(rows[0], 1.0, None);
+        appender.exemplar(rows[0], exemplar("x", Some(5)));
     });
     assert_eq!(traces(&scraped.batches[0]), [(0, "x".to_owned())]);
 }
@@ -230,13 +235,13 @@ fn failed_scrape_does_not_record_exemplar() {
 #[test]
 fn histograms_with_distinct_timestamps_are_all_kept() {
     let mut target = Target::new(Rules::default());
-    let scraped = target.tell("h 0\na 0\n", |visit, rows| {
-        visit.histogram(rows[0], histogram(1), Some(100));
-        visit.histogram(rows[0], histogram(2), Some(200));
-        visit.sample(rows[1], 5.0, None);
-        visit.histogram(rows[0], histogram(3), Some(300));
-        visit.histogram(rows[0], histogram(4), Some(300));
-        visit.histogram(rows[0], histogram(5), None);
+    let scraped = target.scrape_with("h 0\na 0\n", |appender, rows| {
+        appender.histogram(rows[0], histogram(1), Some(100));
+        appender.histogram(rows[0], histogram(2), Some(200));
+        appender.sample(rows[1], 5.0, None);
+        appender.histogram(rows[0], histogram(3), Some(300));
+        appender.histogram(rows[0], histogram(4), Some(300));
+        appender.histogram(rows[0], histogram(5), None);
     });
     let [main, extras] = &scraped.batches[..] else { panic!("{scraped:?}") };
     assert_eq!(details(main).histograms[..], [(0, histogram(1))]);
@@ -248,18 +253,18 @@ fn histograms_with_distinct_timestamps_are_all_kept() {
 #[test]
 fn first_of_duplicate_series_wins_with_its_details() {
     let mut target = Target::new(Rules::default());
-    let tell = |visit: &mut Teller<'_, '_>, rows: &[u32]| {
+    let emit = |appender: &mut Emitter<'_, '_>, rows: &[u32]| {
         for (row, n) in rows.iter().zip(1..) {
-            visit.histogram(*row, histogram(n), None);
-            visit.created(*row, n as i64);
+            appender.histogram(*row, histogram(n), None);
+            appender.created(*row, n as i64);
         }
     };
     for _ in 0..3 {
-        let scraped = target.tell("h{x=\"1\",y=\"2\"} 0\nb 0\nh{y=\"2\",x=\"1\"} 0\n", tell);
+        let scraped = target.scrape_with("h{x=\"1\",y=\"2\"} 0\nb 0\nh{y=\"2\",x=\"1\"} 0\n", emit);
         assert_eq!(details(&scraped.batches[0]).histograms[..], [(0, histogram(1)), (1, histogram(2))]);
         assert_eq!(details(&scraped.batches[0]).created[..], [(0, 1), (1, 2)]);
     }
-    let scraped = target.tell("h{x=\"1\",y=\"2\",} 0\nb{} 0\n", tell);
+    let scraped = target.scrape_with("h{x=\"1\",y=\"2\",} 0\nb{} 0\n", emit);
     assert_eq!(
         details(&scraped.batches[0]).histograms[..],
         [(0, histogram(1)), (1, histogram(2))],
@@ -273,11 +278,11 @@ fn details_beyond_sample_limit_are_not_stored() {
     let mut target = Target::new(Rules { sample_limit: 1, ..Rules::default() });
     let mut session = target.series.begin(1000, Format::PrometheusText, &mut target.scratch);
     session.feed(b"a 1\n").unwrap();
-    let mut visit = Teller(session.visit());
-    visit.histogram(u32::MAX, histogram(1), None);
-    visit.exemplar(u32::MAX, exemplar("x", Some(5)));
-    visit.created(u32::MAX, 5);
-    assert!(visit.0.columns.details.is_empty());
+    let mut appender = Emitter(session.appender());
+    appender.histogram(u32::MAX, histogram(1), None);
+    appender.exemplar(u32::MAX, exemplar("x", Some(5)));
+    appender.created(u32::MAX, 5);
+    assert!(appender.0.columns.details.is_empty());
     assert_eq!(session.finish().unwrap_err().0, SeriesError::SampleLimit { samples: 2, limit: 1 });
 }
 
@@ -285,19 +290,19 @@ fn details_beyond_sample_limit_are_not_stored() {
 fn start_time_yields_one_zero_sample() {
     let mut target = Target::new(Rules { start_zeros: true, ..Rules::default() });
     let mut scrape = |created: i64| {
-        let scraped = target.tell("a 0\nc 0\nh 0\n", |visit, rows| {
-            visit.sample(rows[0], 1.0, None);
-            visit.sample(rows[1], 2.0, None);
-            visit.created(rows[1], created);
-            visit.histogram(rows[2], histogram(3), None);
-            visit.created(rows[2], created);
+        let scraped = target.scrape_with("a 0\nc 0\nh 0\n", |appender, rows| {
+            appender.sample(rows[0], 1.0, None);
+            appender.sample(rows[1], 2.0, None);
+            appender.created(rows[1], created);
+            appender.histogram(rows[2], histogram(3), None);
+            appender.created(rows[2], created);
         });
         assert_eq!(details(scraped.batches.last().unwrap()).created[..], [(1, created), (2, created)]);
         (lines(&scraped.batches), details(&scraped.batches[0]).histograms.clone())
     };
     let (first, histograms) = scrape(500);
     assert_eq!(first, ["c @500 0", "h @500 0", "a @1000 1", "c @1000 2", "h @1000 3"]);
-    assert_eq!(histograms[..], [(1, emptied(&histogram(3)))]);
+    assert_eq!(histograms[..], [(1, empty_like(&histogram(3)))]);
     assert_eq!(histograms[0].1.reset_hint, ResetHint::Yes);
     assert_eq!(scrape(500).0.len(), 3, "the zero sample is not repeated");
     assert_eq!(scrape(2500).0[..2], ["c @2500 0", "h @2500 0"], "a reset since the last scrape");
@@ -307,16 +312,16 @@ fn start_time_yields_one_zero_sample() {
 
 #[test]
 fn zero_sample_never_precedes_forwarded_samples() {
-    let created = |visit: &mut Teller<'_, '_>, rows: &[u32]| {
-        visit.sample(rows[0], 1.0, None);
-        visit.created(rows[0], 1200);
+    let created = |appender: &mut Emitter<'_, '_>, rows: &[u32]| {
+        appender.sample(rows[0], 1.0, None);
+        appender.created(rows[0], 1200);
     };
     let rules = || Rules { start_zeros: true, ..Rules::default() };
     let mut target = Target::new(rules());
     target.scrape("c 1\n");
     target.scrape("");
     assert_eq!(
-        lines(&target.tell("c 0\n", created).batches),
+        lines(&target.scrape_with("c 0\n", created).batches),
         ["c @3000 1"],
         "the stale marker is later than 1200"
     );
@@ -324,25 +329,25 @@ fn zero_sample_never_precedes_forwarded_samples() {
     after.series.inherit(target.series.live(), 1500);
     after.now = 2000;
     assert_eq!(
-        lines(&after.tell("c 0\n", created).batches),
+        lines(&after.scrape_with("c 0\n", created).batches),
         ["c @3000 1"],
         "the previous owner wrote a later sample"
     );
     let mut timed = Target::new(rules());
-    timed.tell("c 0\n", |visit, rows| visit.sample(rows[0], 1.0, Some(1300)));
-    let scraped = timed.tell("c 0\n", |visit, rows| {
-        visit.sample(rows[0], 1.0, Some(1400));
-        visit.created(rows[0], 1200);
+    timed.scrape_with("c 0\n", |appender, rows| appender.sample(rows[0], 1.0, Some(1300)));
+    let scraped = timed.scrape_with("c 0\n", |appender, rows| {
+        appender.sample(rows[0], 1.0, Some(1400));
+        appender.created(rows[0], 1200);
     });
     assert_eq!(lines(&scraped.batches), ["c @1400 1"]);
     let mut fewer = Target::new(rules());
-    fewer.tell("a 0\nc 0\n", |visit, rows| {
-        visit.sample(rows[0], 1.0, Some(1900));
-        visit.sample(rows[1], 1.0, Some(1300));
+    fewer.scrape_with("a 0\nc 0\n", |appender, rows| {
+        appender.sample(rows[0], 1.0, Some(1900));
+        appender.sample(rows[1], 1.0, Some(1300));
     });
-    let scraped = fewer.tell("c 0\n", |visit, rows| {
-        visit.sample(rows[0], 1.0, Some(1500));
-        visit.created(rows[0], 1400);
+    let scraped = fewer.scrape_with("c 0\n", |appender, rows| {
+        appender.sample(rows[0], 1.0, Some(1500));
+        appender.created(rows[0], 1400);
     });
     assert_eq!(
         lines(&scraped.batches),
@@ -352,7 +357,7 @@ fn zero_sample_never_precedes_forwarded_samples() {
     let mut off = Target::new(Rules::default());
     off.now = 5000;
     assert_eq!(
-        lines(&off.tell("c 0\n", created).batches),
+        lines(&off.scrape_with("c 0\n", created).batches),
         ["c @6000 1"],
         "zero samples are disabled by default"
     );
@@ -362,9 +367,9 @@ fn zero_sample_never_precedes_forwarded_samples() {
 fn a_start_timestamp_in_1970_gets_no_zero_sample() {
     let mut target = Target::new(Rules { start_zeros: true, ..Rules::default() });
     target.now = 1_800_000_000_000;
-    let scraped = target.tell("c 0\n", |visit, rows| {
-        visit.sample(rows[0], 1.0, None);
-        visit.created(rows[0], 1_800_000_000);
+    let scraped = target.scrape_with("c 0\n", |appender, rows| {
+        appender.sample(rows[0], 1.0, None);
+        appender.created(rows[0], 1_800_000_000);
     });
     assert_eq!(lines(&scraped.batches), ["c @1800000001000 1"]);
 }

@@ -10,10 +10,10 @@ fn parse_error_discards_samples_and_marks_series_stale() {
     assert_eq!(error.to_string(), "failed to parse the response: line 4: expected a label name in \"c{\"");
     assert_eq!(stale, ["a @2000 stale", "b @2000 stale"]);
     assert!(target.fail("!").1.is_empty(), "series are marked stale only once");
-    let back = target.scrape("a 3\nb 4\n");
-    assert_eq!(lines(&back.batches), ["a @4000 3", "b @4000 4"]);
-    assert!(Arc::ptr_eq(&back.batches[0].layout, &first.batches[0].layout));
-    assert_eq!(back.counts.added, 0, "series that return after a failure are not new");
+    let recovered = target.scrape("a 3\nb 4\n");
+    assert_eq!(lines(&recovered.batches), ["a @4000 3", "b @4000 4"]);
+    assert!(Arc::ptr_eq(&recovered.batches[0].layout, &first.batches[0].layout));
+    assert_eq!(recovered.counts.added, 0, "series that return after a failure are not new");
 }
 
 #[test]
@@ -93,11 +93,11 @@ fn invalid_names_drop_only_their_series() {
             let scraped = target.scrape(&format!("{body}good 1\n{more}"));
             assert!(lines(&scraped.batches)[0].starts_with("good @"), "{body}");
             assert_eq!(
-                (scraped.counts.invalid, scraped.bad.unwrap().to_string()),
+                (scraped.counts.invalid, scraped.dropped_samples.unwrap().to_string()),
                 (1, format!("dropped 1 sample: {text}"))
             );
         }
-        assert!(target.scrape("good 1\n").bad.is_none());
+        assert!(target.scrape("good 1\n").dropped_samples.is_none());
     }
     let mut target = Target::new(Rules { names: super::super::NameValidation::Utf8, ..Rules::default() });
     assert_eq!(lines(&target.scrape("{\"a.b\",\"c d\"=\"ü\"} 1\n").batches), ["a.b c d=ü @1000 1"]);

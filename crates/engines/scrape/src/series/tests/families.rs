@@ -7,22 +7,24 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn honouring() -> Target {
+fn target_with_metadata() -> Target {
     Target::new(Rules { honor_metadata: true, ..Rules::default() })
 }
 
 /// Formats each series as `name: family type "help"`, or only its name if it has no metadata.
-fn told(target: &Target) -> Vec<String> {
-    let of = |series: model::SeriesRef<'_>| match series.metadata() {
+fn metadata_lines(target: &Target) -> Vec<String> {
+    let describe = |series: model::SeriesRef<'_>| match series.metadata() {
         None => series.metric_name().to_owned(),
-        Some(said) => format!("{}: {} {:?} {:?}", series.metric_name(), said.family, said.kind, said.help),
+        Some(metadata) => {
+            format!("{}: {} {:?} {:?}", series.metric_name(), metadata.family, metadata.kind, metadata.help)
+        }
     };
-    target.series.layout().iter().map(of).collect()
+    target.series.layout().iter().map(describe).collect()
 }
 
 #[test]
 fn series_get_family_metadata() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     target.scrape(
         "x 1\n# HELP a Help \\\\ a.\n# TYPE a counter\na_total 1\na_created 2\n# TYPE h histogram\nh_bucket{le=\"1\"} 0\nh_sum 0\n",
     );
@@ -33,7 +35,7 @@ fn series_get_family_metadata() {
         "h_bucket: h Histogram \"\"",
         "h_sum: h Histogram \"\"",
     ];
-    assert_eq!(told(&target), known);
+    assert_eq!(metadata_lines(&target), known);
 }
 
 #[test]
@@ -41,7 +43,7 @@ fn metadata_is_dropped_without_honor_metadata() {
     let mut target = Target::new(Rules::default());
     for _ in 0..2 {
         target.scrape("# HELP a Help.\n# TYPE a gauge\na 1\n");
-        assert_eq!(told(&target), ["a"]);
+        assert_eq!(metadata_lines(&target), ["a"]);
     }
 }
 
@@ -50,7 +52,7 @@ const BODY: &str =
 
 #[test]
 fn unchanged_metadata_keeps_layout() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     let first = target.scrape(BODY);
     for _ in 0..4 {
         assert!(Arc::ptr_eq(&first.batches[0].layout, &target.scrape(BODY).batches[0].layout));
@@ -60,7 +62,7 @@ fn unchanged_metadata_keeps_layout() {
 
 #[test]
 fn changed_metadata_replaces_only_affected_chunks() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     let body = |help: &str| {
         let series: String = (0..1000).map(|n| format!("a{{x=\"{n}\"}} {n}\n")).collect();
         format!("# HELP a Help a.\n# TYPE a gauge\n{series}# HELP b {help}\n# TYPE b gauge\nb 3\n")
@@ -68,7 +70,9 @@ fn changed_metadata_replaces_only_affected_chunks() {
     let first = target.scrape(&body("Old.")).batches.remove(0);
     // Covers both a cached and a parsed old text.
     for (rounds, help) in [(0, "New."), (3, "Newer."), (3, "New.")] {
-        (0..rounds).for_each(|_| drop(target.scrape(&body(told(&target)[1000].rsplit('"').nth(1).unwrap()))));
+        (0..rounds).for_each(|_| {
+            drop(target.scrape(&body(metadata_lines(&target)[1000].rsplit('"').nth(1).unwrap())))
+        });
         let scraped = target.scrape(&body(help));
         assert_eq!(
             (scraped.counts.added, scraped.batches.len()),
@@ -79,7 +83,7 @@ fn changed_metadata_replaces_only_affected_chunks() {
         assert!(Arc::ptr_eq(&layout.chunks()[0], &first.layout.chunks()[0]));
         assert!(!Arc::ptr_eq(&layout.chunks()[1], &first.layout.chunks()[1]));
         assert_eq!(
-            told(&target)[999..],
+            metadata_lines(&target)[999..],
             ["a: a Gauge \"Help a.\"".to_owned(), format!("b: b Gauge {help:?}")]
         );
         assert_eq!(scraped.batches[0].values[..], first.values[..]);
@@ -88,86 +92,87 @@ fn changed_metadata_replaces_only_affected_chunks() {
 
 #[test]
 fn reverted_help_text_is_detected() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     (0..3).for_each(|_| drop(target.scrape(BODY)));
     target.scrape(&BODY.replace("Help b.", "Other."));
-    assert_eq!(told(&target)[2], "b: b Counter \"Other.\"");
+    assert_eq!(metadata_lines(&target)[2], "b: b Counter \"Other.\"");
     target.scrape(BODY);
-    assert_eq!(told(&target)[2], "b: b Counter \"Help b.\"");
+    assert_eq!(metadata_lines(&target)[2], "b: b Counter \"Help b.\"");
 }
 
 #[test]
 fn chunked_comments_form_one_metadata_block() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     (0..3).for_each(|_| drop(target.scrape("# TYPE a counter\na 1\n")));
     // In two pieces: the first ends in the HELP line, and the second begins with a line that is known.
     target.scrape("# HELP a 12345678901234567890123456789.\n# TYPE a counter\na 1\n");
-    assert_eq!(told(&target), ["a: a Counter \"12345678901234567890123456789.\""]);
+    assert_eq!(metadata_lines(&target), ["a: a Counter \"12345678901234567890123456789.\""]);
 }
 
 #[test]
 fn type_separated_from_cached_help_is_kept() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     (0..2).for_each(|_| drop(target.scrape("# HELP b Help b.\nb 1\n# HELP c Help c.\nc 1\n")));
     target.scrape("# TYPE b gauge\na 1\n# HELP b Help b.\nb 1\n");
-    assert_eq!(told(&target), ["a", "b: b Gauge \"Help b.\""]);
+    assert_eq!(metadata_lines(&target), ["a", "b: b Gauge \"Help b.\""]);
 }
 
 #[test]
 fn lone_help_does_not_restore_earlier_type() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     (0..2).for_each(|_| drop(target.scrape("# TYPE b gauge\na 1\n# HELP b Help b.\nb 1\n")));
     target.scrape("a 1\n# HELP b Help b.\nb 1\n");
-    assert_eq!(told(&target), ["a", "b: b Unknown \"Help b.\""]);
+    assert_eq!(metadata_lines(&target), ["a", "b: b Unknown \"Help b.\""]);
 }
 
 #[test]
 fn failed_scrape_keeps_metadata() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     (0..3).for_each(|_| drop(target.scrape(BODY)));
-    let before = told(&target);
+    let before = metadata_lines(&target);
     target.fail(&(BODY.replace("Help a.", "Other.") + "!\n"));
-    assert_eq!(told(&target), before);
+    assert_eq!(metadata_lines(&target), before);
 }
 
 #[test]
 fn new_series_after_cached_comments_get_metadata() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     (0..3).for_each(|_| drop(target.scrape(BODY)));
     target.scrape(&BODY.replace("a{x=\"1\"} 1\n", "a{x=\"0\"} 0\na{x=\"1\"} 1\nother 1\n"));
     let a = "a: a Gauge \"Help a.\"";
-    assert_eq!(told(&target), [a, a, "other", a, "b: b Counter \"Help b.\""]);
+    assert_eq!(metadata_lines(&target), [a, a, "other", a, "b: b Counter \"Help b.\""]);
 }
 
 #[test]
 fn empty_family_does_not_apply_to_neighbors() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     let body = "# TYPE h histogram\nb 1\n# TYPE c gauge\nc 1\n";
     (0..4).for_each(|_| drop(target.scrape(body)));
-    assert_eq!(told(&target), ["b", "c: c Gauge \"\""]);
+    assert_eq!(metadata_lines(&target), ["b", "c: c Gauge \"\""]);
     target.scrape("# TYPE h histogram\nh_sum 1\nb 1\n# TYPE c gauge\nc 1\n");
-    assert_eq!(told(&target), ["h_sum: h Histogram \"\"", "b", "c: c Gauge \"\""]);
+    assert_eq!(metadata_lines(&target), ["h_sum: h Histogram \"\"", "b", "c: c Gauge \"\""]);
 }
 
 #[test]
 fn reordered_series_keep_metadata() {
-    let mut target = honouring();
+    let mut target = target_with_metadata();
     let family = |n: usize, help: &str| {
         format!("# HELP m{n} {help}\n# TYPE m{n} gauge\nm{n}{{x=\"1\"}} 1\nm{n}{{x=\"2\"}} 2\n")
     };
     let mut families: Vec<String> = (0..50).map(|n| family(n, &format!("Help {n}."))).collect();
     target.scrape(&families.concat());
-    let before = told(&target);
+    let before = metadata_lines(&target);
     for _ in 0..3 {
         families.rotate_left(17);
         families.reverse();
         target.scrape(&families.concat());
-        assert_eq!(told(&target), before);
+        assert_eq!(metadata_lines(&target), before);
     }
     let seventh = families.iter().position(|text| text.contains("m7 ")).unwrap();
     families[seventh] = family(7, "New.");
     let layout = target.scrape(&families.concat()).batches[0].layout.clone();
-    let changed: Vec<String> = told(&target).into_iter().filter(|line| !before.contains(line)).collect();
+    let changed: Vec<String> =
+        metadata_lines(&target).into_iter().filter(|line| !before.contains(line)).collect();
     assert_eq!(changed, ["m7: m7 Gauge \"New.\"", "m7: m7 Gauge \"New.\""]);
     assert!(Arc::ptr_eq(&layout, &target.scrape(&families.concat()).batches[0].layout));
 }
@@ -180,7 +185,7 @@ fn type_change_does_not_relabel_known_series() {
         let expected = [format!("a @{round}000 1"), format!("b __type__=counter @{round}000 2")];
         assert_eq!(lines(&target.scrape(body).batches), expected);
     }
-    assert_eq!(told(&target), ["a", "b"], "type labels do not enable metadata");
+    assert_eq!(metadata_lines(&target), ["a", "b"], "type labels do not enable metadata");
     // This matches Prometheus, whose cache is keyed by the series text.
     assert_eq!(lines(&target.scrape("a 1\n# TYPE b gauge\nb 2\n").batches)[1], "b __type__=counter @4000 2");
     let labels = lines(&target.scrape("a 1\n# TYPE b gauge\nb 2\nc 3\n").batches);
@@ -196,26 +201,34 @@ enum Line {
 }
 
 /// The metadata of a family: its name, type and help.
-type Said = (u8, MetricType, String);
+type FamilyMetadata = (u8, MetricType, String);
 
 /// Returns the metadata that each series should have after a body.
-fn expect(known: &BTreeMap<u8, Option<Said>>, body: &[Line]) -> BTreeMap<u8, Option<Said>> {
-    let (mut said, mut after): (Option<Said>, BTreeMap<u8, Option<Said>>) = (None, BTreeMap::new());
-    let about = |said: Option<Said>, family: u8| {
-        said.filter(|said| said.0 == family).unwrap_or((family, MetricType::Unknown, String::new()))
+fn expected_metadata(
+    known: &BTreeMap<u8, Option<FamilyMetadata>>,
+    body: &[Line],
+) -> BTreeMap<u8, Option<FamilyMetadata>> {
+    let (mut metadata, mut after): (Option<FamilyMetadata>, BTreeMap<u8, Option<FamilyMetadata>>) =
+        (None, BTreeMap::new());
+    let metadata_of = |metadata: Option<FamilyMetadata>, family: u8| {
+        metadata.filter(|metadata| metadata.0 == family).unwrap_or((
+            family,
+            MetricType::Unknown,
+            String::new(),
+        ))
     };
     for line in body {
         match line {
             Line::Help(family, help) => {
-                said = Some((*family, about(said, *family).1, format!("Help {help}")))
+                metadata = Some((*family, metadata_of(metadata, *family).1, format!("Help {help}")))
             }
             Line::Type(family, counter) => {
                 let kind = if *counter { MetricType::Counter } else { MetricType::Gauge };
-                said = Some((*family, kind, about(said, *family).2));
+                metadata = Some((*family, kind, metadata_of(metadata, *family).2));
             }
             Line::Series(name) => {
-                let news = said.clone().filter(|said| said.0 == *name);
-                after.insert(*name, news.or_else(|| known.get(name).cloned().flatten()));
+                let updated = metadata.clone().filter(|metadata| metadata.0 == *name);
+                after.insert(*name, updated.or_else(|| known.get(name).cloned().flatten()));
             }
         }
     }
@@ -263,15 +276,15 @@ proptest! {
         bodies in prop::collection::vec(body(), 1..4),
         order in prop::collection::vec(0_usize..4, 1..12),
     ) {
-        let mut target = honouring();
+        let mut target = target_with_metadata();
         let mut known = BTreeMap::new();
-        for at in order {
-            let body = &bodies[at % bodies.len()];
-            known = expect(&known, body);
+        for index in order {
+            let body = &bodies[index % bodies.len()];
+            known = expected_metadata(&known, body);
             target.scrape(&text(body));
-            let got: BTreeMap<u8, Option<Said>> = target.series.layout().iter().map(|series| {
+            let got: BTreeMap<u8, Option<FamilyMetadata>> = target.series.layout().iter().map(|series| {
                 let name = series.metric_name()[1..].parse().unwrap();
-                (name, series.metadata().map(|said| (said.family[1..].parse().unwrap(), said.kind, said.help.to_string())))
+                (name, series.metadata().map(|metadata| (metadata.family[1..].parse().unwrap(), metadata.kind, metadata.help.to_string())))
             }).collect();
             prop_assert_eq!(&got, &known, "{}", text(body));
         }

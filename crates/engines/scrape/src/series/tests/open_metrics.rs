@@ -5,7 +5,7 @@ use model::MetricType;
 use super::*;
 
 impl Target {
-    fn open(&mut self, body: &str) -> Scraped {
+    fn scrape_open_metrics(&mut self, body: &str) -> ScrapeOutput {
         self.try_read(Format::OpenMetrics, body.as_bytes()).unwrap_or_else(|(error, _)| panic!("{error}"))
     }
 }
@@ -16,10 +16,10 @@ const BODY: &str =
 #[test]
 fn body_requires_eof() {
     let mut target = Target::new(Rules::default());
-    assert_eq!(lines(&target.open("a 1\n# EOF\n").batches), ["a @1000 1"]);
+    assert_eq!(lines(&target.scrape_open_metrics("a 1\n# EOF\n").batches), ["a @1000 1"]);
     assert!(matches!(target.try_read(Format::OpenMetrics, b"a 1\n"), Err((SeriesError::Syntax(_), _))));
     assert_eq!(lines(&target.series.end(target.now)), ["a @2000 stale"]);
-    assert_eq!(lines(&target.open("a 1\n# EOF\n").batches), ["a @3000 1"]);
+    assert_eq!(lines(&target.scrape_open_metrics("a 1\n# EOF\n").batches), ["a @3000 1"]);
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn exemplars_are_forwarded_once_with_their_samples() {
         format!("# TYPE c counter\na 1\nc_total 2 # {{trace_id=\"{trace}\"}} 0.5{time}\n# EOF\n")
     };
     let mut scrape = |body: String| {
-        let scraped = target.open(&body);
+        let scraped = target.scrape_open_metrics(&body);
         let details = scraped.batches[0].details.clone();
         details.map(|details| {
             details
@@ -43,23 +43,23 @@ fn exemplars_are_forwarded_once_with_their_samples() {
     assert_eq!(scrape(body("x", "")), None);
     assert_eq!(scrape(body("x", " 2.5")), Some(vec![(1, "{trace_id=\"x\"}".to_owned(), Some(2500))]));
     assert_eq!(scrape(body("x", " 2.5")), None);
-    let scraped = target.open(&body("old", " 1.5"));
+    let scraped = target.scrape_open_metrics(&body("old", " 1.5"));
     assert!(scraped.batches[0].details.is_none());
     assert_eq!(scraped.dropped.exemplars_out_of_order, 1);
-    let scraped = target.open(&body(&"x".repeat(200), " 3.5"));
+    let scraped = target.scrape_open_metrics(&body(&"x".repeat(200), " 3.5"));
     assert!(scraped.batches[0].details.is_none());
-    assert_eq!(scraped.dropped.exemplars_refused, 1);
+    assert_eq!(scraped.dropped.exemplars_rejected, 1);
 }
 
 #[test]
 fn created_lines_are_series_unless_start_zeros() {
     let body = "# TYPE c counter\nc_total 5\nc_created 0.5\n# EOF\n";
     let mut plain = Target::new(Rules::default());
-    assert_eq!(lines(&plain.open(body).batches), ["c_total @1000 5", "c_created @1000 0.5"]);
+    assert_eq!(lines(&plain.scrape_open_metrics(body).batches), ["c_total @1000 5", "c_created @1000 0.5"]);
     let mut zeros = Target::new(Rules { start_zeros: true, ..Rules::default() });
-    assert_eq!(lines(&zeros.open(body).batches), ["c_total @500 0", "c_total @1000 5"]);
-    assert_eq!(lines(&zeros.open(body).batches), ["c_total @2000 5"]);
-    let reset = zeros.open("# TYPE c counter\nc_total 1\nc_created 2.5\n# EOF\n");
+    assert_eq!(lines(&zeros.scrape_open_metrics(body).batches), ["c_total @500 0", "c_total @1000 5"]);
+    assert_eq!(lines(&zeros.scrape_open_metrics(body).batches), ["c_total @2000 5"]);
+    let reset = zeros.scrape_open_metrics("# TYPE c counter\nc_total 1\nc_created 2.5\n# EOF\n");
     assert_eq!(lines(&reset.batches), ["c_total @2500 0", "c_total @3000 1"]);
 }
 
@@ -68,10 +68,10 @@ fn help_and_unit_use_open_metrics_escaping() {
     let mut target = Target::new(Rules { honor_metadata: true, ..Rules::default() });
     let body = "# HELP c_seconds Help \\\"c\\\".\n# TYPE c_seconds counter\n# UNIT c_seconds seconds\nc_seconds_total 1\n# EOF\n";
     for _ in 0..3 {
-        let scraped = target.open(body);
-        let said = scraped.batches[0].layout.iter().next().unwrap().metadata().unwrap();
+        let scraped = target.scrape_open_metrics(body);
+        let metadata = scraped.batches[0].layout.iter().next().unwrap().metadata().unwrap();
         assert_eq!(
-            (&*said.family, said.kind, &*said.help, &*said.unit),
+            (&*metadata.family, metadata.kind, &*metadata.help, &*metadata.unit),
             ("c_seconds", MetricType::Counter, "Help \"c\".", "seconds")
         );
     }
@@ -84,8 +84,9 @@ fn help_and_unit_use_open_metrics_escaping() {
 #[test]
 fn infos_and_state_sets_get_family_metadata() {
     let mut target = Target::new(Rules { honor_metadata: true, ..Rules::default() });
-    target
-        .open("# TYPE i info\ni_info{a=\"1\"} 1\n# TYPE s stateset\ns{s=\"on\"} 1\ns{s=\"off\"} 0\n# EOF\n");
+    target.scrape_open_metrics(
+        "# TYPE i info\ni_info{a=\"1\"} 1\n# TYPE s stateset\ns{s=\"on\"} 1\ns{s=\"off\"} 0\n# EOF\n",
+    );
     let kinds: Vec<_> = target.series.layout().iter().map(|series| series.metadata().unwrap().kind).collect();
     assert_eq!(kinds, [MetricType::Info, MetricType::StateSet, MetricType::StateSet]);
 }
@@ -101,7 +102,7 @@ fn type_and_unit_become_labels_when_enabled() {
             format!("c_seconds_total __type__=counter __unit__=seconds @{round}000 1"),
             format!("b __type__=gauge @{round}000 2"),
         ];
-        assert_eq!(lines(&target.open(body).batches), expected);
+        assert_eq!(lines(&target.scrape_open_metrics(body).batches), expected);
     }
 }
 
@@ -120,7 +121,7 @@ fn converted_histograms_keep_exemplars_and_start_times() {
     let histograms = crate::series::HistogramForms { convert_classic: true, ..Default::default() };
     let mut target = Target::new(Rules { histograms, start_zeros: true, ..Rules::default() });
     let body = "# TYPE h histogram\nh_bucket{le=\"1\"} 1 # {t=\"x\"} 0.5 2.5\nh_bucket{le=\"+Inf\"} 2\nh_sum 3\nh_count 2\nh_created 0.5\n# EOF\n";
-    let scraped = target.open(body);
+    let scraped = target.scrape_open_metrics(body);
     assert_eq!(lines(&scraped.batches), ["h @500 0", "h @1000 3"]);
     let details = scraped.batches[1].details.as_ref().unwrap();
     assert_eq!((details.exemplars.len(), details.created(0), details.histograms.len()), (1, Some(500), 1));

@@ -15,12 +15,12 @@ fn label(name: &str, value: &str) -> LabelPair {
     LabelPair { name: name.to_owned(), value: value.to_owned() }
 }
 
-fn at(seconds: i64) -> Option<Timestamp> {
+fn timestamp_at(seconds: i64) -> Option<Timestamp> {
     Some(Timestamp { seconds, nanos: 0 })
 }
 
 fn exemplar(trace: &str, seconds: i64) -> Exemplar {
-    Exemplar { label: vec![label("trace_id", trace)], value: 0.5, timestamp: at(seconds) }
+    Exemplar { label: vec![label("trace_id", trace)], value: 0.5, timestamp: timestamp_at(seconds) }
 }
 
 fn family(name: &str, kind: client::MetricType, metric: Metric) -> MetricFamily {
@@ -38,7 +38,7 @@ fn gauge(name: &str, value: f64) -> MetricFamily {
 }
 
 fn counter(name: &str, value: f64, created: i64) -> MetricFamily {
-    let counter = Counter { value, exemplar: Some(exemplar("c", 1)), start_timestamp: at(created) };
+    let counter = Counter { value, exemplar: Some(exemplar("c", 1)), start_timestamp: timestamp_at(created) };
     family(name, client::MetricType::Counter, Metric { counter: Some(counter), ..Metric::default() })
 }
 
@@ -63,7 +63,7 @@ fn body(families: &[MetricFamily]) -> Vec<u8> {
 }
 
 impl Target {
-    fn read(&mut self, families: &[MetricFamily]) -> Scraped {
+    fn scrape_protobuf(&mut self, families: &[MetricFamily]) -> ScrapeOutput {
         self.try_read(Format::Protobuf, &body(families)).unwrap_or_else(|(error, _)| panic!("{error}"))
     }
 }
@@ -76,7 +76,7 @@ fn histograms(batch: &Batch) -> Vec<(u32, Histogram)> {
 fn batch_contains_histograms_exemplars_and_metadata() {
     let mut target = Target::new(Rules { honor_metadata: true, ..native() });
     let families = [gauge("a", 1.0), counter("c_total", 2.0, 0), histogram("h"), gauge("b", 3.0)];
-    let scraped = target.read(&families);
+    let scraped = target.scrape_protobuf(&families);
     assert_eq!(lines(&scraped.batches), ["a @1000 1", "c_total @1000 2", "h @1000 10", "b @1000 3"]);
     let details = scraped.batches[0].details.clone().unwrap();
     let (row, native) = &details.histograms[0];
@@ -87,11 +87,11 @@ fn batch_contains_histograms_exemplars_and_metadata() {
         .map(|(row, exemplar)| (*row, exemplar.labels.get("trace_id").unwrap()))
         .collect();
     assert_eq!(traces, [(1, "c"), (2, "h")]);
-    let said =
+    let kinds =
         scraped.batches[0].layout.iter().map(|series| series.metadata().unwrap().kind).collect::<Vec<_>>();
-    assert_eq!(said, [MetricType::Gauge, MetricType::Counter, MetricType::Histogram, MetricType::Gauge]);
+    assert_eq!(kinds, [MetricType::Gauge, MetricType::Counter, MetricType::Histogram, MetricType::Gauge]);
     for _ in 0..3 {
-        let again = target.read(&families);
+        let again = target.scrape_protobuf(&families);
         assert!(Arc::ptr_eq(&again.batches[0].layout, &scraped.batches[0].layout));
         let details = again.batches[0].details.clone().unwrap();
         assert_eq!(
@@ -107,7 +107,7 @@ fn rules_select_histogram_forms() {
     let forms = |native, keep_classic, convert_classic| {
         let histograms = HistogramForms { native, keep_classic, convert_classic };
         let mut target = Target::new(Rules { histograms, ..Rules::default() });
-        let scraped = target.read(&[histogram("h")]);
+        let scraped = target.scrape_protobuf(&[histogram("h")]);
         let schemas: Vec<i32> = histograms_of(&scraped).iter().map(|histogram| histogram.schema).collect();
         (
             scraped.batches[0]
@@ -127,13 +127,14 @@ fn rules_select_histogram_forms() {
     assert_eq!(forms(false, true, true), (format!("{classic} h"), vec![model::CUSTOM_BUCKETS_SCHEMA]));
 }
 
-fn histograms_of(scraped: &Scraped) -> Vec<Histogram> {
+fn histograms_of(scraped: &ScrapeOutput) -> Vec<Histogram> {
     scraped.batches.iter().flat_map(histograms).map(|(_, histogram)| histogram).collect()
 }
 
 #[test]
 fn histogram_resolution_is_reduced_to_limits() {
-    let reduced = |rules: Rules| histograms_of(&Target::new(rules).read(&[histogram("h")])).remove(0);
+    let reduced =
+        |rules: Rules| histograms_of(&Target::new(rules).scrape_protobuf(&[histogram("h")])).remove(0);
     let limited = reduced(Rules { bucket_limit: 4, ..native() });
     assert_eq!((limited.schema, limited.counts.buckets()), (2, 4));
     assert_eq!(limited.positive_spans[..], [Span { offset: 1, length: 4 }]);
@@ -151,7 +152,7 @@ fn histogram_resolution_is_reduced_to_limits() {
 #[test]
 fn bucket_limit_fails_scrape_after_parsing() {
     let mut target = Target::new(Rules { bucket_limit: 1, ..native() });
-    target.read(&[gauge("a", 1.0)]);
+    target.scrape_protobuf(&[gauge("a", 1.0)]);
     let custom = HistogramForms { convert_classic: true, ..HistogramForms::default() };
     let mut target = Target::new(Rules { bucket_limit: 1, histograms: custom, ..Rules::default() });
     let (error, counts) =
@@ -169,20 +170,20 @@ fn bucket_limit_fails_scrape_after_parsing() {
 #[test]
 fn invalid_histogram_drops_only_its_sample() {
     let mut target = Target::new(native());
-    let mut wrong = histogram("h");
-    wrong.metric[0].histogram.as_mut().unwrap().sample_count = 7;
-    for known in [false, true] {
-        if known {
-            target.read(&[histogram("h")]);
+    let mut invalid = histogram("h");
+    invalid.metric[0].histogram.as_mut().unwrap().sample_count = 7;
+    for cached in [false, true] {
+        if cached {
+            target.scrape_protobuf(&[histogram("h")]);
         }
-        let scraped = target.read(&[wrong.clone(), gauge("a", 1.0)]);
+        let scraped = target.scrape_protobuf(&[invalid.clone(), gauge("a", 1.0)]);
         assert_eq!(
             (lines(&scraped.batches), scraped.counts.invalid),
             (vec![format!("a @{} 1", target.now)], 1)
         );
         let text =
             "series {__name__=\"h\", job=\"j\"}: 8 observations found in buckets, but the Count field is 7";
-        assert_eq!(scraped.bad.unwrap().to_string(), format!("dropped 1 sample: {text}"));
+        assert_eq!(scraped.dropped_samples.unwrap().to_string(), format!("dropped 1 sample: {text}"));
     }
 }
 
@@ -193,9 +194,11 @@ fn format_change_keeps_series() {
     let text = "# HELP a Help a.\n# TYPE a gauge\na 1\n# HELP b Help b.\n# TYPE b gauge\nb 2\n";
     let first = target.scrape(text);
     for _ in 0..3 {
-        for batches in
-            [target.read(&families).batches, target.read(&families).batches, target.scrape(text).batches]
-        {
+        for batches in [
+            target.scrape_protobuf(&families).batches,
+            target.scrape_protobuf(&families).batches,
+            target.scrape(text).batches,
+        ] {
             assert_eq!(batches.len(), 1, "no marker");
             assert!(Arc::ptr_eq(&batches[0].layout, &first.batches[0].layout));
             assert_eq!(batches[0].values[..], [1.0, 2.0]);
@@ -207,10 +210,10 @@ fn format_change_keeps_series() {
 fn start_time_yields_zero_sample() {
     let mut target = Target::new(Rules { start_zeros: true, ..native() });
     target.now = 100_000;
-    let scraped = target.read(&[counter("c_total", 5.0, 99)]);
+    let scraped = target.scrape_protobuf(&[counter("c_total", 5.0, 99)]);
     assert_eq!(lines(&scraped.batches), ["c_total @99000 0", "c_total @101000 5"]);
     assert_eq!(scraped.batches[1].details.as_ref().unwrap().created(0), Some(99_000));
-    assert_eq!(lines(&target.read(&[counter("c_total", 6.0, 99)]).batches), ["c_total @102000 6"]);
+    assert_eq!(lines(&target.scrape_protobuf(&[counter("c_total", 6.0, 99)]).batches), ["c_total @102000 6"]);
 }
 
 #[test]
@@ -226,9 +229,9 @@ fn memory_limit_applies_to_histograms_and_exemplars() {
     let families: Vec<MetricFamily> = (0..100).map(|n| histogram(&format!("h{n}"))).collect();
     let counters: Vec<MetricFamily> = (0..100).map(|n| counter(&format!("c{n}"), 1.0, 0)).collect();
     let mut target = Target::new(native());
-    target.read(&families);
+    target.scrape_protobuf(&families);
     let mut counting = Target::new(native());
-    counting.read(&counters);
+    counting.scrape_protobuf(&counters);
     for (target, families) in [(&mut target, families), (&mut counting, counters)] {
         let mut scrape = |max: usize| {
             target.now += 1000;

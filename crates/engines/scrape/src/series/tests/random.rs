@@ -17,7 +17,7 @@ struct Expected {
     duplicates: usize,
 }
 
-fn expect(alive: &mut BTreeMap<u16, ()>, body: &Body) -> Expected {
+fn expected_result(alive: &mut BTreeMap<u16, ()>, body: &Body) -> Expected {
     let mut expected = Expected::default();
     for (name, value) in body {
         match expected.samples.entry(*name) {
@@ -30,7 +30,7 @@ fn expect(alive: &mut BTreeMap<u16, ()>, body: &Body) -> Expected {
     expected
 }
 
-fn got(scraped: &Scraped) -> Expected {
+fn got(scraped: &ScrapeOutput) -> Expected {
     let mut got = Expected { duplicates: scraped.counts.duplicates, ..Expected::default() };
     for batch in &scraped.batches {
         for (series, _, value) in batch.iter() {
@@ -72,8 +72,8 @@ proptest! {
         let mut target = Target::new(Rules::default());
         let mut alive = BTreeMap::new();
         for (round, (body, fail)) in bodies.iter().enumerate() {
-            let spelt = |name: u16| spellings[(usize::from(name) + round / 3) % spellings.len()];
-            let mut text: String = body.iter().map(|(name, value)| line(*name, *value, spelt(*name))).collect();
+            let spelling_of = |name: u16| spellings[(usize::from(name) + round / 3) % spellings.len()];
+            let mut text: String = body.iter().map(|(name, value)| line(*name, *value, spelling_of(*name))).collect();
             if *fail && round % 3 == 2 {
                 text.push_str("{ this is wrong\n");
                 prop_assert!(target.try_scrape(&text).is_err());
@@ -82,7 +82,7 @@ proptest! {
                 alive.clear();
                 continue;
             }
-            let expected = expect(&mut alive, body);
+            let expected = expected_result(&mut alive, body);
             let scraped = target.scrape(&text);
             prop_assert_eq!(got(&scraped), expected, "round {}: {}", round, text);
             prop_assert_eq!(target.series.layout().len(), alive.len());

@@ -21,12 +21,15 @@ fn relabeling_applies_on_every_scrape() {
     for round in 1..4 {
         let scraped = target.scrape("go_a 1\nx{pod=\"p\"} 1\ngo_b 1\ny 2\n");
         assert_eq!(lines(&scraped.batches), [format!("x @{round}000 1"), format!("y @{round}000 2")]);
-        assert_eq!((scraped.counts.scraped, scraped.counts.left_out, scraped.counts.taken), (4, 2, 2));
-        assert!(scraped.bad.is_none());
+        assert_eq!(
+            (scraped.counts.scraped, scraped.counts.relabel_dropped, scraped.counts.accepted),
+            (4, 2, 2)
+        );
+        assert!(scraped.dropped_samples.is_none());
     }
     let scraped = target.scrape("go_a 1\nx{pod=\"p\"} 1\nnew 1\ngo_b 1\ny 2\n");
     assert_eq!(lines(&scraped.batches), ["x @4000 1", "new @4000 1", "y @4000 2"]);
-    assert_eq!(scraped.counts.left_out, 2);
+    assert_eq!(scraped.counts.relabel_dropped, 2);
 }
 
 #[test]

@@ -10,7 +10,7 @@ fn scrape_yields_batch_with_target_labels() {
     let mut target = Target::new(Rules::default());
     let scraped = target.scrape(BODY);
     assert_eq!(lines(&scraped.batches), ["a x=1 @1000 1", "a x=2 @1000 2", "b @1000 3"]);
-    assert_eq!(scraped.counts, Counts { scraped: 3, added: 3, taken: 3, ..Counts::default() });
+    assert_eq!(scraped.counts, Counts { scraped: 3, added: 3, accepted: 3, ..Counts::default() });
     let first = scraped.batches[0].layout.iter().next().unwrap().to_labels();
     assert_eq!(first.to_string(), r#"{__name__="a", job="j", x="1"}"#);
 }
@@ -149,9 +149,9 @@ fn honor_labels_controls_conflicts() {
     let labels = [("job", "j"), ("x", "target")];
     let mut renamed = Target::with_labels(&labels, Rules::default());
     assert_eq!(lines(&renamed.scrape("a{x=\"own\"} 1\n").batches), ["a exported_x=own x=target @1000 1"]);
-    let mut honoured = Target::with_labels(&labels, Rules { honor_labels: true, ..Rules::default() });
+    let mut honored = Target::with_labels(&labels, Rules { honor_labels: true, ..Rules::default() });
     assert_eq!(
-        lines(&honoured.scrape("a{x=\"own\"} 1\nb{x=\"\"} 2\nc 3\n").batches),
+        lines(&honored.scrape("a{x=\"own\"} 1\nb{x=\"\"} 2\nc 3\n").batches),
         ["a x=own @1000 1", "b @1000 2", "c x=target @1000 3"]
     );
 }

@@ -125,9 +125,9 @@ fn duplicate_timestamp_with_new_value_is_dropped() {
         "the filtered layout is reused"
     );
     assert_eq!(second.counts.duplicates, 1);
-    let told =
+    let expected =
         "dropped 1 sample: series {__name__=\"odd\", job=\"j\"}: duplicate timestamp with a different value";
-    assert_eq!(second.bad.unwrap().to_string(), told);
+    assert_eq!(second.dropped_samples.unwrap().to_string(), expected);
     assert_eq!(
         lines(&target.scrape("odd 1 500\ngood 1\n").batches)[0],
         "odd @500 1",
@@ -160,17 +160,17 @@ fn samples_must_follow_stale_marker() {
 fn duplicate_series_is_named_in_warning() {
     let mut target = Target::new(Rules::default());
     for body in ["a 1\nb 1\na 2\na 3\n", "a 1\nb 1\na 2\na 3\n", "a 1\nb 1\na{} 2\nc 1\nc 1\n"] {
-        let bad = target.scrape(body).bad.unwrap().to_string();
-        let why = "exposed more than once by the target";
+        let warning = target.scrape(body).dropped_samples.unwrap().to_string();
+        let reason = "exposed more than once by the target";
         assert!(
-            bad.starts_with("dropped 2 samples, first: series {__name__=") && bad.ends_with(why),
-            "{bad}"
+            warning.starts_with("dropped 2 samples, first: series {__name__=") && warning.ends_with(reason),
+            "{warning}"
         );
     }
 }
 
 /// A target whose next scrape is at [`NOW`].
-fn in_the_present(rules: Rules) -> Target {
+fn target_at_now(rules: Rules) -> Target {
     Target { now: NOW - 1000, ..Target::new(rules) }
 }
 
@@ -180,11 +180,11 @@ const HOUR: i64 = 3_600_000;
 #[test]
 fn timestamps_more_than_a_year_old_are_dropped_and_counted() {
     for timestamp in [NOW / 1000, 0, NOW - 365 * 24 * HOUR - 1] {
-        let mut target = in_the_present(Rules::default());
+        let mut target = target_at_now(Rules::default());
         let scraped = target.scrape(&format!("old 1 {timestamp}\nold 2 {timestamp}\ngood 3\n"));
         assert_eq!(lines(&scraped.batches), [format!("good @{NOW} 3")], "{timestamp}");
         assert_eq!(scraped.counts.out_of_bounds, 2, "{timestamp}");
-        assert!(scraped.bad.unwrap().first.contains("more than a year in the past"));
+        assert!(scraped.dropped_samples.unwrap().first.contains("more than a year in the past"));
         let corrected = target.scrape(&format!("old 4 {NOW}\n"));
         assert_eq!(lines(&corrected.batches)[0], format!("old @{NOW} 4"));
     }
@@ -192,19 +192,19 @@ fn timestamps_more_than_a_year_old_are_dropped_and_counted() {
 
 #[test]
 fn late_samples_are_forwarded_first_in_a_separate_batch() {
-    let mut target = in_the_present(Rules::default());
+    let mut target = target_at_now(Rules::default());
     let (late, recent) = (NOW - HOUR - 1, NOW - HOUR);
     let scraped = target.scrape(&format!("a 1\nlate 2 {late}\nrecent 3 {recent}\n"));
     assert_eq!(lines(&scraped.batches[..1]), [format!("late @{late} 2")]);
     assert_eq!(lines(&scraped.batches[1..]), [format!("a @{NOW} 1"), format!("recent @{recent} 3")]);
-    assert!(scraped.bad.is_none());
+    assert!(scraped.dropped_samples.is_none());
 }
 
 #[test]
 fn a_late_sample_is_forwarded_only_once() {
-    let mut target = in_the_present(Rules::default());
+    let mut target = target_at_now(Rules::default());
     let body = format!("late 1 {}\n", NOW - 2 * HOUR);
     assert_eq!(lines(&target.scrape(&body).batches).len(), 1);
     let repeated = target.scrape(&body);
-    assert!(repeated.batches.is_empty() && repeated.bad.is_none());
+    assert!(repeated.batches.is_empty() && repeated.dropped_samples.is_none());
 }

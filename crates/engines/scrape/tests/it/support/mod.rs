@@ -12,16 +12,18 @@ use model::{Batch, Labels};
 use parking_lot::Mutex;
 use prometheus::{Registry, TextEncoder};
 use scrape::series::Rules;
-use scrape::{Config, Engine, Health, Metrics, Ownership, Parts, Solo, Status, SystemClock};
+use scrape::{
+    Config, Dependencies, Engine, Health, Metrics, Ownership, StandaloneSlots, Status, SystemClock,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 /// The body size limit in these tests.
 pub const LIMIT: u64 = 2 << 20;
 /// The number of healthy targets.
-const GOOD: usize = 10;
+const HEALTHY_TARGETS: usize = 10;
 /// The timeout for each wait.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts a target that handles each connection with `serve`. It runs as long as the test's runtime.
 pub async fn target<F>(serve: impl Fn(TcpStream) -> F + Send + 'static) -> String
@@ -43,7 +45,7 @@ pub const OPEN_METRICS: &str = "Content-Type: application/openmetrics-text";
 pub const PROTOBUF: &str = "Content-Type: application/vnd.google.protobuf; encoding=delimited";
 
 /// Writes a response head without a length, so that the body extends until the connection closes.
-async fn answer(stream: &mut TcpStream, headers: &str) -> Option<()> {
+async fn write_head(stream: &mut TcpStream, headers: &str) -> Option<()> {
     let mut request = [0; 4096];
     stream.read(&mut request).await.ok().filter(|read| *read > 0)?;
     stream.write_all(format!("HTTP/1.1 200 OK\r\n{headers}\r\n\r\n").as_bytes()).await.ok()
@@ -55,24 +57,24 @@ pub async fn fixed(headers: &'static str, body: impl Into<Vec<u8>>) -> String {
     target(move |mut stream| {
         let body = body.clone();
         async move {
-            answer(&mut stream, headers).await?;
+            write_head(&mut stream, headers).await?;
             stream.write_all(&body).await.ok()
         }
     })
     .await
 }
 
-/// Starts a target whose body begins with `first` and repeats `piece` forever.
-pub async fn endless(headers: &'static str, first: Vec<u8>, piece: Vec<u8>) -> String {
-    let (first, piece) = (Arc::new(first), Arc::new(piece));
+/// Starts a target whose body begins with `first` and repeats `chunk` forever.
+pub async fn endless(headers: &'static str, first: Vec<u8>, chunk: Vec<u8>) -> String {
+    let (first, chunk) = (Arc::new(first), Arc::new(chunk));
     target(move |mut stream| {
         let first = first.clone();
-        let piece = piece.clone();
+        let chunk = chunk.clone();
         async move {
-            answer(&mut stream, headers).await?;
+            write_head(&mut stream, headers).await?;
             stream.write_all(&first).await.ok()?;
             loop {
-                stream.write_all(&piece).await.ok()?;
+                stream.write_all(&chunk).await.ok()?;
             }
         }
     })
@@ -91,8 +93,8 @@ pub struct Sink(pub Mutex<Vec<Batch>>);
 
 impl Consume<Samples> for Sink {
     fn consume(&self, batch: Batch) {
-        let of_bad = batch.layout.iter().next().is_some_and(|series| series.get("who") == Some("bad"));
-        if of_bad {
+        let is_bad_target = batch.layout.iter().next().is_some_and(|series| series.get("who") == Some("bad"));
+        if is_bad_target {
             self.0.lock().push(batch);
         }
     }
@@ -101,22 +103,22 @@ impl Consume<Samples> for Sink {
 }
 
 /// An engine with one bad target, which is scraped once, and healthy targets, which are scraped continuously.
-pub struct Bench {
+pub struct Harness {
     pub engine: Engine,
     pub sink: Arc<Sink>,
     registry: Registry,
 }
 
-impl Bench {
+impl Harness {
     pub async fn start(bad: &str, rules: Rules) -> Self {
         let sink = Arc::new(Sink::default());
         let registry = Registry::new();
-        let parts = Parts {
+        let deps = Dependencies {
             sink: sink.clone(),
             transport: Arc::new(
                 net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap(),
             ),
-            slots: Arc::new(Solo),
+            slots: Arc::new(StandaloneSlots),
             clock: Arc::new(SystemClock::default()),
             metrics: Metrics::register(&registry).unwrap(),
         };
@@ -141,8 +143,8 @@ impl Bench {
         let named = |n: usize| -> Labels {
             [("__address__", good.as_str()), ("who", &n.to_string())].into_iter().collect()
         };
-        let engine = Engine::start(config, parts).unwrap();
-        let synced = engine.set_targets((0..GOOD).map(named).chain([bad]).collect());
+        let engine = Engine::start(config, deps).unwrap();
+        let synced = engine.set_targets((0..HEALTHY_TARGETS).map(named).chain([bad]).collect());
         // A first slot in the past triggers an immediate scrape, so the bad target does not wait an hour for
         // its next slot.
         synced.keys.iter().for_each(|(key, _)| engine.own(*key, 0, None));
@@ -158,9 +160,9 @@ impl Bench {
     }
 
     /// Waits until `condition` holds.
-    pub async fn until(
+    pub async fn wait_until(
         &self,
-        what: &str,
+        description: &str,
         mut condition: impl FnMut(&Status, &BTreeMap<String, Status>) -> bool,
     ) {
         let waiting = async {
@@ -172,25 +174,25 @@ impl Bench {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        let waited = tokio::time::timeout(PATIENCE, waiting).await;
+        let waited = tokio::time::timeout(TIMEOUT, waiting).await;
         assert!(
             waited.is_ok(),
-            "timed out waiting for {what}; status of the bad target: {:?}",
+            "timed out waiting for {description}; status of the bad target: {:?}",
             self.statuses().0
         );
     }
 
     /// Waits until each healthy target has completed another successful scrape, `times` times.
-    pub async fn others_go_on(&self, times: usize) {
+    pub async fn wait_for_healthy_scrapes(&self, times: usize) {
         for _ in 0..times {
             let (_, mut waiting) = self.statuses();
-            self.until("the healthy targets", |_, good| {
-                let has_gone_on = |who: &String, before: &Status| {
-                    let now = &good[who];
+            self.wait_until("the healthy targets", |_, good| {
+                let has_progressed = |name: &String, before: &Status| {
+                    let now = &good[name];
                     now.health == Health::Up && now.last_scrape > before.last_scrape
                 };
                 // Check each target separately, because on a busy machine they may not all be up at once.
-                waiting.retain(|who, before| !has_gone_on(who, before));
+                waiting.retain(|name, before| !has_progressed(name, before));
                 waiting.is_empty()
             })
             .await;
@@ -199,11 +201,11 @@ impl Bench {
 
     /// The error of the bad target's scrapes.
     pub async fn error(&self) -> String {
-        self.until("an error", |bad, _| bad.health == Health::Down).await;
+        self.wait_until("an error", |bad, _| bad.health == Health::Down).await;
         self.statuses().0.last_error.to_string()
     }
 
-    pub fn counted(&self, name: &str) -> f64 {
+    pub fn counter_value(&self, name: &str) -> f64 {
         let text = TextEncoder::new().encode_to_string(&self.registry.gather()).unwrap();
         let line = text
             .lines()

@@ -10,12 +10,12 @@ use crate::visitor::{Comments, Entry, Visitor};
 
 /// Records all events. If `memory` is set, it caches series as a scrape does.
 #[derive(Default)]
-pub(super) struct Record {
-    pub(super) memory: bool,
+pub(super) struct RecordingVisitor {
+    pub(super) caching: bool,
     pub(super) rows: HashMap<Vec<u8>, u32>,
     pub(super) order: Vec<Vec<u8>>,
     pub(super) next: usize,
-    pub(super) learnt: Vec<String>,
+    pub(super) learned: Vec<String>,
     pub(super) samples: Vec<(String, u64, Option<i64>)>,
     pub(super) entries: Vec<String>,
     pub(super) comments: HashMap<Vec<u8>, Comments>,
@@ -24,11 +24,11 @@ pub(super) struct Record {
     pub(super) log: Vec<String>,
 }
 
-impl Visitor for Record {
+impl Visitor for RecordingVisitor {
     type Error = String;
 
     fn expected_len(&self) -> usize {
-        let next = self.order.get(self.next).filter(|text| self.memory && !text.contains(&b'\n'));
+        let next = self.order.get(self.next).filter(|text| self.caching && !text.contains(&b'\n'));
         next.map_or(0, Vec::len)
     }
 
@@ -37,13 +37,13 @@ impl Visitor for Record {
     }
 
     fn find(&mut self, text: &[u8]) -> Option<u32> {
-        if self.memory { self.rows.get(text).copied() } else { None }
+        if self.caching { self.rows.get(text).copied() } else { None }
     }
 
     fn learn(&mut self, series: Series<'_>) -> Result<u32, String> {
         let mut labels = LabelBuffer::default();
         series.labels(&mut labels).map_err(|error| error.to_string())?;
-        self.learnt.push(labels.iter().map(|(name, value)| format!("{name}={value:?} ")).collect());
+        self.learned.push(labels.iter().map(|(name, value)| format!("{name}={value:?} ")).collect());
         let row = self.order.len() as u32;
         self.rows.insert(series.text().to_vec(), row);
         self.order.push(series.text().to_vec());
@@ -52,8 +52,9 @@ impl Visitor for Record {
 
     fn sample(&mut self, row: u32, value: f64, timestamp: Option<i64>) -> Result<(), String> {
         let text = String::from_utf8_lossy(&self.order[row as usize]).into_owned();
-        let at = timestamp.map_or(String::new(), |at| format!(" @{at}"));
-        self.log.push(format!("{text} {value}{at}"));
+        let timestamp_suffix =
+            timestamp.map_or(String::new(), |timestamp_suffix| format!(" @{timestamp_suffix}"));
+        self.log.push(format!("{text} {value}{timestamp_suffix}"));
         self.samples.push((text, value.to_bits(), timestamp));
         self.next = row as usize + 1;
         Ok(())
@@ -61,8 +62,9 @@ impl Visitor for Record {
 
     fn exemplar(&mut self, row: u32, exemplar: Exemplar) {
         let text = String::from_utf8_lossy(&self.order[row as usize]).into_owned();
-        let at = exemplar.timestamp.map_or(String::new(), |at| format!(" @{at}"));
-        self.log.push(format!("{text} # {} {}{at}", exemplar.labels, exemplar.value));
+        let timestamp_suffix =
+            exemplar.timestamp.map_or(String::new(), |timestamp_suffix| format!(" @{timestamp_suffix}"));
+        self.log.push(format!("{text} # {} {}{timestamp_suffix}", exemplar.labels, exemplar.value));
     }
 
     fn created(&mut self, row: u32, created: i64) {
@@ -75,15 +77,15 @@ impl Visitor for Record {
     }
 
     fn expected_comments(&mut self, rest: &[u8]) -> Option<Comments> {
-        let (text, known) = self.comments.iter().find(|(text, _)| rest.starts_with(text))?;
-        assert_eq!(text.len(), known.len);
-        assert_eq!(text.iter().filter(|byte| **byte == b'\n').count() as u64, known.lines);
-        self.skipped += known.lines;
-        Some(*known)
+        let (text, cached) = self.comments.iter().find(|(text, _)| rest.starts_with(text))?;
+        assert_eq!(text.len(), cached.len);
+        assert_eq!(text.iter().filter(|byte| **byte == b'\n').count() as u64, cached.lines);
+        self.skipped += cached.lines;
+        Some(*cached)
     }
 
     fn learn_comments(&mut self, text: &[u8], comments: Comments) {
-        if self.memory {
+        if self.caching {
             self.comments.insert(text.to_vec(), comments);
         }
     }

@@ -45,10 +45,10 @@ fn span_threshold_or_zero_count_marks_histogram_native() {
 #[test]
 fn keep_classic_emits_series_beside_native_histogram() {
     let h = Histogram { bucket: vec![bucket(1.0, 4)], ..native() };
-    let one = |forms| samples(forms, family("h", Kind::Histogram, vec![histogram(h.clone())]));
-    assert_eq!(one(NATIVE).len(), 1);
-    let both = one(BOTH);
-    assert_eq!(both[0], one(NATIVE)[0]);
+    let samples_for = |forms| samples(forms, family("h", Kind::Histogram, vec![histogram(h.clone())]));
+    assert_eq!(samples_for(NATIVE).len(), 1);
+    let both = samples_for(BOTH);
+    assert_eq!(both[0], samples_for(NATIVE)[0]);
     assert_eq!(both[1..], ["h_count 9", "h_sum 1.5", "h_bucket{le=1.0} 4", "h_bucket{le=+Inf} 9"]);
     assert_eq!(
         samples(BOTH, family("h", Kind::Histogram, vec![histogram(native())])).len(),
@@ -68,13 +68,13 @@ fn native_detection_is_per_histogram() {
 
 #[test]
 fn native_histogram_exemplars_require_timestamps() {
-    let timed = |own: &[Option<i64>], buckets: &[Option<i64>]| {
+    let with_exemplars = |own: &[Option<i64>], buckets: &[Option<i64>]| {
         let bucket =
             |seconds: &Option<i64>| Bucket { exemplar: Some(exemplar(2.0, *seconds)), ..bucket(1.0, 1) };
         let exemplars = own.iter().map(|seconds| exemplar(1.0, *seconds)).collect();
         histogram(Histogram { exemplars, bucket: buckets.iter().map(bucket).collect(), ..native() })
     };
-    let of = |metrics: Vec<Metric>| -> Vec<String> {
+    let events_for = |metrics: Vec<Metric>| -> Vec<String> {
         let lines = samples(NATIVE, family("h", Kind::Histogram, metrics)).into_iter();
         lines
             .filter(|line| line.contains("exemplar"))
@@ -82,14 +82,18 @@ fn native_histogram_exemplars_require_timestamps() {
             .collect()
     };
     assert_eq!(
-        of(vec![timed(&[None, Some(1), None, Some(2)], &[Some(3)])]),
+        events_for(vec![with_exemplars(&[None, Some(1), None, Some(2)], &[Some(3)])]),
         ["1 @1001", "1 @2001"],
         "the histogram's own exemplars take precedence"
     );
-    assert_eq!(of(vec![timed(&[], &[None, Some(3)])]), ["2 @3001"], "bucket exemplars are the fallback");
-    assert_eq!(of(vec![timed(&[None], &[Some(3)])]), [""; 0]);
     assert_eq!(
-        of(vec![timed(&[Some(1)], &[]), timed(&[Some(2)], &[])]),
+        events_for(vec![with_exemplars(&[], &[None, Some(3)])]),
+        ["2 @3001"],
+        "bucket exemplars are the fallback"
+    );
+    assert_eq!(events_for(vec![with_exemplars(&[None], &[Some(3)])]), [""; 0]);
+    assert_eq!(
+        events_for(vec![with_exemplars(&[Some(1)], &[]), with_exemplars(&[Some(2)], &[])]),
         ["1 @1001", "1 @2001"],
         "each metric keeps its exemplars"
     );
@@ -100,12 +104,12 @@ fn classic_histograms_are_converted_when_configured() {
     let mut buckets = vec![bucket(0.5, 1), bucket(1.0, 1), bucket(2.0, 4)];
     buckets[2].exemplar = Some(exemplar(1.5, Some(4)));
     let h = Histogram { sample_count: 6, sample_sum: 3.0, bucket: buckets, ..Default::default() };
-    let of = |forms, kind| samples(forms, family("h", kind, vec![histogram(h.clone())]));
+    let events_for = |forms, kind| samples(forms, family("h", kind, vec![histogram(h.clone())]));
     let converted = "h schema -53 sum 3 count 6 zero 0 [0:4] [1, -1, 3, -1] [] [] bounds [0.5, 1.0, 2.0]";
     let exemplar = "h exemplar {trace=\"t\"} 1.5 @4001";
-    assert_eq!(of(CONVERTED, Kind::Histogram), [converted, exemplar]);
-    assert_eq!(of(CONVERTED, Kind::GaugeHistogram)[0], format!("{converted} hint Gauge"));
-    let kept = of(HistogramForms { keep_classic: true, ..CONVERTED }, Kind::Histogram);
+    assert_eq!(events_for(CONVERTED, Kind::Histogram), [converted, exemplar]);
+    assert_eq!(events_for(CONVERTED, Kind::GaugeHistogram)[0], format!("{converted} hint Gauge"));
+    let kept = events_for(HistogramForms { keep_classic: true, ..CONVERTED }, Kind::Histogram);
     assert_eq!(kept.len(), 6 + 1 + 2, "six series, one bucket exemplar, and the histogram with its exemplar");
     assert_eq!(kept[7..], [converted, exemplar]);
     assert_eq!(

@@ -1,16 +1,16 @@
 //! `merge_histogram_buckets`: reduces the number of buckets of a histogram.
 
-use otlp::{Entry, Shape};
+use otlp::{Entry, MetricKind};
 
 use super::super::Arguments;
 use crate::datum::Datum;
 use crate::error::RunError;
-use crate::place::View;
-use crate::points::{fixed, pack};
+use crate::path::EvalContext;
+use crate::points::{encode_packed, fixed64s};
 use crate::scratch::Scratch;
 
 pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
-    let is_limit = match arguments.word(1) {
+    let is_limit = match arguments.text_literal(1) {
         None | Some("remove_explicit_bound") => false,
         Some("limit_buckets") => true,
         _ => return Err("`method` must be \"remove_explicit_bound\" or \"limit_buckets\"".to_owned()),
@@ -33,37 +33,38 @@ pub(super) fn merge(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    if entry.shape != Shape::Histogram {
+    if entry.shape != MetricKind::Histogram {
         return Ok(());
     }
-    let target = arguments.value(0, View { entry, scratch })?.to_double()?.ok_or("`target_value` is nil")?;
-    let counts = fixed(&entry.item, 6);
-    let bounds: Vec<f64> = fixed(&entry.item, 7).into_iter().map(f64::from_bits).collect();
+    let target =
+        arguments.value(0, EvalContext { entry, scratch })?.to_double()?.ok_or("`target_value` is nil")?;
+    let counts = fixed64s(&entry.item, 6);
+    let bounds: Vec<f64> = fixed64s(&entry.item, 7).into_iter().map(f64::from_bits).collect();
     if counts.len() != bounds.len() + 1 || bounds.is_empty() {
         return Ok(());
     }
     // The indexes of the bounds to keep.
-    let stays: Vec<usize> = if arguments.word(1) == Some("limit_buckets") {
+    let retained: Vec<usize> = if arguments.text_literal(1) == Some("limit_buckets") {
         let limit = count(target)?;
         if counts.len() <= limit || !bounds.is_sorted_by(|a, b| a < b) {
             return Ok(());
         }
-        let together = counts.len().div_ceil(limit);
-        (together - 1..bounds.len()).step_by(together).collect()
+        let group_size = counts.len().div_ceil(limit);
+        (group_size - 1..bounds.len()).step_by(group_size).collect()
     } else {
-        let Some(gone) = bounds.iter().position(|bound| (bound - target).abs() < 1e-12) else {
+        let Some(removed) = bounds.iter().position(|bound| (bound - target).abs() < 1e-12) else {
             return Ok(());
         };
-        (0..bounds.len()).filter(|at| *at != gone).collect()
+        (0..bounds.len()).filter(|at| *at != removed).collect()
     };
-    let mut merged = Vec::with_capacity(stays.len() + 1);
+    let mut merged = Vec::with_capacity(retained.len() + 1);
     let mut from = 0;
-    for end in stays.iter().map(|at| at + 1).chain([counts.len()]) {
+    for end in retained.iter().map(|at| at + 1).chain([counts.len()]) {
         merged.push(counts[from..end].iter().fold(0_u64, |sum, count| sum.wrapping_add(*count)));
         from = end;
     }
-    let bounds: Vec<u64> = stays.iter().map(|at| bounds[*at].to_bits()).collect();
-    entry.item.set(6, Some(pack(&merged)));
-    entry.item.set(7, Some(pack(&bounds)));
+    let bounds: Vec<u64> = retained.iter().map(|at| bounds[*at].to_bits()).collect();
+    entry.item.set(6, Some(encode_packed(&merged)));
+    entry.item.set(7, Some(encode_packed(&bounds)));
     Ok(())
 }

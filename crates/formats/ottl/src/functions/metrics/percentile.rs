@@ -1,18 +1,18 @@
 //! `extract_percentile_metric`: derives a gauge with a percentile of a histogram.
 
-use otlp::{Entry, Message, Shape, Value};
+use otlp::{Entry, Message, MetricKind, Value};
 use proto::wire::signed;
 
 use super::super::Arguments;
-use super::{New, number_point, points_in};
-use crate::context::Part;
+use super::{DerivedMetric, number_point, points_in};
+use crate::context::EntryPart;
 use crate::error::RunError;
-use crate::points::{data_of, fixed, varints};
+use crate::points::{data_of, fixed64s, varints};
 use crate::scratch::Scratch;
 use crate::write::set_text;
 
 pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
-    let percentile = arguments.number(0).unwrap_or(0.0);
+    let percentile = arguments.double_literal(0).unwrap_or(0.0);
     if percentile > 0.0 && percentile < 100.0 {
         Ok(())
     } else {
@@ -25,19 +25,21 @@ pub(super) fn extract(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let (Some(shape @ (Shape::Histogram | Shape::Exponential)), data) = data_of(Part::Item, entry) else {
+    let (Some(shape @ (MetricKind::Histogram | MetricKind::Exponential)), data) =
+        data_of(EntryPart::Item, entry)
+    else {
         return Ok(());
     };
-    let percentile = arguments.number(0).unwrap_or(50.0);
+    let percentile = arguments.double_literal(0).unwrap_or(50.0);
     let mut points = Vec::new();
     for point in points_in(&data) {
         let point = Message::new(&point);
         let count = point.number(4);
-        let wanted = (count as f64 * (percentile / 100.0)).ceil() as u64;
+        let rank = (count as f64 * (percentile / 100.0)).ceil() as u64;
         let value = match shape {
             _ if count == 0 => None,
-            Shape::Histogram => with_bounds(&point, wanted)?,
-            _ => with_scale(&point, wanted)?,
+            MetricKind::Histogram => explicit_percentile(&point, rank)?,
+            _ => exponential_percentile(&point, rank)?,
         };
         points.extend(value.map(|value| number_point(&point, shape, Value::Double(value), None)));
     }
@@ -45,37 +47,39 @@ pub(super) fn extract(
         return Ok(());
     }
     let name = format!("p{percentile}");
-    let mut about = Message::default();
-    set_text(&mut about, 1, entry.item.text(1));
+    let mut source = Message::default();
+    set_text(&mut source, 1, entry.item.text(1));
     let old = entry.item.text(2);
     set_text(
-        &mut about,
+        &mut source,
         2,
         if old.is_empty() { name.clone().into() } else { format!("{old} ({name})").into() },
     );
-    set_text(&mut about, 3, entry.item.text(3));
-    let suffix =
-        arguments.word(1).filter(|suffix| !suffix.is_empty()).map_or(format!("_{name}"), str::to_owned);
-    New { suffix: &suffix, unit: None, shape: Shape::Gauge, common: (0, false), points }
-        .add(&about, entry, scratch);
+    set_text(&mut source, 3, entry.item.text(3));
+    let suffix = arguments
+        .text_literal(1)
+        .filter(|suffix| !suffix.is_empty())
+        .map_or(format!("_{name}"), str::to_owned);
+    DerivedMetric { suffix: &suffix, unit: None, shape: MetricKind::Gauge, data_fields: (0, false), points }
+        .add(&source, entry, scratch);
     Ok(())
 }
 
-/// Returns the bucket that contains the observation of rank `wanted`, and the position within it from 0 to 1.
-fn bucket(counts: &[u64], wanted: u64) -> Result<(usize, f64), RunError> {
+/// Returns the bucket that contains the observation of rank `rank`, and the position within it from 0 to 1.
+fn bucket(counts: &[u64], rank: u64) -> Result<(usize, f64), RunError> {
     let mut before = 0_u64;
     for (at, count) in counts.iter().enumerate() {
-        if before.saturating_add(*count) >= wanted {
-            return Ok((at, (wanted - before) as f64 / *count as f64));
+        if before.saturating_add(*count) >= rank {
+            return Ok((at, (rank - before) as f64 / *count as f64));
         }
         before += count;
     }
     Err("the bucket counts sum to less than the histogram count".into())
 }
 
-fn with_bounds(point: &Message<'_>, wanted: u64) -> Result<Option<f64>, RunError> {
-    let counts = fixed(point, 6);
-    let bounds: Vec<f64> = fixed(point, 7).into_iter().map(f64::from_bits).collect();
+fn explicit_percentile(point: &Message<'_>, rank: u64) -> Result<Option<f64>, RunError> {
+    let counts = fixed64s(point, 6);
+    let bounds: Vec<f64> = fixed64s(point, 7).into_iter().map(f64::from_bits).collect();
     let (min, max) = (point.double(11), point.double(12));
     if counts.is_empty() {
         return Ok(None);
@@ -83,7 +87,7 @@ fn with_bounds(point: &Message<'_>, wanted: u64) -> Result<Option<f64>, RunError
     if counts.len() != bounds.len() + 1 {
         return Err(format!("a histogram has {} buckets, but {} bounds", counts.len(), bounds.len()).into());
     }
-    let (at, share) = bucket(&counts, wanted)?;
+    let (at, fraction) = bucket(&counts, rank)?;
     let lower = match at.checked_sub(1) {
         Some(before) => bounds[before],
         None => match (min, bounds.first()) {
@@ -96,35 +100,35 @@ fn with_bounds(point: &Message<'_>, wanted: u64) -> Result<Option<f64>, RunError
     };
     let upper = bounds.get(at).copied().or(max.filter(|max| *max > lower || bounds.is_empty()));
     Ok(match upper {
-        Some(upper) => Some(lower + share * (upper - lower)),
+        Some(upper) => Some(lower + fraction * (upper - lower)),
         None if bounds.is_empty() => None,
         None => Some(lower),
     })
 }
 
-fn with_scale(point: &Message<'_>, wanted: u64) -> Result<Option<f64>, RunError> {
-    let side = |number: u32| {
+fn exponential_percentile(point: &Message<'_>, rank: u64) -> Result<Option<f64>, RunError> {
+    let read_buckets = |number: u32| {
         let content = point.bytes(number);
         let buckets = Message::new(&content);
         (signed(buckets.number(1)), varints(&buckets, 2))
     };
-    let ((above_at, above), (below_at, below)) = (side(8), side(9));
+    let ((positive_offset, positive), (negative_offset, negative)) = (read_buckets(8), read_buckets(9));
     let zero = point.number(7);
-    if above.is_empty() && below.is_empty() && zero == 0 {
+    if positive.is_empty() && negative.is_empty() && zero == 0 {
         return Ok(None);
     }
-    let counts: Vec<u64> = below.iter().rev().chain([&zero]).chain(&above).copied().collect();
-    let (at, share) = bucket(&counts, wanted)?;
+    let counts: Vec<u64> = negative.iter().rev().chain([&zero]).chain(&positive).copied().collect();
+    let (at, fraction) = bucket(&counts, rank)?;
     let bound = |index: f64| (index * (-(signed(point.number(6)) as f64)).exp2()).exp2();
-    Ok(Some(if at < below.len() {
-        let index = below_at as f64 + (below.len() - 1 - at) as f64;
-        -bound(index + 1.0 - share)
-    } else if at == below.len() {
+    Ok(Some(if at < negative.len() {
+        let index = negative_offset as f64 + (negative.len() - 1 - at) as f64;
+        -bound(index + 1.0 - fraction)
+    } else if at == negative.len() {
         let threshold = point.double(14).unwrap_or_default();
-        let lower = if below.is_empty() && !above.is_empty() { 0.0 } else { -threshold };
-        let upper = if above.is_empty() && !below.is_empty() { 0.0 } else { threshold };
-        lower + share * (upper - lower)
+        let lower = if negative.is_empty() && !positive.is_empty() { 0.0 } else { -threshold };
+        let upper = if positive.is_empty() && !negative.is_empty() { 0.0 } else { threshold };
+        lower + fraction * (upper - lower)
     } else {
-        bound(above_at as f64 + (at - below.len() - 1) as f64 + share)
+        bound(positive_offset as f64 + (at - negative.len() - 1) as f64 + fraction)
     }))
 }

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use syntax::ast::Block;
 use syntax::{Diagnostic, Warnings};
 
-use super::{Expansion, Inside};
+use super::{Expansion, ModuleBody};
 use crate::foreach;
 use crate::module::Module;
-use crate::plan::blocks::Place;
+use crate::plan::blocks::BodyContext;
 use crate::plan::definitions::Definitions;
-use crate::plan::links::Names;
+use crate::plan::links::VisibleNames;
 use crate::plan::{Kind, PlannedNode, secrets};
 
 /// The item that the other items are copied from.
-struct Pattern {
+struct PrototypeItem {
     module: Arc<Module>,
     /// The index range of the item's nodes.
     nodes: Range<usize>,
@@ -27,69 +27,81 @@ struct Pattern {
 
 impl Expansion<'_> {
     /// Creates a module for each item of a `foreach`.
-    pub(super) fn items(&mut self, block: Arc<Block>, home: &Arc<Definitions>, names: &Arc<Names>) {
-        let has_secrets = secrets::has_secret_items(&block, home, &self.rules.catalog);
+    pub(super) fn items(
+        &mut self,
+        block: Arc<Block>,
+        visible_definitions: &Arc<Definitions>,
+        names: &Arc<VisibleNames>,
+    ) {
+        let has_secrets = secrets::has_secret_items(&block, visible_definitions, &self.rules.catalog);
         let (block, template) = foreach::split(Arc::unwrap_or_clone(block));
         let Some(template) = template else {
             let message = "missing required block \"template\"";
-            self.told.add(&names.module, [Diagnostic::error(block.file(), block.header_span(), message)]);
+            self.collector
+                .add(&names.module, [Diagnostic::error(block.file(), block.header_span(), message)]);
             return;
         };
         let (id, block, warnings) = (block.id(), Arc::new(block), Warnings::new());
-        let scope = names.fixed(&block.body).map(|scope| scope.collecting(&warnings));
-        let fixed = scope.and_then(|scope| foreach::decode(&block, &scope).ok());
+        let scope = names.static_scope(&block.body).map(|scope| scope.with_warnings(&warnings));
+        let static_arguments = scope.and_then(|scope| foreach::decode(&block, &scope).ok());
         if let Some(node) = self.node(&id, Kind::Foreach, block.clone(), &names.module, names) {
             node.secrets = has_secrets.then(|| Arc::new(["collection".into()].into()));
             // If there were warnings, leave decoding to the evaluation, which reports them.
-            node.decoded =
-                fixed.clone().filter(|_| node.dependencies.is_empty() && warnings.take().is_empty());
+            node.decoded = static_arguments
+                .clone()
+                .filter(|_| node.dependencies.is_empty() && warnings.take().is_empty());
         }
-        let is_fixed = fixed.is_some();
-        let Some(arguments) = fixed.or_else(|| self.known.arguments(&names.module.global_id(&id))) else {
+        let is_static = static_arguments.is_some();
+        let Some(arguments) =
+            static_arguments.or_else(|| self.context.arguments(&names.module.global_id(&id)))
+        else {
             return;
         };
-        let mut pattern = None;
+        let mut prototype = None;
         for (index, (name, variable, value)) in foreach::items(&*arguments).into_iter().enumerate() {
             let scope = names.module.scope().child().with(variable.clone(), value);
             let path = [&*id, "/", &*name].concat();
             let Some(mut module) = self.module(&path, &block, &template, scope, names) else { return };
-            module.is_measured &= foreach::is_measured(&*arguments);
-            module.is_data |= !is_fixed;
+            module.exposes_metrics &= foreach::exposes_metrics(&*arguments);
+            module.has_dynamic_values |= !is_static;
             let module = Arc::new(module);
-            if let Some(pattern) = &pattern {
-                self.copy(pattern, &module);
+            if let Some(prototype) = &prototype {
+                self.copy(prototype, &module);
                 continue;
             }
-            let (nodes, modules, told) = (self.nodes.len(), self.modules, self.told.count());
-            self.inside(Inside {
+            let (nodes, modules, finding_count) = (self.nodes.len(), self.modules, self.collector.count());
+            self.expand_module(ModuleBody {
                 module: module.clone(),
                 bodies: vec![template.body.clone()],
-                place: Place::Item,
-                home: Some(home.clone()),
+                body_context: BodyContext::Item,
+                visible_definitions: Some(visible_definitions.clone()),
                 arguments: vec![],
                 item: Some((variable, names.clone())),
             });
             // Do not copy an item that has findings, because they are counted per item.
-            if index == 0 && told == self.told.count() && !self.nodes.iter().skip(nodes).any(brings_nodes) {
+            if index == 0
+                && finding_count == self.collector.count()
+                && !self.nodes.iter().skip(nodes).any(creates_nodes)
+            {
                 let (nodes, modules) = (nodes..self.nodes.len(), self.modules - modules);
-                pattern = Some(Pattern { module, nodes, modules });
+                prototype = Some(PrototypeItem { module, nodes, modules });
             }
         }
     }
 
     /// Copies the pattern's nodes to another item.
-    fn copy(&mut self, pattern: &Pattern, item: &Arc<Module>) {
-        self.modules += pattern.modules;
-        let mut moved = Moved { from: &pattern.module, to: item, inner: HashMap::new() };
-        for place in pattern.nodes.clone() {
-            let Some(mut node) = self.nodes.get(place).cloned() else { continue };
-            node.id = moved.id(&node.id);
-            node.module = moved.module(&node.module);
-            node.scope = moved.module(&node.scope);
+    fn copy(&mut self, prototype: &PrototypeItem, item: &Arc<Module>) {
+        self.modules += prototype.modules;
+        let mut remapper = ItemRemapper { from: &prototype.module, to: item, inner: HashMap::new() };
+        for position in prototype.nodes.clone() {
+            let Some(mut node) = self.nodes.get(position).cloned() else { continue };
+            node.id = remapper.id(&node.id);
+            node.module = remapper.module(&node.module);
+            node.scope = remapper.module(&node.scope);
             for dependency in &mut node.dependencies {
-                dependency.id = moved.id(&dependency.id);
+                dependency.id = remapper.id(&dependency.id);
             }
-            if self.has_room(&node.block, &node.module) {
+            if self.is_within_limit(&node.block, &node.module) {
                 self.nodes.push(node);
             }
         }
@@ -97,23 +109,23 @@ impl Expansion<'_> {
 }
 
 /// Whether the node's values determine which other nodes exist.
-fn brings_nodes(node: &PlannedNode) -> bool {
+fn creates_nodes(node: &PlannedNode) -> bool {
     match node.kind {
         Kind::Import(_) | Kind::Foreach => true,
-        Kind::Component(registration) => registration.is_offering(),
+        Kind::Component(registration) => registration.provides_module_source(),
         Kind::Setting(_) | Kind::Argument | Kind::Export | Kind::Custom => false,
     }
 }
 
 /// Maps the IDs and modules of one item to those of another.
-struct Moved<'a> {
+struct ItemRemapper<'a> {
     from: &'a Arc<Module>,
     to: &'a Arc<Module>,
     /// The copies of nested modules, keyed by the path of the original.
     inner: HashMap<String, Arc<Module>>,
 }
 
-impl Moved<'_> {
+impl ItemRemapper<'_> {
     /// Maps an ID. IDs outside the item are unchanged.
     fn id(&self, id: &Arc<str>) -> Arc<str> {
         match id.strip_prefix(self.from.id()).filter(|rest| rest.starts_with('/')) {
@@ -126,10 +138,10 @@ impl Moved<'_> {
         let Some(outer) = module.outer().filter(|_| !Arc::ptr_eq(module, self.from)) else {
             return self.to.clone();
         };
-        if let Some(known) = self.inner.get(module.id()) {
-            return known.clone();
+        if let Some(cached) = self.inner.get(module.id()) {
+            return cached.clone();
         }
-        let copy = Arc::new(module.under(self.module(outer)));
+        let copy = Arc::new(module.with_parent(self.module(outer)));
         self.inner.insert(module.id().to_owned(), copy.clone());
         copy
     }

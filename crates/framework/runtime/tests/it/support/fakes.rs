@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use component::{
-    BuildError, Component, ComponentHttp, Context, Event, HttpReply, HttpRequest, MetricsReceiver, NoExports,
-    Offer, Offered, Registration, RunError, Setup, Unsettled,
+    BuildError, Component, ComponentHttp, Context, Event, HttpReply, HttpRequest, MetricsReceiver,
+    ModuleSource, ModuleSourceData, NoExports, Registration, RunError, Setup, UnstableFeature,
 };
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use model::Batch;
-use model::flow::{Consume, NoQueue, QueueControl, Room, Samples};
+use model::flow::{Capacity, Consume, NoQueue, QueueControl, Samples};
 use prometheus::Gauge;
 use syntax::{Block, Secret, Stability, Value};
 use tokio::sync::mpsc;
 
-use super::stage::{Cue, Stage};
+use super::director::{Director, FakeCommand};
 
 pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Node>(),
@@ -30,8 +30,8 @@ pub static COMPONENTS: &[Registration] = &[
 /// Exports `value` as `out`, references the values in `inputs`, and misbehaves on demand.
 pub struct Node {
     arguments: Arguments,
-    stage: Arc<Stage>,
-    cues: mpsc::UnboundedReceiver<Cue>,
+    director: Arc<Director>,
+    commands: mpsc::UnboundedReceiver<FakeCommand>,
     receiver: MetricsReceiver,
     _listener: Option<TcpListener>,
 }
@@ -78,94 +78,98 @@ impl Component for Node {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn unsettled(arguments: &Arguments) -> Vec<Unsettled> {
-        arguments.experiment.then(|| Unsettled::experimental("argument \"experiment\"")).into_iter().collect()
+    fn unstable_features(arguments: &Arguments) -> Vec<UnstableFeature> {
+        arguments
+            .experiment
+            .then(|| UnstableFeature::experimental("argument \"experiment\""))
+            .into_iter()
+            .collect()
     }
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
-        let stage = setup.services().get::<Stage>().unwrap();
+        let director = setup.services().get::<Director>().unwrap();
         // Check that the build runs inside the data runtime.
         tokio::runtime::Handle::try_current().map_err(BuildError::new)?;
         if arguments.build_blocks {
-            stage.write(format!("building {}", setup.id()));
-            stage.wait_for_builds();
+            director.record(format!("building {}", setup.id()));
+            director.wait_for_builds();
         }
         if !arguments.build_error.is_empty() {
             return Err(BuildError::new(&arguments.build_error));
         }
         assert!(arguments.build_panic.is_empty(), "{}", arguments.build_panic);
         let receiver = setup.receiver();
-        receiver.fill(Input(setup.id().to_owned(), stage.clone()));
-        assert!(!stage.has_fault("build", setup.id()), "fault in build");
+        receiver.fill(Input(setup.id().to_owned(), director.clone()));
+        assert!(!director.has_fault("build", setup.id()), "fault in build");
         let listener =
             Some(arguments.port).filter(|port| *port > 0).map(|port| TcpListener::bind(("127.0.0.1", port)));
         let listener = listener.transpose().map_err(BuildError::new)?;
-        stage.write(format!("build {}", setup.id()));
+        director.record(format!("build {}", setup.id()));
         let built = Gauge::new("fake_built", "A fake was built.").unwrap();
         built.set(1.0);
         setup.registry().register(Box::new(built)).unwrap();
         if arguments.serve {
-            setup.serve(Arc::new(Echo(setup.id().to_owned(), stage.clone())));
+            setup.serve(Arc::new(Echo(setup.id().to_owned(), director.clone())));
         }
         setup.health().healthy("fine");
         if arguments.late {
-            setup.exports_follow();
+            setup.defer_exports();
         }
         let exports = Exports { out: arguments.value.clone(), receiver: receiver.clone() };
-        let cues = stage.enter(setup.id());
-        Ok((Self { arguments, stage, cues, receiver, _listener: listener }, exports))
+        let commands = director.register(setup.id());
+        Ok((Self { arguments, director, commands, receiver, _listener: listener }, exports))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         let id = context.setup().id().to_owned();
-        self.stage.write(format!("run {id}"));
+        self.director.record(format!("run {id}"));
         loop {
             tokio::select! {
                 event = context.next() => match event {
                     Event::Update(arguments)
-                        if !arguments.build_error.is_empty() || self.stage.has_fault("reject", &id) =>
+                        if !arguments.build_error.is_empty() || self.director.has_fault("reject", &id) =>
                     {
-                        self.stage.write(format!("reject {id}"));
-                        context.health().refused(format!("unusable: {}", arguments.build_error));
+                        self.director.record(format!("reject {id}"));
+                        context.health().reject_update(format!("unusable: {}", arguments.build_error));
                     }
                     Event::Update(arguments) => {
-                        assert!(!self.stage.has_fault("update", &id), "fault in update");
-                        if self.stage.has_fault("block", &id) {
-                            self.stage.until_released(&id).await;
+                        assert!(!self.director.has_fault("update", &id), "fault in update");
+                        if self.director.has_fault("block", &id) {
+                            self.director.until_released(&id).await;
                         }
-                        if self.stage.script().contains(&format!("reject {id}")) {
+                        if self.director.events().contains(&format!("reject {id}")) {
                             context.health().healthy("fine");
                         }
-                        self.stage.write(format!("update {id} {} {}", arguments.value, arguments.count));
+                        self.director.record(format!("update {id} {} {}", arguments.value, arguments.count));
                         self.arguments = arguments;
                         self.export(&mut context, self.arguments.value.clone());
                     }
                     Event::Debug(reply) => reply.send(&DebugInfo { value: self.arguments.value.clone() }),
                     Event::Stop(reason) => {
-                        self.stage.write(format!("stop {id} {reason:?}"));
+                        self.director.record(format!("stop {id} {reason:?}"));
                         if self.arguments.lets_go {
-                            context.setup().let_go();
+                            context.setup().release_resources();
                         }
-                        self.stage.until_released(&id).await;
-                        self.stage.write(format!("end {id}"));
+                        self.director.until_released(&id).await;
+                        self.director.record(format!("end {id}"));
                         return Ok(());
                     }
                 },
-                Some(cue) = self.cues.recv() => match cue {
-                    Cue::Export(value) => self.export(&mut context, value),
-                    Cue::Healthy(message) => context.health().healthy(message),
-                    Cue::Unhealthy(message) => context.health().unhealthy(message),
-                    Cue::Return(result) => return result.map_err(RunError::new),
-                    Cue::Panic(message) => panic!("{message}"),
-                    Cue::PanicInTask(message) => drop(component::spawn(async move {
+                Some(command) = self.commands.recv() => match command {
+                    FakeCommand::Export(value) => self.export(&mut context, value),
+                    FakeCommand::Healthy(message) => context.health().healthy(message),
+                    FakeCommand::Unhealthy(message) => context.health().unhealthy(message),
+                    FakeCommand::Return(result) => return result.map_err(RunError::new),
+                    FakeCommand::Panic(message) => panic!("{message}"),
+                    FakeCommand::PanicInTask(message) => drop(component::spawn(async move {
                         // Nested, because a task inherits its component from the task that spawns it.
                         drop(component::spawn(async move { assert!(message.is_empty(), "{message}") }));
                     })),
-                    Cue::Haunt(value) => {
+                    FakeCommand::ExportAfterExit(value) => {
                         tokio::spawn(async move {
-                            self.stage.until_released(&id).await;
+                            self.director.until_released(&id).await;
                             self.export(&mut context, value);
-                            self.stage.write(format!("late-export {id}"));
+                            self.director.record(format!("late-export {id}"));
                         });
                         return Ok(());
                     }
@@ -182,17 +186,17 @@ impl Node {
 }
 
 /// The consumer behind the receiver of a `fake.node`.
-struct Input(String, Arc<Stage>);
+struct Input(String, Arc<Director>);
 
 impl Consume<Samples> for Input {
     fn consume(&self, _: Batch) {
         assert!(!self.1.has_fault("consume", &self.0), "fault in consume");
-        self.1.write(format!("consume {}", self.0));
+        self.1.record(format!("consume {}", self.0));
     }
 
     fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
         assert!(!self.1.has_fault("queues", &self.0), "fault in queues");
-        visit(&NoQueue(Room::Free));
+        visit(&NoQueue(Capacity::Available));
     }
 }
 
@@ -231,7 +235,7 @@ impl Component for Slot {
 }
 
 /// Offers the content that it receives as a cue.
-pub struct Library(Arc<Stage>, mpsc::UnboundedReceiver<Cue>);
+pub struct Library(Arc<Director>, mpsc::UnboundedReceiver<FakeCommand>);
 
 #[derive(Clone, Debug, PartialEq, Block)]
 pub struct LibraryArguments {
@@ -241,7 +245,7 @@ pub struct LibraryArguments {
 #[derive(Clone, Debug, Default, PartialEq, Block)]
 pub struct LibraryExports {
     #[syntax(attr, required)]
-    definitions: Offer,
+    definitions: ModuleSource,
 }
 
 impl Component for Library {
@@ -250,10 +254,10 @@ impl Component for Library {
     type Exports = LibraryExports;
 
     fn build(_: LibraryArguments, setup: &Setup) -> Result<(Self, LibraryExports), BuildError> {
-        setup.exports_follow();
-        let stage = setup.services().get::<Stage>().unwrap();
-        let cues = stage.enter(setup.id());
-        Ok((Self(stage, cues), LibraryExports::default()))
+        setup.defer_exports();
+        let director = setup.services().get::<Director>().unwrap();
+        let commands = director.register(setup.id());
+        Ok((Self(director, commands), LibraryExports::default()))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
@@ -261,13 +265,13 @@ impl Component for Library {
             tokio::select! {
                 event = context.next() => match event {
                     Event::Stop(_) => return Ok(()),
-                    Event::Update(arguments) => self.0.write(format!("fetch {}", arguments.version)),
+                    Event::Update(arguments) => self.0.record(format!("fetch {}", arguments.version)),
                     Event::Debug(_) => {}
                 },
-                Some(Cue::Export(text)) = self.1.recv() => {
+                Some(FakeCommand::Export(text)) = self.1.recv() => {
                     let files = vec![("lib.alloy".to_owned(), syntax::text_from_value(&text).unwrap().into_owned())];
-                    let offered = Offered { files, ..Offered::default() };
-                    context.export(LibraryExports { definitions: Offer(offered.into()) });
+                    let source = ModuleSourceData { files, ..ModuleSourceData::default() };
+                    context.export(LibraryExports { definitions: ModuleSource(source.into()) });
                 }
             }
         }
@@ -275,7 +279,7 @@ impl Component for Library {
 }
 
 /// Responds with the component's ID and the request path.
-struct Echo(String, Arc<Stage>);
+struct Echo(String, Arc<Director>);
 
 impl ComponentHttp for Echo {
     fn call(&self, request: HttpRequest) -> BoxFuture<'static, HttpReply> {

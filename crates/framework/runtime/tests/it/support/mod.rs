@@ -1,10 +1,10 @@
 //! Fake components that tests control, and a runtime for them.
 //!
-//! Each fake records its events in the script of the [`Stage`] and receives cues from it, so tests wait for
+//! Each fake records its events in the script of the [`Director`] and receives cues from it, so tests wait for
 //! events instead of sleeping.
 
+mod director;
 mod fakes;
-mod stage;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,41 +15,41 @@ use parking_lot::Mutex;
 use runtime::{Controller, LoadError, LoadReport, LoggingConfig, Options, Source};
 use tokio::runtime::Handle;
 
-pub use stage::{Cue, Stage};
+pub use director::{Director, FakeCommand};
 
 /// The components that test configurations may use.
 pub static FAMILIES: &[&[Registration]] = &[fakes::COMPONENTS];
 
 /// A timeout that is long enough for any machine. A test that reaches it has failed.
-pub const LONG: Duration = Duration::from_secs(20);
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A controller with fakes, and its stage.
-pub struct World {
+pub struct Harness {
     pub controller: Controller,
-    pub stage: Stage,
+    pub director: Director,
     pub logging: Arc<Mutex<Vec<LoggingConfig>>>,
     pub storage: tempfile::TempDir,
 }
 
-impl World {
+impl Harness {
     pub fn new() -> Self {
         Self::with(|_| {})
     }
 
     pub fn with(change: impl FnOnce(&mut Options)) -> Self {
-        let stage = Stage::default();
+        let director = Director::default();
         let storage = tempfile::tempdir().unwrap();
         let logging = Arc::new(Mutex::new(Vec::new()));
-        let mut options = options(&stage, storage.path(), logging.clone());
+        let mut options = options(&director, storage.path(), logging.clone());
         change(&mut options);
-        Self { controller: Controller::start(options).unwrap(), stage, logging, storage }
+        Self { controller: Controller::start(options).unwrap(), director, logging, storage }
     }
 
     /// A world in which `config` is loaded.
     pub async fn running(config: &str) -> Self {
-        let world = Self::new();
-        world.load(config).await.unwrap_or_else(|error| panic!("{}", error.render(false)));
-        world
+        let harness = Self::new();
+        harness.load(config).await.unwrap_or_else(|error| panic!("{}", error.render(false)));
+        harness
     }
 
     pub async fn load(&self, config: &str) -> Result<LoadReport, LoadError> {
@@ -58,7 +58,7 @@ impl World {
 
     /// Clears the script and loads `config`.
     pub async fn reload(&self, config: &str) -> Result<LoadReport, LoadError> {
-        self.stage.forget();
+        self.director.clear_events();
         self.load(config).await
     }
 
@@ -76,8 +76,8 @@ impl World {
     }
 
     /// Waits until the component has this health state. For changes that leave no entry in the script.
-    pub async fn health_becomes(&self, id: &str, state: &str) -> String {
-        let look = async {
+    pub async fn wait_for_health(&self, id: &str, state: &str) -> String {
+        let poll = async {
             loop {
                 match self.health(id) {
                     (found, message) if found == state => return message,
@@ -85,23 +85,25 @@ impl World {
                 }
             }
         };
-        tokio::time::timeout(LONG, look).await.unwrap_or_else(|_| panic!("{id} is {:?}", self.health(id)))
+        tokio::time::timeout(TEST_TIMEOUT, poll)
+            .await
+            .unwrap_or_else(|_| panic!("{id} is {:?}", self.health(id)))
     }
 }
 
-fn options(stage: &Stage, storage: &Path, logging: Arc<Mutex<Vec<LoggingConfig>>>) -> Options {
-    let script = stage.clone();
+fn options(director: &Director, storage: &Path, logging: Arc<Mutex<Vec<LoggingConfig>>>) -> Options {
+    let log_director = director.clone();
     Options {
         families: FAMILIES,
         stability: syntax::Stability::GenerallyAvailable,
         version: "1.2.3".to_owned(),
         storage: storage.to_owned(),
-        services: Services::default().with(stage.clone()),
+        services: Services::default().with(director.clone()),
         data: Handle::current(),
         cluster_name: "blue".to_owned(),
-        removal_deadline: LONG,
+        removal_deadline: TEST_TIMEOUT,
         on_logging: Arc::new(move |config| {
-            script.write(format!("log {:?}", config.level));
+            log_director.record(format!("log {:?}", config.level));
             logging.lock().push(config);
         }),
     }

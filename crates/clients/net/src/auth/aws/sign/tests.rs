@@ -21,7 +21,7 @@ fn signed(
         secret: Secret::new(SECRET),
         session_token: token.map(Secret::new),
     };
-    sign(&mut parts, body, &keys, &Scope { region, service, at: "2015-08-30T12:36:00Z".parse().unwrap() })
+    sign(&mut parts, body, &keys, &Scope { region, service, time: "2015-08-30T12:36:00Z".parse().unwrap() })
         .unwrap();
     parts
 }
@@ -75,7 +75,7 @@ fn matches_aws_s3_example_signature() {
         session_token: None,
     };
     let at = "2013-05-24T00:00:00Z".parse().unwrap();
-    sign(&mut parts, b"", &keys, &Scope { region: "us-east-1", service: "s3", at }).unwrap();
+    sign(&mut parts, b"", &keys, &Scope { region: "us-east-1", service: "s3", time: at }).unwrap();
     assert!(header(&parts, "authorization").ends_with(
         "SignedHeaders=host;range;x-amz-content-sha256;x-amz-date, \
              Signature=f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41"
@@ -117,7 +117,8 @@ fn rejects_invalid_keys_without_leaking_them() {
     let mut parts = Request::get("http://h/").body(()).unwrap().into_parts().0;
     let keys =
         Keys { id: "A".to_owned(), secret: Secret::new("s"), session_token: Some(Secret::new("hunter2\n")) };
-    let error = sign(&mut parts, b"", &keys, &Scope { region: "r", service: "s", at: Timestamp::UNIX_EPOCH })
-        .unwrap_err();
+    let error =
+        sign(&mut parts, b"", &keys, &Scope { region: "r", service: "s", time: Timestamp::UNIX_EPOCH })
+            .unwrap_err();
     assert!(!error.contains("hunter2") && !parts.headers.contains_key("authorization"), "{error}");
 }

@@ -1,0 +1,115 @@
+//! Tracks which nodes have discovered which keys.
+//!
+//! Each node runs its own discovery, so the ring may propose a node that lacks a key. The next node in the
+//! key's order of preference that has discovered it should then hold it. A node that has discovered a key but
+//! is not first in that order queries the first node, continues along the order while the response is
+//! "unknown", and remembers the node that confirmed. An owner that is not the proposed owner keeps querying
+//! the proposed owner until that node takes the key or reports that it holds it too.
+
+use super::action::{Action, StopReason};
+use super::context::{Candidate, Context};
+use super::domain::Domain;
+use super::entry::{Entry, Lease};
+use super::message::Message;
+use super::mutant::Mutant;
+use super::peers::PeerId;
+
+impl Domain {
+    /// Responds with the queried keys that this node has discovered and holds.
+    pub(super) fn on_query(&mut self, cx: &mut Context<'_>, from: PeerId, round: u64, keys: &[u64]) {
+        let (mut held, mut known, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
+        for key in keys {
+            let list = match self.keys.get_mut(key) {
+                Some(entry) if entry.discovered() && cx.may_own() => {
+                    entry.announced = true;
+                    entry.unknown_at.retain(|peer| *peer != from);
+                    let is_final_owner =
+                        matches!(entry.lease, Lease::Held(_)) && cx.candidate(*key, entry) == Candidate::Me;
+                    if is_final_owner { &mut held } else { &mut known }
+                }
+                _ => &mut unknown,
+            };
+            list.push(*key);
+            self.process_key(cx, *key);
+        }
+        cx.out.to(from, &self.name).status = Some(Message::Status { round, held, known, unknown });
+    }
+
+    /// Handles a peer's response to a query.
+    pub(super) fn on_status(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: PeerId,
+        round: u64,
+        [held, known, unknown]: [&[u64]; 3],
+    ) {
+        for key in held.iter().chain(known) {
+            self.on_known(cx, from, *key);
+        }
+        for key in held {
+            self.on_held(cx, from, round, *key);
+        }
+        self.on_unknown(cx, from, unknown);
+    }
+
+    fn on_known(&mut self, cx: &mut Context<'_>, from: PeerId, key: u64) {
+        let Some(entry) = self.keys.get_mut(&key).filter(|entry| entry.discovered()) else { return };
+        entry.unknown_at.retain(|peer| *peer != from);
+        if cx.candidate(key, entry) == Candidate::Peer(from) {
+            entry.confirmed = Some(from);
+        }
+        self.process_key(cx, key);
+    }
+
+    /// Handles a report that the proposed owner holds a key. If this node holds it too, it stops its
+    /// duplicate.
+    fn on_held(&mut self, cx: &mut Context<'_>, from: PeerId, round: u64, key: u64) {
+        let Some(entry) = self.keys.get_mut(&key) else { return };
+        let duplicate = matches!(entry.lease, Lease::Held(_)) && round >= entry.query_floor;
+        if !duplicate || cx.candidate(key, entry) != Candidate::Peer(from) || cx.mutant(Mutant::DuplicateKept)
+        {
+            return;
+        }
+        let owner = cx.name(from);
+        entry.record_last_slot(cx.now.wall_ms);
+        entry.release(cx.now.wall_ms, Some(owner.clone()));
+        entry.add_to_trail(from, true, cx.now.mono_ms);
+        cx.counters.duplicates_stopped += 1;
+        cx.out.push_action(Action::Stop {
+            domain: self.name.clone(),
+            key,
+            reason: StopReason::Duplicate { owner },
+        });
+        self.process_key(cx, key);
+    }
+
+    /// Records that a peer has not discovered the keys, or no longer discovers them.
+    pub(super) fn on_unknown(&mut self, cx: &mut Context<'_>, from: PeerId, keys: &[u64]) {
+        for key in keys {
+            let Some(entry) = self.keys.get_mut(key).filter(|entry| entry.discovered()) else { continue };
+            if !entry.unknown_at.contains(&from) {
+                entry.unknown_at.push(from);
+            }
+            entry.confirmed.take_if(|peer| *peer == from);
+            self.process_key(cx, *key);
+        }
+    }
+
+    /// Queries peers again about the keys that they confirmed or lacked, because a notification of a change
+    /// may have been lost.
+    pub(super) fn audit(&self, cx: &mut Context<'_>) {
+        for (key, entry) in &self.keys {
+            for peer in entry.peers_to_audit() {
+                cx.out.to(peer, &self.name).queries.push(*key);
+            }
+        }
+    }
+}
+
+impl Entry {
+    /// Returns the peers whose discovery state determines this key's owner.
+    fn peers_to_audit(&self) -> impl Iterator<Item = PeerId> {
+        let confirmed = self.confirmed.filter(|_| matches!(self.lease, Lease::Idle));
+        self.unknown_at.iter().copied().chain(confirmed).filter(|_| self.discovered())
+    }
+}

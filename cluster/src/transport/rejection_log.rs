@@ -1,0 +1,110 @@
+//! Reports rejected streams and dropped messages. Each is counted, and logged with a remedy once per address
+//! and reason. The state for this is bounded regardless of the number of clients.
+
+use std::{borrow::Cow, collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::{LocalNode, RejectReason, frame::FrameKind, handshake::RejectedStream};
+use crate::membership::Identity;
+
+/// How long a repeated violation by the same peer is not logged again as a warning.
+const LOG_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// The maximum number of remembered violations.
+const MAX_ENTRIES: usize = 1024;
+
+/// The peer's address and the reason.
+type Violation = (String, Cow<'static, str>);
+
+/// Counts violations and logs each once. Clones share the state.
+#[derive(Clone, Default)]
+pub(crate) struct RejectionLog {
+    logged: Arc<Mutex<HashMap<Violation, Instant>>>,
+}
+
+impl RejectionLog {
+    /// Reports a stream that was rejected, or closed because of a protocol violation.
+    pub(crate) fn record_rejection(
+        &self,
+        local: &LocalNode,
+        remote: Option<SocketAddr>,
+        record_rejection: &RejectedStream,
+    ) {
+        local.metrics.rejected(record_rejection.reason).inc();
+        let (name, claimed_addr) = match &record_rejection.claimed {
+            Some((name, addr)) => (name.as_str(), Some(*addr)),
+            None => ("unknown", None),
+        };
+        let address = format_ip(remote.or(claimed_addr));
+        let reason = record_rejection.reason.as_str();
+        if record_rejection.reason == RejectReason::Unavailable
+            || !self.is_first(address.clone(), reason.into())
+        {
+            tracing::debug!(%address, node = name, reason, "rejected a peer again");
+            return;
+        }
+        tracing::warn!(%address, node = name, reason, cause = %record_rejection.detail, remedy = record_rejection.reason.remedy(), "rejected a peer");
+    }
+
+    /// Reports a peer's message that was dropped.
+    pub(crate) fn record_dropped(
+        &self,
+        local: &LocalNode,
+        peer: &Identity,
+        kind: FrameKind,
+        cause: &dyn std::fmt::Display,
+    ) {
+        local.metrics.receive_failures(kind).inc();
+        let address = format_ip(Some(peer.addr));
+        if !self.is_first(address.clone(), format!("{kind:?}").into()) {
+            tracing::debug!(%address, node = %peer.name, ?kind, %cause, "dropped a peer's message again");
+            return;
+        }
+        let remedy = RejectReason::Protocol.remedy();
+        tracing::warn!(%address, node = %peer.name, ?kind, %cause, remedy, "dropped a peer's message");
+    }
+
+    fn is_first(&self, address: String, reason: Cow<'static, str>) -> bool {
+        let now = Instant::now();
+        let mut logged = self.logged.lock();
+        logged.retain(|_, instant| now.duration_since(*instant) < LOG_INTERVAL);
+        if logged.len() >= MAX_ENTRIES {
+            // With this many distinct clients, stop logging. The counter still records them.
+            return false;
+        }
+        logged.insert((address, reason), now).is_none()
+    }
+}
+
+/// Formats only the IP address, because each connection has its own port.
+fn format_ip(address: Option<SocketAddr>) -> String {
+    address.map_or_else(|| "unknown".to_owned(), |address| address.ip().to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn violation_is_logged_once_per_peer_and_reason_per_hour() {
+        let rejections = RejectionLog::default();
+        assert!(rejections.is_first("10.0.0.1".into(), "key".into()));
+        assert!(!rejections.is_first("10.0.0.1".into(), "key".into()));
+        assert!(rejections.is_first("10.0.0.1".into(), "name".into()));
+        assert!(rejections.is_first("10.0.0.2".into(), "key".into()));
+        tokio::time::advance(LOG_INTERVAL).await;
+        assert!(rejections.is_first("10.0.0.1".into(), "key".into()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn many_distinct_addresses_do_not_grow_state_or_log() {
+        let rejections = RejectionLog::default();
+        let logged = (0..10 * MAX_ENTRIES)
+            .filter(|index| rejections.is_first(index.to_string(), "key".into()))
+            .count();
+        assert_eq!(logged, MAX_ENTRIES);
+        assert_eq!(rejections.logged.lock().len(), MAX_ENTRIES);
+    }
+}

@@ -1,0 +1,264 @@
+//! Requests to the brokers. All use API versions that Kafka 2.0 to 4.x support
+//! (<https://kafka.apache.org/protocol#protocol_api_keys>).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::client::{Broker, error};
+use bytes::Buf as _;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
+use kafka_protocol::messages::{
+    DescribeGroupsRequest, ListGroupsRequest, ListOffsetsRequest, MetadataRequest, OffsetFetchRequest,
+    TopicName,
+};
+use kafka_protocol::protocol::StrBytes;
+use tokio::time::Instant;
+
+use super::Kafka;
+
+/// A topic name and partition index.
+pub type TopicPartition = (String, i32);
+
+/// The combined responses of all brokers.
+#[derive(Default)]
+pub struct ClusterState {
+    pub brokers: BTreeMap<i32, String>,
+    pub partitions: BTreeMap<TopicPartition, Partition>,
+    pub groups: BTreeMap<String, Group>,
+    /// Errors of the brokers and groups that could not be queried.
+    pub errors: Vec<String>,
+}
+
+#[derive(Default)]
+pub struct Partition {
+    pub leader: Option<i32>,
+    pub replicas: Vec<i32>,
+    pub in_sync: usize,
+    pub newest: Option<i64>,
+    pub oldest: Option<i64>,
+}
+
+/// A consumer group.
+#[derive(Default)]
+pub struct Group {
+    pub members: usize,
+    /// The committed offsets, or -1 for partitions without one.
+    pub offsets: BTreeMap<TopicPartition, i64>,
+}
+
+/// The special timestamps of `ListOffsets` (<https://kafka.apache.org/protocol#The_Messages_ListOffsets>).
+const NEWEST: i64 = -1;
+const OLDEST: i64 = -2;
+
+impl Kafka {
+    pub(super) async fn fetch_cluster(&self, deadline: Instant) -> Result<ClusterState, String> {
+        let metadata = self.metadata(deadline).await?;
+        let mut cluster = self.topics(&metadata);
+        let requests = metadata.brokers.iter().map(|broker| self.broker(broker, &cluster, deadline));
+        let responses = futures_util::future::join_all(requests).await;
+        for response in responses {
+            match response {
+                Ok((offsets, groups, errors)) => {
+                    for (topic_partition, time, offset) in offsets {
+                        let partition = cluster.partitions.entry(topic_partition).or_default();
+                        *(if time == NEWEST { &mut partition.newest } else { &mut partition.oldest }) =
+                            Some(offset);
+                    }
+                    cluster.groups.extend(groups);
+                    cluster.errors.extend(errors);
+                }
+                Err(error) => cluster.errors.push(error),
+            }
+        }
+        Ok(cluster)
+    }
+
+    /// Fetches the cluster metadata from the first bootstrap broker that responds.
+    async fn metadata(&self, deadline: Instant) -> Result<MetadataResponse, String> {
+        let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
+        let mut errors = Vec::new();
+        for uri in &self.arguments.kafka_uris {
+            let (host, port) = crate::host_and_port(uri, 9092)?;
+            let response =
+                async { self.client.connect(&host, port, deadline).await?.send(5, &request).await };
+            match response.await {
+                Ok(response) => return Ok(response),
+                Err(error) => errors.push(error),
+            }
+        }
+        Err(errors.join("; "))
+    }
+
+    fn topics(&self, metadata: &MetadataResponse) -> ClusterState {
+        let mut cluster = ClusterState::default();
+        for broker in &metadata.brokers {
+            cluster.brokers.insert(broker.node_id.0, format!("{}:{}", broker.host.as_str(), broker.port));
+        }
+        for topic in &metadata.topics {
+            let name = topic.name.as_ref().map_or("", |name| name.as_str());
+            for partition in topic.partitions.iter().filter(|_| self.filters.has_topic(name)) {
+                let replicas = partition.replica_nodes.iter().map(|node| node.0).collect();
+                let state = Partition {
+                    leader: Some(partition.leader_id.0).filter(|leader| *leader >= 0),
+                    replicas,
+                    in_sync: partition.isr_nodes.len(),
+                    ..Partition::default()
+                };
+                cluster.partitions.insert((name.to_owned(), partition.partition_index), state);
+            }
+        }
+        cluster
+    }
+
+    /// Queries one broker. Returns the offsets of the partitions that it leads, the groups that it
+    /// coordinates, and any errors about those groups.
+    async fn broker(
+        &self,
+        broker: &MetadataResponseBroker,
+        cluster: &ClusterState,
+        deadline: Instant,
+    ) -> Result<(Vec<(TopicPartition, i64, i64)>, BTreeMap<String, Group>, Vec<String>), String> {
+        let port = u16::try_from(broker.port).map_err(|_| format!("invalid broker port {}", broker.port))?;
+        let mut connection = self.client.connect(broker.host.as_str(), port, deadline).await?;
+        let mut offsets = Vec::new();
+        let is_led = |partition: &Partition| partition.leader == Some(broker.node_id.0);
+        let led = cluster
+            .partitions
+            .iter()
+            .filter(|(_, partition)| is_led(partition))
+            .map(|(topic_partition, _)| topic_partition);
+        let led = by_topic(led);
+        for time in [NEWEST, OLDEST] {
+            offsets.extend(list_offsets(&mut connection, &led, time).await?);
+        }
+        let (mut groups, mut errors) = (BTreeMap::new(), Vec::new());
+        let result = self.groups(&mut connection, cluster, &mut groups, &mut errors).await;
+        errors.extend(result.err());
+        Ok((offsets, groups, errors))
+    }
+
+    async fn groups(
+        &self,
+        broker: &mut Broker,
+        cluster: &ClusterState,
+        groups: &mut BTreeMap<String, Group>,
+        errors: &mut Vec<String>,
+    ) -> Result<(), String> {
+        let listed = broker.send(1, &ListGroupsRequest::default()).await?;
+        let ids = listed.groups.into_iter().map(|group| group.group_id);
+        let ids: Vec<_> = ids.filter(|id| self.filters.has_group(id.as_str())).collect();
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let described = broker.send(1, &DescribeGroupsRequest::default().with_groups(ids)).await?;
+        for group in described.groups {
+            let id = group.group_id.as_str().to_owned();
+            let assigned_partitions = group
+                .members
+                .iter()
+                .filter_map(|member| decode_assignment(&member.member_assignment))
+                .flatten();
+            let assigned_partitions: BTreeSet<TopicPartition> =
+                assigned_partitions.filter(|(topic, _)| self.filters.has_topic(topic)).collect();
+            let topic_partitions = if self.arguments.offset_show_all {
+                by_topic(cluster.partitions.keys())
+            } else {
+                by_topic(&assigned_partitions)
+            };
+            let topics = topic_partitions.into_iter().map(|(topic, partitions)| {
+                OffsetFetchRequestTopic::default().with_name(topic).with_partition_indexes(partitions)
+            });
+            let request = OffsetFetchRequest::default()
+                .with_group_id(group.group_id)
+                .with_topics(Some(topics.collect()));
+            let response = broker.send(3, &request).await?;
+            if let Some(error) = error(response.error_code) {
+                errors.push(format!("failed to fetch the offsets of group {id}: {error}"));
+                continue;
+            }
+            let offsets = response.topics.iter().flat_map(|topic| {
+                let entries = topic.partitions.iter().filter(|partition| partition.error_code == 0);
+                entries.map(|partition| {
+                    ((topic.name.as_str().to_owned(), partition.partition_index), partition.committed_offset)
+                })
+            });
+            groups.insert(id, Group { members: group.members.len(), offsets: offsets.collect() });
+        }
+        Ok(())
+    }
+}
+
+fn by_topic<'a>(
+    topic_partitions: impl IntoIterator<Item = &'a TopicPartition>,
+) -> BTreeMap<TopicName, Vec<i32>> {
+    let mut topics: BTreeMap<TopicName, Vec<i32>> = BTreeMap::new();
+    for (topic, partition) in topic_partitions {
+        topics.entry(TopicName(StrBytes::from_string(topic.clone()))).or_default().push(*partition);
+    }
+    topics
+}
+
+/// Fetches the newest or oldest offsets of partitions.
+async fn list_offsets(
+    broker: &mut Broker,
+    topic_partitions: &BTreeMap<TopicName, Vec<i32>>,
+    time: i64,
+) -> Result<Vec<(TopicPartition, i64, i64)>, String> {
+    let topics = topic_partitions.iter().map(|(topic, partitions)| {
+        let partition = |index: &i32| {
+            ListOffsetsPartition::default()
+                .with_partition_index(*index)
+                .with_timestamp(time)
+                .with_current_leader_epoch(-1)
+        };
+        ListOffsetsTopic::default()
+            .with_name(topic.clone())
+            .with_partitions(partitions.iter().map(partition).collect())
+    });
+    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(topics.collect());
+    let response = broker.send(2, &request).await?;
+    let entries = response.topics.iter().flat_map(|topic| {
+        let valid = topic.partitions.iter().filter(|partition| partition.error_code == 0);
+        valid.map(|partition| {
+            ((topic.name.as_str().to_owned(), partition.partition_index), time, partition.offset)
+        })
+    });
+    Ok(entries.collect())
+}
+
+/// Decodes the partitions of a group member (`ConsumerProtocolAssignment`).
+///
+/// Groups with other protocols store different data in this field. The library's decoder would allocate
+/// memory for any value that it reads as a count, and abort the process if that fails.
+fn decode_assignment(text: &[u8]) -> Option<Vec<TopicPartition>> {
+    // Skip the version. All versions start with the same fields.
+    let mut text = text.get(2..)?;
+    let mut topic_partitions = Vec::new();
+    for _ in 0..text.try_get_i32().ok()? {
+        let length = usize::from(text.try_get_u16().ok()?);
+        let (topic, rest) = text.split_at_checked(length)?;
+        let topic = std::str::from_utf8(topic).ok()?;
+        text = rest;
+        for _ in 0..text.try_get_i32().ok()? {
+            topic_partitions.push((topic.to_owned(), text.try_get_i32().ok()?));
+        }
+    }
+    Some(topic_partitions)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::decode_assignment;
+
+    #[test]
+    fn only_consumer_assignments_have_partitions() {
+        let consumer_assignment = b"\0\x01\0\0\0\x01\0\x03tea\0\0\0\x02\0\0\0\0\0\0\0\x07\xff\xff\xff\xff";
+        assert_eq!(
+            decode_assignment(consumer_assignment),
+            Some(vec![("tea".to_owned(), 0), ("tea".to_owned(), 7)])
+        );
+        assert_eq!(decode_assignment(br#"{"error":0,"master":"sr-1","version":1}"#), None);
+        assert_eq!(decode_assignment(b""), None);
+    }
+}

@@ -1,0 +1,502 @@
+//! `stage.metrics`: derives metrics from log lines.
+//!
+//! The series carry the labels of the lines, whose names are not known in advance, so the metric types of the
+//! `prometheus` crate cannot be used.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use component::BuildError;
+use parking_lot::Mutex;
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::{Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType};
+use syntax::{Block, BlockEnum};
+
+use super::formats::stream_key;
+use super::row::{Row, Value};
+use super::stage::{BuildContext, Edit};
+use super::warning::Warning;
+use crate::names::is_name;
+
+/// The maximum number of series per metric. A label that differs on every line would otherwise exhaust the
+/// memory of the scrapers.
+const MAX_SERIES: usize = 50_000;
+
+/// Derives metrics from log lines. The series carry the labels of the lines. Each metric has at most 50,000
+/// series.
+#[derive(Block, Clone, Debug, Default, PartialEq)]
+pub struct MetricsBlock {
+    /// Metrics to derive.
+    #[syntax(blocks)]
+    pub metric: Vec<MetricBlock>,
+}
+
+/// The definition of a metric.
+#[derive(BlockEnum, Clone, Debug, PartialEq)]
+#[syntax(prefix = "metric")]
+pub enum MetricBlock {
+    /// Defines a counter that counts lines or sums extracted values.
+    Counter(CounterBlock),
+    /// Defines a gauge that is updated from extracted values.
+    Gauge(GaugeBlock),
+    /// Defines a histogram of extracted values.
+    Histogram(HistogramBlock),
+}
+
+syntax::text_enum! {
+    /// How a line updates a counter.
+    pub enum CounterAction {
+        /// Increments by 1.
+        Inc = "inc",
+        /// Adds the extracted value.
+        Add = "add",
+    }
+}
+
+syntax::text_enum! {
+    /// How a line updates a gauge.
+    pub enum GaugeAction {
+        /// Sets the gauge to the extracted value.
+        Set = "set",
+        /// Increments by 1.
+        Inc = "inc",
+        /// Decrements by 1.
+        Dec = "dec",
+        /// Adds the extracted value.
+        Add = "add",
+        /// Subtracts the extracted value.
+        Sub = "sub",
+    }
+}
+
+/// Arguments common to all metric types.
+#[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "CommonMetricArguments::check")]
+pub struct CommonMetricArguments {
+    /// Name of the metric, without `prefix`.
+    #[syntax(required)]
+    pub name: String,
+    /// Help text of the metric.
+    pub description: String,
+    /// Name of the extracted value that updates the metric. Defaults to `name`. Lines without this value are
+    /// ignored.
+    pub source: String,
+    /// Prefix of the metric name.
+    #[syntax(default = "loki_process_custom_".to_owned())]
+    pub prefix: String,
+    /// Time without an update after which a series is removed. Must be at least `1s`. `0s`, which `convert`
+    /// generates, selects the default.
+    #[syntax(default = DEFAULT_MAX_IDLE)]
+    pub max_idle_duration: Duration,
+    /// If set, only lines whose source value equals this string update the metric.
+    pub value: String,
+}
+
+/// The default of `max_idle_duration`, as in Alloy and Promtail.
+const DEFAULT_MAX_IDLE: Duration = Duration::from_secs(300);
+
+impl CommonMetricArguments {
+    const fn idle(&self) -> Duration {
+        if self.max_idle_duration.is_zero() { DEFAULT_MAX_IDLE } else { self.max_idle_duration }
+    }
+
+    fn check(&self) -> Result<(), String> {
+        if self.idle() < Duration::from_secs(1) {
+            return Err("max_idle_duration must be at least 1s".to_owned());
+        }
+        Desc::new(self.full_name(), "x".to_owned(), Vec::new(), HashMap::new())
+            .map(drop)
+            .map_err(|_| format!("invalid metric name {:?}", self.full_name()))
+    }
+
+    fn full_name(&self) -> String {
+        let prefix = if self.prefix.is_empty() { "loki_process_custom_" } else { &self.prefix };
+        format!("{prefix}{}", self.name)
+    }
+}
+
+/// Defines a counter that counts lines or sums extracted values.
+#[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "CounterBlock::check")]
+pub struct CounterBlock {
+    /// Arguments common to all metric types.
+    #[syntax(squash)]
+    pub common: CommonMetricArguments,
+    /// How each line updates the counter: `inc` increments it by 1, `add` adds the source value.
+    #[syntax(required)]
+    pub action: CounterAction,
+    /// Whether to count every line, regardless of `source`. Cannot be combined with `value`.
+    pub match_all: bool,
+    /// Whether to add the size of each line in bytes. Requires `match_all = true` and `action = "add"`.
+    pub count_entry_bytes: bool,
+}
+
+impl CounterBlock {
+    fn check(&self) -> Result<(), String> {
+        if self.match_all && !self.common.value.is_empty() {
+            return Err("match_all and value are mutually exclusive".to_owned());
+        }
+        if self.count_entry_bytes && (!self.match_all || self.action != CounterAction::Add) {
+            return Err("count_entry_bytes requires match_all = true and action = \"add\"".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// Defines a gauge that is updated from extracted values.
+#[derive(Block, Clone, Debug, PartialEq)]
+pub struct GaugeBlock {
+    /// Arguments common to all metric types.
+    #[syntax(squash)]
+    pub common: CommonMetricArguments,
+    /// How each line updates the gauge: `set`, `add` and `sub` use the source value; `inc` and `dec` change
+    /// it by 1.
+    #[syntax(required)]
+    pub action: GaugeAction,
+}
+
+/// Defines a histogram of extracted values.
+#[derive(Block, Clone, Debug, PartialEq)]
+pub struct HistogramBlock {
+    /// Arguments common to all metric types.
+    #[syntax(squash)]
+    pub common: CommonMetricArguments,
+    /// Upper bounds of the histogram buckets.
+    #[syntax(required)]
+    pub buckets: Vec<f64>,
+}
+
+impl MetricBlock {
+    fn common(&self) -> &CommonMetricArguments {
+        match self {
+            Self::Counter(block) => &block.common,
+            Self::Gauge(block) => &block.common,
+            Self::Histogram(block) => &block.common,
+        }
+    }
+}
+
+impl MetricsBlock {
+    pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<MetricsStage, BuildError> {
+        let metric = |block: &MetricBlock| {
+            let common = block.common();
+            // Registering the same name again, as on reload, returns the existing metric with its state.
+            let help =
+                if common.description.is_empty() { "Derived from log lines." } else { &common.description };
+            let custom_metric = context.metrics.custom(&common.full_name(), help, |opts| {
+                let desc = Desc::new(opts.name, opts.help, Vec::new(), opts.const_labels)?;
+                Ok(CustomMetric { desc, state: Arc::default() })
+            });
+            let custom_metric: CustomMetric = custom_metric.map_err(BuildError::new)?;
+            Ok((block.clone(), custom_metric.acquire(block)))
+        };
+        let message = "stage.metrics ignored a line because the metric has 50000 series; \
+                       remove high-cardinality labels before the stage";
+        Ok(MetricsStage {
+            metrics: self.metric.iter().map(metric).collect::<Result<_, BuildError>>()?,
+            too_many_series: context.limit("metrics_series", message)?,
+        })
+    }
+}
+
+pub(super) struct MetricsStage {
+    metrics: Vec<(MetricBlock, MetricHandle)>,
+    too_many_series: Warning,
+}
+
+/// A stage's handle to a metric. Dropping the last handle removes the metric's series.
+struct MetricHandle(CustomMetric);
+
+impl Drop for MetricHandle {
+    fn drop(&mut self) {
+        let mut state = self.0.state.lock();
+        state.users -= 1;
+        if state.users == 0 {
+            *state = State::default();
+        }
+    }
+}
+
+impl Edit for MetricsStage {
+    fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
+        for (block, custom_metric) in &self.metrics {
+            if let Some(change) = change(block, row)
+                && !custom_metric.0.change(row, change)
+            {
+                self.too_many_series.add_with(&custom_metric.0.desc.fq_name);
+            }
+        }
+        true
+    }
+}
+
+/// The update that a line applies to a metric.
+#[derive(Clone, Copy)]
+enum Change {
+    Add(f64),
+    Set(f64),
+    Observe(f64),
+}
+
+fn change(block: &MetricBlock, row: &Row<'_>) -> Option<Change> {
+    let common = block.common();
+    if let MetricBlock::Counter(CounterBlock { match_all: true, count_entry_bytes, action, .. }) = block {
+        return match (count_entry_bytes, action) {
+            (true, _) => Some(Change::Add(row.line.len() as f64)),
+            (false, CounterAction::Inc) => Some(Change::Add(1.0)),
+            (false, CounterAction::Add) => None,
+        };
+    }
+    let source = if common.source.is_empty() { &common.name } else { &common.source };
+    let value = row.value(source)?;
+    if !common.value.is_empty() && value.text().as_deref() != Some(&*common.value) {
+        return None;
+    }
+    Some(match block {
+        MetricBlock::Counter(CounterBlock { action: CounterAction::Inc, .. }) => Change::Add(1.0),
+        MetricBlock::Counter(_) => Change::Add(number(&value).filter(|number| *number >= 0.0)?),
+        MetricBlock::Histogram(_) => Change::Observe(number(&value)?),
+        MetricBlock::Gauge(GaugeBlock { action, .. }) => match action {
+            GaugeAction::Set => Change::Set(number(&value)?),
+            GaugeAction::Inc => Change::Add(1.0),
+            GaugeAction::Dec => Change::Add(-1.0),
+            GaugeAction::Add => Change::Add(number(&value)?),
+            GaugeAction::Sub => Change::Add(-number(&value)?),
+        },
+    })
+}
+
+/// Converts a value to a number. Durations are converted to seconds.
+fn number(value: &Value<'_>) -> Option<f64> {
+    match value {
+        Value::Number(number) => Some(*number),
+        Value::Bool(is_true) => Some(f64::from(u8::from(*is_true))),
+        Value::Text(text) => {
+            let text = text.trim();
+            let seconds =
+                || syntax::parse_duration(text).ok().map(|duration: Duration| duration.as_secs_f64());
+            text.parse().ok().or_else(seconds)
+        }
+        Value::Null => None,
+    }
+}
+
+/// A metric and its series.
+#[derive(Clone)]
+struct CustomMetric {
+    desc: Desc,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The number of stages that use the metric. During a reload, the old and new stages overlap.
+    users: usize,
+    block: Option<MetricBlock>,
+    streams: HashMap<u64, Series>,
+}
+
+struct Series {
+    labels: Vec<(String, String)>,
+    /// The value, or the sum of a histogram.
+    value: f64,
+    /// The cumulative bucket counts of a histogram.
+    buckets: Vec<u64>,
+    count: u64,
+    updated_at: Instant,
+}
+
+impl CustomMetric {
+    /// Acquires a handle. The series are reset if the metric type or the histogram buckets have changed.
+    fn acquire(self, block: &MetricBlock) -> MetricHandle {
+        let is_same = |current: &MetricBlock| match (current, block) {
+            (MetricBlock::Histogram(current), MetricBlock::Histogram(block)) => {
+                current.buckets == block.buckets
+            }
+            _ => std::mem::discriminant(current) == std::mem::discriminant(block),
+        };
+        let mut state = self.state.lock();
+        if !state.block.as_ref().is_some_and(is_same) {
+            state.streams.clear();
+        }
+        state.block = Some(block.clone());
+        state.users += 1;
+        drop(state);
+        MetricHandle(self)
+    }
+
+    /// Returns false if the row needs a new series and the metric is at its limit.
+    fn change(&self, row: &Row<'_>, change: Change) -> bool {
+        let mut state = self.state.lock();
+        let State { block, streams, .. } = &mut *state;
+        let key = stream_key(row);
+        if streams.len() >= MAX_SERIES && !streams.contains_key(&key) {
+            return false;
+        }
+        let bounds = match block {
+            Some(MetricBlock::Histogram(block)) => &block.buckets[..],
+            _ => &[],
+        };
+        let stream = streams.entry(key).or_insert_with(|| {
+            let labels =
+                row.labels.all().into_iter().filter(|(name, _)| is_name(name) && !name.starts_with("__"));
+            let mut labels: Vec<(String, String)> =
+                labels.map(|(name, value)| (name.into_owned(), value.into_owned())).collect();
+            labels.sort();
+            Series { labels, value: 0.0, buckets: Vec::new(), count: 0, updated_at: Instant::now() }
+        });
+        stream.updated_at = Instant::now();
+        match change {
+            Change::Add(number) => stream.value += number,
+            Change::Set(number) => stream.value = number,
+            Change::Observe(number) => {
+                stream.value += number;
+                stream.count += 1;
+                stream.buckets.resize(bounds.len(), 0);
+                for (bucket, bound) in stream.buckets.iter_mut().zip(bounds) {
+                    *bucket += u64::from(number <= *bound);
+                }
+            }
+        }
+        true
+    }
+}
+
+impl Collector for CustomMetric {
+    fn desc(&self) -> Vec<&Desc> {
+        vec![&self.desc]
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        let mut state = self.state.lock();
+        let State { block: Some(block), streams, .. } = &mut *state else { return Vec::new() };
+        let idle = block.common().idle();
+        let metrics: Vec<Metric> = streams.values().map(|stream| stream.metric(block, &self.desc)).collect();
+        streams.retain(|_, stream| stream.updated_at.elapsed() < idle);
+        if metrics.is_empty() {
+            return Vec::new();
+        }
+        let mut family = MetricFamily::default();
+        family.set_name(self.desc.fq_name.clone());
+        family.set_help(self.desc.help.clone());
+        family.set_field_type(match block {
+            MetricBlock::Counter(_) => MetricType::COUNTER,
+            MetricBlock::Gauge(_) => MetricType::GAUGE,
+            MetricBlock::Histogram(_) => MetricType::HISTOGRAM,
+        });
+        family.set_metric(metrics);
+        vec![family]
+    }
+}
+
+impl Series {
+    fn metric(&self, block: &MetricBlock, desc: &Desc) -> Metric {
+        let pair = |(name, value): &(String, String)| {
+            let mut pair = LabelPair::default();
+            pair.set_name(name.clone());
+            pair.set_value(value.clone());
+            pair
+        };
+        let mut metric = Metric::default();
+        metric.set_label(self.labels.iter().map(pair).chain(desc.const_label_pairs.clone()).collect());
+        match block {
+            MetricBlock::Counter(_) => {
+                let mut counter = Counter::default();
+                counter.set_value(self.value);
+                metric.set_counter(counter);
+            }
+            MetricBlock::Gauge(_) => {
+                let mut gauge = Gauge::default();
+                gauge.set_value(self.value);
+                metric.set_gauge(gauge);
+            }
+            MetricBlock::Histogram(block) => {
+                let bucket = |(bound, count): (&f64, &u64)| {
+                    let mut bucket = Bucket::default();
+                    bucket.set_upper_bound(*bound);
+                    bucket.set_cumulative_count(*count);
+                    bucket
+                };
+                let mut histogram = Histogram::default();
+                histogram.set_sample_count(self.count);
+                histogram.set_sample_sum(self.value);
+                histogram.set_bucket(block.buckets.iter().zip(&self.buckets).map(bucket).collect());
+                metric.set_histogram(histogram);
+            }
+        }
+        metric
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{config_error, run};
+
+    #[test]
+    fn metric_is_dropped_with_its_stage_and_reset_on_type_change() {
+        let setup = crate::testing::setup();
+        let process = |metric: &str| {
+            let stages = format!("forward_to = []\nstage.metrics {{\n{metric}\n}}");
+            let arguments = syntax::decode_str(&stages, &syntax::Scope::new()).unwrap();
+            <crate::Process as component::Transform>::new(&arguments, &setup).unwrap()
+        };
+        let custom_metric = || setup.metrics().text().lines().filter(|line| line.contains("_x{")).count();
+        let counter = "metric.counter {\nname = \"x\"\naction = \"inc\"\nmatch_all = true\n}";
+        let first = process(counter);
+        crate::testing::send_lines(&first, &setup, &["a"]);
+        let second = process(counter);
+        drop(first);
+        assert_eq!(custom_metric(), 1, "the series must survive a reload");
+        let gauge = process("metric.gauge {\nname = \"x\"\naction = \"inc\"\n}");
+        drop(second);
+        assert_eq!(custom_metric(), 0);
+        drop(gauge);
+        assert_eq!(custom_metric(), 0);
+    }
+
+    #[test]
+    fn lines_become_metrics() {
+        let stages = r#"
+            stage.json { expressions = {took = "", status = ""} }
+            stage.metrics {
+                metric.counter {
+                    name      = "lines"
+                    action    = "inc"
+                    match_all = true
+                }
+                metric.counter {
+                    name   = "errors"
+                    source = "status"
+                    value  = "500"
+                    action = "inc"
+                    prefix = "my_"
+                }
+                metric.gauge {
+                    name   = "took"
+                    action = "set"
+                }
+                metric.histogram {
+                    name    = "seconds"
+                    source  = "took"
+                    buckets = [0.1, 1]
+                }
+            }
+        "#;
+        let out = run(stages, &[r#"{"took":"250ms","status":500}"#, r#"{"took":2,"status":200}"#, "x"]);
+        let metrics = out.metrics();
+        for line in [
+            "loki_process_custom_lines{app=\"a\"} 3",
+            "my_errors{app=\"a\"} 1",
+            "loki_process_custom_took{app=\"a\"} 2",
+            "loki_process_custom_seconds_bucket{app=\"a\",le=\"1\"} 1",
+            "loki_process_custom_seconds_sum{app=\"a\"} 2.25",
+        ] {
+            assert!(metrics.contains(line), "{line} in {metrics}");
+        }
+        assert!(
+            config_error("stage.metrics {\nmetric.counter {\nname = \"a b\"\naction = \"inc\"\n}\n}")
+                .contains("invalid metric name")
+        );
+    }
+}

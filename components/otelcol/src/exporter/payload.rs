@@ -1,0 +1,218 @@
+//! The payload of an exporter's queue, and its record format on disk.
+//!
+//! Each record is self-contained. Numbers are little-endian. The fields are, in order:
+//!
+//! - kind (`u8`, always 6)
+//! - record number (`u64`)
+//! - source (`u64`)
+//! - time (`i64`)
+//! - item count (`u32`)
+//! - length of the headers (`u32`)
+//! - headers, each as `name: value` followed by a newline
+//! - an OTLP export request
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::{Buf as _, BufMut as _, Bytes};
+use delivery::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader, Records};
+use model::{Receipt, Rejection};
+use otlp::{Kind, Level, Telemetry};
+use parking_lot::Mutex;
+
+use super::queue::ITEM_BYTES;
+
+/// The record kind. Kinds 1 to 4 are used for metrics and 5 for log entries.
+const RECORD_KIND: u8 = 6;
+/// The size of the fixed fields that precede the headers.
+const HEADER_LEN: usize = 1 + 3 * 8 + 2 * 4;
+/// The memory overhead accounted for each payload in addition to its data.
+const OVERHEAD: usize = 256;
+
+/// The source of all data points, which must arrive in order.
+pub(super) const ORDERED: u64 = 0;
+
+/// When clients are acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AckMode {
+    /// When the data is queued.
+    Queued,
+    /// When the data is delivered or written to disk.
+    Stored,
+    /// When the server has responded. Without retries, a copy on disk does not guarantee delivery.
+    Sent,
+}
+
+/// Queued telemetry, no larger than one request.
+#[derive(Clone, Debug)]
+pub struct QueuedTelemetry {
+    pub(super) content: Arc<Content>,
+    /// Shared between clones, so that each receipt is settled once.
+    receipts: Arc<Mutex<Vec<Receipt>>>,
+    acknowledge: AckMode,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Content {
+    /// The ordering key. Payloads with the same source are sent in order.
+    pub source: u64,
+    /// The arrival time in milliseconds since the epoch.
+    pub time: i64,
+    pub items: u32,
+    /// The headers to send with this data, one per line.
+    pub headers: Box<str>,
+    /// Fragments that form an export request when concatenated.
+    pub parts: Vec<Bytes>,
+}
+
+impl QueuedTelemetry {
+    /// Wraps telemetry for the queue. With [`AckMode::Queued`], its receipts are settled now.
+    pub fn new(telemetry: Telemetry, source: u64, headers: Box<str>, acknowledge: AckMode) -> Self {
+        let time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64);
+        let items = telemetry.items() as u32;
+        let (mut parts, mut receipts) = (Vec::new(), Vec::new());
+        for part in telemetry.into_parts() {
+            parts.push(part.bytes);
+            if acknowledge != AckMode::Queued && part.receipt.is_tracked() {
+                receipts.push(part.receipt);
+            } else {
+                part.receipt.acknowledge();
+            }
+        }
+        let content = Content { source, time, items, headers, parts };
+        Self { content: Arc::new(content), receipts: Arc::new(Mutex::new(receipts)), acknowledge }
+    }
+
+    fn without_receipts(content: Content) -> Self {
+        Self { content: Arc::new(content), receipts: Arc::default(), acknowledge: AckMode::Queued }
+    }
+
+    /// Returns the size of the export request in bytes.
+    pub(super) fn len(&self) -> usize {
+        self.content.parts.iter().map(Bytes::len).sum()
+    }
+
+    /// Returns the telemetry, without receipts.
+    pub fn telemetry(&self, kind: Kind) -> Telemetry {
+        let mut all = Telemetry::empty(kind);
+        for bytes in &self.content.parts {
+            // The data was validated when it was received.
+            all.append(Telemetry::validate(kind, bytes.clone()).unwrap_or_else(|_| Telemetry::empty(kind)));
+        }
+        all
+    }
+
+    /// Returns the items in `rows`, without receipts.
+    pub fn slice(&self, kind: Kind, rows: Range<usize>) -> Self {
+        let mut numbers = 0..;
+        let selected = self
+            .telemetry(kind)
+            .rewrite(Level::Item, &mut |_| numbers.next().is_some_and(|row| rows.contains(&row)));
+        let parts = selected.into_parts().into_iter().map(|part| part.bytes).collect();
+        let headers = self.content.headers.clone();
+        Self::without_receipts(Content { items: rows.len() as u32, headers, parts, ..*self.content })
+    }
+}
+
+impl Payload for QueuedTelemetry {
+    const ROW_NAME: &'static str = "OpenTelemetry items";
+    const NEEDS_ACK: bool = true;
+    const ROW_WEIGHT: usize = ITEM_BYTES;
+    type Counts = usize;
+    type Codec = TelemetryCodec;
+
+    fn source(&self) -> u64 {
+        self.content.source
+    }
+
+    fn partition(&self) -> &str {
+        &self.content.headers
+    }
+
+    /// Only the tenant header is exposed, because other forwarded headers may be credentials.
+    fn tenant(&self) -> Option<&str> {
+        self.content.headers.lines().find_map(|line| line.strip_prefix("x-scope-orgid: "))
+    }
+
+    fn order(&self) -> OrderRequirement {
+        if self.content.source == ORDERED { OrderRequirement::ByRow } else { OrderRequirement::Preferred }
+    }
+
+    fn rows(&self) -> usize {
+        self.content.items as usize
+    }
+
+    fn weight(&self) -> usize {
+        self.len()
+    }
+
+    fn time(&self) -> i64 {
+        self.content.time
+    }
+
+    fn bytes(&self) -> usize {
+        OVERHEAD + self.len()
+    }
+
+    fn counts(&self) -> usize {
+        self.rows()
+    }
+
+    fn acknowledge(&self) {
+        std::mem::take(&mut *self.receipts.lock()).into_iter().for_each(Receipt::acknowledge);
+    }
+
+    fn awaits_response(&self) -> bool {
+        self.acknowledge == AckMode::Sent
+    }
+
+    fn reject(&self, rejection: &Rejection) {
+        self.receipts.lock().iter().for_each(|receipt| receipt.reject(rejection));
+    }
+}
+
+/// Encodes and decodes the record format described in the module documentation.
+#[derive(Default)]
+pub struct TelemetryCodec;
+
+impl Codec for TelemetryCodec {
+    type Payload = QueuedTelemetry;
+
+    fn write(&mut self, record: u64, payload: &QueuedTelemetry, out: &mut Records) {
+        let Content { source, time, items, headers, parts } = &*payload.content;
+        out.put(|bytes| {
+            bytes.put_u8(RECORD_KIND);
+            bytes.put_u64_le(record);
+            bytes.put_u64_le(*source);
+            bytes.put_i64_le(*time);
+            bytes.put_u32_le(*items);
+            bytes.put_u32_le(headers.len() as u32);
+            bytes.put_slice(headers.as_bytes());
+            parts.iter().for_each(|part| bytes.put_slice(part));
+        });
+    }
+
+    fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord> {
+        let (record, Content { source, time, items, .. }, _) = split(content)?;
+        Ok(Some(RecordHeader { record, source, time, rows: items }))
+    }
+
+    fn decode(&self, content: &[u8]) -> Result<QueuedTelemetry, MalformedRecord> {
+        let (_, head, request) = split(content)?;
+        let content = Content { parts: vec![Bytes::copy_from_slice(request)], ..head };
+        Ok(QueuedTelemetry::without_receipts(content))
+    }
+}
+
+/// Splits a record into its number, its metadata and its export request.
+fn split(mut content: &[u8]) -> Result<(u64, Content, &[u8]), MalformedRecord> {
+    if content.len() < HEADER_LEN || content.get_u8() != RECORD_KIND {
+        return Err(MalformedRecord);
+    }
+    let (record, source, time) = (content.get_u64_le(), content.get_u64_le(), content.get_i64_le());
+    let [items, len] = [(); 2].map(|()| content.get_u32_le());
+    let (headers, request) = content.split_at_checked(len as usize).ok_or(MalformedRecord)?;
+    let headers = std::str::from_utf8(headers).map_err(|_| MalformedRecord)?.into();
+    Ok((record, Content { source, time, items, headers, parts: Vec::new() }, request))
+}

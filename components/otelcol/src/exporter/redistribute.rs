@@ -1,0 +1,128 @@
+//! Redistributes the disk queue of a removed backend to the remaining backends.
+//!
+//! Records stay on disk until the other queues have acknowledged them like new data, so a crash during
+//! redistribution loses nothing.
+
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use delivery::{Log, Losses, Payload as _};
+use model::Receipt;
+use model::flow::Consume as _;
+use otlp::Kind;
+
+use super::Target;
+use super::payload::QueuedTelemetry;
+use super::route::Router;
+use crate::auth::headers::{OriginHeader, origin_from_lines};
+
+/// The number of bytes read from disk at a time, and therefore the most that a crash can duplicate.
+const WINDOW: usize = 16 << 20;
+/// How long to wait for the other queues to free capacity, and again to acknowledge the data. Both may
+/// require writing to disk.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Redistributes the log of `target` and returns the number of items moved. Blocks the thread.
+pub(super) fn redistribute_log(log: &mut Log<QueuedTelemetry>, router: &Router, target: &Target) -> u64 {
+    let mut moved = 0;
+    log.rewind();
+    // Data that the other queues do not accept stays on disk, for the next start or the backend's return.
+    while wait_for_capacity(router, target.kind) {
+        let read = log.read_remaining(WINDOW, &mut Losses::default(), |_| true);
+        let (records, pieces): (Vec<u64>, Vec<QueuedTelemetry>) = read.into_iter().unzip();
+        if pieces.is_empty() || !reroute(router, target.kind, &target.auth.from_origin, &pieces) {
+            break;
+        }
+        moved += pieces.iter().map(QueuedTelemetry::rows).sum::<usize>() as u64;
+        log.acknowledge(&records);
+        save(log);
+    }
+    save(log);
+    moved
+}
+
+fn save(log: &mut Log<QueuedTelemetry>) {
+    if let Err(error) = log.save() {
+        tracing::warn!(%error, "failed to save redistribution progress; a restart with this directory will send the data again");
+    }
+}
+
+/// Waits for all other queues to have capacity. Returns `false` on timeout.
+fn wait_for_capacity(router: &Router, kind: Kind) -> bool {
+    let started = Instant::now();
+    while !router.all_have_capacity(kind) {
+        if started.elapsed() > TIMEOUT {
+            return false;
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    true
+}
+
+/// Routes `pieces` to the other backends and returns whether all of them were acknowledged.
+fn reroute(router: &Router, kind: Kind, from: &[OriginHeader], pieces: &[QueuedTelemetry]) -> bool {
+    let (result_tx, result_rx) = mpsc::channel();
+    let receipt = Receipt::reporting(move |is_acknowledged, rejection| {
+        // A 503 rejection means that a queue was full and did not accept the data.
+        let is_accepted = rejection.is_none_or(|rejection| rejection.status != 503);
+        let _is_awaited = result_tx.send(is_acknowledged && is_accepted).is_ok();
+    });
+    for payload in pieces {
+        let origin = origin_from_lines(from, &payload.content.headers);
+        router.consume(payload.telemetry(kind).with_origin_and_receipt(Some(Arc::new(origin)), &receipt));
+    }
+    receipt.acknowledge();
+    router.queues(kind, &mut |queue| queue.flush());
+    result_rx.recv_timeout(TIMEOUT).unwrap_or(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::flow::{Consume, QueueControl, Signal as _};
+    use otlp::{Otlp, Telemetry};
+    use parking_lot::Mutex;
+
+    use super::super::payload::AckMode;
+    use super::super::route::{RoutingKey, endpoint_name};
+    use super::*;
+    use crate::auth::headers::Headers;
+    use crate::auth::{Authenticate as _, headers_for_origin};
+
+    /// A mock queue that acknowledges or loses telemetry, and records the headers that it would be sent with.
+    struct MockQueue {
+        is_acknowledged: bool,
+        from: Vec<OriginHeader>,
+        headers: Mutex<otlp::NameValuePairs>,
+    }
+
+    impl Consume<Otlp> for MockQueue {
+        fn consume(&self, telemetry: Telemetry) {
+            *self.headers.lock() = headers_for_origin(&self.from, telemetry.parts()[0].origin.as_deref());
+            if self.is_acknowledged { Otlp::acknowledge(telemetry) } else { Otlp::discard_as_lost(telemetry) }
+        }
+
+        fn queues(&self, _: Kind, _: &mut dyn FnMut(&dyn QueueControl)) {}
+    }
+
+    #[test]
+    fn reroute_keeps_headers_and_requires_acknowledgment() {
+        let source = "header { key = \"a\"\nfrom_context = \"tenant\" }\nheader { key = \"b\"\nfrom_attribute = \"user\" }";
+        let from =
+            Headers::client(&syntax::decode_str(source, &syntax::Scope::new()).unwrap()).unwrap().from_origin;
+        let bytes = otlp::from_json(
+            Kind::Traces,
+            br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"s"}]}]}]}"#,
+        );
+        let telemetry = Telemetry::validate(Kind::Traces, bytes.unwrap().into()).unwrap();
+        let pieces = [QueuedTelemetry::new(telemetry, 0, "a: 1\nb: 2\n".into(), AckMode::Queued)];
+        for is_acknowledged in [true, false] {
+            let queue =
+                Arc::new(MockQueue { is_acknowledged, from: from.clone(), headers: Mutex::default() });
+            let (router, name) = (Router::default(), endpoint_name(Kind::Traces, "other"));
+            let input: Arc<dyn Consume<Otlp>> = queue.clone();
+            router.set(RoutingKey::TraceId, &["other".to_owned()], &[(&*name, input)]);
+            assert_eq!(reroute(&router, Kind::Traces, &from, &pieces), is_acknowledged);
+            assert_eq!(*queue.headers.lock(), [("a".into(), "1".into()), ("b".into(), "2".into())]);
+        }
+    }
+}

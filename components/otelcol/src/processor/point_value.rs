@@ -1,0 +1,239 @@
+//! Addition and subtraction of the values of sum and histogram data points.
+
+use std::collections::BTreeMap;
+
+use otlp::{Entry, FieldValue, Message, MetricKind};
+use proto::wire::signed;
+use proto::write::{self, zigzag};
+
+/// Fields of `NumberDataPoint`.
+const DOUBLE: u32 = 4;
+const INT: u32 = 6;
+/// Fields that both histogram types share.
+const COUNT: u32 = 4;
+const SUM: u32 = 5;
+/// Fields of `HistogramDataPoint`.
+const COUNTS: u32 = 6;
+const BOUNDS: u32 = 7;
+const EXTREMES: [u32; 2] = [11, 12];
+/// Fields of `ExponentialHistogramDataPoint`.
+const SCALE: u32 = 6;
+const ZERO_COUNT: u32 = 7;
+const SIDES: [u32; 2] = [8, 9];
+const EXPONENTIAL_EXTREMES: [u32; 2] = [12, 13];
+const ZERO_THRESHOLD: u32 = 14;
+
+/// The maximum number of buckets per side of an added histogram; beyond it, the scale is reduced. This is the
+/// SDK default and the limit in the OpenTelemetry Collector
+/// (`processor/deltatocumulativeprocessor/internal/data/add.go`).
+const MAX_BUCKETS: i64 = 160;
+
+/// The value of a data point.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum PointValue {
+    Int(i64),
+    Double(f64),
+    Histogram(Box<Histogram>),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Histogram {
+    count: u64,
+    sum: Option<f64>,
+    /// The minimum and maximum.
+    extremes: [Option<f64>; 2],
+    buckets: Buckets,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum Buckets {
+    Explicit { counts: Vec<u64>, bounds: Vec<u64> },
+    Exponential { scale: i64, zero_threshold: u64, zero_count: u64, sides: [Side; 2] },
+}
+
+/// Non-zero counts by bucket index.
+type Side = BTreeMap<i64, u64>;
+/// Checked addition or subtraction.
+type Operation = fn(u64, u64) -> Option<u64>;
+
+impl PointValue {
+    /// Reads the value of a data point. Returns `None` for summaries and for points without a value.
+    pub fn from_entry(entry: &Entry<'_>) -> Option<Self> {
+        let item = &entry.item;
+        let (buckets, extremes) = match entry.shape {
+            MetricKind::Summary => return None,
+            MetricKind::Sum | MetricKind::Gauge => {
+                return match (item.double(DOUBLE), item.get(INT)) {
+                    (_, Some(FieldValue::Fixed64(bits))) => Some(Self::Int(bits as i64)),
+                    (number, _) => number.filter(|number| !number.is_nan()).map(Self::Double),
+                };
+            }
+            MetricKind::Histogram => {
+                (Buckets::Explicit { counts: item.fixed64s(COUNTS), bounds: item.fixed64s(BOUNDS) }, EXTREMES)
+            }
+            MetricKind::Exponential => {
+                let buckets = Buckets::Exponential {
+                    scale: i64::from(signed(item.number(SCALE)) as i32),
+                    zero_threshold: item.number(ZERO_THRESHOLD),
+                    zero_count: item.number(ZERO_COUNT),
+                    sides: SIDES.map(|field| read_side(&Message::new(&item.bytes(field)))),
+                };
+                (buckets, EXPONENTIAL_EXTREMES)
+            }
+        };
+        let (count, sum) = (item.number(COUNT), item.double(SUM));
+        let extremes = extremes.map(|field| item.double(field));
+        Some(Self::Histogram(Box::new(Histogram { count, sum, extremes, buckets })))
+    }
+
+    pub fn write(&self, item: &mut Message<'_>) {
+        match self {
+            Self::Int(number) => item.replace(INT, [FieldValue::Fixed64(*number as u64)]),
+            Self::Double(number) => item.replace(DOUBLE, [FieldValue::Fixed64(number.to_bits())]),
+            Self::Histogram(histogram) => histogram.write(item),
+        }
+    }
+
+    /// Adds two values. Returns `None` if they are incompatible or the sum overflows.
+    pub fn checked_add(&self, other: &Self) -> Option<Self> {
+        match (self, other) {
+            (Self::Int(one), Self::Int(other)) => one.checked_add(*other).map(Self::Int),
+            (Self::Double(one), Self::Double(other)) => Some(Self::Double(one + other)),
+            (Self::Histogram(one), Self::Histogram(other)) => {
+                let mut total = one.combine(other, u64::checked_add, 1.0)?;
+                let extreme = |at: usize| one.extremes[at].zip(other.extremes[at]);
+                total.extremes = [extreme(0).map(|(a, b)| a.min(b)), extreme(1).map(|(a, b)| a.max(b))];
+                total.buckets.limit()?;
+                Some(Self::Histogram(Box::new(total)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the increase since `before`, or `None` if the series was reset.
+    pub fn delta_since(&self, before: &Self) -> Option<Self> {
+        match (self, before) {
+            (Self::Int(now), Self::Int(before)) if now >= before => now.checked_sub(*before).map(Self::Int),
+            (Self::Double(now), Self::Double(before)) if now >= before => Some(Self::Double(now - before)),
+            (Self::Histogram(now), Self::Histogram(before)) => {
+                Some(Self::Histogram(Box::new(now.combine(before, u64::checked_sub, -1.0)?)))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Histogram {
+    /// Adds or subtracts `other`, depending on `operation` and `sign`. The result has no minimum or maximum.
+    fn combine(&self, other: &Self, operation: Operation, sign: f64) -> Option<Self> {
+        Some(Self {
+            count: operation(self.count, other.count)?,
+            sum: self.sum.zip(other.sum).map(|(one, other)| one + sign * other),
+            extremes: [None; 2],
+            buckets: self.buckets.combine(&other.buckets, operation)?,
+        })
+    }
+
+    fn write(&self, item: &mut Message<'_>) {
+        let double = |number: f64| FieldValue::Fixed64(number.to_bits());
+        item.set(COUNT, Some(FieldValue::Fixed64(self.count)));
+        item.replace(SUM, self.sum.map(double));
+        let fields = match &self.buckets {
+            Buckets::Explicit { counts, .. } => {
+                let packed: Vec<u8> = counts.iter().flat_map(|count| count.to_le_bytes()).collect();
+                item.set(COUNTS, Some(FieldValue::Bytes(packed.into())));
+                EXTREMES
+            }
+            Buckets::Exponential { scale, zero_count, sides, .. } => {
+                item.set(SCALE, Some(FieldValue::Number(zigzag(*scale))));
+                item.set(ZERO_COUNT, Some(FieldValue::Fixed64(*zero_count)));
+                for (field, side) in SIDES.into_iter().zip(sides) {
+                    item.set(field, Some(FieldValue::Bytes(encode_side(side).into())));
+                }
+                EXPONENTIAL_EXTREMES
+            }
+        };
+        for (field, extreme) in fields.into_iter().zip(self.extremes) {
+            item.replace(field, extreme.map(double));
+        }
+    }
+}
+
+impl Buckets {
+    /// Combines two sets of buckets. If their scales differ, the result has the lower scale (the wider
+    /// buckets).
+    fn combine(&self, other: &Self, operation: Operation) -> Option<Self> {
+        match (self, other) {
+            (Self::Explicit { counts, bounds }, Self::Explicit { counts: others, bounds: theirs })
+                if bounds == theirs && counts.len() == others.len() =>
+            {
+                let counts = counts.iter().zip(others).map(|(one, other)| operation(*one, *other));
+                Some(Self::Explicit { counts: counts.collect::<Option<_>>()?, bounds: bounds.clone() })
+            }
+            (
+                Self::Exponential { scale, zero_threshold, zero_count, sides },
+                Self::Exponential {
+                    scale: their_scale,
+                    zero_threshold: theirs,
+                    zero_count: zeros,
+                    sides: others,
+                },
+            ) if zero_threshold == theirs => {
+                let common = *scale.min(their_scale);
+                let side = |at: usize| {
+                    let rescaled = merge_side(Side::new(), &sides[at], scale - common, u64::checked_add)?;
+                    merge_side(rescaled, &others[at], their_scale - common, operation)
+                };
+                let (zero_count, sides) = (operation(*zero_count, *zeros)?, [side(0)?, side(1)?]);
+                Some(Self::Exponential { scale: common, zero_threshold: *zero_threshold, zero_count, sides })
+            }
+            _ => None,
+        }
+    }
+
+    /// Reduces the scale until each side has at most [`MAX_BUCKETS`] buckets.
+    fn limit(&mut self) -> Option<()> {
+        let Self::Exponential { scale, sides, .. } = self else { return Some(()) };
+        let fits = |side: &Side, steps: i64| {
+            range(side).is_none_or(|(first, last)| (last >> steps) - (first >> steps) < MAX_BUCKETS)
+        };
+        let steps = (0..64).find(|steps| sides.iter().all(|side| fits(side, *steps)))?;
+        for side in sides.iter_mut().filter(|_| steps > 0) {
+            *side = merge_side(Side::new(), side, steps, u64::checked_add)?;
+        }
+        *scale -= steps;
+        Some(())
+    }
+}
+
+/// Merges `side` into `into`. The scale of `side` is higher by `steps`, and each step merges pairs of
+/// buckets.
+fn merge_side(mut into: Side, side: &Side, steps: i64, operation: Operation) -> Option<Side> {
+    for (index, count) in side {
+        let total = into.entry(index >> steps.min(63)).or_default();
+        *total = operation(*total, *count)?;
+    }
+    into.retain(|_, count| *count > 0);
+    Some(into)
+}
+
+fn range(side: &Side) -> Option<(i64, i64)> {
+    side.keys().next().copied().zip(side.keys().next_back().copied())
+}
+
+/// Reads a `Buckets` message, which holds an offset and the counts from that index on.
+fn read_side(buckets: &Message<'_>) -> Side {
+    let first = i64::from(signed(buckets.number(1)) as i32);
+    (first..).zip(buckets.varints(2)).filter(|(_, count)| *count > 0).collect()
+}
+
+fn encode_side(side: &Side) -> Vec<u8> {
+    let mut out = Vec::new();
+    if let Some((first, last)) = range(side) {
+        write::number(1, zigzag(first), &mut out);
+        write::message(2, &mut out, |out| {
+            (first..=last).for_each(|index| write::varint(side.get(&index).copied().unwrap_or(0), out));
+        });
+    }
+    out
+}

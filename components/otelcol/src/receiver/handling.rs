@@ -1,0 +1,326 @@
+//! Request handling that receivers share: authentication, backpressure, decompression, durable
+//! acknowledgements and metrics.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use component::{BuildError, Setup};
+use http::{HeaderMap, Method, Request, StatusCode, header};
+use model::flow::{Consume as _, Downstream as _};
+use net::server::{Peer, ReadError, RequestBody};
+use net::{BodyEncoding, DecompressError};
+use otlp::{Kind, NameValuePairs, Origin, Otlp, Telemetry};
+use prometheus::IntCounterVec;
+use push_source::{Listener, Push, PushState, Rejection};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::grpc::Code;
+use super::pending::PendingRequests;
+use crate::auth::Handler;
+use crate::expansion;
+use crate::server::{GrpcServer, HttpServer};
+
+/// How long a request without a timeout of its own waits for a durable acknowledgement. SDKs time out after
+/// 10 seconds.
+const DEFAULT_ACK_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Headers that may differ between retries of a request.
+const PER_ATTEMPT_HEADERS: [&str; 5] =
+    ["baggage", "grpc-timeout", "traceparent", "tracestate", "x-request-id"];
+
+/// The error message for a signal without consumers. As in Alloy, such requests are rejected.
+pub(super) fn no_output_message(kind: Kind) -> String {
+    format!("{0} are not accepted: output.{0} is empty", kind.name())
+}
+
+/// A receiver that serves requests.
+pub(super) trait TelemetryReceiver: Push<Signal = Otlp> {
+    fn state(&self) -> &ReceiverState;
+
+    /// The `auth` argument of each server, in the order of [`Push::servers`].
+    fn auth(arguments: &Self::Arguments) -> Vec<Option<Handler>>;
+}
+
+/// The state of a receiver that persists across requests.
+pub(super) struct ReceiverState {
+    /// Counters of accepted items, indexed by signal.
+    accepted: [IntCounterVec; 3],
+    rejected: [IntCounterVec; 3],
+    pending: PendingRequests,
+    ports: ArcSwap<Vec<Port>>,
+}
+
+/// A server and its authentication, which applies to every protocol that the server accepts.
+struct Port {
+    address: String,
+    auth: Option<Handler>,
+}
+
+impl Port {
+    fn all<R: TelemetryReceiver>(arguments: &R::Arguments) -> Arc<Vec<Self>> {
+        let ports = R::servers(arguments).into_iter().zip(R::auth(arguments));
+        Arc::new(ports.map(|(server, auth)| Self { address: server.address(), auth }).collect())
+    }
+}
+
+impl ReceiverState {
+    pub fn new<R: TelemetryReceiver>(arguments: &R::Arguments, setup: &Setup) -> Result<Self, BuildError> {
+        let counters = |outcome: &str, help: &str| -> Result<[IntCounterVec; 3], BuildError> {
+            let counter_for = |kind: Kind| {
+                let name = format!("otelcol_receiver_{outcome}_{}_total", kind.items());
+                let help = format!("Number of {} {help}", kind.items().replace('_', " "));
+                setup.metrics().counters(&name, &help, &["transport"]).map_err(BuildError::new)
+            };
+            Ok([counter_for(Kind::Traces)?, counter_for(Kind::Metrics)?, counter_for(Kind::Logs)?])
+        };
+        Ok(Self {
+            accepted: counters("accepted", "successfully pushed into the pipeline.")?,
+            rejected: counters("refused", "that could not be pushed into the pipeline.")?,
+            pending: PendingRequests::default(),
+            ports: ArcSwap::new(Port::all::<R>(arguments)),
+        })
+    }
+
+    pub fn update<R: TelemetryReceiver>(&self, arguments: &R::Arguments) {
+        self.ports.store(Port::all::<R>(arguments));
+    }
+
+    /// Applies the authentication of the port that received the request, and returns the client's attributes.
+    fn authenticate(&self, request: &Request<RequestBody>) -> Result<NameValuePairs, RequestError> {
+        let ports = self.ports.load();
+        let port = request.extensions().get::<Listener>().and_then(|listener| {
+            let matches = |port: &&Port| *port.address == *listener.address;
+            ports.get(listener.index).filter(matches).or_else(|| ports.iter().find(matches))
+        });
+        match port.ok_or(RequestError::Reloading)?.auth.as_ref().map(Handler::server) {
+            Some(Ok(check)) => check.check(request.headers()).map_err(RequestError::Unauthenticated),
+            Some(Err(_)) => {
+                Err(RequestError::Unauthenticated("the receiver's auth handler cannot authenticate requests"))
+            }
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Counts items as accepted or rejected. Both series exist afterwards, so an alert sees the first
+    /// rejection.
+    fn count(&self, kind: Kind, transport: &str, items: usize, is_accepted: bool) {
+        for (counters, applies) in [(&self.accepted, is_accepted), (&self.rejected, !is_accepted)] {
+            let counter = counters[kind as usize].with_label_values(&[transport]);
+            counter.inc_by(if applies { items as u64 } else { 0 });
+        }
+    }
+
+    /// Forwards telemetry that arrived in a datagram, or drops it if there is no capacity downstream.
+    pub fn forward_datagram<R: TelemetryReceiver>(
+        &self,
+        intake: &PushState<R>,
+        transport: &str,
+        telemetry: Telemetry,
+    ) {
+        let (kind, items) = (telemetry.kind(), telemetry.items());
+        let is_accepted = admit(intake, &telemetry).is_ok();
+        if is_accepted {
+            intake.downstream().consume(telemetry);
+        }
+        self.count(kind, transport, items, is_accepted);
+    }
+}
+
+/// Checks that the downstream components can accept this telemetry.
+fn admit<R: TelemetryReceiver>(intake: &PushState<R>, telemetry: &Telemetry) -> Result<(), Rejection> {
+    expansion::check(telemetry)?;
+    let kind = telemetry.kind();
+    let count = |_: &Rejection| {
+        intake.downstream().for_each_queue(kind, |queue| queue.count_rejected(telemetry.items()))
+    };
+    intake.check_capacity(kind).inspect_err(count)
+}
+
+/// The reason why a request failed.
+pub(super) enum RequestError {
+    Unauthenticated(&'static str),
+    NotAccepted(Rejection),
+    /// The request arrived on a port that the current arguments do not have.
+    Reloading,
+    AckTimeout,
+    Lost,
+    /// An exporter dropped the data.
+    ExportFailed(model::Rejection),
+}
+
+impl From<Rejection> for RequestError {
+    fn from(rejection: Rejection) -> Self {
+        Self::NotAccepted(rejection)
+    }
+}
+
+impl RequestError {
+    pub fn text(&self) -> String {
+        match self {
+            Self::Unauthenticated(text) => (*text).to_owned(),
+            Self::NotAccepted(rejection) => rejection.to_string(),
+            Self::ExportFailed(rejection) => format!("export failed: {}", rejection.message),
+            Self::Reloading => "the receiver is being reloaded; retry the request".to_owned(),
+            Self::AckTimeout => {
+                "timed out waiting for the telemetry to be stored or delivered; retry the request".to_owned()
+            }
+            Self::Lost => "the telemetry was lost in the pipeline; retry the request".to_owned(),
+        }
+    }
+
+    /// Returns the gRPC code and the HTTP status.
+    pub fn codes(&self) -> (Code, StatusCode) {
+        match self {
+            Self::Unauthenticated(_) => (Code::Unauthenticated, StatusCode::UNAUTHORIZED),
+            Self::Reloading => (Code::Unavailable, StatusCode::SERVICE_UNAVAILABLE),
+            Self::NotAccepted(
+                Rejection::BodyRead(ReadError::TooLarge { .. }) | Rejection::ExpandsTooMuch(_),
+            ) => (Code::ResourceExhausted, StatusCode::PAYLOAD_TOO_LARGE),
+            Self::NotAccepted(Rejection::Downstream(_) | Rejection::BodyRead(_))
+            | Self::AckTimeout
+            | Self::Lost => (Code::Unavailable, StatusCode::SERVICE_UNAVAILABLE),
+            Self::ExportFailed(rejection) => {
+                let status =
+                    StatusCode::from_u16(rejection.status).ok().filter(|status| status.as_u16() >= 400);
+                let status = status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
+                (Code::from_http_status(status), status)
+            }
+            Self::NotAccepted(Rejection::Method) => (Code::InvalidArgument, StatusCode::METHOD_NOT_ALLOWED),
+            Self::NotAccepted(Rejection::Unsupported(_)) => {
+                (Code::InvalidArgument, StatusCode::UNSUPPORTED_MEDIA_TYPE)
+            }
+            Self::NotAccepted(_) => (Code::InvalidArgument, StatusCode::BAD_REQUEST),
+        }
+    }
+}
+
+/// The options of the transport on which a request arrived.
+pub(super) struct TransportOptions {
+    transport: &'static str,
+    max_bytes: usize,
+    include_headers: bool,
+}
+
+impl TransportOptions {
+    pub fn grpc(server: &GrpcServer) -> Self {
+        Self {
+            transport: "grpc",
+            max_bytes: server.max_recv_msg_size.0 as usize,
+            include_headers: server.include_metadata,
+        }
+    }
+
+    pub fn http(transport: &'static str, server: &HttpServer) -> Self {
+        Self {
+            transport,
+            max_bytes: server.max_request_body_size.0 as usize,
+            include_headers: server.include_metadata,
+        }
+    }
+
+    /// Handles an export request. `read` decodes the decompressed body.
+    pub async fn handle<R: TelemetryReceiver>(
+        &self,
+        intake: &Arc<PushState<R>>,
+        kind: Kind,
+        request: Request<RequestBody>,
+        read: impl FnOnce(&HeaderMap, Bytes) -> Result<Telemetry, Rejection> + Send + 'static,
+    ) -> Result<(), RequestError> {
+        let state = intake.push.state();
+        if request.method() != Method::POST {
+            return Err(Rejection::Method.into());
+        }
+        let attributes = state.authenticate(&request)?;
+        let peer = request.extensions().get::<Peer>().map(|peer| peer.0.ip());
+        let headers = if self.include_headers { copy_headers(request.headers()) } else { Vec::new() };
+        let origin = Arc::new(Origin { peer, headers, attributes });
+        // The body is read even without capacity downstream, because rejected items are counted. The intake
+        // limits the total memory of all bodies. The gRPC frame header adds five bytes.
+        let (parts, body) = intake.read(request, self.max_bytes.saturating_add(5)).await?;
+        let max = self.max_bytes;
+        let ack_timeout =
+            net::grpc::timeout(&parts.headers).map_or(DEFAULT_ACK_TIMEOUT, |timeout| timeout / 10 * 9);
+        // A client that times out retries with the same bytes. The hash includes the signal, headers and
+        // identity, so that equal bodies of different signals or tenants are distinct requests.
+        let hash = intake.downstream().is_durable(kind).then(|| {
+            let headers = origin.headers.iter().filter(|(name, _)| !PER_ATTEMPT_HEADERS.contains(&&**name));
+            let identity = format!("{kind:?}{:?}{:?}", headers.collect::<Vec<_>>(), origin.attributes);
+            xxh3_64_with_seed(&body, xxh3_64(identity.as_bytes()))
+        });
+        let size =
+            if parts.headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
+        let telemetry = intake
+            .process(body, size, move |_, body| {
+                read(&parts.headers, decompress(&parts.headers, &body.bytes(), max)?)
+            })
+            .await?;
+        let items = telemetry.items();
+        let outcome = Self::forward(intake, telemetry, origin, hash, ack_timeout).await;
+        state.count(kind, self.transport, items, outcome.is_ok());
+        outcome
+    }
+
+    /// Forwards a decoded request. With a `hash`, waits until its data is on disk or delivered.
+    async fn forward<R: TelemetryReceiver>(
+        intake: &PushState<R>,
+        telemetry: Telemetry,
+        origin: Arc<Origin>,
+        hash: Option<u64>,
+        ack_timeout: Duration,
+    ) -> Result<(), RequestError> {
+        admit(intake, &telemetry)?;
+        if telemetry.items() == 0 {
+            return Ok(()); // SDKs send empty requests to check connectivity.
+        }
+        let state = intake.push.state();
+        let next = intake.downstream().clone();
+        if let Some(hash) = hash {
+            let (outcome, receipt) = state.pending.request(hash);
+            if let Some(receipt) = receipt {
+                next.consume(telemetry.with_origin_and_receipt(Some(origin), &receipt));
+                receipt.acknowledge();
+            }
+            match outcome.wait(ack_timeout).await {
+                Some(Ok(())) => {}
+                Some(Err(rejection)) => {
+                    return Err(rejection.map_or(RequestError::Lost, RequestError::ExportFailed));
+                }
+                None => return Err(RequestError::AckTimeout),
+            }
+        } else {
+            next.consume(telemetry.with_origin_and_receipt(Some(origin), &model::Receipt::default()));
+        }
+        Ok(())
+    }
+}
+
+/// Copies all headers. They stay in memory: exporters persist only the headers that they forward.
+fn copy_headers(headers: &HeaderMap) -> NameValuePairs {
+    headers
+        .iter()
+        .filter_map(|(name, value)| Some((name.as_str().into(), value.to_str().ok()?.into())))
+        .collect()
+}
+
+fn decompress(headers: &HeaderMap, body: &Bytes, max: usize) -> Result<Bytes, Rejection> {
+    let (body, encoding) = if net::grpc::is_call(headers) {
+        net::grpc::message(headers, body).map_err(Rejection::Malformed)?
+    } else {
+        let encoding = BodyEncoding::from_headers(headers);
+        (
+            body.clone(),
+            encoding
+                .map_err(|other| Rejection::Unsupported(format!("unsupported Content-Encoding {other:?}")))?,
+        )
+    };
+    let decompressed = encoding.decompress(&body, max).map_err(|error| match error {
+        DecompressError::TooLarge(limit) => Rejection::BodyRead(ReadError::TooLarge { limit }),
+        other => Rejection::Malformed(other.to_string()),
+    })?;
+    Ok(match decompressed {
+        std::borrow::Cow::Borrowed(_) => body,
+        std::borrow::Cow::Owned(decompressed) => decompressed.into(),
+    })
+}

@@ -1,0 +1,369 @@
+//! Converts cumulative profiles to deltas.
+//!
+//! Programs count allocations and contention since they started, but Pyroscope expects increments. This
+//! module subtracts the previous profile, and removes unchanged samples and the data that only they
+//! reference.
+
+use std::fmt::Display;
+use std::io::Write as _;
+
+use bytes::{Buf as _, BufMut as _, Bytes};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use hashbrown::{HashMap, HashSet};
+use net::{BodyEncoding, Encoding};
+use prost::{DecodeError, Message as _};
+use proto::wire::{Malformed, Reader, Value};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::kinds::CumulativeType;
+use super::pprof::{Pprof, Sample, ValueType};
+
+/// The magic bytes of gzip.
+pub(super) const GZIP: &[u8] = &[0x1f, 0x8b];
+/// The maximum decompressed size of a profile.
+const MAX_BYTES: usize = 256 << 20;
+/// The maximum number of cumulative values per sample.
+const VALUES: usize = 2;
+/// The maximum number of values per sample. Go profiles have at most four.
+const MAX_VALUES: usize = 8;
+/// The format version, which is the first byte of [`DeltaState::to_bytes`].
+const FORMAT: u8 = 1;
+
+/// The cumulative values of the previous profile, by stack.
+#[derive(Debug, Default)]
+pub(super) struct DeltaState {
+    /// The time of the previous profile in nanoseconds, or `None` before the first.
+    last_time: Option<i64>,
+    /// The sequence number of the current profile.
+    sequence: u32,
+    stacks: HashMap<u64, StackTotals>,
+}
+
+#[derive(Debug, Default)]
+struct StackTotals {
+    values: [i64; VALUES],
+    /// The sequence number of the last profile that had this stack. `at` is the stack's index in it.
+    sequence: u32,
+    at: u32,
+}
+
+/// A stack and the summed values of its samples.
+struct Stack {
+    hash: u64,
+    /// The first sample with this stack.
+    sample: Bytes,
+    values: [i64; MAX_VALUES],
+}
+
+impl DeltaState {
+    /// Returns the delta since the previous profile, or `None` for the first profile.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `body` is not a valid profile.
+    pub fn compute_delta(
+        &mut self,
+        body: &Bytes,
+        counts: &[CumulativeType],
+    ) -> Result<Option<Bytes>, String> {
+        let decompressed = if body.starts_with(GZIP) {
+            let result = BodyEncoding::Http(Encoding::Gzip).decompress(body, MAX_BYTES);
+            Bytes::from(result.map_err(|error| error.to_string())?.into_owned())
+        } else {
+            body.clone()
+        };
+        let invalid = |error: &dyn Display| format!("the response is not a valid profile: {error}");
+        let mut profile = Pprof::decode(decompressed).map_err(|error| invalid(&error))?;
+        let stacks = self.stacks(&mut profile).map_err(|error| invalid(&error))?;
+        let last_time = self.last_time.replace(profile.time_nanos);
+        let changed =
+            self.subtract(stacks, &cumulative_indexes(&profile, counts)).map_err(|error| invalid(&error))?;
+        let Some(last_time) = last_time else { return Ok(None) };
+        if profile.duration_nanos == 0 {
+            profile.duration_nanos = profile.time_nanos.saturating_sub(last_time).max(0);
+        }
+        prune(&mut profile, &changed);
+        profile.sample = changed.iter().map(|sample| sample.encode_to_vec().into()).collect();
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast()); // The same level as Go's runtime.
+        encoder.write_all(&profile.encode_to_vec()).map_err(|error| error.to_string())?;
+        encoder.finish().map(|bytes| Some(bytes.into())).map_err(|error| error.to_string())
+    }
+
+    /// Returns the distinct stacks of a profile, merging the samples that have the same stack.
+    fn stacks(&mut self, profile: &mut Pprof) -> Result<Vec<Stack>, Malformed> {
+        self.sequence = self.sequence.wrapping_add(1).max(1);
+        let location_hashes = LocationHashes::new(profile);
+        let mut stacks: Vec<Stack> = Vec::with_capacity(profile.sample.len());
+        for sample in std::mem::take(&mut profile.sample) {
+            let (name, values) = location_hashes.read(&sample, profile)?;
+            let totals = self.stacks.entry(name).or_default();
+            if totals.sequence == self.sequence {
+                let sums = &mut stacks[totals.at as usize].values;
+                sums.iter_mut().zip(values).for_each(|(sum, value)| *sum = sum.wrapping_add(value));
+            } else {
+                (totals.sequence, totals.at) = (self.sequence, stacks.len() as u32);
+                stacks.push(Stack { hash: name, sample, values });
+            }
+        }
+        Ok(stacks)
+    }
+
+    /// Replaces the values at the indexes `cumulative_indexes` by their increase, and stores the new totals. A decrease,
+    /// as after a restart, counts as 0. Samples with only zeros are omitted.
+    fn subtract(
+        &mut self,
+        stacks: Vec<Stack>,
+        cumulative_indexes: &[usize],
+    ) -> Result<Vec<Sample>, DecodeError> {
+        let count = stacks.len();
+        let mut changed = Vec::new();
+        for Stack { hash: name, sample, mut values } in stacks {
+            let totals = self.stacks.entry(name).or_default();
+            for (index, before) in cumulative_indexes.iter().zip(&mut totals.values) {
+                let compute_delta = values[*index].saturating_sub(*before).max(0);
+                *before = std::mem::replace(&mut values[*index], compute_delta);
+            }
+            if values.iter().any(|value| *value != 0) {
+                let mut sample = Sample::decode(sample)?;
+                sample.value.iter_mut().zip(values).for_each(|(value, now)| *value = now);
+                changed.push(sample);
+            }
+        }
+        if self.stacks.len() > count {
+            self.stacks.retain(|_, totals| totals.sequence == self.sequence);
+        }
+        Ok(changed)
+    }
+
+    /// Serialises the state for the target's next owner.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(9 + self.stacks.len() * 8 * (1 + VALUES));
+        let Some(last_time) = self.last_time else { return bytes };
+        bytes.put_u8(FORMAT);
+        bytes.put_i64_le(last_time);
+        for (name, totals) in &self.stacks {
+            bytes.put_u64_le(*name);
+            totals.values.iter().for_each(|value| bytes.put_i64_le(*value));
+        }
+        bytes
+    }
+
+    /// Deserialises the previous owner's state. An unknown format yields an empty state.
+    pub fn from_bytes(mut bytes: &[u8]) -> Self {
+        let mut counts = Self::default();
+        if bytes.len() < 9 || bytes.get_u8() != FORMAT {
+            return counts;
+        }
+        counts.last_time = Some(bytes.get_i64_le());
+        while bytes.len() >= 8 * (1 + VALUES) {
+            let (name, values) = (bytes.get_u64_le(), [(); VALUES].map(|()| bytes.get_i64_le()));
+            counts.stacks.insert(name, StackTotals { values, ..StackTotals::default() });
+        }
+        counts
+    }
+}
+
+/// Returns the indexes of the cumulative values in a sample.
+fn cumulative_indexes(profile: &Pprof, counts: &[CumulativeType]) -> Vec<usize> {
+    let is_count = |value_type: &ValueType| {
+        let named = [value_type.r#type, value_type.unit].map(|text| profile.text(text));
+        counts.iter().any(|(name, unit)| named == [name.as_bytes(), unit.as_bytes()])
+    };
+    let types = profile.sample_type.iter().enumerate().take(MAX_VALUES);
+    types.filter(|(_, value_type)| is_count(value_type)).map(|(at, _)| at).take(VALUES).collect()
+}
+
+/// Stable hashes of a profile's locations, by ID. The IDs themselves differ between profiles.
+struct LocationHashes(HashMap<u64, u64>);
+
+/// Combines a hash with a hash or number. A cheap function is enough because locations are already well
+/// hashed, and a stack has many of them.
+const fn mix(hash: u64, value: u64) -> u64 {
+    (hash.rotate_left(5) ^ value).wrapping_mul(0x9e37_79b9_7f4a_7c15) // The golden ratio.
+}
+
+impl LocationHashes {
+    fn new(profile: &Pprof) -> Self {
+        let functions: HashMap<u64, i64> =
+            profile.function.iter().map(|function| (function.id, function.name)).collect();
+        let locations = profile.location.iter().map(|location| {
+            let mut name = xxh3_64(&location.address.to_le_bytes());
+            // Interpreted code has no addresses, so hash its function names and lines.
+            for line in location.line.iter().filter(|_| location.address == 0) {
+                let function = functions.get(&line.function_id).copied().unwrap_or_default();
+                name = mix(mix(name, xxh3_64(profile.text(function))), line.line as u64);
+            }
+            (location.id, name)
+        });
+        Self(locations.collect())
+    }
+
+    /// Returns the hash of a sample's stack and labels, and the sample's values.
+    fn read(&self, sample: &[u8], profile: &Pprof) -> Result<(u64, [i64; MAX_VALUES]), Malformed> {
+        let (mut name, mut labels, mut values, mut at) = (0, 0_u64, [0; MAX_VALUES], 0);
+        let mut sample = Reader::new(sample);
+        while let Some((number, value)) = sample.field()? {
+            match number {
+                1 => for_each_number(value, |location| {
+                    name = mix(name, *self.0.get(&location).unwrap_or(&location))
+                })?,
+                2 => for_each_number(value, |value| {
+                    if let Some(index) = values.get_mut(at) {
+                        *index = value as i64;
+                    }
+                    at += 1;
+                })?,
+                3 => labels = labels.wrapping_add(label(value.bytes()?, profile)?), // Order-independent.
+                _ => {}
+            }
+        }
+        if at > MAX_VALUES {
+            return Err(Malformed("a sample has more than 8 values"));
+        }
+        Ok((mix(name, labels), values))
+    }
+}
+
+/// Calls `visit` for each number of a repeated field, in packed or unpacked encoding.
+fn for_each_number(value: Value<'_>, mut visit: impl FnMut(u64)) -> Result<(), Malformed> {
+    if let Value::Varint(number) = value {
+        visit(number);
+        return Ok(());
+    }
+    let mut numbers = value.bytes()?;
+    while !numbers.is_empty() {
+        visit(numbers.varint()?);
+    }
+    Ok(())
+}
+
+/// Hashes a label's key and its string or numeric value.
+fn label(mut label: Reader<'_>, profile: &Pprof) -> Result<u64, Malformed> {
+    let mut hash = 1;
+    while let Some((number, value)) = label.field()? {
+        let value = value.varint()?;
+        let value = if number < 3 { xxh3_64(profile.text(value as i64)) } else { value };
+        hash = mix(mix(hash, number.into()), if number < 4 { value } else { 0 });
+    }
+    Ok(hash)
+}
+
+/// Removes the locations and functions that no sample references. Unused strings are emptied in place, so
+/// that indexes stay valid.
+fn prune(profile: &mut Pprof, samples: &[Sample]) {
+    let used: HashSet<u64> = samples.iter().flat_map(|sample| sample.location_id.iter().copied()).collect();
+    profile.location.retain(|location| used.contains(&location.id));
+    let lines = profile.location.iter().flat_map(|location| &location.line);
+    let used: HashSet<u64> = lines.map(|line| line.function_id).collect();
+    profile.function.retain(|function| used.contains(&function.id));
+    let mut texts =
+        vec![profile.drop_frames, profile.keep_frames, profile.default_sample_type, profile.doc_url];
+    texts.extend(&profile.comment);
+    for value_type in profile.sample_type.iter().chain(&profile.period_type) {
+        texts.extend([value_type.r#type, value_type.unit]);
+    }
+    for label in samples.iter().flat_map(|sample| &sample.label) {
+        texts.extend([label.key, label.str, label.num_unit]);
+    }
+    for function in &profile.function {
+        texts.extend([function.name, function.system_name, function.filename]);
+    }
+    for mapping in &profile.mapping {
+        texts.extend([mapping.filename, mapping.build_id]);
+    }
+    let used: HashSet<usize> = texts.into_iter().filter_map(|text| usize::try_from(text).ok()).collect();
+    for (at, text) in profile.string_table.iter_mut().enumerate() {
+        if !used.contains(&at) {
+            *text = Bytes::new();
+        }
+    }
+}
+
+/// Checks that a response body is a profile. Any gzip data is accepted: most profiles are compressed, and
+/// nothing else on these paths is.
+///
+/// # Errors
+///
+/// Fails for other content, such as an error page with status 200. The message quotes its start.
+pub(super) fn check(body: &Bytes) -> Result<(), String> {
+    if body.starts_with(GZIP) {
+        return Ok(());
+    }
+    if Pprof::decode(body.clone()).is_ok_and(|profile| !profile.sample_type.is_empty()) {
+        return Ok(());
+    }
+    let text = String::from_utf8_lossy(&body[..body.len().min(100)]);
+    Err(format!("the response is not a profile; it starts with {text:?}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::super::kinds::STANDARD;
+    use super::super::pprof::tests::allocations as profile;
+    use super::*;
+
+    /// Returns the function name and values of each remaining sample.
+    fn stacks(body: &Bytes) -> Vec<(String, Vec<i64>)> {
+        let decompressed =
+            BodyEncoding::Http(Encoding::Gzip).decompress(body, MAX_BYTES).unwrap().into_owned();
+        let profile = Pprof::decode(Bytes::from(decompressed)).unwrap();
+        assert_eq!((profile.function.len(), profile.duration_nanos), (profile.sample.len(), 10));
+        let name = |sample: &Sample| {
+            let location =
+                profile.location.iter().find(|location| location.id == sample.location_id[0]).unwrap();
+            let id = location.line[0].function_id;
+            let function = profile.function.iter().find(|function| function.id == id).unwrap();
+            String::from_utf8(profile.text(function.name).to_vec()).unwrap()
+        };
+        let samples = profile.sample.iter().map(|sample| Sample::decode(sample.clone()).unwrap());
+        samples.map(|sample| (name(&sample), sample.value)).collect()
+    }
+
+    #[test]
+    fn cumulative_values_become_deltas_and_in_use_values_are_kept() {
+        let memory_types = STANDARD[0].cumulative_types;
+        let mut counts = DeltaState::default();
+        let first = profile(0, &[("idle", [5, 50, 0, 0]), ("busy", [1, 10, 1, 10]), ("new", [3, 3, 0, 0])]);
+        assert_eq!(counts.compute_delta(&first, memory_types), Ok(None));
+        let mut next = DeltaState::from_bytes(&counts.to_bytes());
+        assert_eq!(
+            next.to_bytes().len(),
+            counts.to_bytes().len(),
+            "the next owner must restore the same state"
+        );
+        // The stacks are in a different order, and one appears twice.
+        let second = profile(
+            10,
+            &[
+                ("busy", [2, 20, 1, 10]),
+                ("idle", [5, 50, 0, 0]),
+                ("busy", [1, 5, 0, 0]),
+                ("new", [1, 1, 1, 1]),
+            ],
+        );
+        let remaining = stacks(&next.compute_delta(&second, memory_types).unwrap().unwrap());
+        let expected = [("busy", vec![2, 15, 1, 10]), ("new", vec![0, 0, 1, 1])];
+        assert_eq!(remaining, expected.map(|(name, values)| (name.to_owned(), values)));
+    }
+
+    #[test]
+    fn error_pages_are_rejected() {
+        for page in ["<html>", "{\"error\": \"no\"}", "404 page not found", ""] {
+            assert!(check(&Bytes::from(page)).unwrap_err().contains(&format!("{page:?}")));
+        }
+        assert!(check(&Bytes::from_static(GZIP)).is_ok() && check(&profile(0, &[])).is_ok());
+    }
+
+    proptest! {
+        #[test]
+        fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+            let _ = DeltaState::from_bytes(&bytes);
+            let mut counts = DeltaState::default();
+            let _ = counts.compute_delta(&bytes.clone().into(), STANDARD[0].cumulative_types);
+            let _ = counts.compute_delta(&bytes.into(), STANDARD[0].cumulative_types);
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Formats a key's ownership for the API: its owner, how it was acquired, and the next candidates.
+
+use cluster::Basis;
+use cluster::ownership::{CandidateInfo, Owner, Phase, StartReason};
+use serde_json::{Value, json};
+
+/// The state of a key on a node that only marks its series stale.
+pub const NOT_DISCOVERED: &str = "no longer discovered here";
+
+/// Adds a key's ownership details to a target. Does nothing without clustering.
+pub fn add_to(target: &mut Value, owner: Option<&Owner>) {
+    let Some(owner) = owner else { return };
+    target["ownerReason"] = reason(owner).into();
+    target["ownerSince"] = owner.since_ms.map(time).into();
+    target["placedBy"] = basis(owner.basis).into();
+    if let Some(last) = &owner.last_move {
+        let direction = if last.arrived { "from" } else { "to" };
+        target["lastMove"] =
+            json!({ "at": time(last.at_ms), direction: last.peer.as_deref().unwrap_or_default() });
+    }
+}
+
+/// Formats a node's view of a key.
+pub fn view(node: &str, owner: &Owner) -> Value {
+    json!({
+        "node": node,
+        "stands": phase(owner.phase),
+        "proposes": owner.proposed.as_deref().unwrap_or_default(),
+        "because": basis(owner.basis),
+        "since": owner.since_ms.map(time),
+        "reason": reason(owner),
+    })
+}
+
+/// Formats a candidate for a key.
+pub fn candidate(candidacy: &CandidateInfo) -> Value {
+    json!({ "node": &*candidacy.name, "because": basis(candidacy.basis), "knowsTarget": candidacy.discovered })
+}
+
+/// Describes whether a target is scraped from its own zone. `None` unless both it and its owner have a zone.
+pub fn describe_zones(target: &Value) -> Option<String> {
+    let (target_zone, owner_zone) = (target["zone"].as_str()?, target["ownerZone"].as_str()?);
+    Some(match target_zone == owner_zone {
+        true => format!("{target_zone}, same as its node: targets prefer a node in their zone"),
+        false => format!(
+            "{target_zone}, but its node is in {owner_zone}: load balancing and replica spreading take precedence"
+        ),
+    })
+}
+
+/// Milliseconds since the epoch as RFC 3339.
+pub fn time(ms: u64) -> String {
+    let at = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    at.unwrap_or_default().to_string()
+}
+
+/// The rule that proposes a node, as the API names it.
+pub fn basis(basis: Basis) -> &'static str {
+    match basis {
+        Basis::Ring => "ring",
+        Basis::Table => "table",
+        Basis::Backup => "backup",
+        Basis::Fallback => "fallback",
+    }
+}
+
+fn phase(phase: Phase) -> &'static str {
+    match phase {
+        Phase::Idle => "left to others",
+        Phase::Wanting => "being claimed",
+        Phase::Held => "held",
+        Phase::Left => NOT_DISCOVERED,
+        Phase::Releasing => "being stopped for another node",
+        Phase::Granted => "on its way to another node",
+    }
+}
+
+/// Describes how the owner acquired the key. Empty if it is not held.
+fn reason(owner: &Owner) -> String {
+    match &owner.reason {
+        None => String::new(),
+        Some(StartReason::Free { left: None }) => "it had no owner".to_owned(),
+        Some(StartReason::Free { left: Some(departed) }) => format!("its intended owner {departed} is gone"),
+        Some(StartReason::Handover { from }) => format!("taken over from {from}"),
+        Some(StartReason::Returned { by }) => format!("{by} did not accept it"),
+        Some(StartReason::Rescheduled) => "its interval changed".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::ownership::Move;
+
+    use super::*;
+
+    fn owner(reason: Option<StartReason>) -> Owner {
+        let last_move = Some(Move { at_ms: 1_700_000_000_000, arrived: true, peer: Some("b".into()) });
+        let since_ms = reason.as_ref().map(|_| 1_700_000_000_500);
+        Owner {
+            domain: "d".into(),
+            key: 1,
+            phase: Phase::Held,
+            proposed: Some("a".into()),
+            basis: Basis::Table,
+            since_ms,
+            reason,
+            last_move,
+        }
+    }
+
+    #[test]
+    fn target_gets_ownership_time_and_reason() {
+        let mut target = json!({});
+        add_to(&mut target, Some(&owner(Some(StartReason::Handover { from: "b".into() }))));
+        let expected = json!({
+            "ownerReason": "taken over from b",
+            "ownerSince": "2023-11-14T22:13:20.5Z",
+            "placedBy": "table",
+            "lastMove": { "at": "2023-11-14T22:13:20Z", "from": "b" },
+        });
+        assert_eq!(target, expected);
+    }
+
+    #[test]
+    fn view_of_unowned_key_names_the_proposed_node() {
+        let view = view("c", &Owner { phase: Phase::Idle, ..owner(None) });
+        assert_eq!(
+            (&view["stands"], &view["proposes"], &view["reason"]),
+            (&json!("left to others"), &json!("a"), &json!(""))
+        );
+    }
+}

@@ -1,0 +1,91 @@
+//! Sends a request to every cluster node. Nodes that do not respond in time become warnings.
+
+use std::time::Duration;
+
+use axum::body::Bytes;
+use cluster::Cluster;
+use futures_util::StreamExt as _;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, timeout_at};
+
+use crate::Api;
+
+/// The number of concurrent requests. Each response may be megabytes in size.
+const MAX_CONCURRENT_REQUESTS: usize = 16;
+/// The timeout for one node.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for all nodes. It is below the CLI's timeout of 5 s (`cli::cluster::client`).
+pub const PEER_QUERY_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The prefix of a warning about a node.
+pub(crate) const PARTIAL_PREFIX: &str = "partial response: ";
+
+/// The responses by node, and a warning for each missing one.
+type PeerResponses<T> = (Vec<(String, T)>, Vec<String>);
+
+/// Queries the other nodes. `subject` names the requested data in warnings.
+pub(crate) async fn query_others<T: DeserializeOwned>(
+    api: &Api,
+    kind: &'static str,
+    body: Bytes,
+    subject: &str,
+) -> PeerResponses<T> {
+    decode_responses(send_requests(api, kind, body, false).await, subject)
+}
+
+/// Queries all nodes, including this one.
+pub(crate) async fn query_all<T: DeserializeOwned>(
+    api: &Api,
+    kind: &'static str,
+    body: Bytes,
+    subject: &str,
+) -> PeerResponses<T> {
+    decode_responses(send_requests(api, kind, body, true).await, subject)
+}
+
+fn decode_responses<T: DeserializeOwned>(
+    raw: Vec<(String, Result<Bytes, String>)>,
+    subject: &str,
+) -> PeerResponses<T> {
+    let (mut responses, mut warnings) = (Vec::new(), Vec::new());
+    for (node, response) in raw {
+        match response
+            .and_then(|response| serde_json::from_slice(&response).map_err(|error| error.to_string()))
+        {
+            Ok(response) => responses.push((node, response)),
+            Err(error) => warnings.push(format!("{PARTIAL_PREFIX}{node} did not report {subject}: {error}")),
+        }
+    }
+    (responses, warnings)
+}
+
+async fn send_requests(
+    api: &Api,
+    kind: &'static str,
+    body: Bytes,
+    include_self: bool,
+) -> Vec<(String, Result<Bytes, String>)> {
+    let Some(cluster) = &api.cluster else { return Vec::new() };
+    let peers = cluster.peers();
+    let names: Vec<String> =
+        peers.iter().filter(|peer| include_self || !peer.is_self).map(|peer| peer.name.clone()).collect();
+    let deadline = Instant::now() + api.peer_timeout;
+    let requests =
+        names.into_iter().map(|peer| send_request(cluster.clone(), peer, kind, body.clone(), deadline));
+    futures_util::stream::iter(requests).buffer_unordered(MAX_CONCURRENT_REQUESTS).collect().await
+}
+
+async fn send_request(
+    cluster: Cluster,
+    peer: String,
+    kind: &'static str,
+    body: Bytes,
+    deadline: Instant,
+) -> (String, Result<Bytes, String>) {
+    let deadline = deadline.min(Instant::now() + PEER_TIMEOUT);
+    let response = match timeout_at(deadline, cluster.request(&peer, kind, body)).await {
+        Ok(response) => response.map_err(|error| error.to_string()),
+        Err(_) => Err("request timed out".to_owned()),
+    };
+    (peer, response)
+}

@@ -1,0 +1,292 @@
+//! Executes scenario steps.
+
+use std::collections::HashSet;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::EngineError;
+use super::config::refresh;
+use super::environment::TestEnvironment;
+use super::timeline::{CheckpointKind, StepResult};
+use crate::clock::{millis, now_ms};
+use crate::local_cluster::{Node, PartitionMode, State};
+use crate::receiver::{Failure, FaultDuration};
+use crate::scenario::{Action, Change, NodeSelection, ReceiverFault, TargetChange};
+use crate::targets::Targets;
+
+/// The indices of the nodes that a step affects.
+pub(super) type NodeIndices = Vec<usize>;
+
+impl TestEnvironment {
+    /// Selects the nodes for a step and records the state immediately before it.
+    pub(super) async fn begin(&self, number: usize) -> Result<NodeIndices, EngineError> {
+        let action = &self.scenario.steps[number].action;
+        let select_nodes = self.select_nodes(number, action)?;
+        let targets_of = if action.is_fault() { Some(self.targets_of(&select_nodes).await) } else { None };
+        let nodes = select_nodes.iter().map(|index| format!("node-{}", index + 1)).collect();
+        self.mark(CheckpointKind::Step(number));
+        self.timeline.begin(number, StepResult { at_ms: now_ms(), nodes, share: targets_of, took: None });
+        Ok(select_nodes)
+    }
+
+    fn select_nodes(&self, number: usize, action: &Action) -> Result<NodeIndices, EngineError> {
+        let picked = match action {
+            Action::Leave(picked)
+            | Action::Kill(picked)
+            | Action::Pause(picked, _)
+            | Action::Cut(picked, ..) => *picked,
+            Action::Restart(Some(node), _) => NodeSelection::one(*node),
+            Action::Restart(None, _) | Action::Configure(..) => return Ok(self.running()),
+            Action::Start(number) => return Ok(vec![number - 1]),
+            Action::Join(_) | Action::Receiver(..) | Action::Targets(_) => return Ok(Vec::new()),
+        };
+        let mut running: Vec<usize> = self.running().iter().map(|index| index + 1).collect();
+        let seed = self.scenario.load.seed.unwrap_or(1);
+        let mut select_nodes = Vec::new();
+        for turn in 0..picked.count {
+            let chosen = picked.node.select(&running, seed, (number as u64) << 16 | turn as u64);
+            let not_running =
+                || EngineError::NodeNotRunning { action: action.keyword(), choice: picked.node };
+            select_nodes.push(running.remove(chosen.ok_or_else(not_running)?) - 1);
+        }
+        Ok(select_nodes)
+    }
+
+    /// Returns the indices of the running nodes, in join order.
+    fn running(&self) -> NodeIndices {
+        let nodes = self.cluster.nodes();
+        nodes
+            .iter()
+            .enumerate()
+            .filter(|(_, node)| node.state() == State::Running)
+            .map(|(index, _)| index)
+            .collect()
+    }
+
+    /// Queries the nodes for their targets. Uses the last known targets of a node that does not respond.
+    async fn targets_of(&self, select_nodes: &NodeIndices) -> HashSet<String> {
+        let mut targets_of = HashSet::new();
+        for node in self.nodes(select_nodes) {
+            match node.targets().await {
+                Ok(targets) => {
+                    targets_of.extend(targets.into_iter().filter_map(|t| t.labels.get("instance").cloned()))
+                }
+                Err(_) => targets_of.extend(self.monitor.lock().held_by(node.name())),
+            }
+        }
+        targets_of
+    }
+
+    fn nodes(&self, select_nodes: &NodeIndices) -> Vec<Arc<Node>> {
+        select_nodes.iter().filter_map(|index| self.cluster.node(*index).ok()).collect()
+    }
+
+    /// Executes a step and records its duration.
+    pub(super) async fn perform(
+        self: Arc<Self>,
+        number: usize,
+        select_nodes: NodeIndices,
+    ) -> Result<(), EngineError> {
+        let started = Instant::now();
+        let mut joined = Vec::new();
+        match &self.scenario.steps[number].action {
+            Action::Join(count) => joined = self.join(*count).await?,
+            Action::Leave(picked) => self.leave(&select_nodes, picked.apart).await?,
+            Action::Kill(picked) => self.kill(&select_nodes, picked.apart).await,
+            Action::Start(number) => {
+                self.cluster.restart(number - 1).await?;
+                self.timeline.record_event(format!("node-{number} is running again"));
+            }
+            Action::Pause(_, duration) => self.pause(&select_nodes, *duration).await,
+            Action::Cut(_, duration, mode) => self.cut(&select_nodes, *duration, *mode).await,
+            Action::Restart(_, apart) => self.restart(&select_nodes, *apart).await?,
+            Action::Receiver(fault, duration) => self.fault(*fault, *duration).await?,
+            Action::Targets(change) => self.change(*change),
+            Action::Configure(change, apart) => self.configure(number, change, &select_nodes, *apart).await?,
+        }
+        self.timeline.finish(number, joined, started.elapsed());
+        Ok(())
+    }
+
+    async fn join(&self, count: usize) -> Result<Vec<String>, EngineError> {
+        let started = Instant::now();
+        self.timeline.record_event(match count {
+            1 => "starting a node to join the cluster".to_owned(),
+            count => format!("starting {count} nodes to join the cluster"),
+        });
+        let joined: Vec<String> =
+            self.cluster.join_several(count).await?.iter().map(|n| n.name().to_owned()).collect();
+        self.timeline.record_event(format!(
+            "{} joined: ready after {}",
+            joined.join(", "),
+            seconds(started.elapsed())
+        ));
+        Ok(joined)
+    }
+
+    async fn leave(self: &Arc<Self>, select_nodes: &NodeIndices, apart: Duration) -> Result<(), EngineError> {
+        let mut leaves: JoinSet<Result<(), EngineError>> = JoinSet::new();
+        for (turn, index) in select_nodes.iter().copied().enumerate() {
+            wait(turn, apart).await;
+            let env = Arc::clone(self);
+            leaves.spawn(async move { env.leave_one(index).await });
+        }
+        while let Some(left) = leaves.join_next().await {
+            left??;
+        }
+        Ok(())
+    }
+
+    async fn leave_one(&self, index: usize) -> Result<(), EngineError> {
+        let name = self.cluster.node(index)?.name().to_owned();
+        self.timeline.record_event(format!("stopping {name} (SIGTERM)"));
+        let stopped = self.cluster.stop(index).await?;
+        self.timeline.record_event(format!(
+            "{name} left: exited after {} with {}",
+            seconds(stopped.took),
+            stopped.status
+        ));
+        Ok(())
+    }
+
+    async fn kill(&self, select_nodes: &NodeIndices, apart: Duration) {
+        for (turn, node) in self.nodes(select_nodes).iter().enumerate() {
+            wait(turn, apart).await;
+            self.logs.iter().for_each(|logs| logs.before_kill());
+            node.kill();
+            self.timeline.record_event(format!("{} killed (SIGKILL)", node.name()));
+        }
+    }
+
+    async fn pause(&self, select_nodes: &NodeIndices, duration: Duration) {
+        let nodes = self.nodes(select_nodes);
+        nodes.iter().for_each(|node| node.pause());
+        self.timeline.record_event(format!("{} paused (SIGSTOP) for {duration:?}", names(&nodes)));
+        sleep(duration).await;
+        nodes.iter().for_each(|node| node.resume());
+        self.timeline.record_event(format!("{} resumed (SIGCONT)", names(&nodes)));
+    }
+
+    async fn cut(&self, select_nodes: &NodeIndices, duration: Duration, mode: PartitionMode) {
+        let nodes = self.nodes(select_nodes);
+        let effect = if mode == PartitionMode::Stall { "connections stall" } else { "connections are reset" };
+        let partition = self.cluster.cut(&nodes, mode);
+        self.timeline.record_event(format!(
+            "{} partitioned from the others for {duration:?}: {effect}",
+            names(&nodes)
+        ));
+        sleep(duration).await;
+        self.cluster.heal(partition);
+        self.timeline.record_event(format!("{} reconnected to the others", names(&nodes)));
+    }
+
+    async fn restart(&self, select_nodes: &NodeIndices, apart: Duration) -> Result<(), EngineError> {
+        for (turn, index) in select_nodes.iter().copied().enumerate() {
+            wait(turn, apart).await;
+            let started = Instant::now();
+            self.cluster.stop(index).await?;
+            self.cluster.restart(index).await?;
+            self.timeline.record_event(format!(
+                "node-{} restarted: ready after {}",
+                index + 1,
+                seconds(started.elapsed())
+            ));
+        }
+        Ok(())
+    }
+
+    async fn fault(&self, fault: ReceiverFault, duration: Duration) -> Result<(), EngineError> {
+        for receiver in self.receivers() {
+            match fault {
+                ReceiverFault::Down => receiver.suspend().await.map_err(EngineError::Receiver)?,
+                ReceiverFault::Fails(status) => receiver
+                    .faults()
+                    .fail(Failure { status, retry_after: None }, FaultDuration::For(duration)),
+                ReceiverFault::Slow(delay) => receiver.faults().delay(delay),
+            }
+        }
+        let message = match fault {
+            ReceiverFault::Down => "is down".to_owned(),
+            ReceiverFault::Fails(status) => format!("responds with {status}"),
+            ReceiverFault::Slow(delay) => format!("delays responses by {delay:?}"),
+        };
+        self.timeline.record_event(format!("the receiver {message} for {duration:?}"));
+        sleep(duration).await;
+        for receiver in self.receivers() {
+            match fault {
+                ReceiverFault::Down => receiver.open().await.map_err(EngineError::Receiver)?,
+                ReceiverFault::Fails(_) => {}
+                ReceiverFault::Slow(_) => receiver.faults().delay(Duration::ZERO),
+            }
+        }
+        self.timeline.record_event("the receiver has recovered".to_owned());
+        Ok(())
+    }
+
+    fn change(&self, change: TargetChange) {
+        let Range { start, end } = self.targets.listed();
+        let (listed, message) = match change {
+            TargetChange::Add(added) => (start..end + added, format!("{added} targets added")),
+            TargetChange::Remove(removed) => {
+                (start..end.saturating_sub(removed), format!("{removed} targets removed"))
+            }
+            TargetChange::Replace(replaced) => {
+                (start + replaced..end + replaced, format!("{replaced} targets replaced"))
+            }
+            TargetChange::Churn => {
+                self.targets.churn();
+                (start..end, "churning series got new identities".to_owned())
+            }
+        };
+        let now = now_ms();
+        self.targets.list(listed.clone());
+        // Allow time for a discovery refresh and for the new owner to start at a full slot.
+        let from = now + millis(refresh(&self.scenario) + 3 * self.scenario.interval());
+        self.verifier.expect((end..listed.end).map(Targets::instance), from);
+        for retired in (start..end).filter(|target| !listed.contains(target)) {
+            self.verifier.retire(&Targets::instance(retired), now);
+        }
+        self.timeline.record_event(message);
+    }
+
+    async fn configure(
+        &self,
+        number: usize,
+        change: &Change,
+        select_nodes: &NodeIndices,
+        apart: Duration,
+    ) -> Result<(), EngineError> {
+        let text = match (change, &self.templates[number]) {
+            (Change::Append(blocks), _) => format!("{}\n{blocks}\n", self.config.lock()),
+            (Change::Template(_), template) => template.clone().unwrap_or_default(),
+        };
+        self.config.lock().clone_from(&text);
+        self.cluster.set_config(&text);
+        for (turn, node) in self.nodes(select_nodes).iter().enumerate() {
+            wait(turn, apart).await;
+            node.reconfigure(&text).await?;
+            self.timeline.record_event(format!("{} reconfigured", node.name()));
+        }
+        Ok(())
+    }
+}
+
+/// Sleeps for `apart`, except on the first turn.
+async fn wait(turn: usize, apart: Duration) {
+    if turn > 0 {
+        sleep(apart).await;
+    }
+}
+
+fn names(nodes: &[Arc<Node>]) -> String {
+    nodes.iter().map(|n| n.name()).collect::<Vec<_>>().join(", ")
+}
+
+/// Formats a duration as `1.2 s`.
+fn seconds(duration: Duration) -> String {
+    format!("{:.1} s", duration.as_secs_f64())
+}

@@ -1,0 +1,353 @@
+//! The test environment (targets, judge, receiver and cluster) and the schedule of a scenario's steps.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::config::{BATCH_DEADLINE, fill, generate, template, templates};
+use super::monitor::{ClusterMonitor, poll_all};
+use super::screen::Screen;
+use super::timeline::{Checkpoint, CheckpointKind, Timeline};
+use super::{EngineError, EngineOptions};
+use crate::clock::{millis, now_ms};
+use crate::local_cluster::{ClusterError, ClusterOptions, LocalCluster, State};
+use crate::logs::flow::LogFlow;
+use crate::process::Stopped;
+use crate::receiver::Receiver;
+use crate::report::{Footprints, Report, RunData};
+use crate::scenario::{Allowance, DEFAULT_LOAD, Scenario};
+use crate::targets::{TargetOptions, Targets};
+use crate::verifier::{Verifier, VerifierOptions};
+
+/// The minimum refresh interval of the table. It grows by a second per 1,000 targets, because each refresh
+/// lists the targets of every node.
+const REDRAW: Duration = Duration::from_secs(1);
+/// The timeout for the first samples after all nodes are ready, in addition to two intervals.
+const FIRST_SAMPLES_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for the last samples, in addition to two intervals. They may be queued behind a backlog.
+const LAST_SAMPLES_TIMEOUT: Duration = Duration::from_secs(60);
+/// The batch deadline assumed for a user's configuration: Alloy's default.
+const DEFAULT_BATCH_DEADLINE: Duration = Duration::from_secs(5);
+/// The time allowed for a scrape and a request in flight.
+const IN_FLIGHT_MARGIN: Duration = Duration::from_millis(500);
+/// The minimum and maximum number of samples that the judge keeps per series.
+const HISTORY: (usize, usize) = (128, 4096);
+
+/// The running test environment.
+pub(crate) struct TestEnvironment {
+    pub(crate) scenario: Scenario,
+    pub(crate) targets: Targets,
+    pub(crate) verifier: Arc<Verifier>,
+    pub(crate) receiver: Receiver,
+    pub(crate) cluster: Arc<LocalCluster>,
+    pub(crate) logs: Option<LogFlow>,
+    /// The resource usage of the nodes at the scenario's `steady_after`.
+    baseline: Mutex<Footprints>,
+    pub(crate) timeline: Timeline,
+    /// The current configuration.
+    pub(crate) config: Mutex<String>,
+    /// The configuration of each step that has a template.
+    pub(crate) templates: Vec<Option<String>>,
+    pub(crate) monitor: Mutex<ClusterMonitor>,
+    /// The maximum age of a sample that a node has not sent yet.
+    pub(crate) unsent: Duration,
+}
+
+impl TestEnvironment {
+    /// Starts the targets, receiver and cluster, and waits for a sample from every target. The scenario's
+    /// clock starts then.
+    pub(crate) async fn start(
+        options: EngineOptions,
+        scenario: Scenario,
+        screen: &Screen,
+    ) -> Result<Self, EngineError> {
+        let template = scenario.cluster.config.as_deref().map(template).transpose()?;
+        let templates = templates(&scenario)?;
+        let listed = scenario.load.targets(DEFAULT_LOAD);
+        let targets =
+            Targets::start(TargetOptions { targets: scenario.max_targets(), ..listed.clone() }).await?;
+        targets.announce(listed.targets);
+        screen.line(&start_message(&scenario));
+        let verifier = Verifier::new(verifier_options(&scenario, &targets));
+        let receiver = Receiver::start(verifier.clone()).await.map_err(EngineError::Receiver)?;
+        let unsent = IN_FLIGHT_MARGIN
+            + if template.is_some() {
+                DEFAULT_BATCH_DEADLINE
+            } else {
+                BATCH_DEADLINE.min(scenario.interval())
+            };
+        let logs = match scenario.logs {
+            Some(load) => Some(LogFlow::new(load, scenario.length()).await?),
+            None => None,
+        };
+        let log_blocks = logs.as_ref().map(LogFlow::configuration).unwrap_or_default();
+        let fill = |text: &String| fill(text, &targets, &receiver, &scenario) + &log_blocks;
+        let config =
+            template.as_ref().map_or_else(|| generate(&targets, &receiver, &scenario) + &log_blocks, fill);
+        let templates = templates.iter().map(|template| template.as_ref().map(fill)).collect();
+        let cluster = Arc::new(LocalCluster::start(cluster(options, &scenario, config.clone())).await?);
+        screen.line(&format!(
+            "all nodes are ready; waiting for the first samples of {} targets",
+            targets.announced()
+        ));
+        first_samples(&targets, &verifier, &cluster, FIRST_SAMPLES_TIMEOUT + 2 * scenario.interval()).await?;
+        let timeline = Timeline::new(now_ms(), scenario.steps.len());
+        verifier.expect((0..targets.announced()).map(Targets::instance), timeline.start_time().started_ms);
+        let (config, monitor, baseline) = (Mutex::new(config), Mutex::default(), Mutex::default());
+        Ok(Self {
+            scenario,
+            targets,
+            verifier,
+            receiver,
+            cluster,
+            logs,
+            baseline,
+            timeline,
+            config,
+            templates,
+            monitor,
+            unsent,
+        })
+    }
+
+    /// Runs the scenario until its time has elapsed and its last step has finished.
+    pub(crate) async fn run(self: &Arc<Self>) -> Result<(), EngineError> {
+        self.poll_nodes().await;
+        self.monitor.lock().begin();
+        self.mark(CheckpointKind::Start);
+        let mut running_steps: JoinSet<Result<(), EngineError>> = JoinSet::new();
+        self.logs.iter().for_each(|logs| logs.begin(&self.cluster.nodes()));
+        if let Some(at) = self.scenario.steady_after {
+            let env = Arc::clone(self);
+            running_steps.spawn(async move {
+                sleep(at).await;
+                *env.baseline.lock() = Footprints::measure(&env.cluster);
+                Ok(())
+            });
+        }
+        for (at, mark) in schedule(&self.scenario) {
+            let due = sleep_until(self.timeline.start_time().started + at);
+            tokio::pin!(due);
+            loop {
+                tokio::select! {
+                    () = &mut due => break,
+                    Some(done) = running_steps.join_next() => done??,
+                }
+            }
+            match mark {
+                CheckpointKind::Step(number) => {
+                    let indices = self.begin(number).await?;
+                    let env = Arc::clone(self);
+                    running_steps.spawn(async move { env.perform(number, indices).await });
+                }
+                CheckpointKind::AllowanceEnd(_) | CheckpointKind::Start => self.mark(mark),
+                CheckpointKind::Last | CheckpointKind::End => {}
+            }
+        }
+        while let Some(done) = running_steps.join_next().await {
+            done??;
+        }
+        Ok(())
+    }
+
+    /// Records a checkpoint.
+    pub(crate) fn mark(&self, mark: CheckpointKind) {
+        let at_ms = now_ms();
+        // Samples that a node scraped but did not send are lost with it, so their slots count towards the
+        // fault.
+        let fault =
+            matches!(mark, CheckpointKind::Step(number) if self.scenario.steps[number].action.is_fault());
+        self.timeline.mark(Checkpoint {
+            mark,
+            at_ms,
+            slots_ms: if fault { at_ms - millis(self.unsent) } else { at_ms },
+            totals: self.verifier.totals(),
+            missing_stale: self.verifier.missing_stale(at_ms),
+            moves: self.monitor.lock().moves(),
+        });
+    }
+
+    /// Polls the status of all nodes.
+    async fn poll_nodes(&self) {
+        let responses = poll_all(&self.cluster).await;
+        self.monitor.lock().record_poll(responses);
+    }
+
+    /// Refreshes the display periodically. Never returns.
+    pub(crate) async fn display_progress(&self, screen: &Screen) -> std::convert::Infallible {
+        let every = REDRAW.max(Duration::from_millis(self.targets.len() as u64));
+        let mut ticks = tokio::time::interval(every);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            self.poll_nodes().await;
+            let mut view = self.monitor.lock().view(&self.cluster, &self.verifier, self.scenario.interval());
+            view.total_duration = self.scenario.length();
+            view.elapsed = self.timeline.elapsed();
+            view.load = load(&self.scenario, self.targets.announced());
+            screen.update(&view, &self.timeline.events());
+        }
+    }
+
+    /// Clears all faults, waits for the last samples and builds the report.
+    pub(crate) async fn build_report(&self, screen: &Screen) -> Report {
+        let end_ms = now_ms();
+        self.poll_nodes().await;
+        let growth = self.baseline.lock().growth(&self.cluster);
+        self.heal().await;
+        screen.line("");
+        screen.line("waiting for the last samples");
+        self.last_samples(end_ms).await;
+        self.mark(CheckpointKind::End);
+        let mut checkpoints = self.timeline.checkpoints();
+        if let Some(last) = checkpoints.last_mut() {
+            (last.at_ms, last.slots_ms) = (end_ms, end_ms);
+        }
+        let (nodes, longest_stall) = {
+            let monitor = self.monitor.lock();
+            (monitor.costs(&self.cluster), monitor.longest_stall())
+        };
+        Report::evaluate(&RunData {
+            scenario: &self.scenario,
+            verifier: &self.verifier,
+            targets: &self.targets,
+            received: self.receiver.received(),
+            started_ms: self.timeline.start_time().started_ms,
+            checkpoints,
+            results: self.timeline.results(),
+            events: self.timeline.events(),
+            nodes,
+            growth,
+            stood_still_ms: u64::try_from(longest_stall.as_millis()).unwrap_or(u64::MAX),
+        })
+    }
+
+    /// Returns the sample receiver and, if there is one, the log receiver.
+    pub(super) fn receivers(&self) -> Vec<&Receiver> {
+        [&self.receiver].into_iter().chain(self.logs.as_ref().map(LogFlow::receiver)).collect()
+    }
+
+    /// Clears the faults that interrupted steps left active.
+    async fn heal(&self) {
+        for receiver in self.receivers() {
+            receiver.faults().heal();
+            // If the port was lost, the missing samples are reported as gaps.
+            let _ = receiver.open().await;
+        }
+        self.cluster.heal_all();
+        self.cluster
+            .nodes()
+            .iter()
+            .filter(|node| node.state() == State::Paused)
+            .for_each(|node| node.resume());
+    }
+
+    /// Waits until every listed target has a sample from after the end. The wait has a timeout, because some
+    /// targets may never get one.
+    async fn last_samples(&self, end_ms: i64) {
+        let listed: Vec<String> = self.targets.listed().map(Targets::instance).collect();
+        let deadline = Instant::now() + LAST_SAMPLES_TIMEOUT + 2 * self.scenario.interval();
+        while Instant::now() < deadline {
+            let live = self.verifier.live();
+            if listed.iter().all(|target| live.get(target).is_some_and(|l| l.newest_ms >= end_ms)) {
+                return;
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// Stops all nodes gracefully.
+    pub(crate) async fn stop_all(&self) -> Vec<(String, Result<Stopped, ClusterError>)> {
+        self.cluster.stop_all().await
+    }
+}
+
+/// Returns the steps and checkpoints of a scenario in time order.
+fn schedule(scenario: &Scenario) -> Vec<(Duration, CheckpointKind)> {
+    let steps = scenario.steps.iter().enumerate();
+    let mut schedule: Vec<(Duration, CheckpointKind)> =
+        steps.clone().map(|(number, step)| (step.at, CheckpointKind::Step(number))).collect();
+    // A step without an allowance needs no end checkpoint.
+    let with_allowance = steps.filter(|(_, step)| scenario.allowance(step) != Allowance::NO_LOSS);
+    schedule.extend(
+        with_allowance
+            .map(|(number, step)| (scenario.allowance_end(step), CheckpointKind::AllowanceEnd(number))),
+    );
+    schedule.sort_by_key(|(at, mark)| (*at, matches!(mark, CheckpointKind::Step(_))));
+    schedule.push((scenario.length(), CheckpointKind::Last));
+    schedule
+}
+
+async fn first_samples(
+    targets: &Targets,
+    verifier: &Verifier,
+    cluster: &LocalCluster,
+    within: Duration,
+) -> Result<(), EngineError> {
+    let deadline = Instant::now() + within;
+    loop {
+        let seen = verifier.targets_seen();
+        if seen >= targets.announced() {
+            return Ok(());
+        }
+        if Instant::now() >= deadline {
+            let log = cluster.node(0).map(|n| n.log_tail()).unwrap_or_default();
+            return Err(EngineError::NoSamples { seen, targets: targets.announced(), timeout: within, log });
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Returns judge options that retain the whole scenario, within bounds.
+fn verifier_options(scenario: &Scenario, targets: &Targets) -> VerifierOptions {
+    let defaults = VerifierOptions::new(scenario.interval());
+    let slots = scenario.length().as_nanos() / scenario.interval().as_nanos().max(1);
+    let series: usize = (0..targets.len()).map(|t| targets.series(t)).sum();
+    VerifierOptions {
+        // Add slots for the time before the start and after the end.
+        max_samples: usize::try_from(slots + slots / 4).unwrap_or(usize::MAX).clamp(HISTORY.0, HISTORY.1),
+        // A churning series has several identities over time.
+        max_series: defaults.max_series.max(series * 3),
+        max_targets: defaults.max_targets.max(targets.len()),
+        ..defaults
+    }
+}
+
+fn cluster(options: EngineOptions, scenario: &Scenario, config: String) -> ClusterOptions {
+    ClusterOptions {
+        nodes: scenario.nodes(),
+        cluster_name: options.cluster_name,
+        upgrade_from: options.upgrade_from,
+        runner: options.runner,
+        launch: options.launch,
+        relays: scenario.has_partitions(),
+        arguments: [options.arguments, scenario.cluster.arguments.clone()].concat(),
+        environment: scenario.cluster.environment.clone(),
+        dir: options.dir,
+        ..ClusterOptions::new(options.binary, config)
+    }
+}
+
+fn start_message(scenario: &Scenario) -> String {
+    let targets = scenario.load.targets(DEFAULT_LOAD).targets;
+    format!(
+        "{}: starting {} nodes, {}, for {:?}",
+        scenario.name,
+        scenario.nodes(),
+        load(scenario, targets),
+        scenario.length()
+    )
+}
+
+/// Describes the load, such as `60 targets × 500 series every 2s`.
+fn load(scenario: &Scenario, targets: usize) -> String {
+    let options = scenario.load.targets(DEFAULT_LOAD);
+    let series = match &options.mix[..] {
+        [] => options.series.to_string(),
+        mix => mix.iter().map(|s| s.series.to_string()).collect::<Vec<_>>().join("/"),
+    };
+    format!("{targets} targets × {series} series every {:?}", scenario.interval())
+}

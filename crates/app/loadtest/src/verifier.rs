@@ -1,0 +1,388 @@
+//! The judge receives remote-write requests and verifies that every series has exactly one sample per
+//! interval. Like Prometheus, it rejects out-of-order samples and conflicting values for a timestamp.
+//!
+//! Memory is bounded. The judge tracks the history of `up`, `probe_seq` and a few other series per target,
+//! and keeps only the latest sample of every other series.
+
+mod history;
+mod ledger;
+mod report;
+mod slots;
+mod target;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::clock::millis;
+use crate::receiver::wire::{self, Counts, Malformed, Series};
+use crate::receiver::{Accept, WriteRejection};
+use history::{Sample, SampleMatch};
+pub use ledger::Totals;
+use ledger::{Ledger, Order};
+pub use report::{Report, TargetScore, Window};
+pub use slots::Grid;
+pub use target::LiveCounters;
+use target::{Role, Target, role};
+
+/// Options for a judge.
+#[derive(Clone, Debug)]
+pub struct VerifierOptions {
+    /// The scrape interval, at least 1 ms.
+    pub interval: Duration,
+    /// Whether to reject (400) requests with samples that Prometheus would reject. Otherwise such samples are
+    /// counted and accepted.
+    pub strict: bool,
+    /// Metrics whose history is tracked in addition to `up` and `probe_seq`, up to 16 series per target.
+    pub follow: Vec<String>,
+    /// Judge only series of this job.
+    pub job: Option<String>,
+    /// The maximum number of verified series, at about 50 bytes each. Samples of further series are only
+    /// counted.
+    pub max_series: usize,
+    /// The maximum number of targets.
+    pub max_targets: usize,
+    /// The number of samples kept per tracked series. Older samples are evicted.
+    pub max_samples: usize,
+}
+
+impl VerifierOptions {
+    /// Returns the default options for an interval.
+    #[must_use]
+    pub fn new(interval: Duration) -> Self {
+        Self {
+            interval,
+            strict: true,
+            follow: Vec::new(),
+            job: None,
+            max_series: 2_000_000,
+            max_targets: 100_000,
+            max_samples: 4096,
+        }
+    }
+}
+
+/// Verifies received samples. Share it with a [`crate::receiver::Receiver`].
+#[derive(Debug)]
+pub struct Verifier {
+    options: VerifierOptions,
+    interval_ms: i64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    targets: Vec<Target>,
+    by_name: HashMap<String, u32>,
+    ledger: Ledger,
+    totals: Totals,
+    pending: Vec<PendingSample>,
+}
+
+/// A sample of the request being processed.
+#[derive(Clone, Copy, Debug)]
+struct PendingSample {
+    identity: u64,
+    target: u32,
+    role: Role,
+    ts_ms: i64,
+    bits: u64,
+    /// Whether the sample has already been counted as invalid.
+    flagged: bool,
+}
+
+impl Verifier {
+    /// Creates an empty judge.
+    #[must_use]
+    pub fn new(options: VerifierOptions) -> Arc<Self> {
+        let interval_ms = millis(options.interval).max(1);
+        let state = State {
+            targets: Vec::new(),
+            by_name: HashMap::new(),
+            ledger: Ledger::new(options.max_series, interval_ms),
+            totals: Totals::default(),
+            pending: Vec::new(),
+        };
+        Arc::new(Self { options, interval_ms, state: Mutex::new(state) })
+    }
+
+    /// Expects samples from these targets (by `instance`) from `from_ms` (Unix milliseconds) onwards. Slots
+    /// without a sample count as gaps, even if the target is never seen.
+    pub fn expect(&self, targets: impl IntoIterator<Item = String>, from_ms: i64) {
+        let mut state = self.state.lock();
+        for name in targets {
+            if let Some(number) = state.target(&name, &self.options) {
+                let target = &mut state.targets[number as usize];
+                target.expected_from = Some(from_ms);
+                target.retired_at = None;
+            }
+        }
+    }
+
+    /// Stops expecting a target from `at_ms` onwards. Its series must end with staleness markers within two
+    /// intervals.
+    pub fn retire(&self, target: &str, at_ms: i64) {
+        let mut state = self.state.lock();
+        if let Some(number) = state.by_name.get(target).copied() {
+            state.targets[number as usize].retired_at = Some(at_ms);
+        }
+    }
+
+    /// Returns the number of targets with at least one successful scrape received.
+    #[must_use]
+    pub fn targets_seen(&self) -> usize {
+        self.state.lock().targets.iter().filter(|t| t.seen()).count()
+    }
+
+    /// Returns the running counters of each target, by `instance`.
+    #[must_use]
+    pub fn live(&self) -> HashMap<String, LiveCounters> {
+        self.state.lock().targets.iter().map(|t| (t.name.clone(), t.live)).collect()
+    }
+
+    /// Returns the totals over all series.
+    #[must_use]
+    pub fn totals(&self) -> Totals {
+        let state = self.state.lock();
+        Totals { series: state.ledger.len() as u64, ..state.totals }
+    }
+
+    /// Scores a window. Samples still in flight count as gaps, so call this well after the window's end.
+    ///
+    /// `served` returns the latest `probe_seq` that a target (by `instance`) has served. It is used to
+    /// classify trailing gaps as never scraped or lost.
+    #[must_use]
+    pub fn report(&self, window: Window, served: impl Fn(&str) -> Option<u64>) -> Report {
+        let scores = self.scores(window, served);
+        Report::from_scores(window, self.interval_ms, scores, self.totals(), self.missing_stale(window.to_ms))
+    }
+
+    /// The scores of all targets in a window (see [`Verifier::report`]).
+    #[must_use]
+    pub fn scores(&self, window: Window, served: impl Fn(&str) -> Option<u64>) -> Vec<TargetScore> {
+        let state = self.state.lock();
+        state.targets.iter().map(|t| t.score(self.interval_ms, window, served(&t.name))).collect()
+    }
+
+    /// Returns the number of series that had ended without a staleness marker by `at_ms` (Unix milliseconds).
+    #[must_use]
+    pub fn missing_stale(&self, at_ms: i64) -> u64 {
+        let state = self.state.lock();
+        state.ledger.missing_stale(|entry| {
+            let target = &state.targets[entry.target as usize];
+            let now = target.retired_at.map_or(target.newest_ms, |_| at_ms);
+            now - entry.last_ms > 2 * self.interval_ms
+        })
+    }
+
+    /// The timestamp of a target's first sample after a time, Unix milliseconds.
+    #[must_use]
+    pub fn first_after(&self, target: &str, after_ms: i64) -> Option<i64> {
+        let state = self.state.lock();
+        let number = *state.by_name.get(target)?;
+        state.targets[number as usize].first_after(after_ms)
+    }
+
+    /// The score of one target in a window (see [`Verifier::report`]); `None` for an unknown target.
+    #[must_use]
+    pub fn score(&self, target: &str, window: Window, served: Option<u64>) -> Option<TargetScore> {
+        let state = self.state.lock();
+        let number = *state.by_name.get(target)?;
+        Some(state.targets[number as usize].score(self.interval_ms, window, served))
+    }
+}
+
+impl Accept for Verifier {
+    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, WriteRejection> {
+        let mut state = self.state.lock();
+        state.pending.clear();
+        let mut counts = Counts::default();
+        let mut labels = 0;
+        let mut foreign = 0;
+        for series in wire::series(request) {
+            let (samples, known) = state.read(series?, &self.options, &mut labels)?;
+            counts.series += 1;
+            counts.samples += samples;
+            foreign += if known { 0 } else { samples };
+        }
+        state.totals.bad_labels += labels;
+        if let Some(rejection) = state.validate(self.options.strict) {
+            state.totals.refused_requests += 1;
+            state.totals.refused_samples += counts.samples;
+            return Err(WriteRejection::Samples(rejection));
+        }
+        state.totals.foreign += foreign;
+        state.store(arrival_ms);
+        Ok(counts)
+    }
+}
+
+impl State {
+    /// Returns the index of a target, adding it if necessary, or `None` if the limit is reached.
+    fn target(&mut self, name: &str, options: &VerifierOptions) -> Option<u32> {
+        if let Some(number) = self.by_name.get(name) {
+            return Some(*number);
+        }
+        if self.targets.len() >= options.max_targets {
+            return None;
+        }
+        let number = u32::try_from(self.targets.len()).ok()?;
+        self.targets.push(Target::new(name, options.max_samples));
+        self.by_name.insert(name.to_owned(), number);
+        Some(number)
+    }
+
+    /// Adds the samples of a series to the pending list. Returns their count and whether the series belongs
+    /// to a verified target.
+    fn read(
+        &mut self,
+        series: Series<'_>,
+        options: &VerifierOptions,
+        bad: &mut u64,
+    ) -> Result<(u64, bool), Malformed> {
+        let parsed = SeriesLabels::read(&series)?;
+        *bad += u64::from(!parsed.in_order);
+        let is_selected_job = options.job.as_deref().is_none_or(|job| parsed.job == job);
+        let instance = parsed.instance.filter(|_| is_selected_job);
+        let target = instance.and_then(|instance| self.target(instance, options));
+        let mut samples = 0;
+        for sample in series.samples() {
+            let sample = sample?;
+            samples += 1;
+            if let Some(target) = target {
+                let role = role(parsed.metric, parsed.identity, &options.follow);
+                let identity = parsed.identity;
+                self.pending.push(PendingSample {
+                    identity,
+                    target,
+                    role,
+                    ts_ms: sample.ts_ms,
+                    bits: sample.bits,
+                    flagged: false,
+                });
+            }
+        }
+        Ok((samples, target.is_some()))
+    }
+
+    /// Counts the samples that cannot be stored. In strict mode, returns the reason for rejecting the
+    /// request.
+    fn validate(&mut self, strict: bool) -> Option<String> {
+        let mut rejection = None;
+        for pending in &mut self.pending {
+            let target = &self.targets[pending.target as usize];
+            pending.flagged =
+                self.ledger.order(pending.identity, pending.ts_ms, pending.bits) != Order::Newer;
+            let Some(kind) = classify_anomaly(&self.ledger, target, pending, &mut self.totals) else {
+                continue;
+            };
+            rejection.get_or_insert_with(|| {
+                format!("{kind}: {} of {} at {}", pending.role.name(), target.name, pending.ts_ms)
+            });
+        }
+        rejection.filter(|_| strict)
+    }
+
+    /// Stores the pending samples, except resends and out-of-order samples of untracked series.
+    fn store(&mut self, arrival_ms: i64) {
+        let mut pending = std::mem::take(&mut self.pending);
+        for one in pending.drain(..) {
+            self.store_one(&one, arrival_ms);
+        }
+        self.pending = pending;
+    }
+
+    fn store_one(&mut self, one: &PendingSample, arrival_ms: i64) {
+        let target = &mut self.targets[one.target as usize];
+        let sample = Sample { ts_ms: one.ts_ms, bits: one.bits, arrival_ms };
+        if self.ledger.order(one.identity, one.ts_ms, one.bits) != Order::Newer {
+            // The sample is invalid but was accepted, or it conflicts with another sample of the same
+            // request.
+            if !one.flagged {
+                classify_anomaly(&self.ledger, target, one, &mut self.totals);
+            }
+            if target.history(one.role).is_some_and(|h| h.lookup(one.ts_ms, one.bits) == SampleMatch::New) {
+                target.insert(one.role, sample);
+            }
+            return;
+        }
+        let Some(mut anomalies) = self.ledger.write(one.identity, one.target, one.ts_ms, one.bits) else {
+            self.totals.unjudged_series_samples += 1;
+            return;
+        };
+        target.insert(one.role, sample);
+        // A failed scrape legitimately marks all series of the target stale.
+        anomalies.false_stale &= !target.scrape_failed(anomalies.marker_ms);
+        if one.role == Role::Probe {
+            target.live.gaps += anomalies.gaps;
+            target.live.duplicates += u64::from(anomalies.duplicate);
+        }
+        self.totals.add(anomalies, sample.is_stale());
+    }
+}
+
+/// Counts a resent, conflicting or out-of-order sample and returns a description, except for a harmless
+/// resend of the latest sample. Resends of older samples are recognised only in tracked series.
+fn classify_anomaly(
+    ledger: &Ledger,
+    target: &Target,
+    sample: &PendingSample,
+    totals: &mut Totals,
+) -> Option<&'static str> {
+    let order = ledger.order(sample.identity, sample.ts_ms, sample.bits);
+    let known = target.history(sample.role).map(|h| h.lookup(sample.ts_ms, sample.bits));
+    match (order, known) {
+        (Order::Newer, _) => None,
+        (Order::Same, _) => {
+            totals.resends += 1;
+            None
+        }
+        (Order::Older, Some(SampleMatch::Identical)) => {
+            totals.resends += 1;
+            Some("out of order, resend of an earlier sample")
+        }
+        (Order::Conflict, _) | (Order::Older, Some(SampleMatch::Conflicting)) => {
+            totals.conflicts += 1;
+            Some("conflicting value for timestamp")
+        }
+        (Order::Older, _) => {
+            totals.disorders += 1;
+            Some("out of order")
+        }
+    }
+}
+
+/// Information extracted from the labels of a series.
+struct SeriesLabels<'a> {
+    /// A hash of the labels that is independent of their order.
+    identity: u64,
+    metric: &'a str,
+    instance: Option<&'a str>,
+    job: &'a str,
+    /// Whether the labels are sorted and unique.
+    in_order: bool,
+}
+
+impl<'a> SeriesLabels<'a> {
+    fn read(series: &Series<'a>) -> Result<Self, Malformed> {
+        let mut parsed = Self { identity: 0, metric: "", instance: None, job: "", in_order: true };
+        let mut last = "";
+        for label in series.labels() {
+            let (name, value) = label?;
+            parsed.identity =
+                parsed.identity.wrapping_add(xxh3_64_with_seed(value.as_bytes(), xxh3_64(name.as_bytes())));
+            parsed.in_order &= last < name;
+            last = name;
+            match name {
+                "__name__" => parsed.metric = value,
+                "instance" => parsed.instance = Some(value),
+                "job" => parsed.job = value,
+                _ => {}
+            }
+        }
+        Ok(parsed)
+    }
+}

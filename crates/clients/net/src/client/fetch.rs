@@ -1,0 +1,80 @@
+//! Sends one API request and buffers its response. Shared by the discoveries and exporters that use HTTP.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderMap, Request, StatusCode};
+use http_body_util::Full;
+
+use crate::{Client, read_body};
+
+/// The maximum number of characters of an error response that are included in messages.
+const MAX_ERROR_CHARS: usize = 300;
+/// The maximum decoded response size, enough for several hundred thousand machines.
+const MAX_RESPONSE_SIZE: usize = 256 << 20;
+
+/// A successful response.
+#[derive(Clone, Debug)]
+pub struct BufferedResponse {
+    /// The response headers, which may contain pagination links or rate limits.
+    pub headers: HeaderMap,
+    /// The decoded response body.
+    pub body: Bytes,
+}
+
+/// An error from a request.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum FetchError {
+    /// The server responded with a status other than 2xx.
+    #[error("{url}: {status}{}{body_excerpt}", if .said.is_empty() { "" } else { ": " })]
+    Rejected {
+        /// The request URL, without userinfo and query.
+        url: String,
+        /// The response status.
+        status: StatusCode,
+        /// The beginning of the response body.
+        body_excerpt: String,
+    },
+    /// No complete response was received.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl Client {
+    /// Sends a request and reads the response. The timeout `timeout` covers both.
+    ///
+    /// # Errors
+    /// Any status other than 2xx is an error. Messages contain the URL without userinfo and query.
+    pub async fn fetch(
+        &self,
+        request: Request<Full<Bytes>>,
+        timeout: Duration,
+    ) -> Result<BufferedResponse, FetchError> {
+        let url = crate::error::redacted_url(request.uri());
+        let failed = |error: &dyn Display| FetchError::Failed(format!("{url}: {error}"));
+        let exchange = async {
+            let response = self.send(request).await.map_err(|error| FetchError::Failed(error.to_string()))?;
+            let (status, headers) = (response.status(), response.headers().clone());
+            let body = read_body(response, MAX_RESPONSE_SIZE).await;
+            if status.is_success() {
+                return Ok(BufferedResponse { headers, body: body.map_err(|error| failed(&error))? });
+            }
+            let body_excerpt = excerpt(&body.unwrap_or_default());
+            Err(FetchError::Rejected { url: url.clone(), status, body_excerpt })
+        };
+        let timed_out = || Err(failed(&format_args!("no response within {timeout:?}")));
+        tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|_| timed_out())
+    }
+}
+
+/// Returns the beginning of a body as a single line.
+fn excerpt(body: &[u8]) -> String {
+    let text = String::from_utf8_lossy(&body[..body.len().min(4 * MAX_ERROR_CHARS)]);
+    let mut text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    if let Some((offset, _)) = text.char_indices().nth(MAX_ERROR_CHARS) {
+        text.truncate(offset);
+        text.push('…');
+    }
+    text
+}

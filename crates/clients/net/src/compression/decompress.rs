@@ -1,0 +1,205 @@
+//! Decompresses fully buffered request bodies, in the standard HTTP encodings and the additional ones that
+//! telemetry clients use.
+
+use std::borrow::Cow;
+use std::io::{self, Read};
+
+use http::{HeaderMap, header};
+
+use super::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
+
+/// The stream identifier of Snappy's framing format
+/// (<https://github.com/google/snappy/blob/main/framing_format.txt>). The block format starts with a length
+/// instead.
+const FRAMED: &[u8] = b"\xff\x06\x00\x00sNaPpY";
+/// The maximum number of LZ4 frames. Clients send one, and the decoder may zero 4 MiB for each frame, however
+/// short it is.
+const MAX_FRAMES: usize = 100;
+
+/// A content encoding of pushed bodies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BodyEncoding {
+    /// A standard HTTP encoding, which responses can use too.
+    Http(Encoding),
+    /// Snappy's framing format. Incoming bodies may also use the block format.
+    Snappy,
+    /// Snappy's block format.
+    SnappyBlock,
+    /// LZ4 frames.
+    Lz4,
+}
+
+/// An error from decompressing a body.
+#[derive(Debug, thiserror::Error)]
+pub enum DecompressError {
+    /// The decompressed body exceeds the limit.
+    #[error("the decompressed request is larger than {0} bytes")]
+    TooLarge(usize),
+    /// A body in a standard HTTP encoding is corrupt.
+    #[error(transparent)]
+    Http(#[from] DecodeError),
+    /// A Snappy or LZ4 body is corrupt.
+    #[error("{0}: {1}")]
+    Other(&'static str, io::Error),
+}
+
+impl BodyEncoding {
+    /// Parses `Content-Encoding`.
+    ///
+    /// # Errors
+    /// Returns the header value if the encoding is unsupported or there are several.
+    pub fn from_headers(headers: &HeaderMap) -> Result<Self, Box<str>> {
+        match headers.get(header::CONTENT_ENCODING).map(|value| value.as_bytes()) {
+            Some(b"snappy" | b"x-snappy-framed") => Ok(Self::Snappy),
+            Some(b"lz4") => Ok(Self::Lz4),
+            // The name that OpenTelemetry clients use.
+            Some(b"zlib") => Ok(Self::Http(Encoding::Deflate)),
+            _ => Encoding::from_headers(headers).map(Self::Http),
+        }
+    }
+
+    /// Decompresses a body to at most `max` bytes.
+    ///
+    /// # Errors
+    /// Fails if the result is larger or the body is corrupt.
+    pub fn decompress(self, body: &[u8], max: usize) -> Result<Cow<'_, [u8]>, DecompressError> {
+        Ok(match self {
+            Self::Http(Encoding::Identity) if body.len() > max => return Err(DecompressError::TooLarge(max)),
+            Self::Http(Encoding::Identity) => body.into(),
+            Self::Http(encoding) => inflate(body, encoding, max)?.into(),
+            Self::Snappy if body.starts_with(FRAMED) => {
+                let mut plain = Vec::new();
+                read("snappy", snap::read::FrameDecoder::new(body), max, &mut plain)?;
+                plain.into()
+            }
+            Self::Snappy | Self::SnappyBlock => block(body, max)?.into(),
+            Self::Lz4 => lz4(body, max)?.into(),
+        })
+    }
+}
+
+fn inflate(body: &[u8], encoding: Encoding, max: usize) -> Result<Vec<u8>, DecompressError> {
+    let mut plain = Vec::new();
+    let mut output = vec![0; OUTPUT_BUFFER];
+    let mut decoder = Decoder::new(encoding);
+    decoder.feed(body, &mut output, |chunk| {
+        let fits = plain.len() + chunk.len() <= max;
+        plain.extend_from_slice(if fits { chunk } else { &[] });
+        if fits { Ok(()) } else { Err(DecompressError::TooLarge(max)) }
+    })?;
+    decoder.finish()?;
+    Ok(plain)
+}
+
+/// Appends decompressed data to `plain`, and fails if that would exceed `max` bytes.
+fn read(
+    name: &'static str,
+    compressed: impl Read,
+    max: usize,
+    plain: &mut Vec<u8>,
+) -> Result<(), DecompressError> {
+    let bound = u64::try_from(max - plain.len()).unwrap_or(u64::MAX).saturating_add(1);
+    compressed.take(bound).read_to_end(plain).map_err(|error| DecompressError::Other(name, error))?;
+    if plain.len() > max { Err(DecompressError::TooLarge(max)) } else { Ok(()) }
+}
+
+/// Decompresses concatenated LZ4 frames (`doc/lz4_Frame_format.md` in the LZ4 source). The library's reader
+/// stops after each frame and at an empty block.
+fn lz4(body: &[u8], max: usize) -> Result<Vec<u8>, DecompressError> {
+    let (mut frames, mut plain) = (lz4_flex::frame::FrameDecoder::new(body), Vec::new());
+    for _ in 0..MAX_FRAMES {
+        match after_skippable_frame(frames.get_ref()) {
+            Some(rest) => *frames.get_mut() = rest,
+            None => read("lz4", &mut frames, max, &mut plain)?,
+        }
+        if frames.get_ref().is_empty() {
+            return Ok(plain);
+        }
+    }
+    Err(DecompressError::Other("lz4", io::Error::other(format!("more than {MAX_FRAMES} frames; send fewer"))))
+}
+
+/// If the body starts with a skippable frame, returns the data after it.
+fn after_skippable_frame(body: &[u8]) -> Option<&[u8]> {
+    let [0x50..=0x5f, 0x2a, 0x4d, 0x18, rest @ ..] = body else { return None };
+    let (length, rest) = rest.split_first_chunk()?;
+    rest.get(u32::from_le_bytes(*length) as usize..)
+}
+
+fn block(body: &[u8], max: usize) -> Result<Vec<u8>, DecompressError> {
+    let corrupt = |error: snap::Error| DecompressError::Other("snappy", error.into());
+    if snap::raw::decompress_len(body).map_err(corrupt)? > max {
+        return Err(DecompressError::TooLarge(max));
+    }
+    snap::raw::Decoder::new().decompress_vec(body).map_err(corrupt)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    /// The output of Debian's `lz4 1.9.4` for `hello hello hello hello hello\n`.
+    const LZ4_SAMPLE: &[u8] = include_bytes!("hello.lz4");
+
+    #[test]
+    fn decompresses_reference_bodies_within_limit() {
+        let text = b"hello hello hello hello hello\n";
+        let mut framed = snap::write::FrameEncoder::new(Vec::new());
+        framed.write_all(text).unwrap();
+        let framed = framed.into_inner().unwrap();
+        let plain = snap::raw::Encoder::new().compress_vec(text).unwrap();
+        for (encoding, body) in [
+            (BodyEncoding::Snappy, &*framed),
+            (BodyEncoding::Snappy, &plain),
+            (BodyEncoding::Lz4, LZ4_SAMPLE),
+            (BodyEncoding::Http(Encoding::Identity), text),
+        ] {
+            assert_eq!(*encoding.decompress(body, text.len()).unwrap(), *text, "{encoding:?}");
+            let error = encoding.decompress(body, text.len() - 1).unwrap_err();
+            assert!(matches!(error, DecompressError::TooLarge(29)), "{encoding:?}: {error}");
+        }
+        for encoding in [BodyEncoding::Snappy, BodyEncoding::Lz4, BodyEncoding::Http(Encoding::Gzip)] {
+            assert!(
+                encoding.decompress(b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff", 100).is_err(),
+                "{encoding:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn limit_applies_to_all_lz4_frames() {
+        let empty = lz4_flex::frame::FrameEncoder::new(Vec::new()).finish().unwrap();
+        let body = [LZ4_SAMPLE, &empty, LZ4_SAMPLE].concat();
+        assert_eq!(
+            *BodyEncoding::Lz4.decompress(&body, 60).unwrap(),
+            b"hello hello hello hello hello\n".repeat(2)
+        );
+        assert!(matches!(BodyEncoding::Lz4.decompress(&body, 59), Err(DecompressError::TooLarge(59))));
+        assert!(BodyEncoding::Lz4.decompress(&[LZ4_SAMPLE, b"something else"].concat(), 60).is_err());
+        let skippable = [LZ4_SAMPLE, b"\x50\x2a\x4d\x18\x02\0\0\0ab", LZ4_SAMPLE].concat();
+        assert_eq!(BodyEncoding::Lz4.decompress(&skippable, 60).unwrap().len(), 60);
+        // Insert an empty block before the end mark and the checksum.
+        let (blocks, end) = LZ4_SAMPLE.split_at(LZ4_SAMPLE.len() - 8);
+        assert_eq!(
+            BodyEncoding::Lz4.decompress(&[blocks, b"\0\0\0\x80", end].concat(), 60).unwrap().len(),
+            30
+        );
+        let error = BodyEncoding::Lz4.decompress(&empty.repeat(101), 60).unwrap_err();
+        assert_eq!(error.to_string(), "lz4: more than 100 frames; send fewer");
+    }
+
+    #[test]
+    fn parses_content_encoding_header() {
+        let from_headers = |name: &'static str| {
+            BodyEncoding::from_headers(
+                &[(header::CONTENT_ENCODING, name.parse().unwrap())].into_iter().collect(),
+            )
+        };
+        assert_eq!(from_headers("lz4"), Ok(BodyEncoding::Lz4));
+        assert_eq!(from_headers("snappy"), Ok(BodyEncoding::Snappy));
+        assert_eq!(from_headers("gzip"), Ok(BodyEncoding::Http(Encoding::Gzip)));
+        assert!(from_headers("br").is_err());
+    }
+}

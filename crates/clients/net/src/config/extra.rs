@@ -1,0 +1,75 @@
+//! Additional client settings for `otelcol.*` components.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::{Map, Value};
+use syntax::{Block, Decoder, Object, Schema, Statement};
+
+use crate::auth::jwt::Algorithm;
+
+/// Client settings that have no shared arguments. Components set them from their own arguments.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ExtraClientOptions {
+    /// Whether the system's root certificates are trusted in addition to the configured CA.
+    pub include_system_roots: bool,
+    /// Options for `oauth2` token requests.
+    pub grant: GrantOptions,
+    /// Options for the role that `sigv4` assumes.
+    pub session: RoleSession,
+}
+
+/// Options for OAuth 2.0 token requests.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GrantOptions {
+    /// Like [`ExtraClientOptions::include_system_roots`], but for the token server.
+    pub include_system_roots: bool,
+    /// Additional request parameters, which replace parameters of the same name.
+    pub parameters: BTreeMap<String, Vec<String>>,
+    /// The timeout of a token request, if it is shorter than the default.
+    pub timeout: Option<Duration>,
+    /// How long before expiry a token is renewed, if that is longer than the default.
+    pub renewal_margin: Duration,
+    /// An assertion to send instead of the client secret. The secret is then used as its signing key.
+    pub assertion: Option<Assertion>,
+}
+
+/// A JSON Web Token that is exchanged for a token (RFC 7523 §2.1).
+#[derive(Clone, Debug, PartialEq)]
+pub struct Assertion {
+    /// The signing algorithm.
+    pub algorithm: Algorithm,
+    /// The key ID, which the server uses to look up the verification key.
+    pub key_id: Option<String>,
+    /// Claims that are added to the generated ID and timestamps, or override them.
+    pub claims: Map<String, Value>,
+}
+
+/// Session options for an assumed AWS role. Empty fields use the defaults.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RoleSession {
+    /// The session name, which the role's policy may require.
+    pub name: String,
+    /// The region of the STS endpoint.
+    pub region: String,
+}
+
+/// A block without fields, so that the struct can be squashed into another block.
+impl Block for ExtraClientOptions {
+    fn schema() -> &'static Schema {
+        static SCHEMA: Schema = Schema { doc: "", fields: Vec::new(), map_of: None };
+        &SCHEMA
+    }
+
+    fn decode_fields(_: &mut Decoder<'_>) -> Option<Self> {
+        Self::defaults()
+    }
+
+    fn defaults() -> Option<Self> {
+        Some(Self::default())
+    }
+
+    fn write_statements(&self, _: &mut Vec<Statement>) {}
+
+    fn write_object(&self, _: &mut Object) {}
+}

@@ -1,0 +1,182 @@
+//! The queue operations that `spool` uses to write batches to disk and read them back.
+
+use tokio::time::Instant;
+
+use super::{Item, Lane, MAX_GRACE, Queue, Wake};
+use crate::payload::Payload;
+
+/// A batch to be written to disk.
+pub(crate) struct PendingWrite<P> {
+    pub payload: P,
+    /// The order of a batch that stays in the front, or `None` for a batch from the back.
+    pub front: Option<u64>,
+}
+
+impl<P: Payload> Queue<P> {
+    /// Returns up to `max_bytes` of batches to write, in order: the due batches of the front, then the back.
+    /// The whole front is due if `all` is set or the back is not empty. The caller must call
+    /// [`Queue::finish_write`] afterwards.
+    pub fn begin_write(&mut self, now: Instant, all: bool, max_bytes: usize) -> Vec<PendingWrite<P>> {
+        let all = all || !self.back.is_empty();
+        let mut writes = Vec::new();
+        let mut bytes = 0;
+        let due = |item: &&Item<P>| all || self.spill_time(item) <= now;
+        let lanes = self.lanes.iter().flat_map(|lane| lane.unwritten().take_while(due));
+        let front = lanes.chain(self.holds.unwritten().filter(due));
+        let front = front.map(|item| (item, Some(item.order)));
+        for (item, front) in front.chain(self.back.iter().map(|item| (item, None))) {
+            if bytes > 0 && bytes + item.bytes > max_bytes {
+                break;
+            }
+            bytes += item.bytes;
+            writes.push(PendingWrite { payload: item.payload.clone(), front });
+        }
+        self.writing = !writes.is_empty();
+        writes
+    }
+
+    /// Assigns record numbers to these batches, which must be a prefix of the result of
+    /// [`Queue::begin_write`].
+    pub fn mark_written(&mut self, written: impl IntoIterator<Item = (PendingWrite<P>, u64)>) {
+        for (write, record) in written {
+            self.mark_ready_to_ack(&write.payload);
+            let Some(order) = write.front else {
+                if let Some(item) = self.back.pop_front() {
+                    self.back_bytes -= item.bytes;
+                    self.subtract_pending(&item);
+                    self.behind = true;
+                    self.index_unread(&item.payload, record);
+                }
+                continue;
+            };
+            let source = write.payload.source();
+            let order = self.holds.current_order(order);
+            let lane = self.lane_of(source);
+            if !self.lanes[lane].set_record(order, record) && !self.holds.set_record(source, order, record) {
+                self.acknowledged.push(record); // acknowledged while it was being written
+            }
+        }
+    }
+
+    /// Returns how many bytes to read from disk now. It is zero while the front is more than half full, so
+    /// that reads are large.
+    pub fn read_capacity(&self) -> usize {
+        let limit = self.front_limit();
+        // Held payloads do not block reads unless they use too much memory.
+        let should_read = self.behind && self.front_bytes <= limit / 2 && !self.is_full_of_holds();
+        if should_read { (limit - self.front_bytes).max(1) } else { 0 }
+    }
+
+    /// Adds batches that were read from disk, with their record numbers.
+    pub fn feed(&mut self, read: Vec<(u64, P)>, now: Instant) -> Wake {
+        let all_lanes = !read.is_empty();
+        for (record, payload) in read {
+            let (bytes, counts) = (payload.bytes(), payload.counts());
+            self.pending += counts;
+            self.pending_rows += payload.rows();
+            self.index.mark_read(payload.source(), record, payload.time());
+            self.push_to_front(Item {
+                order: 0,
+                payload,
+                spill_at: now,
+                due: now,
+                sent_rows: 0,
+                gaps: <_>::default(),
+                bytes,
+                counts,
+                record: Some(record),
+            });
+        }
+        Wake { all_lanes, ..Wake::default() }
+    }
+
+    /// Completes a [`Queue::begin_write`], whether or not it succeeded. `behind` indicates unread records on
+    /// disk. If there are none, the back moves to the front.
+    pub fn finish_write(&mut self, behind: bool, now: Instant) -> Wake {
+        self.behind = behind;
+        self.writing = false;
+        self.holds.clear_renumbered();
+        if !behind {
+            // Stop waiting for records that were unreadable or evicted.
+            self.index.clear();
+            self.is_indexed = true;
+        }
+        let all_lanes = self.promote_from_back(now) || self.release_ready();
+        Wake { all_lanes, idle: self.is_empty(), ..Wake::default() }
+    }
+
+    /// Moves batches from the back to the front while they fit and nothing on disk is older. Returns whether
+    /// any moved.
+    pub(super) fn promote_from_back(&mut self, now: Instant) -> bool {
+        let mut moved = false;
+        while !self.behind && !self.writing {
+            let fits =
+                |item: &Item<P>| self.front_bytes == 0 || self.front_bytes + item.bytes <= self.front_limit();
+            if !self.back.front().is_some_and(fits) {
+                break;
+            }
+            let Some(item) = self.back.pop_front() else { break };
+            self.back_bytes -= item.bytes;
+            self.push_to_front(Item { due: now, ..item });
+            moved = true;
+        }
+        if moved {
+            self.release_ready();
+        }
+        moved
+    }
+
+    /// Marks the batches in memory whose record `is_missing` as unwritten.
+    pub fn mark_unwritten(&mut self, is_missing: impl Fn(u64) -> bool) {
+        let lanes = self.lanes.iter_mut().flat_map(Lane::items_mut);
+        for item in lanes.chain(self.holds.items_mut()) {
+            item.record = item.record.filter(|record| !is_missing(*record));
+        }
+    }
+
+    /// Returns the records that were acknowledged since the last call.
+    pub fn take_acknowledged(&mut self) -> Vec<u64> {
+        std::mem::take(&mut self.acknowledged)
+    }
+
+    /// Returns when the next write is due. After `None`, the caller is woken when that changes.
+    pub fn next_write(&mut self, now: Instant) -> Option<Instant> {
+        let next = self.write_due(now);
+        self.is_spool_sleeping = next.is_none();
+        next
+    }
+
+    /// Returns whether every write that is due has completed.
+    pub fn is_written(&self, now: Instant) -> bool {
+        self.write_due(now).is_none_or(|at| at > now)
+    }
+
+    /// Returns when an item of the front is due to be written.
+    fn spill_time(&self, item: &Item<P>) -> Instant {
+        let grace = self.limits.deadline;
+        let has_grace =
+            grace <= MAX_GRACE && item.order >= self.no_grace_below && item.payload.is_retained_by_sources();
+        if has_grace { item.spill_at + grace } else { item.spill_at }
+    }
+
+    fn write_due(&self, now: Instant) -> Option<Instant> {
+        let lanes = self.lanes.iter().filter_map(|lane| lane.unwritten().next());
+        let front = lanes.chain(self.holds.unwritten()).map(|item| self.spill_time(item)).min();
+        if self.back.is_empty() { front } else { Some(now) }
+    }
+
+    /// Returns the rows that exist only in memory. `first` is the first record on disk, and earlier records
+    /// were evicted.
+    pub fn missing_rows(&self, first: u64) -> usize {
+        let front = self.lanes.iter().flat_map(|lane| lane.items());
+        let is_missing = |item: &&Item<P>| item.record.is_none_or(|record| record < first);
+        let missing = front.chain(&self.back).chain(self.holds.items()).filter(is_missing);
+        missing.map(|item| item.payload.rows()).sum()
+    }
+
+    /// Switches to memory-only operation, because the disk is unusable.
+    pub fn disable_disk(&mut self, now: Instant) -> Wake {
+        self.limits = super::Limits { front: self.limits.total, disk: false, ..self.limits };
+        self.finish_write(false, now)
+    }
+}

@@ -1,0 +1,88 @@
+//! The size limit of a receiver, learned from the requests that it rejected as too large.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+/// Larger requests are tried again after this time. Limits get raised, and a try costs only a few requests.
+const RETRY_AFTER: Duration = Duration::from_secs(600);
+/// The lowest limit that is learned. Real receivers accept at least this much.
+pub(crate) const MIN_LIMIT: usize = 16 << 10;
+
+/// The learned size limit. Sizes are uncompressed, because only those are known while a request is built.
+#[derive(Default)]
+pub(crate) struct LearnedSizeLimit(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The limit, and when it expires.
+    limit: Option<(usize, Instant)>,
+    is_reported: bool,
+}
+
+impl LearnedSizeLimit {
+    /// Returns the current limit.
+    pub fn limit(&self, now: Instant) -> usize {
+        self.0.lock().limit.filter(|(_, until)| now < *until).map_or(usize::MAX, |(limit, _)| limit)
+    }
+
+    /// Halves the limit after the rejection of a request of `size` that was built with `limit`, unless
+    /// another rejection has lowered it since. Returns true the first time.
+    pub fn lower(&self, size: usize, limit: usize, now: Instant) -> bool {
+        let mut state = self.0.lock();
+        if state.limit.is_some_and(|(current, until)| now < until && current < limit) {
+            return false;
+        }
+        state.limit = Some(((size.min(limit) / 2).max(MIN_LIMIT), now + RETRY_AFTER));
+        !std::mem::replace(&mut state.is_reported, true)
+    }
+
+    /// Notes that a single row of `size` was too large. The rejections on the way to that row do not show
+    /// that smaller requests are too large.
+    pub fn record_oversized_row(&self, size: usize) {
+        if let Some((limit, _)) = &mut self.0.lock().limit {
+            *limit = (*limit).max(size / 2);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    #[test]
+    fn concurrent_rejections_halve_the_limit_once() {
+        let size_limit = LearnedSizeLimit::default();
+        let now = Instant::now();
+        assert_eq!(size_limit.limit(now), usize::MAX);
+        assert!(size_limit.lower(8 * MIB, usize::MAX, now));
+        assert!(!size_limit.lower(8 * MIB, usize::MAX, now));
+        assert_eq!(size_limit.limit(now), 4 * MIB);
+        assert!(!size_limit.lower(5 * MIB, 4 * MIB, now), "a request may exceed its limit by one row");
+        assert_eq!(size_limit.limit(now), 2 * MIB);
+    }
+
+    #[test]
+    fn limit_expires() {
+        let size_limit = LearnedSizeLimit::default();
+        let now = Instant::now();
+        size_limit.lower(2 * MIB, usize::MAX, now);
+        assert_eq!(size_limit.limit(now + RETRY_AFTER / 2), MIB);
+        assert_eq!(size_limit.limit(now + RETRY_AFTER), usize::MAX);
+        assert!(!size_limit.lower(2 * MIB, usize::MAX, now + RETRY_AFTER), "reported only once");
+        assert_eq!(size_limit.limit(now + RETRY_AFTER), MIB);
+    }
+
+    #[test]
+    fn oversized_row_does_not_leave_tiny_limit() {
+        let size_limit = LearnedSizeLimit::default();
+        let now = Instant::now();
+        (0..20).for_each(|_| _ = size_limit.lower(4 * MIB, size_limit.limit(now), now));
+        assert_eq!(size_limit.limit(now), MIN_LIMIT);
+        size_limit.record_oversized_row(4 * MIB);
+        assert_eq!(size_limit.limit(now), 2 * MIB);
+    }
+}

@@ -1,0 +1,76 @@
+//! Rereads the unacknowledged records of a log from its start, including those that are also in memory.
+
+use std::io;
+
+use tracing::{Span, warn};
+
+use super::{Log, Losses};
+use crate::payload::{Payload, RecordHeader};
+use crate::queue::DiskIndex;
+use crate::spool::segment::{Reader, SegmentEntry};
+
+impl<P: Payload> Log<P> {
+    /// Returns the headers of the first `max` unacknowledged batches, in record order.
+    pub fn remaining_headers(&self, max: usize) -> io::Result<Vec<RecordHeader>> {
+        let mut headers = Vec::new();
+        for segment in &self.segments {
+            let mut reader = Reader::open(segment)?;
+            while headers.len() < max {
+                match reader.next(segment)? {
+                    SegmentEntry::End => break,
+                    SegmentEntry::Corrupt => {}
+                    SegmentEntry::Payload(head, _) if self.acknowledged.contains(head.record) => {}
+                    SegmentEntry::Payload(head, _) => headers.push(head),
+                }
+            }
+        }
+        Ok(headers)
+    }
+
+    /// Indexes the unacknowledged records. It skips the rest of a segment that cannot be read; the spool
+    /// reports that segment when it gets there.
+    pub(crate) fn index(&self) -> DiskIndex {
+        let mut index = DiskIndex::default();
+        for (segment_index, segment) in self.segments.iter().enumerate() {
+            let (Ok(mut reader), (end, _)) = (Reader::open(segment), self.end_of(segment_index)) else {
+                continue;
+            };
+            loop {
+                match reader.next(segment) {
+                    Ok(SegmentEntry::Payload(head, _)) if head.record >= end => break,
+                    Ok(SegmentEntry::Payload(head, _)) if !self.acknowledged.contains(head.record) => {
+                        index.push(head.source, head.record, head.time);
+                    }
+                    Ok(SegmentEntry::Payload(..) | SegmentEntry::Corrupt) => {}
+                    Ok(SegmentEntry::End) | Err(_) => break,
+                }
+            }
+        }
+        index
+    }
+
+    /// Resets [`Log::read_remaining`] to the oldest record.
+    pub fn rewind(&mut self) {
+        let first = self.segments.front();
+        (self.cursor, self.cursor_samples) =
+            first.map_or((self.next, self.samples), |segment| (segment.first, segment.rows_before));
+        self.reader = None;
+    }
+
+    /// Like [`Log::read`], but only for the `wanted` records. The spool has stopped, so this method logs
+    /// damage and read errors itself.
+    pub fn read_remaining(
+        &mut self,
+        max_bytes: usize,
+        losses: &mut Losses,
+        wanted: impl Fn(u64) -> bool,
+    ) -> Vec<(u64, P)> {
+        let reported = losses.damage.len();
+        let read = self.read_filtered(max_bytes, losses, wanted);
+        losses.damage[reported..].iter().for_each(|damage| damage.log(&Span::current(), None, P::ROW_NAME));
+        if let Some(error) = &self.read_error {
+            warn!(%error, "failed to read the disk queue; the remaining data stays on disk");
+        }
+        read
+    }
+}

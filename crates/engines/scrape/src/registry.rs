@@ -1,0 +1,107 @@
+//! The registry of targets behind `/api/v1/targets`. Each scraping component registers itself, and the API
+//! reads from it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::engine::DroppedTarget;
+use crate::target::Target;
+use parking_lot::RwLock;
+
+/// The targets of one scraping component.
+#[derive(Clone, Debug, Default)]
+pub struct PoolTargets {
+    /// The component's ID.
+    pub pool: String,
+    /// Whether the targets are distributed over the nodes of a cluster.
+    pub is_shared: bool,
+    /// All targets that this node knows, including those that other nodes own.
+    pub targets: Arc<[Arc<Target>]>,
+    /// The first 1,000 discovered targets that no node scrapes, with the reasons.
+    pub dropped: Arc<[DroppedTarget]>,
+    /// The total number of dropped targets.
+    pub dropped_count: usize,
+}
+
+/// Provides the targets of a component.
+pub trait TargetSource: Send + Sync {
+    /// All targets.
+    fn targets(&self) -> PoolTargets;
+    /// Returns the number of targets that this node scrapes, and the number that it knows.
+    fn counts(&self) -> (usize, usize);
+}
+
+/// All scraping components of the process. Cloning shares the board.
+#[derive(Clone, Default)]
+pub struct TargetRegistry(Arc<RwLock<BTreeMap<String, Arc<dyn TargetSource>>>>);
+
+impl TargetRegistry {
+    /// Registers a component until the returned guard is dropped.
+    #[must_use]
+    pub fn register(&self, id: &str, source: Arc<dyn TargetSource>) -> Registration {
+        self.0.write().insert(id.to_owned(), source.clone());
+        Registration { registry: self.clone(), id: id.to_owned(), source }
+    }
+
+    /// The targets of every component, by its ID.
+    #[must_use]
+    pub fn pools(&self) -> Vec<PoolTargets> {
+        let sources: Vec<_> = self.0.read().values().cloned().collect();
+        sources.iter().map(|source| source.targets()).collect()
+    }
+
+    /// Returns the number of targets that this node scrapes, and the number that it knows.
+    #[must_use]
+    pub fn counts(&self) -> (usize, usize) {
+        let sources: Vec<_> = self.0.read().values().cloned().collect();
+        sources
+            .iter()
+            .map(|source| source.counts())
+            .fold((0, 0), |(a, b), (owned, known)| (a + owned, b + known))
+    }
+}
+
+/// A guard that unregisters a component on drop.
+pub struct Registration {
+    registry: TargetRegistry,
+    id: String,
+    source: Arc<dyn TargetSource>,
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        let mut sources = self.registry.0.write();
+        // A replacement with the same ID may already be registered.
+        if sources.get(&self.id).is_some_and(|current| Arc::ptr_eq(current, &self.source)) {
+            sources.remove(&self.id);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct MockSource(usize);
+
+    impl TargetSource for MockSource {
+        fn targets(&self) -> PoolTargets {
+            PoolTargets::default()
+        }
+
+        fn counts(&self) -> (usize, usize) {
+            (1, self.0)
+        }
+    }
+
+    #[test]
+    fn dropping_old_guard_keeps_replacement_registered() {
+        let registry = TargetRegistry::default();
+        let old = registry.register("a", Arc::new(MockSource(2)));
+        let _new = registry.register("a", Arc::new(MockSource(3)));
+        let _other = registry.register("b", Arc::new(MockSource(4)));
+        drop(old);
+        assert_eq!(registry.counts(), (2, 7));
+        assert_eq!(registry.pools().len(), 2);
+    }
+}

@@ -1,0 +1,295 @@
+//! The file positions of a component, indexed by inode and by path.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use hashbrown::HashMap;
+
+use crate::generations::FileId;
+use crate::mark::Mark;
+use crate::positions::{Entry, Positions};
+use crate::slots::{Slot, Slots};
+
+/// How long a position is kept after its file disappears. Volumes can return, and rotated files may be
+/// compressed late.
+const RETENTION: Duration = Duration::from_secs(24 * 3600);
+
+/// The files that a component has read.
+pub(crate) struct PositionIndex {
+    pub positions: Positions,
+    records: Slots<Record>,
+    /// By labels and inode, and by labels and path.
+    slots_by_key: BTreeSet<(u64, Slot)>,
+    /// When each position's path stopped referring to its file.
+    missing_since: HashMap<Slot, Instant>,
+}
+
+/// The in-memory state of a position. Its path and labels are in the position store.
+struct Record {
+    inode: u64,
+    /// `None` after a restart, because device numbers can change.
+    device: Option<u64>,
+    reader: Weak<()>,
+}
+
+/// A reader's exclusive claim on a position.
+pub(crate) struct PositionClaim {
+    pub slot: Slot,
+    /// The path under which it was first read.
+    pub path: Arc<str>,
+    _reader: Arc<()>,
+}
+
+/// The result of a position lookup.
+pub(crate) enum PositionLookup {
+    /// Another reader holds the position.
+    Held,
+    Idle(PositionClaim, Mark),
+    NotFound,
+}
+
+/// A position that was created under a path.
+pub(crate) struct StoredPosition {
+    pub slot: Slot,
+    pub mark: Mark,
+    /// A reader holds it.
+    pub is_held: bool,
+    /// It was loaded at startup, and its file has not been seen since.
+    pub is_from_disk: bool,
+}
+
+fn key(labels: &str, value: impl std::hash::Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (labels, value).hash(&mut hasher);
+    hasher.finish()
+}
+
+impl PositionIndex {
+    pub fn new(positions: Positions) -> Self {
+        let mut index = Self {
+            positions,
+            records: Slots::new(),
+            slots_by_key: BTreeSet::new(),
+            missing_since: HashMap::new(),
+        };
+        let inode = |(slot, entry): (Slot, &Entry)| Some((slot, Mark::parse(&entry.value)?.inode));
+        for (slot, inode) in index.positions.iter().filter_map(inode).collect::<Vec<_>>() {
+            index.register(slot, inode, None);
+        }
+        index
+    }
+
+    /// Path and labels of a position.
+    fn path_and_labels(&self, slot: Slot) -> Option<(&str, &str)> {
+        self.positions.get(slot)?.key.rsplit_once('\n')
+    }
+
+    fn keys(&self, slot: Slot, inode: u64) -> Option<[u64; 2]> {
+        self.path_and_labels(slot).map(|(path, labels)| [key(labels, inode), key(labels, path)])
+    }
+
+    fn register(&mut self, slot: Slot, inode: u64, device: Option<u64>) {
+        let Some(keys) = self.keys(slot, inode) else { return };
+        self.slots_by_key.extend(keys.map(|key| (key, slot)));
+        self.records.insert(slot, Record { inode, device, reader: Weak::new() });
+    }
+
+    /// Adds a position for a new file, and claims it.
+    pub fn add(&mut self, path: &str, labels: &str, mark: &Mark, id: FileId) -> PositionClaim {
+        let slot = self.positions.add(&format!("{path}\n{labels}"), &mark.text());
+        self.register(slot, mark.inode, Some(id.device));
+        self.claim(slot)
+    }
+
+    /// Records that a position's content is now in another file.
+    pub fn record_move(&mut self, slot: Slot, labels: &str, id: FileId) {
+        let Some(record) = self.records.get_mut(slot) else { return };
+        self.slots_by_key.remove(&(key(labels, record.inode), slot));
+        self.slots_by_key.insert((key(labels, id.inode), slot));
+        (record.inode, record.device) = (id.inode, Some(id.device));
+    }
+
+    /// Reserves a position for a reader.
+    pub fn claim(&mut self, slot: Slot) -> PositionClaim {
+        let reader = Arc::new(());
+        if let Some(record) = self.records.get_mut(slot) {
+            record.reader = Arc::downgrade(&reader);
+        }
+        self.missing_since.remove(&slot);
+        PositionClaim { slot, path: self.path(slot).into(), _reader: reader }
+    }
+
+    fn path(&self, slot: Slot) -> &str {
+        self.path_and_labels(slot).unwrap_or_default().0
+    }
+
+    /// From the newest to the oldest.
+    fn slots(&self, key: u64) -> impl Iterator<Item = Slot> + use<> {
+        let slots = self.slots_by_key.range((key, Slot::FIRST)..).take_while(|(other, _)| *other == key);
+        slots.map(|(_, slot)| *slot).collect::<Vec<_>>().into_iter().rev()
+    }
+
+    fn mark(&self, slot: Slot) -> Option<Mark> {
+        Mark::parse(&self.positions.get(slot)?.value)
+    }
+
+    fn is_held(&self, slot: Slot) -> bool {
+        self.records.get(slot).is_some_and(|record| record.reader.strong_count() > 0)
+    }
+
+    /// Finds the position of a file by its inode. Inodes are reused, so `is_match` checks the content.
+    pub fn find(
+        &mut self,
+        labels: &str,
+        path: &str,
+        id: FileId,
+        is_match: &mut dyn FnMut(&Mark) -> io::Result<bool>,
+    ) -> io::Result<PositionLookup> {
+        let mut slots: Vec<Slot> =
+            self.slots(key(labels, id.inode)).filter(|slot| self.may_belong_to(*slot, path, id)).collect();
+        slots.sort_by_key(|slot| self.path(*slot) != path);
+        for slot in slots {
+            // An inode that a reader holds open cannot have been reused. Any other inode can, and an empty
+            // file gives no evidence.
+            let Some(mark) = self.mark(slot) else { continue };
+            let is_same_file = if mark.head.length == 0 { self.is_held(slot) } else { is_match(&mark)? };
+            if !is_same_file {
+                continue;
+            }
+            if self.is_held(slot) {
+                return Ok(PositionLookup::Held);
+            }
+            if let Some(record) = self.records.get_mut(slot) {
+                record.device = Some(id.device);
+                return Ok(PositionLookup::Idle(self.claim(slot), mark));
+            }
+        }
+        Ok(PositionLookup::NotFound)
+    }
+
+    /// Returns whether a record with this inode can belong to this file. If its device is unknown and its own
+    /// path still refers to that inode, it belongs to the file at that path.
+    fn may_belong_to(&self, slot: Slot, path: &str, id: FileId) -> bool {
+        let Some(record) = self.records.get(slot) else { return false };
+        let stored_path = self.path(slot);
+        record.device.map_or_else(
+            || stored_path == path || !has_inode(stored_path, id.inode),
+            |device| device == id.device,
+        )
+    }
+
+    /// Claims the unfinished files of a path that no reader holds, oldest first.
+    pub fn unfinished(&mut self, labels: &str, path: &str) -> Vec<(PositionClaim, Mark)> {
+        let mut unfinished = Vec::new();
+        for slot in self.slots(key(labels, path)) {
+            let is_open = |mark: &Mark| !mark.is_done && mark.head.length > 0 && !self.is_held(slot);
+            let Some(mark) = self.mark(slot).filter(is_open) else { continue };
+            unfinished.push((self.claim(slot), mark));
+        }
+        unfinished.reverse();
+        unfinished
+    }
+
+    /// The positions that were created under a path, from the newest to the oldest.
+    pub fn stored(&self, labels: &str, path: &str) -> Vec<StoredPosition> {
+        let stored = |slot| {
+            let is_from_disk = self.records.get(slot)?.device.is_none();
+            Some(StoredPosition { slot, mark: self.mark(slot)?, is_held: self.is_held(slot), is_from_disk })
+        };
+        self.slots(key(labels, path)).filter_map(stored).collect()
+    }
+
+    /// Returns the marks of the files that were read under this path.
+    pub fn marks(&self, labels: &str, path: &str) -> Vec<Mark> {
+        self.slots(key(labels, path)).filter_map(|slot| self.mark(slot)).collect()
+    }
+
+    pub fn remove(&mut self, slot: Slot) {
+        let keys = self.records.remove(slot).and_then(|record| self.keys(slot, record.inode));
+        for key in keys.into_iter().flatten() {
+            self.slots_by_key.remove(&(key, slot));
+        }
+        self.missing_since.remove(&slot);
+        self.positions.remove(slot);
+    }
+
+    /// Removes the positions of files that disappeared long ago.
+    pub fn remove_expired(&mut self, now: Instant) {
+        let mut missing_since = HashMap::new();
+        for (slot, record) in self.records.iter() {
+            if record.reader.strong_count() == 0 && !has_inode(self.path(slot), record.inode) {
+                missing_since.insert(slot, self.missing_since.get(&slot).copied().unwrap_or(now));
+            }
+        }
+        let expired: Vec<_> = missing_since.extract_if(|_, since| *since + RETENTION < now).collect();
+        self.missing_since = missing_since;
+        expired.into_iter().for_each(|(slot, _)| self.remove(slot));
+    }
+}
+
+fn has_inode(path: &str, inode: u64) -> bool {
+    fs::metadata(path).is_ok_and(|metadata| metadata.ino() == inode)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::content::Fingerprint;
+
+    use super::*;
+
+    fn find(index: &mut PositionIndex, path: &str, id: FileId) -> PositionLookup {
+        index.find("l", path, id, &mut |mark| Ok(mark.head.matches(b"text"))).unwrap()
+    }
+
+    #[test]
+    fn reused_inode_does_not_match_another_files_position() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut index = PositionIndex::new(Positions::open(dir.path()).unwrap());
+        let id = |device| FileId { device, inode: 7 };
+        let claim = index.add("/a", "l", &Mark::new(7, Fingerprint::of(b""), 0, 0), id(1));
+        assert!(matches!(find(&mut index, "/b", id(1)), PositionLookup::Held), "the file is held open");
+        assert!(matches!(find(&mut index, "/b", id(2)), PositionLookup::NotFound), "on another device");
+        drop(claim);
+        assert!(matches!(find(&mut index, "/a", id(1)), PositionLookup::NotFound), "the file was empty");
+        assert!(index.unfinished("l", "/a").is_empty());
+    }
+
+    #[test]
+    fn path_with_newline_is_found_after_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut index = PositionIndex::new(Positions::open(dir.path()).unwrap());
+        let id = FileId { device: 1, inode: 7 };
+        drop(index.add("/a\nb", "l", &Mark::new(7, Fingerprint::of(b"text"), 4, 0), id));
+        index.positions.save().unwrap();
+        let mut index = PositionIndex::new(Positions::open(dir.path()).unwrap());
+        assert!(matches!(
+            find(&mut index, "/a\nb", id),
+            PositionLookup::Idle(_, Mark { acknowledged: 4, .. })
+        ));
+    }
+
+    #[test]
+    fn missing_file_expires_after_a_day_unless_held() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut index = PositionIndex::new(Positions::open(dir.path()).unwrap());
+        let mut add = |path, inode| {
+            index.add(path, "l", &Mark::new(inode, Fingerprint::of(b"x"), 0, 0), FileId { device: 1, inode })
+        };
+        let (_read, _) = (add("/nowhere/a", 7), add("/nowhere/b", 8));
+        let now = Instant::now();
+        index.remove_expired(now);
+        index.remove_expired(now + RETENTION);
+        assert_eq!(index.marks("l", "/nowhere/b").len(), 1);
+        index.remove_expired(now + 2 * RETENTION);
+        assert_eq!((index.marks("l", "/nowhere/a").len(), index.marks("l", "/nowhere/b").len()), (1, 0));
+        assert_eq!(
+            (index.slots_by_key.len(), index.records.iter().count(), index.missing_since.len()),
+            (2, 1, 0)
+        );
+    }
+}

@@ -1,0 +1,30 @@
+//! Tests the delay between rounds.
+
+use std::time::{Duration, Instant};
+
+use model::Labels;
+use tail::{Files, Options, Target};
+
+use crate::support::{MockSink, NoopObserver};
+
+#[test]
+fn poll_delay_grows_with_active_files_up_to_one_second() {
+    for (count, millis) in [(1, 250), (25, 250), (50, 500), (200, 1000)] {
+        let dir = tempfile::tempdir().unwrap();
+        let target = |number| {
+            let path = dir.path().join(format!("{number}.log"));
+            std::fs::write(&path, "a line\n").unwrap();
+            Target { path: path.to_str().unwrap().into(), labels: Labels::empty() }
+        };
+        let (sink, now) = (MockSink::default(), Instant::now());
+        let mut files = Files::open(&dir.path().join("data"), Options::default()).unwrap();
+        files.follow((0..count).map(target), now);
+        let delay = files.poll_round(now, &sink, &mut NoopObserver);
+        assert_eq!((delay, sink.lines().len()), (Duration::from_millis(millis), count));
+        assert_eq!(
+            files.poll_round(now + delay, &sink, &mut NoopObserver),
+            Duration::from_millis(250),
+            "no file has grown"
+        );
+    }
+}

@@ -1,0 +1,359 @@
+//! Encodes the OTLP metrics that components generate. Attribute sets are encoded once and identified by their
+//! bytes.
+
+use std::collections::VecDeque;
+
+use proto::wire::Reader;
+use proto::write;
+
+use crate::value::{self, Value, length_delimited_fields};
+use crate::walk::MetricKind;
+
+/// Attributes, encoded as fields of a number data point. Equal attributes in the same order have equal bytes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct EncodedAttributes(Vec<u8>);
+
+impl EncodedAttributes {
+    /// Appends an attribute.
+    pub fn push(&mut self, key: &str, value: &Value<'_>) {
+        write::message(NUMBER_ATTRIBUTES, &mut self.0, |out| value::write_pair(key, value, out));
+    }
+
+    /// Returns the encoded size in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Removes all attributes and keeps the allocation.
+    pub fn clear(&mut self) {
+        self.0.clear();
+    }
+
+    /// Writes the attributes with another field number.
+    pub fn write(&self, field: u32, out: &mut Vec<u8>) {
+        length_delimited_fields(Reader::new(&self.0)).for_each(|(_, pair)| write::bytes(field, pair, out));
+    }
+}
+
+const NUMBER_ATTRIBUTES: u32 = 7;
+const HISTOGRAM_ATTRIBUTES: u32 = 9;
+const EXPONENTIAL_ATTRIBUTES: u32 = 1;
+
+/// The time range of a data point, in nanoseconds since the epoch.
+#[derive(Clone, Copy, Debug)]
+pub struct TimeRange {
+    /// The start time.
+    pub start: u64,
+    /// The end time.
+    pub end: u64,
+}
+
+impl TimeRange {
+    fn write(self, out: &mut Vec<u8>) {
+        write::fixed64(2, self.start, out);
+        write::fixed64(3, self.end, out);
+    }
+}
+
+/// An exemplar of a measurement.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Exemplar {
+    /// The time of the measurement, in nanoseconds since the epoch.
+    pub time: u64,
+    /// The measured value.
+    pub value: f64,
+    /// The trace ID.
+    pub trace: Vec<u8>,
+    /// The span ID.
+    pub span: Vec<u8>,
+}
+
+impl Exemplar {
+    fn write(&self, out: &mut Vec<u8>) {
+        write::fixed64(2, self.time, out);
+        write::fixed64(3, self.value.to_bits(), out);
+        write::bytes(4, &self.span, out);
+        write::bytes(5, &self.trace, out);
+    }
+}
+
+/// Writes a `ResourceMetrics` with one scope. `metrics` writes its content with [`metric`]. A `ResourceSpans`
+/// has the same field numbers.
+pub fn resource(resource_bytes: &[u8], scope: &str, out: &mut Vec<u8>, metrics: impl FnOnce(&mut Vec<u8>)) {
+    write::message(1, out, |out| {
+        write::bytes(1, resource_bytes, out);
+        write::message(2, out, |out| {
+            write::message(1, out, |out| write::bytes(1, scope.as_bytes(), out));
+            metrics(out);
+        });
+    });
+}
+
+/// Writes a metric. `points` writes its data points. Sums are monotonic, and `is_delta` selects delta
+/// temporality.
+pub fn metric(
+    name: &str,
+    [description, unit]: [&str; 2],
+    (shape, is_delta): (MetricKind, bool),
+    out: &mut Vec<u8>,
+    points: impl FnOnce(&mut Vec<u8>),
+) {
+    write::message(2, out, |out| {
+        write::bytes(1, name.as_bytes(), out);
+        for (field, text) in [(2, description), (3, unit)].into_iter().filter(|(_, text)| !text.is_empty()) {
+            write::bytes(field, text.as_bytes(), out);
+        }
+        write::message(shape as u32, out, |out| {
+            points(out);
+            if shape != MetricKind::Gauge {
+                write::number(2, if is_delta { 1 } else { 2 }, out);
+            }
+            if shape == MetricKind::Sum {
+                write::number(3, 1, out);
+            }
+        });
+    });
+}
+
+/// Writes an integer data point.
+pub fn count(
+    pairs: &EncodedAttributes,
+    span: TimeRange,
+    count: u64,
+    exemplars: &[Exemplar],
+    out: &mut Vec<u8>,
+) {
+    write::message(1, out, |out| {
+        span.write(out);
+        exemplars.iter().for_each(|exemplar| write::message(5, out, |out| exemplar.write(out)));
+        write::fixed64(6, count, out);
+        out.extend_from_slice(&pairs.0);
+    });
+}
+
+/// A histogram that accumulates observations.
+#[derive(Clone, Debug)]
+pub enum Histogram {
+    /// A histogram with explicit bucket bounds.
+    Explicit(Buckets),
+    /// An exponential histogram, whose scale adapts to the values.
+    Exponential(Exponential),
+}
+
+/// See [`Histogram::Explicit`].
+#[derive(Clone, Debug, Default)]
+pub struct Buckets {
+    sum: f64,
+    counts: Vec<u64>,
+}
+
+impl Histogram {
+    /// Creates an explicit-bucket histogram. The caller must pass the same `bounds` to later calls.
+    #[must_use]
+    pub fn explicit(bounds: &[f64]) -> Self {
+        Self::Explicit(Buckets { sum: 0.0, counts: vec![0; bounds.len() + 1] })
+    }
+
+    /// Creates an exponential histogram with at most `max_size` buckets.
+    #[must_use]
+    pub fn exponential(max_size: usize) -> Self {
+        Self::Exponential(Exponential { max_size: max_size.max(2), ..Exponential::default() })
+    }
+
+    /// Records a non-negative value.
+    pub fn observe(&mut self, value: f64, bounds: &[f64]) {
+        match self {
+            Self::Explicit(buckets) => {
+                buckets.sum += value;
+                let at = bounds.partition_point(|bound| *bound < value);
+                buckets.counts[at.min(bounds.len())] += 1;
+            }
+            Self::Exponential(exponential) => exponential.observe(value),
+        }
+    }
+
+    /// Returns the metric type.
+    #[must_use]
+    pub const fn shape(&self) -> MetricKind {
+        match self {
+            Self::Explicit(_) => MetricKind::Histogram,
+            Self::Exponential(_) => MetricKind::Exponential,
+        }
+    }
+
+    /// Writes the histogram as a data point.
+    pub fn write(
+        &self,
+        pairs: &EncodedAttributes,
+        span: TimeRange,
+        exemplars: &[Exemplar],
+        bounds: &[f64],
+        out: &mut Vec<u8>,
+    ) {
+        write::message(1, out, |out| match self {
+            Self::Explicit(Buckets { sum, counts }) => {
+                span.write(out);
+                write::fixed64(4, counts.iter().sum(), out);
+                write::fixed64(5, sum.to_bits(), out);
+                write::bytes(
+                    6,
+                    &counts.iter().flat_map(|count| count.to_le_bytes()).collect::<Vec<u8>>(),
+                    out,
+                );
+                write::bytes(
+                    7,
+                    &bounds.iter().flat_map(|bound| bound.to_le_bytes()).collect::<Vec<u8>>(),
+                    out,
+                );
+                exemplars.iter().for_each(|exemplar| write::message(8, out, |out| exemplar.write(out)));
+                pairs.write(HISTOGRAM_ATTRIBUTES, out);
+            }
+            Self::Exponential(exponential) => {
+                pairs.write(EXPONENTIAL_ATTRIBUTES, out);
+                span.write(out);
+                exponential.write(out);
+                exemplars.iter().for_each(|exemplar| write::message(11, out, |out| exemplar.write(out)));
+            }
+        });
+    }
+}
+
+/// A histogram whose bucket `i` holds the values from `2^(i/2^scale)`, exclusive, to the next bound
+/// (<https://opentelemetry.io/docs/specs/otel/metrics/data-model/#exponentialhistogram>).
+#[derive(Clone, Debug, Default)]
+pub struct Exponential {
+    max_size: usize,
+    /// `None` until the first positive value.
+    scale: Option<i32>,
+    sum: f64,
+    zeros: u64,
+    /// The index of the first bucket.
+    offset: i32,
+    counts: VecDeque<u64>,
+}
+
+/// The highest scale in the specification.
+const MAX_SCALE: i32 = 20;
+
+impl Exponential {
+    fn observe(&mut self, value: f64) {
+        self.sum += value;
+        if value <= 0.0 {
+            self.zeros += 1;
+            return;
+        }
+        let scale = *self.scale.get_or_insert(MAX_SCALE);
+        let mut index = index(value, scale);
+        if self.counts.is_empty() {
+            self.offset = index;
+        }
+        let (mut first, mut last) =
+            (self.offset.min(index), (self.offset + self.counts.len() as i32 - 1).max(index));
+        while (last - first) as usize >= self.max_size {
+            self.downscale();
+            (first, last, index) = (first >> 1, last >> 1, index >> 1);
+        }
+        while self.offset > first {
+            self.counts.push_front(0);
+            self.offset -= 1;
+        }
+        let at = (index - self.offset) as usize;
+        if self.counts.len() <= at {
+            self.counts.resize(at + 1, 0);
+        }
+        self.counts[at] += 1;
+    }
+
+    /// Lowers the scale by one, merging each pair of buckets.
+    fn downscale(&mut self) {
+        let mut merged = VecDeque::with_capacity(self.counts.len() / 2 + 1);
+        let offset = self.offset >> 1;
+        for (at, count) in self.counts.iter().enumerate() {
+            let to = (((self.offset + at as i32) >> 1) - offset) as usize;
+            if merged.len() <= to {
+                merged.resize(to + 1, 0);
+            }
+            merged[to] += count;
+        }
+        (self.offset, self.counts) = (offset, merged);
+        self.scale = self.scale.map(|scale| scale - 1);
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        let zigzag = |number: i32| u64::from(((number << 1) ^ (number >> 31)) as u32);
+        write::fixed64(4, self.zeros + self.counts.iter().sum::<u64>(), out);
+        write::fixed64(5, self.sum.to_bits(), out);
+        write::number(6, zigzag(self.scale.unwrap_or(0)), out);
+        write::fixed64(7, self.zeros, out);
+        write::message(8, out, |out| {
+            write::number(1, zigzag(self.offset), out);
+            write::message(2, out, |out| self.counts.iter().for_each(|count| write::varint(*count, out)));
+        });
+    }
+}
+
+fn index(value: f64, scale: i32) -> i32 {
+    (value.log2() * f64::from(scale).exp2()).ceil() as i32 - 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Kind, Telemetry};
+    use bytes::Bytes;
+    use proptest::prelude::*;
+
+    #[test]
+    fn encoded_metrics_are_valid_otlp() {
+        let mut pairs = EncodedAttributes::default();
+        pairs.push("a", &1.into());
+        let span = TimeRange { start: 1, end: 2 };
+        let exemplars = [Exemplar { time: 2, value: 0.5, trace: vec![1; 16], span: vec![2; 8] }];
+        let mut out = Vec::new();
+        let bounds = [1.0, 10.0];
+        let mut histograms = [Histogram::explicit(&bounds), Histogram::exponential(4)];
+        histograms.iter_mut().for_each(|histogram| {
+            [0.0, 0.5, 1.0, 5.0, 100.0].map(|value| histogram.observe(value, &bounds)).into_iter().collect()
+        });
+        resource(&[], "s", &mut out, |out| {
+            metric("calls", ["", ""], (MetricKind::Sum, true), out, |out| {
+                count(&pairs, span, 7, &exemplars, out)
+            });
+            for histogram in &histograms {
+                metric("d", ["", "s"], (histogram.shape(), false), out, |out| {
+                    histogram.write(&pairs, span, &exemplars, &bounds, out)
+                });
+            }
+        });
+        let checked = Telemetry::validate(Kind::Metrics, Bytes::from(out.clone())).unwrap();
+        assert_eq!(checked.items(), 3);
+        let json = crate::to_json(Kind::Metrics, &out);
+        for part in [
+            r#""asInt":"7""#,
+            r#""bucketCounts":["3","1","1"]"#,
+            r#""zeroCount":"1""#,
+            r#""aggregationTemporality":1,"isMonotonic":true"#,
+        ] {
+            assert!(json.contains(part), "{part}: {json}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn exponential_histogram_counts_each_value_in_its_bucket(values in prop::collection::vec(1e-9_f64..1e9, 1..200), max_size in 2_usize..200) {
+            let mut histogram = Exponential { max_size, ..Exponential::default() };
+            values.iter().for_each(|value| histogram.observe(*value));
+            prop_assert!(histogram.counts.len() <= max_size);
+            prop_assert_eq!(histogram.counts.iter().sum::<u64>(), values.len() as u64);
+            let scale = histogram.scale.unwrap();
+            let mut expected = vec![0_u64; histogram.counts.len()];
+            for value in &values {
+                // Index at the highest scale first, because that decides the bucket of a value on a boundary.
+                let at = (index(*value, MAX_SCALE) >> (MAX_SCALE - scale)) - histogram.offset;
+                expected[at as usize] += 1;
+            }
+            prop_assert_eq!(expected, histogram.counts.iter().copied().collect::<Vec<_>>());
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Functions on strings.
+
+use otlp::Value;
+
+use super::ParameterType::{Any, BoolLiteral, Int, Pattern, Text, TextLike, TextLikeList, TextLiteral};
+use super::{Arguments, FunctionDef, converter, optional, required};
+use crate::datum::Datum;
+use crate::error::RunError;
+use crate::path::EvalContext;
+
+const TARGET: super::Parameter = required("target", Text);
+
+pub(super) const FUNCTIONS: &[FunctionDef] =
+    &[
+        converter("IsMatch", &[required("target", TextLike), required("pattern", Pattern)], is_match),
+        converter("Concat", &[required("vals", TextLikeList), required("delimiter", Text)], concat),
+        converter("Split", &[TARGET, required("delimiter", Text)], split),
+        converter(
+            "Substring",
+            &[TARGET, required("start", Int), required("length", Int), optional("utf8_safe", BoolLiteral)],
+            substring,
+        ),
+        converter("Trim", &[TARGET, optional("replacement", TextLiteral)], |arguments, view| {
+            let text = arguments.text(0, view)?;
+            let cutset = arguments.text_literal(1).unwrap_or(" ");
+            Ok(text.trim_matches(|character| cutset.contains(character)).to_owned().into())
+        }),
+        converter("TrimPrefix", &[TARGET, required("prefix", Text)], |arguments, view| {
+            let (text, prefix) = (arguments.text(0, view)?, arguments.text(1, view)?);
+            Ok(text.strip_prefix(prefix.as_ref()).unwrap_or(&text).to_owned().into())
+        }),
+        converter("TrimSuffix", &[TARGET, required("suffix", Text)], |arguments, view| {
+            let (text, suffix) = (arguments.text(0, view)?, arguments.text(1, view)?);
+            Ok(text.strip_suffix(suffix.as_ref()).unwrap_or(&text).to_owned().into())
+        }),
+        converter("HasPrefix", &[TARGET, required("prefix", Text)], |arguments, view| {
+            let (text, prefix) = (arguments.text(0, view)?, arguments.text(1, view)?);
+            Ok(Datum::from_bool(text.starts_with(prefix.as_ref())))
+        }),
+        converter("HasSuffix", &[TARGET, required("suffix", Text)], |arguments, view| {
+            let (text, suffix) = (arguments.text(0, view)?, arguments.text(1, view)?);
+            Ok(Datum::from_bool(text.ends_with(suffix.as_ref())))
+        }),
+        converter("ExtractPatterns", &[TARGET, required("pattern", Pattern)], extract_patterns),
+        converter("ToLowerCase", &[TARGET], |arguments, view| {
+            Ok(to_lower_case(&arguments.text(0, view)?).into())
+        }),
+        converter("ToUpperCase", &[TARGET], |arguments, view| {
+            Ok(to_upper_case(&arguments.text(0, view)?).into())
+        }),
+        converter("ToSnakeCase", &[TARGET], |arguments, view| {
+            Ok(to_snake_case(&arguments.text(0, view)?).into())
+        }),
+        converter("ToCamelCase", &[TARGET], |arguments, view| {
+            Ok(to_camel_case(&arguments.text(0, view)?).into())
+        }),
+        converter("ConvertCase", &[TARGET, required("to_case", TextLiteral)], |arguments, view| {
+            let text = arguments.text(0, view)?;
+            Ok(match arguments.text_literal(1) {
+                Some("lower") => to_lower_case(&text),
+                Some("upper") => to_upper_case(&text),
+                Some("snake") => to_snake_case(&text),
+                _ => to_camel_case(&text),
+            }
+            .into())
+        })
+        .with_check(|arguments| match arguments.text_literal(1) {
+            Some("lower" | "upper" | "snake" | "camel") => Ok(()),
+            _ => Err("`to_case` must be \"lower\", \"upper\", \"snake\" or \"camel\"".to_owned()),
+        }),
+        converter("Index", &[required("target", Any), required("value", Any)], super::lists::index),
+    ];
+
+fn is_match<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let pattern = arguments.pattern(1, view)?;
+    let text = arguments.value(0, view)?.to_text()?;
+    Ok(Datum::from_bool(text.is_some_and(|text| pattern.regex.is_match(&text))))
+}
+
+fn concat<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let delimiter = arguments.text(1, view)?;
+    let mut out = String::new();
+    for (at, value) in arguments.values(0, view).enumerate() {
+        if at > 0 {
+            out.push_str(&delimiter);
+        }
+        out.push_str(value?.to_text()?.as_deref().unwrap_or("<nil>"));
+    }
+    Ok(out.into())
+}
+
+fn split<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let (text, delimiter) = (arguments.text(0, view)?, arguments.text(1, view)?);
+    if delimiter.is_empty() {
+        return Ok(Datum::texts(text.chars().map(String::from)));
+    }
+    Ok(Datum::texts(text.split(delimiter.as_ref()).map(str::to_owned)))
+}
+
+/// Uses byte offsets, as the reference implementation does. Partial characters are omitted.
+fn substring<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let (start, len) = (arguments.int(1, view)?, arguments.int(2, view)?);
+    if start < 0 || len <= 0 {
+        return Err(format!("invalid substring: start {start}, length {len}").into());
+    }
+    let text = arguments.text(0, view)?;
+    let end = usize::try_from(start.saturating_add(len)).ok().filter(|end| *end <= text.len());
+    let Some(end) = end else {
+        return Err(format!(
+            "a string of {} bytes is too short for a substring with start {start} and length {len}",
+            text.len()
+        )
+        .into());
+    };
+    let (start, end) = (text.ceil_char_boundary(start as usize), text.floor_char_boundary(end));
+    Ok(text.get(start..end).unwrap_or_default().to_owned().into())
+}
+
+fn extract_patterns<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let pattern = arguments.pattern(1, view)?;
+    if pattern.names.iter().all(Option::is_none) {
+        return Err("the pattern must have a named group, such as `(?P<name>.*)`".into());
+    }
+    let text = arguments.text(0, view)?;
+    let mut pairs = Vec::new();
+    if let Some(captures) = pattern.regex.captures(&text) {
+        for (at, name) in pattern.names.iter().enumerate() {
+            if let Some(name) = name {
+                let part = captures.get(at).map_or("", |part| part.as_str());
+                pairs.push((name.to_string().into(), part.to_owned().into()));
+            }
+        }
+    }
+    Ok(Datum::Plain(Value::Map(pairs)))
+}
+
+fn to_lower_case(text: &str) -> String {
+    text.chars().map(|character| single_char_mapping(character, character.to_lowercase())).collect()
+}
+
+fn to_upper_case(text: &str) -> String {
+    text.chars().map(|character| single_char_mapping(character, character.to_uppercase())).collect()
+}
+
+/// Go maps case one character at a time, so a character that would expand to several is unchanged.
+fn single_char_mapping(old: char, mut new: impl Iterator<Item = char>) -> char {
+    match (new.next(), new.next()) {
+        (Some(new), None) => new,
+        _ => old,
+    }
+}
+
+/// `HTTPRequest id2` → `http_request_id_2`
+fn to_snake_case(text: &str) -> String {
+    let letters: Vec<char> = text.trim().chars().collect();
+    let mut out = String::with_capacity(text.len() + 4);
+    for (at, letter) in letters.iter().enumerate() {
+        if at > 0 && begins_word(letters[at - 1], *letter, letters.get(at + 1)) {
+            out.push('_');
+        }
+        out.push(if matches!(letter, ' ' | '-' | '.') { '_' } else { letter.to_ascii_lowercase() });
+    }
+    out
+}
+
+/// Returns whether `letter` starts a new word although no separator precedes it.
+fn begins_word(before: char, letter: char, after: Option<&char>) -> bool {
+    let is_end_of_capitals = after.is_some_and(char::is_ascii_lowercase);
+    match letter {
+        '0'..='9' => before.is_ascii_alphabetic(),
+        'a'..='z' => before.is_ascii_digit(),
+        'A'..='Z' if before.is_ascii_uppercase() => is_end_of_capitals,
+        'A'..='Z' => before.is_ascii_alphanumeric(),
+        _ => false,
+    }
+}
+
+/// `request_ID` → `RequestId`
+pub(super) fn to_camel_case(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    let (mut begins_word, mut before) = (true, ' ');
+    for letter in text.trim().chars() {
+        match letter {
+            _ if letter.is_ascii_alphabetic() => {
+                let is_within_capitals = before.is_ascii_uppercase() && letter.is_ascii_uppercase();
+                out.push(match (begins_word, is_within_capitals) {
+                    (true, _) => letter.to_ascii_uppercase(),
+                    (_, true) => letter.to_ascii_lowercase(),
+                    _ => letter,
+                });
+                begins_word = false;
+            }
+            '0'..='9' => {
+                out.push(letter);
+                begins_word = true;
+            }
+            _ => begins_word = matches!(letter, '_' | ' ' | '-' | '.'),
+        }
+        before = letter;
+    }
+    out
+}

@@ -1,0 +1,177 @@
+//! The component. It watches the objects, and applies them on change, periodically, and after failures.
+
+use std::time::Duration;
+
+use cluster::{Cluster, Leadership};
+use component::{
+    BuildError, Component, Context, FailureLog, NoExports, Permission, PermissionScope, RunError, Setup,
+    WorkOutcome,
+};
+use kubernetes::object::{Namespace, Object, Resource};
+use self_metrics::Metrics;
+use syntax::Stability;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::objects::WatchedObjects;
+use crate::{Failure, Mirror, SyncResult};
+
+/// Changes within this time are applied together.
+const DEBOUNCE: Duration = Duration::from_secs(1);
+/// The initial and maximum retry backoff.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
+/// The maximum number of failures to report.
+const MAX_REPORTED_FAILURES: usize = 5;
+
+/// A [`Mirror`] as a component.
+pub struct MirrorComponent<M: Mirror> {
+    arguments: M::Arguments,
+    mirror: M,
+    leadership: Leadership,
+    metrics: Metrics,
+    /// Present only while this node is the leader.
+    objects: Option<WatchedObjects<M::Object>>,
+    next_sync: Instant,
+    backoff: Duration,
+}
+
+impl<M: Mirror> Component for MirrorComponent<M> {
+    const NAME: &'static str = M::NAME;
+    const STABILITY: Stability = M::STABILITY;
+    type Arguments = M::Arguments;
+    type Exports = NoExports;
+
+    fn permissions(arguments: Option<&M::Arguments>) -> Vec<Permission> {
+        let watch =
+            |resource: Resource| Permission::watch(resource.group, resource.plural, PermissionScope::Cluster);
+        let selects_namespaces =
+            arguments.is_none_or(|arguments| !M::source(arguments).namespaces.text().is_empty());
+        let mut all = vec![watch(M::Object::RESOURCE)];
+        all.extend(selects_namespaces.then(|| watch(Namespace::RESOURCE)));
+        all.extend(M::permissions());
+        all
+    }
+
+    fn build(arguments: M::Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
+        let metrics = setup.metrics().clone();
+        let cluster = setup.services().get::<Cluster>();
+        let component = Self {
+            mirror: M::new(&arguments, &metrics).map_err(BuildError::new)?,
+            leadership: Leadership::new(cluster.as_deref(), setup.id()),
+            arguments,
+            metrics,
+            objects: None,
+            next_sync: Instant::now(),
+            backoff: BACKOFF_RANGE.0,
+        };
+        component.count_config_updates(0);
+        Ok((component, NoExports {}))
+    }
+
+    async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
+        let mut info = M::Debug::default();
+        let mut failure_log = FailureLog::default();
+        loop {
+            match context.run_until_event(&info, self.next_reconciliation()).await {
+                WorkOutcome::Done(applied) => {
+                    info = applied.info;
+                    let failures = applied.failures.into_iter().take(MAX_REPORTED_FAILURES);
+                    let failures: Vec<String> = failures.map(|failure| failure.message).collect();
+                    let failures = failures.join("; ");
+                    failure_log.update(context.setup().id(), &failures);
+                    match failures {
+                        empty if empty.is_empty() => context.health().healthy(applied.summary),
+                        message => context.health().unhealthy(message),
+                    }
+                }
+                WorkOutcome::Update(arguments) => match M::new(&arguments, &self.metrics) {
+                    Ok(mirror) => {
+                        (self.mirror, self.arguments) = (mirror, arguments);
+                        (self.objects, self.next_sync) = (None, Instant::now());
+                        self.count_config_updates(1);
+                    }
+                    Err(error) => context.health().reject_update(error),
+                },
+                WorkOutcome::Stop => return Ok(()),
+            }
+        }
+    }
+}
+
+impl<M: Mirror> MirrorComponent<M> {
+    /// Waits for the next trigger and reconciles. It may be cancelled at any point, and the next call
+    /// completes the work.
+    async fn next_reconciliation(&mut self) -> SyncResult<M::Debug> {
+        loop {
+            if !self.leadership.is_leader() {
+                if self.objects.take().is_some() {
+                    return SyncResult {
+                        summary: "another node is the leader".to_owned(),
+                        ..SyncResult::default()
+                    };
+                }
+                self.leadership.changed().await;
+                self.next_sync = Instant::now();
+                continue;
+            }
+            let objects =
+                self.objects.get_or_insert_with(|| WatchedObjects::new(&M::source(&self.arguments)));
+            let trigger = tokio::select! {
+                () = self.leadership.changed() => continue,
+                () = objects.changed() => "resource-changed",
+                () = self.mirror.references_changed() => "resource-changed",
+                () = sleep_until(self.next_sync) => "sync",
+            };
+            // Further changes during this delay are included, and cause one redundant wake-up.
+            sleep(DEBOUNCE).await;
+            if !self.leadership.is_leader() {
+                continue;
+            }
+            let (watch_failures, missing) = objects.watch_problems();
+            let watch_failures = watch_failures.into_iter().map(Failure::transient);
+            if let Some(objects) = objects.all() {
+                let mut applied = self.mirror.apply(&self.arguments, &objects).await;
+                self.schedule_next(trigger, &applied.failures);
+                applied.failures.extend(watch_failures);
+                return applied;
+            }
+            self.next_sync = Instant::now() + BACKOFF_RANGE.1;
+            let failures: Vec<Failure> = watch_failures.collect();
+            if !failures.is_empty() || !missing.is_empty() {
+                return SyncResult { failures, summary: missing.join(", "), ..SyncResult::default() };
+            }
+        }
+    }
+
+    /// Schedules the next reconciliation.
+    fn schedule_next(&mut self, trigger: &str, failures: &[Failure]) {
+        self.count_event("events_total", "Number of events processed.", trigger);
+        self.next_sync = Instant::now() + M::source(&self.arguments).sync_interval;
+        if failures.iter().any(|failure| !failure.is_permanent) {
+            self.count_event("events_retried_total", "Number of retried events.", trigger);
+            self.next_sync = self.next_sync.min(Instant::now() + self.backoff);
+            self.backoff = (self.backoff * 2).min(BACKOFF_RANGE.1);
+            return;
+        }
+        self.backoff = BACKOFF_RANGE.0;
+        if !failures.is_empty() {
+            self.count_event("events_failed_total", "Number of events that failed.", trigger);
+        }
+    }
+
+    fn count_config_updates(&self, times: u64) {
+        let name = format!("{}_config_updates_total", M::METRICS);
+        if let Ok(updates) = self.metrics.counter(&name, "Number of configuration updates.") {
+            updates.inc_by(times);
+        }
+    }
+
+    fn count_event(&self, name: &str, help: &str, event: &str) {
+        // The event name matches Alloy's, such as `sync-mimir`.
+        let service = M::METRICS.split('_').next().unwrap_or_default();
+        let event = if event == "sync" { format!("sync-{service}") } else { event.to_owned() };
+        let name = format!("{}_{name}", M::METRICS);
+        if let Ok(events) = self.metrics.counters(&name, help, &["type"]) {
+            events.with_label_values(&[&event]).inc();
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Buffers data while an endpoint is being replaced, as after a password rotation, when the old queue is
+//! closed and the new one is not open yet.
+
+use std::sync::Arc;
+
+use model::flow::{Capacity, Consume, Downstream as _, Owned, QueueControl};
+use parking_lot::Mutex;
+use prometheus::IntCounter;
+
+/// A buffer that replaces an endpoint until it has started.
+pub(crate) struct ReplacementBuffer<S: Owned> {
+    state: Mutex<State<S>>,
+    /// The maximum number of buffered rows.
+    max_rows: usize,
+    /// Counts the data that is dropped because the buffer is full.
+    dropped: IntCounter,
+}
+
+enum State<S: Owned> {
+    Buffering { buffered: Vec<Buffered<S>>, rows: usize },
+    Forwarding(Arc<dyn Consume<S>>),
+}
+
+enum Buffered<S: Owned> {
+    Data(S::OwnedData),
+    Pause(u64),
+    Resume(u64),
+}
+
+impl<S: Owned> Buffered<S> {
+    fn data(self) -> Option<S::OwnedData> {
+        if let Self::Data(data) = self { Some(data) } else { None }
+    }
+}
+
+impl<S: Owned> ReplacementBuffer<S> {
+    pub(crate) fn new(max_rows: usize, dropped: IntCounter) -> Arc<Self> {
+        Arc::new(Self {
+            state: Mutex::new(State::Buffering { buffered: Vec::new(), rows: 0 }),
+            max_rows,
+            dropped,
+        })
+    }
+
+    /// Replays everything to the endpoint in order. Data that arrives later is forwarded to it as well.
+    pub(crate) fn forward_to(&self, successor: Arc<dyn Consume<S>>) {
+        let mut state = self.state.lock();
+        if let State::Buffering { buffered, .. } =
+            std::mem::replace(&mut *state, State::Forwarding(successor.clone()))
+        {
+            for entry in buffered {
+                match entry {
+                    Buffered::Data(data) => successor.consume(data),
+                    Buffered::Pause(source) => for_each_queue(&successor, |queue| queue.pause(source)),
+                    Buffered::Resume(source) => for_each_queue(&successor, |queue| queue.resume(source)),
+                }
+            }
+        }
+    }
+
+    /// Buffers a pause or resume request.
+    fn push_control(&self, entry: Buffered<S>) {
+        if let State::Buffering { buffered, .. } = &mut *self.state.lock() {
+            buffered.push(entry);
+        }
+    }
+}
+
+/// Calls `action` on every queue of the successor.
+fn for_each_queue<S: Owned>(successor: &Arc<dyn Consume<S>>, mut action: impl FnMut(&dyn QueueControl)) {
+    S::KINDS.iter().for_each(|kind| successor.for_each_queue(*kind, &mut action));
+}
+
+/// Data remains only if the endpoint was removed before it ever started.
+impl<S: Owned> Drop for ReplacementBuffer<S> {
+    fn drop(&mut self) {
+        let State::Buffering { buffered, rows } = self.state.get_mut() else { return };
+        if *rows > 0 {
+            tracing::warn!(
+                lost = *rows,
+                unit = S::ITEMS,
+                "dropped buffered data of an endpoint that never started"
+            );
+        }
+        for data in buffered.drain(..).filter_map(Buffered::data) {
+            self.dropped.inc();
+            S::discard_as_lost(data);
+        }
+    }
+}
+
+impl<S: Owned> Consume<S> for ReplacementBuffer<S> {
+    fn consume(&self, data: S::OwnedData) {
+        let count = S::count(&data);
+        match &mut *self.state.lock() {
+            State::Buffering { rows, .. } if *rows + count > self.max_rows => {
+                self.dropped.inc();
+                S::discard_as_lost(data);
+            }
+            State::Buffering { buffered, rows } => {
+                *rows += count;
+                buffered.push(Buffered::Data(data));
+            }
+            State::Forwarding(successor) => successor.consume(data),
+        }
+    }
+
+    fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
+        let successor = match &*self.state.lock() {
+            State::Buffering { .. } => None,
+            State::Forwarding(successor) => Some(successor.clone()),
+        };
+        match successor {
+            Some(successor) => successor.queues(kind, visit),
+            None => visit(self),
+        }
+    }
+}
+
+/// Represents the endpoint's queue until the endpoint starts.
+impl<S: Owned> QueueControl for ReplacementBuffer<S> {
+    fn capacity(&self) -> Capacity {
+        match &*self.state.lock() {
+            State::Buffering { rows, .. } if *rows > self.max_rows / 2 => Capacity::Full,
+            _ => Capacity::Available,
+        }
+    }
+
+    /// The successor may require senders to wait. If it does not, it settles their receipts when it starts.
+    fn is_durable(&self) -> bool {
+        true
+    }
+
+    fn flush(&self) {}
+
+    fn pause(&self, source: u64) {
+        self.push_control(Buffered::Pause(source));
+    }
+
+    fn resume(&self, source: u64) {
+        self.push_control(Buffered::Resume(source));
+    }
+
+    fn is_acknowledged(&self, _: u64) -> bool {
+        false // the old queue may still have this source's data on disk
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::flow::Samples;
+    use testkit::{MockQueue, samples};
+
+    #[test]
+    fn successor_receives_buffered_and_later_data_in_order() {
+        let dropped = IntCounter::new("dropped", "Dropped.").unwrap();
+        let buffer = ReplacementBuffer::<Samples>::new(2, dropped.clone());
+        let successor = MockQueue::default();
+        buffer.for_each_queue((), |queue| queue.pause(7));
+        buffer.consume(samples(1, 1, &[0.0]));
+        buffer.consume(samples(1, 1, &[0.0; 2]));
+        assert_eq!(dropped.get(), 1, "the second batch exceeds the limit");
+        buffer.for_each_queue((), |queue| queue.resume(7));
+        assert!(!QueueControl::is_acknowledged(&*buffer, 1));
+        buffer.forward_to(Arc::new(successor.clone()));
+        buffer.consume(samples(1, 2, &[0.0]));
+        assert_eq!(successor.calls(), ["pause 7", "batch 1", "resume 7", "batch 2"]);
+        drop(buffer);
+        assert_eq!(dropped.get(), 1, "no data remained in the buffer");
+    }
+
+    #[test]
+    fn senders_wait_while_endpoint_is_replaced() {
+        let buffer = ReplacementBuffer::<Samples>::new(10, IntCounter::new("dropped", "Dropped.").unwrap());
+        assert!(model::flow::Downstream::is_durable(&*buffer, ()));
+        buffer.forward_to(Arc::new(MockQueue::default()));
+        assert!(!model::flow::Downstream::is_durable(&*buffer, ()));
+    }
+
+    #[test]
+    fn data_for_endpoint_that_never_started_is_counted_as_dropped() {
+        let dropped = IntCounter::new("dropped", "Dropped.").unwrap();
+        let buffer = ReplacementBuffer::<Samples>::new(10, dropped.clone());
+        buffer.for_each_queue((), |queue| queue.pause(1));
+        buffer.consume(samples(1, 1, &[0.0]));
+        buffer.consume(samples(1, 2, &[0.0]));
+        drop(buffer);
+        assert_eq!(dropped.get(), 2);
+    }
+}

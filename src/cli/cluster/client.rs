@@ -1,0 +1,187 @@
+//! The HTTP client of the `cluster` commands.
+
+use std::net::Ipv6Addr;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use bytes::Bytes;
+use clap::{Args, ValueEnum};
+use net::{Client, ClientOptions, HttpClientConfig, read_body};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// The default port, as in Alloy.
+const DEFAULT_PORT: u16 = 12345;
+/// The response size limit. At a few hundred bytes per target, it allows for more than 100,000 targets.
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
+/// The timeout for response headers. A node waits at most two seconds for its peers before it responds.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for the response body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Args, Clone)]
+pub(super) struct ClientArgs {
+    /// Any node of the cluster: HOST, HOST:PORT, or the URL of its UI
+    #[arg(long, default_value = "127.0.0.1:12345", value_name = "HOST:PORT|URL", env = "COLLECTOR_SERVER")]
+    pub(super) server: String,
+    /// Output format
+    #[arg(long, short, value_enum, default_value_t = Output::Table)]
+    pub(super) output: Output,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum Output {
+    /// Human-readable table
+    Table,
+    /// Machine-readable JSON
+    Json,
+}
+
+impl ClientArgs {
+    /// Formats a response as a table or as JSON, according to `--output`.
+    pub(super) fn print<T: Serialize + ?Sized>(
+        &self,
+        response: &T,
+        table: impl FnOnce(&T) -> String,
+    ) -> Result<String> {
+        match self.output {
+            Output::Table => Ok(table(response)),
+            Output::Json => Ok(serde_json::to_string_pretty(response)? + "\n"),
+        }
+    }
+
+    /// Fetches the `data` of a Prometheus-style API response, and prints its warnings to standard error.
+    pub(super) async fn data(&self, path: &str) -> Result<Value> {
+        let mut response: Value = self.get(path).await?;
+        for warning in response["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+            eprintln!("Warning: {warning}");
+        }
+        Ok(response["data"].take())
+    }
+
+    /// Fetches JSON from `path`. Errors omit the given address, because a URL may contain a password.
+    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        let url = format!("{}{path}", base_url(&self.server));
+        let request = http::Request::get(&url)
+            .body(Bytes::new().into())
+            .context("--server must be HOST:PORT or a URL")?;
+        let client = Client::new(&HttpClientConfig::default(), ClientOptions::default())?;
+        let response = tokio::time::timeout(HEADER_TIMEOUT, client.send(request)).await;
+        let response = response.map_err(|_| {
+            anyhow!(
+                "the node did not respond within {HEADER_TIMEOUT:?}: it is unresponsive, or --server is the \
+                 wrong address"
+            )
+        })?;
+        let response =
+            response.map_err(|error| anyhow!("{error}; check that --server is the address of a node"))?;
+        let status = response.status();
+        let body = tokio::time::timeout(BODY_TIMEOUT, read_body(response, MAX_RESPONSE_BYTES)).await;
+        let body = body.map_err(|_| anyhow!("timed out reading the response after {BODY_TIMEOUT:?}"))??;
+        if status.is_success() {
+            return serde_json::from_slice(&body).map_err(|_| not_a_collector(path));
+        }
+        let message = serde_json::from_slice::<Value>(&body)
+            .ok()
+            .and_then(|message| message["error"].as_str().map(str::to_owned));
+        match message {
+            Some(message) => bail!("{message}"),
+            None if status == http::StatusCode::NOT_FOUND => Err(not_a_collector(path)),
+            None => bail!("--server responded with {status} for {path}"),
+        }
+    }
+
+    /// Checks that the server is a collector. Other programs also serve `/api/v1/targets`, and would look
+    /// like an empty cluster.
+    pub(super) async fn ensure_collector(&self) -> Result<()> {
+        self.get::<Vec<Value>>("/api/v0/web/peers").await.map(|_| ())
+    }
+}
+
+fn not_a_collector(path: &str) -> anyhow::Error {
+    anyhow!(
+        "--server is not a collector: it does not serve {path}; use the address that `collector run` \
+         listens on"
+    )
+}
+
+/// Converts `--server` to a base URL, adding the default port if needed.
+fn base_url(server: &str) -> String {
+    let server = server.trim().trim_end_matches('/');
+    if server.contains("://") {
+        return server.to_owned();
+    }
+    if server.parse::<Ipv6Addr>().is_ok() {
+        return format!("http://[{server}]:{DEFAULT_PORT}");
+    }
+    let (authority, path) = server.find('/').map_or((server, ""), |slash| server.split_at(slash));
+    let has_port = authority.rsplit_once(':').is_some_and(|(_, port)| !port.contains(']'));
+    if has_port { format!("http://{server}") } else { format!("http://{authority}:{DEFAULT_PORT}{path}") }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    /// Starts a server that always sends this response.
+    pub(crate) async fn mock_server(status: &'static str, body: &'static str) -> String {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            while let Ok((socket, _)) = listener.accept().await {
+                socket.readable().await.unwrap();
+                socket.try_read(&mut [0; 4096]).unwrap();
+                let response = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                socket.try_write(response.as_bytes()).unwrap();
+            }
+        });
+        address
+    }
+
+    fn client_args(server: String) -> ClientArgs {
+        ClientArgs { server, output: Output::Json }
+    }
+
+    #[test]
+    fn bare_host_gets_the_default_port() {
+        for (server, expected) in [
+            ("localhost", "http://localhost:12345"),
+            ("10.0.0.1:80", "http://10.0.0.1:80"),
+            ("::1", "http://[::1]:12345"),
+            ("[::1]", "http://[::1]:12345"),
+            ("[::1]:7/", "http://[::1]:7"),
+            ("node/ui", "http://node:12345/ui"),
+            ("https://node/ui/", "https://node/ui"),
+        ] {
+            assert_eq!(base_url(server), expected, "{server}");
+        }
+    }
+
+    #[tokio::test]
+    async fn errors_omit_passwords() {
+        let mock_server = format!("http://me:hunter2@{}", mock_server("200 OK", "{}").await);
+        for server in [
+            mock_server,
+            "http://me:hunter2@not a host".to_owned(),
+            "http://me:hunter2@127.0.0.1:1".to_owned(),
+        ] {
+            let error = format!("{:#}", client_args(server).ensure_collector().await.unwrap_err());
+            assert!(!error.contains("hunter2"), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn other_server_is_reported_as_not_a_collector() {
+        for (status, body) in
+            [("404 Not Found", "404 page not found\n"), ("200 OK", "<html>"), ("200 OK", "{}")]
+        {
+            let error = client_args(mock_server(status, body).await)
+                .ensure_collector()
+                .await
+                .unwrap_err()
+                .to_string();
+            assert!(error.starts_with("--server is not a collector"), "{error}");
+        }
+    }
+}
