@@ -63,7 +63,7 @@ fn page(
 ) -> String {
     let arguments = (registration.arguments)();
     let mut page = format!("# {}\n\n", registration.name);
-    let status = match registration.instead {
+    let status = match registration.alternative {
         Some(alternative) => format!(
             "**Not implemented.** A configuration with this component loads, but the component has no effect. \
              Alternative: {alternative}."
@@ -97,7 +97,7 @@ fn index(registrations: &[&Registration]) -> String {
          [shared blocks](../shared-blocks.md) and the [flags](../flags.md).\n\n\
          | Component | Description |\n|---|---|\n"
         .to_owned();
-    for registration in registrations.iter().filter(|registration| registration.instead.is_none()) {
+    for registration in registrations.iter().filter(|registration| registration.alternative.is_none()) {
         let summary = tables::first_sentence((registration.arguments)().doc);
         let _ = writeln!(index, "| [{0}]({0}.md) | {summary} |", registration.name);
     }
@@ -113,7 +113,7 @@ fn index(registrations: &[&Registration]) -> String {
          runs, and the component's health message gives the reason.\n\n| Component | Alternative |\n|---|---|\n",
     );
     for registration in registrations {
-        if let Some(alternative) = registration.instead {
+        if let Some(alternative) = registration.alternative {
             let _ = writeln!(index, "| [{0}]({0}.md) | {alternative} |", registration.name);
         }
     }

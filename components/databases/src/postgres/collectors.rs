@@ -42,13 +42,13 @@ impl Collector {
 }
 
 macro_rules! table {
-    ($name:expr, $is_usual:expr, $since:expr, $query:expr, [$($label:expr),*], [$($value:expr),* $(,)?]) => {
+    ($name:expr, $is_default:expr, $min_version:expr, $query:expr, [$($label:expr),*], [$($value:expr),* $(,)?]) => {
         Collector {
             name: $name,
-            is_default: $is_usual,
-            min_version: $since,
+            is_default: $is_default,
+            min_version: $min_version,
             query: |_, _| $query.to_owned(),
-            show: Converter::Table(Table { labels: &[$($label),*], values: const { &[$($value),*] as &[MetricColumn] } }),
+            convert: Converter::Table(Table { labels: &[$($label),*], values: const { &[$($value),*] as &[MetricColumn] } }),
         }
     };
 }

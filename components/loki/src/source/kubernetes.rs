@@ -109,7 +109,7 @@ impl Remote for Kubernetes {
                 }
             };
             // A container has a target for each port.
-            targets.entry(log.key()).or_insert_with(|| log.to_target(labels, &self.job, false));
+            targets.entry(log.key()).or_insert_with(|| log.into_target(labels, &self.job, false));
         }
         Ok(targets.into_values().collect())
     }
@@ -161,7 +161,7 @@ impl ContainerLog {
 
     /// Pairs the log with its target's labels. Labels that start with `__` are removed, except `__meta_*`
     /// labels if `keep_meta_labels` is set.
-    pub(super) fn to_target(self, target: &Labels, job: &str, keep_meta_labels: bool) -> LogTarget<Self> {
+    pub(super) fn into_target(self, target: &Labels, job: &str, keep_meta_labels: bool) -> LogTarget<Self> {
         let mut labels = target.to_builder();
         labels.retain(|name, _| !name.starts_with("__") || keep_meta_labels && name.starts_with("__meta_"));
         for (name, value) in [("job", job), ("instance", &self.instance())] {

@@ -241,7 +241,7 @@ impl Remote for PodLogsSource {
                         let keep_meta_labels = arguments.preserve_discovered_labels;
                         targets
                             .entry(log.key())
-                            .or_insert_with(|| log.to_target(&labels, "", keep_meta_labels));
+                            .or_insert_with(|| log.into_target(&labels, "", keep_meta_labels));
                     }
                 }
             }

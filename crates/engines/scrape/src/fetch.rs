@@ -43,7 +43,7 @@ const YIELD_AFTER_BYTES: u64 = 1 << 20;
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ScrapeError {
     /// The scrape exceeded its timeout.
-    #[error("scrape timed out after {} (scrape_timeout){}", duration::format(*.after), if *.has_answered { "" } else { " without a response" })]
+    #[error("scrape timed out after {} (scrape_timeout){}", duration::format(*.after), if *.response_started { "" } else { " without a response" })]
     Timeout {
         /// The timeout.
         after: Duration,

@@ -78,7 +78,7 @@ macro_rules! attributes {
             /// Returns whether an attribute is enabled, or `None` if it is not configured.
             pub(super) fn is_enabled(&self, name: &str) -> Option<bool> {
                 match name {
-                    $($text => self.$field.as_ref().set_map(|switch| switch.enabled),)+
+                    $($text => self.$field.as_ref().map(|switch| switch.enabled),)+
                     _ => None,
                 }
             }

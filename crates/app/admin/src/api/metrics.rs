@@ -134,7 +134,7 @@ mod process {
                 interfaces: Mutex::default(),
                 descs: Vec::new(),
             };
-            let now = SystemTime::current().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+            let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
             process.start.iter().for_each(|gauge| gauge.set(now.as_secs_f64()));
             process.descs = process.all().flat_map(|metric| metric.desc().into_iter().cloned()).collect();
             Ok(process)

@@ -27,7 +27,7 @@ pub struct BufferedResponse {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum FetchError {
     /// The server responded with a status other than 2xx.
-    #[error("{url}: {status}{}{body_excerpt}", if .said.is_empty() { "" } else { ": " })]
+    #[error("{url}: {status}{}{body_excerpt}", if .body_excerpt.is_empty() { "" } else { ": " })]
     Rejected {
         /// The request URL, without userinfo and query.
         url: String,
