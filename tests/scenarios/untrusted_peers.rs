@@ -3,7 +3,7 @@
 
 #[path = "../../cluster/tests/it/raw_client/mod.rs"]
 #[allow(dead_code, reason = "the cluster's own tests use the rest")]
-mod stranger;
+mod raw_client;
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -13,7 +13,9 @@ use crate::support::{collector, get, metrics, until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, Node, metric_sum};
 use loadtest::stats::ProcessStats;
 use prost::Message as _;
-use stranger::{Intent, NodeRecord, NodeRecords, Stranger, ask, gossip, hello, kind, nobody, pose_as, want};
+use raw_client::{
+    Intent, NodeRecord, NodeRecords, RawClient, connect_as, fake_node, gossip, hello, identify, kind, want,
+};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
@@ -127,11 +129,14 @@ async fn repeated_violations_are_all_counted_and_logged_once() {
     let cluster = cluster(1).await;
     let node = cluster.node(0).unwrap();
     for _ in 0..200 {
-        let mut garbage = Stranger::dial(address(&node)).await;
+        let mut garbage = RawClient::dial(address(&node)).await;
         garbage.sender.send("GET / HTTP/1.1\r\n\r\n".into()).await.unwrap();
-        garbage.stopped().await;
-        let foreign = hello("another", nobody("x"), Intent::Link, false);
-        assert_eq!(Stranger::dial(address(&node)).await.shake(&foreign, None).await.unwrap_err().reason, 2);
+        garbage.read_to_end().await;
+        let foreign = hello("another", fake_node("x"), Intent::Link, false);
+        assert_eq!(
+            RawClient::dial(address(&node)).await.handshake(&foreign, None).await.unwrap_err().reason,
+            2
+        );
     }
     until("every rejection is counted", Duration::from_secs(20), || async {
         metric(&node, "collector_cluster_rejected_peers_total").await == 400.0
@@ -154,12 +159,12 @@ async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
         })
         .await;
         let before = peak_rss(&node);
-        let victim = ask(address(&node), CLUSTER, None).await;
-        let impersonated = ask(address(&rogue), CLUSTER, None).await;
-        let mut stream = pose_as(impersonated.clone(), address(&node), CLUSTER, None).await;
+        let victim = identify(address(&node), CLUSTER, None).await;
+        let impersonated = identify(address(&rogue), CLUSTER, None).await;
+        let mut stream = connect_as(impersonated.clone(), address(&node), CLUSTER, None).await;
         for round in 0..200_u64 {
             let ghosts: Vec<_> = (0..500).map(|index| format!("ghost-{round}-{index}")).collect();
-            let others = ghosts.iter().map(|name| NodeRecord { phase: 2, ..nobody(name) }).collect();
+            let others = ghosts.iter().map(|name| NodeRecord { phase: 2, ..fake_node(name) }).collect();
             let keys: Vec<u64> = (round * 20_000..round * 20_000 + 16_000).collect();
             let messages = [
                 (

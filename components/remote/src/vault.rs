@@ -26,8 +26,6 @@ pub use login::AuthBlock;
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 /// The fraction of a token's lifetime after which it is renewed, as in Vault's own clients.
 const RENEWAL_FRACTION: f64 = 2.0 / 3.0;
-/// The status for a token that is invalid or lacks permission.
-const FORBIDDEN: &str = "403 Forbidden";
 /// The minimum time between renewals.
 const MIN_RENEWAL: Duration = Duration::from_secs(1);
 
@@ -184,10 +182,10 @@ impl Remote for Vault {
             Ok(response) => response,
             Err(error) => {
                 // The token may have been revoked. Other errors, such as a missing secret, need no new login.
-                if error.contains(FORBIDDEN) {
+                if error.status == Some(StatusCode::FORBIDDEN) {
                     self.token = None;
                 }
-                return Err(error);
+                return Err(error.into());
             }
         };
         self.reads.inc();
@@ -237,33 +235,36 @@ impl Vault {
         path: &str,
         body: Option<Value>,
         token: Option<&Secret>,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, RequestError> {
         let VaultClient { min_retry_wait, max_retry_wait, max_retries, timeout: limit } =
             self.arguments.client_options;
         let mut attempt = 0;
         loop {
             let result = timeout(limit, self.request_once(&method, path, body.as_ref(), token)).await;
-            let result = result.unwrap_or_else(|_| Err((true, format!("no response within {limit:?}"))));
+            let result = result
+                .unwrap_or_else(|_| Err(RequestError::transient(format!("no response within {limit:?}"))));
             match result {
                 Ok(response) => return Ok(response),
-                Err((true, _)) if attempt < max_retries => {
+                Err(error) if error.is_retryable && attempt < max_retries => {
                     sleep(rand::random_range(min_retry_wait..=max_retry_wait.max(min_retry_wait))).await;
                     attempt += 1;
                 }
-                Err((_, error)) => return Err(format!("{} {path}: {error}", self.arguments.server)),
+                Err(error) => {
+                    let message = format!("{} {path}: {}", self.arguments.server, error.message);
+                    return Err(RequestError { message, ..error });
+                }
             }
         }
     }
 
-    /// Sends a request once. The flag in the error is true if the failure is retryable.
+    /// Sends a request once.
     async fn request_once(
         &self,
         method: &Method,
         path: &str,
         body: Option<&Value>,
         token: Option<&Secret>,
-    ) -> Result<Value, (bool, String)> {
-        let permanent = |error: &dyn std::fmt::Display| (false, error.to_string());
+    ) -> Result<Value, RequestError> {
         let server = self.arguments.server.as_written().trim_end_matches('/');
         // As in Vault's own clients, mounts, names and secret paths may contain any character.
         let path = utf8_percent_encode(path, crate::PATH_ENCODE_SET);
@@ -276,10 +277,10 @@ impl Vault {
             request = request.header("x-vault-namespace", &self.arguments.namespace);
         }
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
-        let request = request.body(Full::new(body)).map_err(|error| permanent(&error))?;
-        let response = self.client.send(request).await.map_err(|error| (true, error.to_string()))?;
+        let request = request.body(Full::new(body)).map_err(RequestError::permanent)?;
+        let response = self.client.send(request).await.map_err(RequestError::transient)?;
         let status = response.status();
-        let body = net::read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| permanent(&error))?;
+        let body = net::read_body(response, MAX_RESPONSE_BYTES).await.map_err(RequestError::permanent)?;
         let response: Value = serde_json::from_slice(&body).unwrap_or_default();
         if status.is_success() {
             return Ok(response);
@@ -290,6 +291,30 @@ impl Vault {
         let details = if details.is_empty() { String::new() } else { format!(": {}", details.trim()) };
         // 412 means that a replica has not caught up yet, and clients are expected to retry.
         let is_retryable = status.is_server_error() || status == StatusCode::PRECONDITION_FAILED;
-        Err((is_retryable, format!("{status}{details}")))
+        Err(RequestError { status: Some(status), is_retryable, message: format!("{status}{details}") })
+    }
+}
+
+/// A failed request to Vault.
+struct RequestError {
+    /// The status of the response, if Vault rejected the request.
+    status: Option<StatusCode>,
+    is_retryable: bool,
+    message: String,
+}
+
+impl RequestError {
+    fn permanent(error: impl ToString) -> Self {
+        Self { status: None, is_retryable: false, message: error.to_string() }
+    }
+
+    fn transient(error: impl ToString) -> Self {
+        Self { is_retryable: true, ..Self::permanent(error) }
+    }
+}
+
+impl From<RequestError> for String {
+    fn from(error: RequestError) -> Self {
+        error.message
     }
 }

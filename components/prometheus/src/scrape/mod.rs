@@ -17,7 +17,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use component::{
-    BuildError, Component, Context, Event, Fanout, NoExports, RunError, Setup, Stop, UnstableFeature,
+    BuildError, Component, Context, Event, Fanout, HealthCause, NoExports, RunError, Setup, Stop,
+    UnstableFeature,
 };
 use futures_util::future::join_all;
 use model::Batch;
@@ -185,8 +186,9 @@ impl Scrape {
         let overviews: Vec<Overview> =
             self.replicas.iter().map(|replica| replica.engine.overview()).collect();
         let local = || self.local_exporters.problem().map(|problem| format!("scraping, but {problem}"));
-        match self.update_error.clone().or_else(|| overviews.iter().find_map(failure_message)) {
-            Some(error) => setup.health().unhealthy(error),
+        let update_failure = self.update_error.clone().map(|error| (HealthCause::Other, error));
+        match update_failure.or_else(|| overviews.iter().find_map(failure)) {
+            Some((cause, error)) => setup.health().unhealthy_because(cause, error),
             None => match overviews.iter().find_map(degraded_message).or_else(local) {
                 Some(message) => setup.health().degraded(message),
                 None => setup.health().healthy("scraping"),
@@ -212,19 +214,24 @@ impl Scrape {
     }
 }
 
-fn failure_message(overview: &Overview) -> Option<String> {
+/// Returns why the component is unhealthy, if it is.
+fn failure(overview: &Overview) -> Option<(HealthCause, String)> {
     if let Some(invalid) = overview.invalid.as_ref().filter(|invalid| invalid.count == invalid.discovered) {
-        return Some(invalid.to_string());
+        return Some((HealthCause::Other, invalid.to_string()));
     }
     if let Some(capacity) = overview.backpressure {
-        return Some(format!(
+        let message = format!(
             "samples of {} of {} targets are being rejected: {capacity}",
             overview.backpressured, overview.owned
-        ));
+        );
+        return Some((HealthCause::Other, message));
     }
     if overview.down > 0 && overview.up == 0 {
         let error = overview.error.as_deref().unwrap_or("unknown error");
-        return Some(format!("all {} targets are down: {error}", overview.down));
+        return Some((
+            HealthCause::AllTargetsDown,
+            format!("all {} targets are down: {error}", overview.down),
+        ));
     }
     None
 }

@@ -1,22 +1,39 @@
-//! Advice for common errors, written for users who see them for the first time.
+//! Remedies for common errors, which the UI and `/api/v1/problems` display next to the error.
 
-/// Lowercase error fragments with their advice. The first match wins. A bare status code could be a port or
-/// label value, and text such as "no space left" could come from a remote server, so local errors are matched
-/// by their Linux number (`errno.h`).
-const ADVICE: [(&[&str], &str); 16] = [
-    (
-        &["os error 111"],
-        "Nothing listens there: look whether the service runs, and whether address and port are right.",
-    ),
-    (&["os error 113"], "The machine can't be reached: look at its address, and at firewalls in between."),
+use scrape::FailureKind;
+
+/// Returns the advice for a scrape failure.
+pub(crate) const fn for_scrape(kind: FailureKind) -> &'static str {
+    match kind {
+        FailureKind::NoResponse => {
+            "The target did not respond in time. Check that the host is up and that no firewall drops packets, \
+             or raise scrape_timeout."
+        }
+        FailureKind::SlowResponse => {
+            "The target responds too slowly. Raise scrape_timeout, or reduce the metrics that it exposes."
+        }
+        FailureKind::LimitExceeded => {
+            "Raise this limit in the component, or drop unneeded metrics at the target."
+        }
+    }
+}
+
+/// Lowercase fragments of errors from the operating system, rustls, hyper and HTTP servers, with their advice.
+/// These errors reach a component's health only as text. The first match wins.
+///
+/// A bare status code could be a port or label value, and text such as "no space left" could come from a
+/// remote server, so local errors are matched by their Linux number (`errno.h`).
+const ADVICE: &[(&[&str], &str)] = &[
+    (&["os error 111"], "Connection refused. Check that the service is running on this address and port."),
+    (&["os error 113"], "The host is unreachable. Check its address and any firewalls in between."),
     (
         &["no such host", "failed to lookup address"],
-        "The name is not known: look for a slip, and ask this machine's DNS for it.",
+        "The host name does not resolve. Check its spelling and this machine's DNS configuration.",
     ),
     (
         // TLS alerts come from the peer, so these refer to the client certificate.
         &["alert: certificate", "alert: badcertificate", "alert: unsupportedcertificate", "alert: unknownca"],
-        "The other side wants a client certificate that it trusts: look at cert_file and key_file in tls_config.",
+        "The server requires a client certificate that it trusts. Check cert_file and key_file in tls_config.",
     ),
     (
         &[
@@ -24,67 +41,96 @@ const ADVICE: [(&[&str], &str); 16] = [
             "connection error: connection reset",
             "invalid http version parsed",
         ],
-        "The other side gave no answer in HTTP: if it speaks TLS at this port, use https as the scheme; else look at its log.",
+        "The server sent no HTTP response. If this port uses TLS, set the scheme to https. Otherwise, check the \
+         server's log.",
     ),
     (
         &["certificate"],
-        "The certificates don't fit: look at ca_file and server_name in tls_config, and at the certificate's end.",
+        "Certificate verification failed. Check ca_file and server_name in tls_config, and the expiry date.",
     ),
-    (
-        &["(scrape_timeout) without an answer"],
-        "The target takes too long to begin: look whether the machine runs and no firewall drops packets, or raise scrape_timeout.",
-    ),
-    (&["timed out after"], "The target answers too slowly: raise scrape_timeout, or have it expose less."),
-    (&["no answer within"], "The other side takes too long: look at its load, or raise the timeout."),
+    (&["no response within"], "The request timed out. Check the server's load, or raise the timeout."),
     (
         &["401 unauthorized", "status 401"],
-        "The credentials are not accepted: look at basic_auth, authorization or bearer_token.",
+        "The server rejected the credentials. Check basic_auth, authorization or bearer_token.",
     ),
     (
         &["403 forbidden", "status 403"],
-        "These credentials may not do that: ask for the right, or look at the tenant.",
+        "The credentials lack permission. Check their access rights and the tenant.",
     ),
-    (&["404 not found", "status 404"], "The path does not exist there: look at the end of the URL."),
+    (&["404 not found", "status 404"], "The path does not exist on the server. Check the URL."),
     (
         &["429 too many requests", "status 429"],
-        "The receiver takes no more from this tenant: raise its limit there, or send less.",
+        "The receiver is rate limiting this tenant. Raise its limit, or send less data.",
     ),
-    (&["os error 28"], "The disk is full: free some of it, or move --storage.path."),
-    (&["os error 13)"], "The collector may not read or write this: look at the rights of its user."),
-    (&["_limit exceeded"], "Raise this limit in the component, or drop what is not needed at the target."),
+    (&["os error 28"], "The disk is full. Free up space, or move --storage.path."),
+    (&["os error 13)"], "Permission denied. Check the access rights of the collector's user."),
 ];
 
 /// Returns the advice for an error message, if there is any.
-pub(super) fn on(error: &str) -> Option<&'static str> {
+pub(crate) fn for_message(error: &str) -> Option<&'static str> {
     let error = error.to_lowercase();
-    let matches = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
-    ADVICE.iter().find(|(parts, _)| matches(parts)).map(|(_, advice)| *advice)
+    let matches = |fragments: &[&str]| fragments.iter().any(|fragment| error.contains(fragment));
+    ADVICE.iter().find(|(fragments, _)| matches(fragments)).map(|(_, advice)| *advice)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use tokio::net::{TcpListener, TcpSocket};
+
     use super::*;
 
+    /// Returns the advice for the error of a real request to `address`.
+    async fn advice_for_request(address: std::net::SocketAddr) -> &'static str {
+        let client =
+            net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+        let request = http::Request::get(format!("http://{address}/")).body(Default::default()).unwrap();
+        let response = tokio::time::timeout(Duration::from_secs(60), client.send(request)).await.unwrap();
+        let error = response.err().unwrap().to_string();
+        for_message(&error).unwrap_or_else(|| panic!("no advice for: {error}"))
+    }
+
+    #[tokio::test]
+    async fn real_connection_errors_have_advice() {
+        // A bound socket that does not listen refuses connections and keeps the port reserved.
+        let closed = TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        assert!(advice_for_request(closed.local_addr().unwrap()).await.starts_with("Connection refused"));
+
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                stream.readable().await.unwrap();
+            }
+        });
+        assert!(advice_for_request(address).await.contains("scheme"));
+    }
+
     #[test]
-    fn advice_goes_by_the_words_of_the_error() {
-        let begins = |error, start| on(error).is_some_and(|advice| advice.starts_with(start));
-        assert!(begins(
+    fn advice_matches_error_fragments() {
+        let starts = |error, start| for_message(error).is_some_and(|advice| advice.starts_with(start));
+        assert!(starts(
             "http://a:4040/x: connect: a:4040: Connection refused (os error 111)",
-            "Nothing listens"
+            "Connection refused"
         ));
-        assert!(begins("server returned HTTP status 404 Not Found", "The path does not exist"));
-        assert!(begins("429 Too Many Requests: ingestion rate limit exceeded", "The receiver takes no more"));
+        assert!(starts("server returned HTTP status 404 Not Found", "The path does not exist"));
+        assert!(starts(
+            "429 Too Many Requests: ingestion rate limit exceeded",
+            "The receiver is rate limiting"
+        ));
         for alert in ["CertificateRequired", "BadCertificate", "UnknownCA", "CertificateExpired"] {
-            let advice = on(&format!("exchange: connection error: received fatal alert: {alert}"));
+            let advice = for_message(&format!("exchange: connection error: received fatal alert: {alert}"));
             assert!(advice.unwrap().contains("cert_file and key_file"), "{alert}");
         }
-        assert!(on("tls: invalid peer certificate: UnknownIssuer").unwrap().contains("ca_file"));
+        assert!(for_message("tls: invalid peer certificate: UnknownIssuer").unwrap().contains("ca_file"));
         for error in
             ["connection closed before message completed", "connection error: Connection reset by peer"]
         {
-            assert!(on(&format!("exchange: {error}")).unwrap().contains("scheme"), "{error}");
+            assert!(for_message(&format!("exchange: {error}")).unwrap().contains("scheme"), "{error}");
         }
-        assert_eq!(on("500 Internal Server Error: no space left on device"), None);
-        assert_eq!(on("status 400: series a{code=\"404\"} is strange"), None);
+        assert_eq!(for_message("500 Internal Server Error: no space left on device"), None);
+        assert_eq!(for_message("status 400: series a{code=\"404\"} is invalid"), None);
     }
 }

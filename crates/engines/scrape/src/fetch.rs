@@ -89,6 +89,36 @@ pub enum ScrapeError {
     },
 }
 
+/// The scrape failures that a setting of the job can remedy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FailureKind {
+    /// The timeout expired before the response started.
+    NoResponse,
+    /// The timeout expired during the response.
+    SlowResponse,
+    /// The target exceeded a limit on targets, samples, buckets or labels.
+    LimitExceeded,
+}
+
+impl ScrapeError {
+    /// Classifies the error, if a setting of the job can remedy it.
+    pub(crate) const fn kind(&self) -> Option<FailureKind> {
+        match self {
+            Self::Timeout { response_started: false, .. } => Some(FailureKind::NoResponse),
+            Self::Timeout { response_started: true, .. } => Some(FailureKind::SlowResponse),
+            Self::TargetLimit { .. }
+            | Self::Series(
+                SeriesError::SampleLimit { .. }
+                | SeriesError::BucketLimit { .. }
+                | SeriesError::LabelLimit { .. }
+                | SeriesError::LabelNameLength { .. }
+                | SeriesError::LabelValueLength { .. },
+            ) => Some(FailureKind::LimitExceeded),
+            _ => None,
+        }
+    }
+}
+
 /// The size limit of a decoded body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BodyLimit {

@@ -81,6 +81,7 @@ pub use engine::{
     Dependencies, DropReason, DroppedTarget, Engine, Overview, Ownership, ReleasedState, StopReason,
     SyncResult,
 };
+pub use fetch::FailureKind;
 pub use handover::{Handover, HandoverError};
 pub use journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
 pub use key::{Alias, KeyHint, KeyLabels};

@@ -13,6 +13,7 @@ use syntax::Secret;
 
 use crate::address::{redact_value, redacted_url, url};
 use crate::config::Config;
+use crate::fetch::FailureKind;
 use crate::key::KeyParts;
 use crate::series::{HistogramForms, NameValidation};
 use model::duration;
@@ -114,6 +115,8 @@ pub struct Status {
     pub since: i64,
     /// Why the last scrape failed, empty if it didn't.
     pub last_error: Box<str>,
+    /// The kind of that failure, if a setting of the job can remedy it.
+    pub failure_kind: Option<FailureKind>,
     /// Describes the samples that the last successful scrape dropped. Empty if there were none.
     pub warning: Box<str>,
     /// When the last scrape began, in milliseconds since the epoch; 0 if there was none.

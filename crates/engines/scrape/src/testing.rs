@@ -79,7 +79,7 @@ pub(crate) struct Server {
 impl Server {
     /// Starts a target that responds to every request with the result of `handler`.
     pub(crate) async fn start(
-        handler: impl Fn(Request<Incoming>) -> Response<ChunkedBody> + std::marker::Send + Sync + 'static,
+        handler: impl Fn(Request<Incoming>) -> Response<ChunkedBody> + Send + Sync + 'static,
     ) -> Self {
         let handler = Arc::new(handler);
         Self::accept(move |stream| {
@@ -114,9 +114,9 @@ impl Server {
         }
     }
 
-    async fn accept<F>(serve: impl Fn(TcpStream) -> F + std::marker::Send + 'static) -> Self
+    async fn accept<F>(serve: impl Fn(TcpStream) -> F + Send + 'static) -> Self
     where
-        F: Future<Output = ()> + std::marker::Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
     {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

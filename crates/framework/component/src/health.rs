@@ -32,6 +32,38 @@ impl HealthState {
     }
 }
 
+/// The cause of a health state, for code that handles some causes differently. Such code must not parse the
+/// message.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum HealthCause {
+    /// Only the message describes the cause.
+    #[default]
+    Other,
+    /// Every target that this node scrapes for the component is down.
+    AllTargetsDown,
+    /// Delivery to these endpoints is failing.
+    Endpoints(Vec<EndpointFailure>),
+    /// A module repeats the health of a component that it contains.
+    NestedComponent,
+}
+
+/// The delivery error of one endpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EndpointFailure {
+    /// The endpoint's name.
+    pub name: String,
+    /// The error, without credentials.
+    pub error: String,
+}
+
+impl EndpointFailure {
+    /// Creates a failure, and removes credentials from the URLs in `error`.
+    #[must_use]
+    pub fn new(name: &str, error: &str) -> Self {
+        Self { name: name.to_owned(), error: syntax::redact_urls(error).into_owned() }
+    }
+}
+
 /// A health state with its reason and timestamps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
@@ -39,6 +71,8 @@ pub struct Health {
     pub state: HealthState,
     /// A human-readable reason.
     pub message: String,
+    /// The machine-readable reason.
+    pub cause: HealthCause,
     /// Whether the component is healthy but degraded, as described by the message.
     pub is_degraded: bool,
     /// The time of the last change to the state or the message.
@@ -52,7 +86,7 @@ impl Health {
     pub fn now(state: HealthState, message: impl Into<String>) -> Self {
         let now = SystemTime::now();
         let message = syntax::redact_urls(&message.into()).into_owned();
-        Self { state, message, is_degraded: false, updated: now, since: now }
+        Self { state, message, cause: HealthCause::Other, is_degraded: false, updated: now, since: now }
     }
 
     /// Updates the state and message. Repeating the same report changes nothing.
@@ -106,7 +140,14 @@ impl HealthCell {
 
     /// Reports that the component is unhealthy, with `message` as the cause.
     pub fn unhealthy(&self, message: impl Into<String>) {
-        self.reported.lock().set(HealthState::Unhealthy, message.into());
+        self.unhealthy_because(HealthCause::Other, message);
+    }
+
+    /// Like [`HealthCell::unhealthy`], with a cause that the API and the UI distinguish.
+    pub fn unhealthy_because(&self, cause: HealthCause, message: impl Into<String>) {
+        let mut reported = self.reported.lock();
+        reported.set(HealthState::Unhealthy, message.into());
+        reported.cause = cause;
     }
 
     /// Rejects new arguments in favour of the previous ones: [`HealthCell::update_failed`] with a log line.

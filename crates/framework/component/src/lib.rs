@@ -41,7 +41,7 @@ pub use context::{Context, DebugReply, Event, Setup, Stop, WorkOutcome};
 pub use enrichment::Enrichment;
 pub use failure_log::FailureLog;
 pub use fanout::Fanout;
-pub use health::{Health, HealthCell, HealthState};
+pub use health::{EndpointFailure, Health, HealthCause, HealthCell, HealthState};
 pub use inbox::{Inbox, dropped};
 pub use instance::{ErasedArguments, Instance, InstanceControl};
 pub use module_source::{ModuleSource, ModuleSourceData, SourceStatus};

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use component::{Health, HealthState};
+use component::{Health, HealthCause, HealthState};
 use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 use syntax::{Object, OptionalSecret, Secret, Statement, Value};
@@ -355,7 +355,11 @@ pub(crate) fn health_of(graph: &Graph, node: &Node) -> Health {
     }
     let inside = graph.descendants(&node.id).map(|inner| {
         let health = inner.live.health();
-        Health { message: format!("{}: {}", inner.id, health.message), ..health }
+        Health {
+            message: format!("{}: {}", inner.id, health.message),
+            cause: HealthCause::NestedComponent,
+            ..health
+        }
     });
     inside.filter(|health| health.state != HealthState::Healthy).fold(own, Health::worst)
 }

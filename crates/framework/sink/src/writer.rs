@@ -8,7 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use component::{BuildError, Component, Context, Event, Receiver, RunError, Setup, Stop, UnstableFeature};
+use component::{
+    BuildError, Component, Context, EndpointFailure, Event, HealthCause, Receiver, RunError, Setup, Stop,
+    UnstableFeature,
+};
 use delivery::{DrainResult, FINAL_RESPONSE_TIMEOUT, Payload, Status};
 use futures_util::future::{join, join_all};
 use model::flow::{Consume, Owned, Signal};
@@ -558,11 +561,16 @@ impl<W: Writer> WriterComponent<W> {
         }
         let states =
             self.endpoints.iter().map(RunningEndpoint::state).filter(|state| !state.error.is_empty());
-        let errors = states.map(|state| format!("endpoint {}: {}", state.name, state.error));
+        let failures: Vec<_> = states.map(|state| EndpointFailure::new(&state.name, &state.error)).collect();
+        let errors = failures.iter().map(|failure| format!("endpoint {}: {}", failure.name, failure.error));
         let rejected = setup.health().update_failure().map(|failure| failure.message);
+        let is_rejected = rejected.is_some();
         let errors: Vec<String> = rejected.into_iter().chain(errors).collect();
         match orphan_warning {
-            _ if !errors.is_empty() => setup.health().unhealthy(errors.join("; ")),
+            _ if is_rejected => setup.health().unhealthy(errors.join("; ")),
+            _ if !errors.is_empty() => {
+                setup.health().unhealthy_because(HealthCause::Endpoints(failures), errors.join("; "))
+            }
             Some(orphan_warning) => {
                 setup.health().degraded(format!("delivering, but an orphaned queue exists: {orphan_warning}"))
             }

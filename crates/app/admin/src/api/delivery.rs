@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
-use component::HealthState;
+use component::{Health, HealthCause, HealthState};
 use prometheus::proto::MetricFamily;
 use runtime::Controller;
 use serde_json::{Value, json};
@@ -107,24 +107,20 @@ pub(crate) fn local_endpoints(controller: &Controller, flows: &Flows) -> Vec<Val
         let info = endpoint["component"].as_str().and_then(|id| components.get(id));
         endpoint["healthy"] =
             info.is_none_or(|component| component.health.state == HealthState::Healthy).into();
-        let message = info.map_or("", |component| component.health.message.as_str());
         let text = |name: &str| endpoint[name].as_str().unwrap_or_default();
         let max_bytes = endpoint["diskMaxBytes"].as_u64().unwrap_or_default();
         let full_in = flows.seconds_until_full(text("component"), text("name"), max_bytes);
-        endpoint["message"] = endpoint_message(text("name"), message).into();
+        endpoint["message"] =
+            info.map_or("", |component| endpoint_message(text("name"), &component.health)).into();
         endpoint["diskFullInSeconds"] = full_in.into();
     }
     endpoints
 }
 
-/// Extracts one endpoint's part of a writer's health message, or all of it if it names no endpoint.
-fn endpoint_message<'a>(name: &str, message: &'a str) -> &'a str {
-    const START: &str = "endpoint ";
-    let mut parts = message.strip_prefix(START).into_iter().flat_map(|rest| rest.split("; endpoint "));
-    if !message.starts_with(START) {
-        return message;
-    }
-    parts.find_map(|part| part.strip_prefix(name)?.strip_prefix(": ")).unwrap_or_default()
+/// Returns an endpoint's error, or the writer's health message if that is not about single endpoints.
+fn endpoint_message<'a>(name: &str, health: &'a Health) -> &'a str {
+    let HealthCause::Endpoints(failures) = &health.cause else { return &health.message };
+    failures.iter().find(|failure| failure.name == name).map_or("", |failure| &failure.error)
 }
 
 /// Returns the largest delivery lag of any endpoint, in seconds.
@@ -223,12 +219,15 @@ mod tests {
 
     #[test]
     fn extracts_each_endpoints_message() {
-        let both = "endpoint a: refused; later; endpoint b: status 500";
+        let failures = [("a", "refused; later"), ("b", "status 500")];
+        let failures = failures.map(|(name, error)| component::EndpointFailure::new(name, error));
+        let cause = HealthCause::Endpoints(failures.to_vec());
+        let both = Health { cause, ..Health::now(HealthState::Unhealthy, "two endpoints fail") };
         assert_eq!(
-            ["a", "b", "c"].map(|name| endpoint_message(name, both)),
+            ["a", "b", "c"].map(|name| endpoint_message(name, &both)),
             ["refused; later", "status 500", ""]
         );
-        assert_eq!(endpoint_message("a", "delivering"), "delivering");
+        assert_eq!(endpoint_message("a", &Health::now(HealthState::Healthy, "delivering")), "delivering");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
-use component::HealthState;
+use component::{HealthCause, HealthState};
 use runtime::ComponentInfo;
 use scrape::{Health, PoolTargets};
 use serde::{Deserialize, Serialize};
@@ -214,16 +214,17 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
     problems.retain(|problem| !problem.nodes.is_empty());
     let down: HashSet<String> = problems.iter().filter_map(|problem| problem.component.clone()).collect();
     let components = api.controller.components();
-    let ids: HashSet<&str> = components.iter().map(|component| &*component.id).collect();
     for ComponentInfo { id, health, .. } in &components {
         let message = &health.message;
         // Skip a module that only repeats the message of one of its components.
-        if message.split_once(": ").is_some_and(|(inner, _)| is_inside(inner, id) && ids.contains(inner)) {
+        if health.cause == HealthCause::NestedComponent {
             continue;
         }
         let (state, what) = match health.state {
-            HealthState::Unhealthy if down.contains(id) && message.starts_with("all ") => continue,
-            HealthState::Unhealthy if message.starts_with("endpoint ") => {
+            HealthState::Unhealthy if down.contains(id) && health.cause == HealthCause::AllTargetsDown => {
+                continue;
+            }
+            HealthState::Unhealthy if matches!(health.cause, HealthCause::Endpoints(_)) => {
                 (Severity::Unhealthy, "Delivery to an endpoint is failing")
             }
             HealthState::Unhealthy => (Severity::Unhealthy, "A component is unhealthy"),
@@ -239,16 +240,15 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
     problems
 }
 
-fn is_inside(id: &str, module: &str) -> bool {
-    id.strip_prefix(module).is_some_and(|rest| rest.starts_with('/'))
-}
-
 /// Counts this node's failing targets in a pool. The node list is empty if none is down.
 fn target_problem(api: &Api, pool: &PoolTargets) -> Problem {
     let statuses = pool.targets.iter().map(|target| target.status()).filter(|status| status.owned);
     let (down, others): (Vec<_>, Vec<_>) = statuses.partition(|status| status.health == Health::Down);
     let error = down.first().map(|status| status.last_error.to_string()).unwrap_or_default();
     let mut base = problem(api, Severity::Degraded, Some(pool.pool.clone()), "", error, None);
+    if let Some(kind) = down.first().and_then(|status| status.failure_kind) {
+        base.advice = Some(advice::for_scrape(kind).to_owned());
+    }
     base.set_down_count((down.len() as u64, (down.len() + others.len()) as u64));
     base.since_ms = down.iter().filter_map(|status| u64::try_from(status.since).ok()).min();
     base.nodes.retain(|_| !down.is_empty());
@@ -296,7 +296,7 @@ fn problem(
         waiting: None,
         lost: None,
         disk_full_in: None,
-        advice: advice::on(&error).map(str::to_owned),
+        advice: advice::for_message(&error).map(str::to_owned),
         error,
         since_ms: since.and_then(millis),
         nodes,

@@ -182,12 +182,12 @@ impl DebugStream {
             let Ok(next) = next else { continue };
             let next = next?;
             if matches_redacted(&next, &self.text) {
-                return Some(self.to_event(next));
+                return Some(self.next_event(next));
             }
         }
     }
 
-    fn to_event(&mut self, observation: TapEvent) -> DebugEvent {
+    fn next_event(&mut self, observation: TapEvent) -> DebugEvent {
         self.refresh_rules();
         let rules = self.rules.as_ref().map(|(_, rules)| &**rules).unwrap_or_default();
         let steps =

@@ -27,7 +27,7 @@ pub(super) fn page(api: &Api, name: &str, request: &PageRequest) -> Option<Page>
         };
         return Some(Page { title: "Reference".to_owned(), parts: vec![summary, Part::Table(table)] });
     }
-    let component = all.into_iter().find(|component| component.name == name)?;
+    let component = all.iter().find(|component| component.name == name)?;
     let arguments = (component.arguments)();
     if !request.get("block").is_empty() {
         return block(name, arguments, request);

@@ -8,16 +8,13 @@ use crate::scope::Scope;
 use crate::stdlib::environment_variable;
 use crate::value::Value;
 
-const NOT_SET: &str = "not set";
-
 /// Returns a warning for each unset variable that a block reads, which evaluates to an empty string.
 /// Variables that are set to an empty string, or used in `coalesce` or a comparison, are considered
 /// intentional.
 #[must_use]
 pub fn unset_variables(block: &Block, scope: &Scope) -> Vec<Diagnostic> {
-    let mut search = UnsetVariableSearch { scope, allows_empty, warnings: Vec::new() };
+    let mut search = UnsetVariableSearch { scope, allows_empty, reports_empty: false, warnings: Vec::new() };
     search.body(&block.body);
-    search.warnings.retain(|variable| variable.message.ends_with(NOT_SET));
     search.warnings
 }
 
@@ -33,7 +30,8 @@ pub(super) fn variables(expr: &Expr, scope: &Scope) -> Vec<Diagnostic> {
         // A fallback provides a value.
         function == Some("coalesce") && evaluate(expr, scope).is_ok_and(|value| !is_empty(&value))
     };
-    let mut search = UnsetVariableSearch { scope, allows_empty: has_fallback, warnings: Vec::new() };
+    let mut search =
+        UnsetVariableSearch { scope, allows_empty: has_fallback, reports_empty: true, warnings: Vec::new() };
     search.expression(expr);
     search.warnings
 }
@@ -73,6 +71,8 @@ struct UnsetVariableSearch<'a, F> {
     /// Returns whether an empty string is intentional in an expression. The second argument is the function
     /// name if the expression is a call.
     allows_empty: F,
+    /// Whether a variable that is set to an empty string also gets a warning.
+    reports_empty: bool,
     warnings: Vec<Diagnostic>,
 }
 
@@ -108,8 +108,11 @@ impl<F: Fn(&Expr, Option<&str>, &Scope) -> bool> UnsetVariableSearch<'_, F> {
                 [&binary.left, &binary.right].into_iter().for_each(|part| self.expression(part))
             }
             ExprKind::Call(_, arguments) if function.as_deref() == Some("sys.env") => {
-                self.warnings
-                    .extend(arguments.first().and_then(|name| unset_warning(expr, name, self.scope)));
+                self.warnings.extend(
+                    arguments
+                        .first()
+                        .and_then(|name| unset_warning(expr, name, self.scope, self.reports_empty)),
+                );
             }
             ExprKind::Call(_, arguments) => arguments.iter().for_each(|argument| self.expression(argument)),
         }
@@ -123,12 +126,12 @@ fn function_name(function: &Expr, scope: &Scope) -> Option<String> {
     }
 }
 
-fn unset_warning(call: &Expr, name: &Expr, scope: &Scope) -> Option<Diagnostic> {
+fn unset_warning(call: &Expr, name: &Expr, scope: &Scope, reports_empty: bool) -> Option<Diagnostic> {
     let name = evaluate(name, scope).ok()?;
     let name = name.as_str()?;
     let state = match environment_variable(name) {
-        None => NOT_SET,
-        Some(value) if value.is_empty() => "empty",
+        None => "not set",
+        Some(value) if value.is_empty() && reports_empty => "empty",
         Some(_) => return None,
     };
     Some(Diagnostic::warning(&call.file, call.span, format!("the environment variable {name} is {state}")))

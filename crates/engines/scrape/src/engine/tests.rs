@@ -59,7 +59,7 @@ fn respond(body: &str) -> MockResponse {
 /// In-memory targets. Each request gets its own connection, without a socket.
 struct MockTargets(Mutex<Handler>);
 
-type Handler = Box<dyn FnMut(&Request<Incoming>) -> MockResponse + std::marker::Send>;
+type Handler = Box<dyn FnMut(&Request<Incoming>) -> MockResponse + Send>;
 
 impl MockTargets {
     async fn serve(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<ChunkedBody>, Infallible> {
@@ -170,10 +170,7 @@ fn config() -> Config {
 }
 
 impl Harness {
-    fn new(
-        config: Config,
-        handler: impl FnMut(&Request<Incoming>) -> MockResponse + std::marker::Send + 'static,
-    ) -> Self {
+    fn new(config: Config, handler: impl FnMut(&Request<Incoming>) -> MockResponse + Send + 'static) -> Self {
         let sink = Arc::new(MockQueue::default());
         let clock = Arc::new(TestClock { start: Instant::now(), offset: AtomicI64::new(0) });
         let slots = Arc::new(QuarterSlots::default());

@@ -154,6 +154,7 @@ impl ScrapeTask {
         if std::mem::replace(&mut status.health, health) != health {
             status.since = self.timestamp;
         }
+        status.failure_kind = error.as_ref().and_then(ScrapeError::kind);
         status.last_error = error.map_or(Box::default(), |error| error.to_string().into());
         (status.warning, status.backpressure) = (warning, backpressure);
         status.last_scrape = self.timestamp;

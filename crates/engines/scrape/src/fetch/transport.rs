@@ -23,11 +23,11 @@ impl TransportError {
 
 /// A future that resolves to the response head, with the body still unread.
 pub type ResponseFuture<'a> =
-    Pin<Box<dyn Future<Output = Result<Response<ResponseBody>, TransportError>> + std::marker::Send + 'a>>;
+    Pin<Box<dyn Future<Output = Result<Response<ResponseBody>, TransportError>> + Send + 'a>>;
 
 /// Sends requests with absolute URLs, and adds `Host`, credentials and `User-Agent`. Dropping the future
 /// cancels the request.
-pub trait Transport: std::marker::Send + Sync {
+pub trait Transport: Send + Sync {
     /// Sends a request.
     fn send(&self, request: Request<Full<Bytes>>) -> ResponseFuture<'_>;
 }

@@ -13,7 +13,7 @@ fn variant(shard: &str) -> Labels {
 /// A job whose targets have to be assigned, with some variants of one target.
 fn assigned(
     variants: &[&str],
-    handler: impl FnMut(&Request<Incoming>) -> MockResponse + std::marker::Send + 'static,
+    handler: impl FnMut(&Request<Incoming>) -> MockResponse + Send + 'static,
 ) -> Harness {
     let harness = Harness::new(Config { ownership: Ownership::Assigned, ..config() }, handler);
     let synced = harness.engine.set_targets(variants.iter().map(|shard| variant(shard)).collect());

@@ -4,9 +4,7 @@ use super::*;
 use crate::Handover;
 
 /// A job whose targets have to be assigned.
-pub(super) fn assigned(
-    handler: impl FnMut(&Request<Incoming>) -> MockResponse + std::marker::Send + 'static,
-) -> Harness {
+pub(super) fn assigned(handler: impl FnMut(&Request<Incoming>) -> MockResponse + Send + 'static) -> Harness {
     let harness = Harness::new(Config { ownership: Ownership::Assigned, ..config() }, handler);
     harness.engine.set_targets(vec![target("t")]);
     harness
